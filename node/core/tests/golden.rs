@@ -642,6 +642,8 @@ fn render(applied: &Applied) -> String {
         match effect {
             Effect::Offer(run) => writeln!(out, "  ! offer #{run}").unwrap(),
             Effect::Cancel(run) => writeln!(out, "  ! cancel #{run}").unwrap(),
+            Effect::LimitPool(name) => writeln!(out, "  ! limit pool {name}").unwrap(),
+            Effect::LimitNamespace(name) => writeln!(out, "  ! limit namespace {name}").unwrap(),
         }
     }
     out

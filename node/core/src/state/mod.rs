@@ -29,7 +29,7 @@ use crate::account::TokenHash;
 use crate::change::Change;
 use crate::command::{Applied, Command};
 use crate::ids::{
-    BackfillId, FencingToken, LogPosition, ObjectId, Revision, RunId, ScheduleId, ScheduleKey, UnixMillis,
+    BackfillId, FencingToken, LogPosition, ObjectId, RunId, ScheduleId, ScheduleKey, UnixMillis,
 };
 use crate::object::{Object, ObjectName};
 use crate::run::{Census, Report, Run, RunState, Series, StateSet};
@@ -64,8 +64,6 @@ pub struct State {
 
     // Everything from here on follows from the records above.
     object_ids: BTreeMap<ObjectName, ObjectId>,
-    /// The revision of the last change of an object that users declare.
-    declared_revision: Revision,
     /// Tokens by the hash that a caller shows.
     tokens: BTreeMap<TokenHash, ObjectId>,
     /// Schedules by the calendars that they use.

@@ -5,26 +5,21 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use arcstr::ArcStr;
-use belfry_core::object::{Object, ObjectKind, ObjectName};
 use belfry_core::run::RunState;
-use belfry_core::{Effect, Revision, RunId, State};
+use belfry_core::{Effect, RunId, State};
 use belfry_proto::v1 as pb;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use super::dispatch::{Dispatch, Executor, NamespaceLimits, PoolLimits, Rate, ReadyRun, SessionId, Told};
-use super::ledger::{Ledgered, Needs, ready_run, recent_starts};
+use super::dispatch::{Dispatch, Executor, Rate, ReadyRun, SessionId, Told};
+use super::ledger::{Ledgered, Needs, all_limits, namespace_limits, pool_limits, ready_run, recent_starts};
 use super::reconcile::{self, Reconcile};
 use super::session::Outbox;
 use super::{EVENTS_MAX, Shared};
 use crate::metrics::{DispatchGauges, PoolGauges};
 
-/// Interval at which the loop looks for changed limits and lost runs, and updates
-/// gauges and the status of executors.
+/// Interval at which the loop looks for lost runs, and updates gauges and the status of executors.
 const REPORT_PERIOD: Duration = Duration::from_millis(250);
-
-/// Declared pools and namespaces up to which every pool has gauges of waiting runs.
-const IDLE_POOLS_SHOWN_MAX: usize = 1000;
 
 /// Runs examined or granted under one lock. Log entries wait for that lock.
 const SLICE: usize = 4096;
@@ -67,10 +62,6 @@ struct DispatchLoop {
     sessions: BTreeMap<ArcStr, SessionId>,
     needs: Needs,
     reconcile: Reconcile,
-    /// The revision of pools and namespaces that the dispatcher knows.
-    limits_as_of: Revision,
-    /// Pools and namespaces whose limits the dispatcher knows.
-    limited: BTreeSet<ObjectName>,
 }
 
 /// Offers runs to executors until the reign ends.
@@ -89,10 +80,9 @@ pub(super) async fn run(
         sessions: BTreeMap::new(),
         needs: Needs::default(),
         reconcile,
-        limits_as_of: Revision::default(),
-        limited: BTreeSet::new(),
     };
-    dispatching.refresh_limits();
+    let limits = dispatching.shared.replica.read(all_limits);
+    dispatching.carry_out(limits);
     dispatching.remember_starts();
     let ready: Vec<_> = dispatching.shared.replica.read(|state| state.ready().iter().collect());
     dispatching.offer(&ready);
@@ -118,7 +108,6 @@ pub(super) async fn run(
                 dispatching.dispatch.wake(now);
             }
             _ = reporting.tick() => {
-                dispatching.refresh_limits();
                 dispatching.forget_dead();
                 dispatching.find_lost();
                 dispatching.report(&report);
@@ -200,17 +189,20 @@ impl DispatchLoop {
     }
 
     fn carry_out(&mut self, effects: Vec<Effect>) {
-        let mut cancelled = Vec::new();
-        let offered: Vec<_> = effects
-            .into_iter()
-            .filter_map(|effect| match effect {
-                Effect::Offer(run) => Some(run),
-                Effect::Cancel(run) => {
-                    cancelled.push(run);
-                    None
+        let (mut offered, mut cancelled) = (Vec::with_capacity(effects.len()), Vec::new());
+        let replica = &self.shared.replica;
+        for effect in effects {
+            match effect {
+                Effect::Offer(run) => offered.push(run),
+                Effect::Cancel(run) => cancelled.push(run),
+                Effect::LimitPool(name) => {
+                    self.dispatch.set_pool(&name, replica.read(|state| pool_limits(state, &name)));
                 }
-            })
-            .collect();
+                Effect::LimitNamespace(name) => {
+                    self.dispatch.set_namespace(&name, replica.read(|state| namespace_limits(state, &name)));
+                }
+            }
+        }
         self.offer(&offered);
         self.cancel(&cancelled, None);
     }
@@ -238,35 +230,6 @@ impl DispatchLoop {
         })
     }
 
-    /// Tells the dispatcher about pools and namespaces that have changed since the last call.
-    fn refresh_limits(&mut self) {
-        let as_of = self.limits_as_of;
-        let changed = self.shared.replica.read(|state| {
-            (state.declared_revision() != as_of).then(|| {
-                let first = ObjectName::Pool("".into());
-                let limits = state.objects_from(&first).map_while(limits_of).collect::<Vec<_>>();
-                (state.declared_revision(), limits)
-            })
-        });
-        let Some((revision, limits)) = changed else { return };
-        let mut gone = std::mem::take(&mut self.limited);
-        for limits in limits {
-            gone.remove(&limits.name());
-            self.limited.insert(limits.name());
-            self.set_limits(limits);
-        }
-        for name in gone {
-            match name {
-                ObjectName::Pool(name) => self.set_limits(Limits::Pool(name, PoolLimits::default())),
-                ObjectName::Namespace(name) => {
-                    self.set_limits(Limits::Namespace(name, NamespaceLimits::default()));
-                }
-                ObjectName::Calendar(_) | ObjectName::Account(_) | ObjectName::Token(..) => {}
-            }
-        }
-        self.limits_as_of = revision;
-    }
-
     /// Counts recent begins under former leaders, so that RATE-1 holds across leaders.
     fn remember_starts(&mut self) {
         let (now, clock) = (Instant::now(), self.shared.clock.now());
@@ -275,13 +238,6 @@ impl DispatchLoop {
             if let Some(at) = now.checked_sub(ago) {
                 self.dispatch.count_start(&pool, at);
             }
-        }
-    }
-
-    fn set_limits(&mut self, limits: Limits) {
-        match limits {
-            Limits::Pool(name, limits) => self.dispatch.set_pool(&name, limits),
-            Limits::Namespace(name, limits) => self.dispatch.set_namespace(&name, limits),
         }
     }
 
@@ -420,49 +376,13 @@ impl DispatchLoop {
         }
         let backlogs =
             self.dispatch.backlogs().map(|(pool, class, count)| (&**pool, class.name(), count as u64));
-        // Of thousands of pools, the idle ones without executors get no gauge.
-        let shows_all = self.limited.len() <= IDLE_POOLS_SHOWN_MAX;
-        let is_shown = |pool, count| shows_all || count > 0 || pools.contains_key(pool);
-        let backlogs = backlogs.filter(|(pool, _, count)| is_shown(*pool, *count)).collect();
         self.shared.metrics.set_dispatch_gauges(&DispatchGauges {
             due_backlog: waiting as u64,
             pools,
-            waiting: backlogs,
+            waiting: backlogs.collect(),
             catch_up_budget: self.dispatch.budget_left(Instant::now()).into(),
         });
         *report.lock().unwrap_or_else(PoisonError::into_inner) = status;
-    }
-}
-
-/// The limits of a pool or a namespace.
-enum Limits {
-    Pool(ArcStr, PoolLimits),
-    Namespace(ArcStr, NamespaceLimits),
-}
-
-impl Limits {
-    fn name(&self) -> ObjectName {
-        match self {
-            Limits::Pool(name, _) => ObjectName::Pool(name.clone()),
-            Limits::Namespace(name, _) => ObjectName::Namespace(name.clone()),
-        }
-    }
-}
-
-fn limits_of(object: &Object) -> Option<Limits> {
-    match &object.kind {
-        ObjectKind::Pool(pool) => {
-            let rate = pool.rate.map(|rate| Rate { per: rate.per, count: rate.count });
-            let limits = PoolLimits { slots: pool.slots, rate, paused: pool.paused.is_some() };
-            Some(Limits::Pool(pool.name.clone(), limits))
-        }
-        ObjectKind::Namespace(namespace) => {
-            let limits = NamespaceLimits { weight: namespace.weight, max_running: namespace.running_max };
-            Some(Limits::Namespace(namespace.name.clone(), limits))
-        }
-        ObjectKind::Calendar(_) | ObjectKind::Backfill(_) | ObjectKind::Account(_) | ObjectKind::Token(_) => {
-            None
-        }
     }
 }
 

@@ -1,5 +1,5 @@
-//! The dispatcher's view of the ledger: the runs that may begin, their needs, and the
-//! grants that executors receive.
+//! The dispatcher's view of the ledger: the runs that may begin, their needs, the limits of pools and
+//! namespaces, and the grants that executors receive.
 
 use std::cell::RefCell;
 use std::cmp::Reverse;
@@ -10,11 +10,11 @@ use std::time::Duration;
 use arcstr::ArcStr;
 use belfry_core::object::{ObjectKind, ObjectName};
 use belfry_core::run::Trigger;
-use belfry_core::{Definition, Run, RunId, Schedule, State, UnixMillis};
+use belfry_core::{Definition, Effect, Run, RunId, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use tokio::time::Instant;
 
-use super::dispatch::{Class, Ledger, Need, Priority, ReadyRun};
+use super::dispatch::{Class, Ledger, NamespaceLimits, Need, PoolLimits, Priority, Rate, ReadyRun};
 use crate::names::RunIds;
 
 /// A row made this long after its instant is recovery work. It goes after runs that are on time
@@ -111,6 +111,30 @@ impl Ledger for Ledgered<'_> {
     fn running_in_namespace(&self, namespace: &str) -> u32 {
         self.state.running_in_namespace(namespace)
     }
+}
+
+/// The effects that tell a new dispatcher of all declared pools and namespaces.
+pub(super) fn all_limits(state: &State) -> Vec<Effect> {
+    let objects = state.objects_from(&ObjectName::Pool("".into()));
+    let effects = objects.map_while(|object| Effect::limit(&object.kind.name()?));
+    effects.collect()
+}
+
+/// The limits of a pool. One that is not declared has none.
+pub(super) fn pool_limits(state: &State, name: &str) -> PoolLimits {
+    state.pool(name).map_or_else(PoolLimits::default, |pool| PoolLimits {
+        slots: pool.slots,
+        rate: pool.rate.map(|rate| Rate { per: rate.per, count: rate.count }),
+        paused: pool.paused.is_some(),
+    })
+}
+
+/// The limits of a namespace. One that is not declared has none.
+pub(super) fn namespace_limits(state: &State, name: &str) -> NamespaceLimits {
+    state.namespace(name).map_or_else(NamespaceLimits::default, |namespace| NamespaceLimits {
+        weight: namespace.weight,
+        max_running: namespace.running_max,
+    })
 }
 
 /// Begins that still count towards the rate of their pool, oldest first, each with its age. The search covers
@@ -216,6 +240,29 @@ mod tests {
         let after = |seconds| begun_at.plus(Duration::from_secs(seconds));
         assert_eq!(recent_starts(&state, after(59)), [(name, Duration::from_secs(59))]);
         assert_eq!(recent_starts(&state, after(60)), []);
+    }
+
+    #[test]
+    fn a_new_leader_reads_the_limits_that_the_former_one_was_told_of() {
+        let mut state = State::default();
+        let mut apply = |action| {
+            let at = belfry_core::LogPosition { term: 1, index: 1 };
+            state.apply(at, Command { now: NOW, request: None, note: None, action }).effects
+        };
+        let put = |name: &str| {
+            let description = String::new();
+            let pool = Pool { name: name.into(), slots: Some(2), rate: None, paused: None, description };
+            Action::PutObject { declared: Declared::Pool(pool), expected: None }
+        };
+        let told = apply(put("kept"));
+        assert_eq!(told, [Effect::LimitPool("kept".into())]);
+        apply(put("gone"));
+        let delete = Action::DeleteObject { name: ObjectName::Pool("gone".into()), expected: None };
+        assert_eq!(apply(delete), [Effect::LimitPool("gone".into())]);
+
+        assert_eq!(all_limits(&state), told);
+        assert_eq!(pool_limits(&state, "kept").slots, Some(2));
+        assert_eq!(pool_limits(&state, "gone"), PoolLimits::default());
     }
 
     #[test]

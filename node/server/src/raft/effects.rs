@@ -51,7 +51,7 @@ impl Effects {
         if !self.collecting.load(Ordering::Acquire) {
             return;
         }
-        collected.extend(effects);
+        collected.extend_from_slice(effects);
         drop(collected);
         self.ready.notify_one();
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arcstr::ArcStr;
 
 use crate::account::{Account, TOKENS_MAX, Token, TokenHash};
-use crate::command::{Outcome, Rejection, Retimed};
+use crate::command::{Effect, Outcome, Rejection, Retimed};
 use crate::definition::Definition;
 use crate::ids::{Generation, Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::object::{Calendar, Closed, Declared, Namespace, Object, ObjectKind, ObjectName, Pool};
@@ -51,7 +51,7 @@ impl Step<'_> {
         let id = current.unwrap_or_else(|| self.state.next_object_id());
         let object = Object { id, revision: self.revision(), updated_at: self.now, closed, kind };
         self.state.touch(BlockId::of_object(id));
-        self.state.declared_revision = object.revision;
+        self.effects.extend(Effect::limit(&name));
         if let ObjectKind::Token(token) = &object.kind {
             self.state.tokens.insert(token.hash, id);
         }
@@ -87,7 +87,7 @@ impl Step<'_> {
         if let ObjectName::Token(_, hash) = name {
             self.state.tokens.remove(hash);
         }
-        self.state.declared_revision = self.revision();
+        self.effects.extend(Effect::limit(name));
         self.state.touch(BlockId::of_object(id));
     }
 
@@ -243,11 +243,6 @@ impl State {
     }
 
     // ---- readers
-
-    /// The revision of the last change of an object that users declare.
-    pub fn declared_revision(&self) -> Revision {
-        self.declared_revision
-    }
 
     /// The object of a name.
     pub fn object(&self, name: &ObjectName) -> Option<&Object> {

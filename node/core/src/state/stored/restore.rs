@@ -118,7 +118,6 @@ impl State {
         if let ObjectKind::Token(token) = &object.kind {
             self.tokens.insert(token.hash, id);
         }
-        self.declared_revision = self.declared_revision.max(object.revision);
         if let Some(name) = object.kind.name()
             && self.object_ids.insert(name, id).is_some()
         {

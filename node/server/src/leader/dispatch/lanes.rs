@@ -120,6 +120,8 @@ pub(super) struct Lanes {
     pub(super) pools: Slab<ArcStr, Pool>,
     pub(super) namespaces: Slab<ArcStr, NamespaceGate>,
     shares: Shares,
+    /// Pools that have a need or an executor. The others are only kept for their limits.
+    in_use: BTreeSet<Id<Pool>>,
     /// Pools that have a demand to look at.
     pub(super) busy: BTreeSet<Id<Pool>>,
     /// Namespaces with parked lanes.
@@ -150,6 +152,7 @@ impl Lanes {
         });
         let demand = self.demands.find(&key.need).unwrap_or_else(|| {
             self.pools[pool].needs += 1;
+            self.in_use.insert(pool);
             let need = key.need.clone();
             let demand =
                 Demand { need, pool, rings: Default::default(), queued: 0, starved: false, lanes: 0 };
@@ -173,6 +176,11 @@ impl Lanes {
 
     pub(super) fn pool(&mut self, name: &ArcStr) -> Id<Pool> {
         self.pools.find(name).unwrap_or_else(|| self.pools.insert(name.clone(), Pool::default()))
+    }
+
+    /// The pools that have a need or an executor, with their names.
+    pub(super) fn pools_in_use(&self) -> impl Iterator<Item = (&ArcStr, &Pool)> {
+        self.in_use.iter().map(|id| (self.pools.key(*id), &self.pools[*id]))
     }
 
     fn namespace(&mut self, name: &ArcStr) -> Id<NamespaceGate> {
@@ -345,6 +353,7 @@ impl Lanes {
     pub(super) fn join(&mut self, pool: &ArcStr) {
         let pool = self.pool(pool);
         self.pools[pool].executors += 1;
+        self.in_use.insert(pool);
     }
 
     pub(super) fn part(&mut self, pool: Id<Pool>) {
@@ -400,7 +409,11 @@ impl Lanes {
 
     pub(super) fn drop_pool_without_use(&mut self, id: Id<Pool>) {
         let pool = &self.pools[id];
-        if pool.needs == 0 && pool.executors == 0 && pool.gate.is_open() {
+        if pool.needs > 0 || pool.executors > 0 {
+            return;
+        }
+        self.in_use.remove(&id);
+        if pool.gate.is_open() {
             self.pools.remove(id);
         }
     }

@@ -25,6 +25,7 @@
 //!   and at each full namespace. After that, each run costs O(1) in a storm, and O(log n) and a look at those
 //!   needs where namespaces take turns.
 //! - New credit costs a look at the needs of its pool that no executor had room for.
+//! - A change of limits costs O(log n). Pools without runs and executors cost nothing afterwards.
 //! - Runs that stay where they are cost nothing until they are compared with the ledger.
 
 mod allowance;
@@ -80,6 +81,9 @@ const BACKOFF_LAST: Duration = Duration::from_secs(60);
 
 /// Capacity for runs that is always kept, because a storm begins with this many.
 const KEPT_RUNS: usize = 4096;
+
+/// Pools up to which the idle ones have gauges of waiting runs, too.
+const IDLE_POOLS_SHOWN_MAX: usize = 1000;
 
 /// The ledger at one moment.
 pub(crate) trait Ledger {
@@ -417,7 +421,7 @@ impl Dispatch {
     /// dispatcher is not told when a waiting run is merged, cancelled or expires. Returns nothing if no such
     /// run is here, or if there are few and the last comparison was less than [`LOOK_PERIOD`] ago.
     pub(crate) fn suspects(&mut self, ready: usize, now: Instant) -> Vec<RunId> {
-        let offered = self.lanes.pools.values().map(|(_, pool)| pool.gate.under_way.offered as usize);
+        let offered = self.lanes.pools_in_use().map(|(_, pool)| pool.gate.under_way.offered as usize);
         let over = (self.waiting + offered.sum::<usize>()).saturating_sub(ready);
         let is_time = self.looked_at.is_none_or(|at| now.duration_since(at) >= LOOK_PERIOD);
         if over == 0 || (!is_time && over <= ready + DEAD_MIN) {
@@ -484,9 +488,14 @@ impl Dispatch {
         self.waiting
     }
 
-    /// The number of waiting runs, by pool and class.
+    /// The number of waiting runs, by pool and class. Of more than [`IDLE_POOLS_SHOWN_MAX`] pools, only those in use are
+    /// listed.
     pub(crate) fn backlogs(&self) -> impl Iterator<Item = (&ArcStr, Class, usize)> {
-        self.lanes.pools.values().flat_map(|(name, pool)| {
+        let pools = match self.lanes.pools.len() {
+            ..=IDLE_POOLS_SHOWN_MAX => self.lanes.pools.values().collect::<Vec<_>>(),
+            _many => self.lanes.pools_in_use().collect(),
+        };
+        pools.into_iter().flat_map(|(name, pool)| {
             Class::ALL.into_iter().map(move |class| (name, class, pool.waiting[class as usize]))
         })
     }

@@ -88,6 +88,10 @@ impl<K: Clone + Eq + Hash, V> Slab<K, V> {
         &self.entry(id).0
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.ids.len()
+    }
+
     pub(super) fn values(&self) -> impl Iterator<Item = (&K, &V)> {
         self.entries.iter().flatten().map(|(key, value)| (key, value))
     }

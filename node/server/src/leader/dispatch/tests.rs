@@ -491,6 +491,25 @@ fn a_slot_that_is_free_again_is_not_said_to_be_in_use() {
 }
 
 #[test]
+fn of_thousands_of_pools_only_those_in_use_are_listed() {
+    let listed = |dispatch: &Dispatch| -> BTreeSet<String> {
+        dispatch.backlogs().map(|(pool, _, _)| pool.to_string()).collect()
+    };
+    let limits = PoolLimits { slots: Some(1), ..PoolLimits::default() };
+    let mut dispatch = Dispatch::new(BUDGET);
+    (0..IDLE_POOLS_SHOWN_MAX).for_each(|number| dispatch.set_pool(&number.to_string().into(), limits));
+    assert_eq!(listed(&dispatch).len(), IDLE_POOLS_SHOWN_MAX);
+
+    dispatch.set_pool(&"default".into(), limits);
+    assert!(listed(&dispatch).is_empty());
+    dispatch.offer(ReadyRun { need: need("7", "command"), ..run(1) }, Instant::now());
+    dispatch.join(SessionId(1), executor(1, "command"));
+    assert_eq!(listed(&dispatch), ["7", "default"].map(String::from).into());
+    dispatch.leave(SessionId(1));
+    assert_eq!(listed(&dispatch), ["7".to_owned()].into());
+}
+
+#[test]
 fn a_paused_pool_offers_nothing() {
     let now = Instant::now();
     let mut dispatch = with_executors(&[10]);
