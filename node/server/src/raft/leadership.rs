@@ -103,23 +103,24 @@ impl LeadershipWatch {
             if changed {
                 tracing::info!(node = self.config.node_id.0, "{leadership}");
             }
-            // A lease ends by time alone, so look again even if nothing changes. A follower counts its leader as silent
-            // only after three election timeouts, so it looks less often.
-            let beats = match leadership {
+            // A lease ends by time alone, so look again even if nothing changes: a leader when its lease would end. A
+            // follower counts its leader as silent only after three election timeouts, so it looks less often.
+            let beat = self.config.heartbeat_interval;
+            let pause = match leadership {
                 Leadership::Leader { .. } => {
                     self.say_who_is_silent(&mut silent);
-                    1
+                    self.lease_left().unwrap_or_default().clamp(beat, 3 * beat)
                 }
                 Leadership::Follower { leader: None } => {
                     self.say_who_is_away(&mut silent);
-                    1
+                    beat
                 }
                 Leadership::Follower { leader: Some(_) } => {
                     silent.forget();
-                    3
+                    3 * beat
                 }
             };
-            let look_again = tokio::time::timeout(self.config.heartbeat_interval * beats, changes.changed());
+            let look_again = tokio::time::timeout(pause, changes.changed());
             if let Ok(Err(_core_ended)) = look_again.await {
                 break;
             }
@@ -188,7 +189,7 @@ impl LeadershipWatch {
         let leading = Leadership::Leader { term: seen.term };
         let confirmed = if *self.published.borrow() == leading {
             // LEAD-2. The metrics may be behind on a busy machine: ask the quorum before giving up.
-            self.quorum_answered_within(self.config.election_timeout_max) || self.barrier().await
+            self.lease_left().is_some() || self.barrier().await
         } else {
             // LEAD-1.
             self.barrier().await && {
@@ -242,10 +243,10 @@ impl LeadershipWatch {
         say_who_is_back(&changes);
     }
 
-    fn quorum_answered_within(&self, bound: Duration) -> bool {
-        let metrics = self.raft.data_metrics();
-        let acked = metrics.borrow_watched().last_quorum_acked;
-        acked.is_some_and(|at| at.into_inner().elapsed() <= bound)
+    /// The time until no quorum has answered for so long that another leader may exist. `None` if that is so now.
+    fn lease_left(&self) -> Option<Duration> {
+        let acked = self.raft.data_metrics().borrow_watched().last_quorum_acked?;
+        self.config.election_timeout_max.checked_sub(acked.into_inner().elapsed())
     }
 }
 

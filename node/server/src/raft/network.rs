@@ -58,9 +58,12 @@ const SNAPSHOT_KEEP_ALIVE: Duration = Duration::from_secs(20);
 /// Shortest limit on the setup of a stream, however short the election timeout is.
 const SETUP_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 
-/// Longest wait of a commit for entries to go with (NET-5). A follower applies the log so much later, and nothing waits
-/// for it: reads ask the leader.
-const COMMIT_WAIT_MAX: Duration = Duration::from_millis(1);
+/// Longest wait of a commit for entries to go with (NET-5). It is longer than the pause between two commits of a steady
+/// load. A follower applies the log so much later, which only stale reads show.
+const COMMIT_WAIT_MAX: Duration = Duration::from_millis(20);
+/// Shortest silence before a ping on the lane of questions. Members ask each other for the time every second, so a
+/// connection that works needs no pings.
+const QUESTIONS_PING_AFTER: Duration = Duration::from_millis(1500);
 
 /// The purpose of a connection. Each has its own, because a snapshot or a long batch
 /// must not delay a heartbeat.
@@ -69,6 +72,7 @@ enum Lane {
     Log,
     Heartbeat,
     Snapshot,
+    Questions,
 }
 
 /// Creates connections to members. Clones share them.
@@ -120,10 +124,14 @@ impl Network {
             return Ok(channel.clone());
         }
         let keep_alive = match lane {
-            Lane::Log | Lane::Heartbeat => self.config.election_timeout_max.max(SETUP_TIMEOUT_MIN),
+            Lane::Log | Lane::Heartbeat | Lane::Questions => {
+                self.config.election_timeout_max.max(SETUP_TIMEOUT_MIN)
+            }
             Lane::Snapshot => SNAPSHOT_KEEP_ALIVE,
         };
-        let channel = self.config.dialer.channel(&endpoint(address, keep_alive)?);
+        let ping_after =
+            if lane == Lane::Questions { keep_alive.max(QUESTIONS_PING_AFTER) } else { keep_alive };
+        let channel = self.config.dialer.channel(&endpoint(address, ping_after, keep_alive)?);
         channels.insert((lane, address.to_owned()), channel.clone());
         Ok(channel)
     }
@@ -135,7 +143,7 @@ impl Network {
         timeout: Duration,
     ) -> Result<pb::IdentifyResponse, Status> {
         let channel =
-            self.channel(Lane::Heartbeat, address).map_err(|error| Status::unavailable(error.to_string()))?;
+            self.channel(Lane::Questions, address).map_err(|error| Status::unavailable(error.to_string()))?;
         let mut request = Request::new(pb::IdentifyRequest {});
         request.set_timeout(timeout);
         Ok(client(channel).identify(request).await?.into_inner())
@@ -149,7 +157,7 @@ impl Network {
         timeout: Duration,
     ) -> Result<pb::JoinResponse, Status> {
         let channel =
-            self.channel(Lane::Heartbeat, address).map_err(|error| Status::unavailable(error.to_string()))?;
+            self.channel(Lane::Questions, address).map_err(|error| Status::unavailable(error.to_string()))?;
         let mut request = Request::new(request);
         request.set_timeout(timeout);
         Ok(client(channel).join(request).await?.into_inner())
@@ -162,12 +170,16 @@ fn client(channel: Channel) -> RaftServiceClient<Channel> {
         .max_encoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-fn endpoint(address: &str, keep_alive: Duration) -> Result<Endpoint, tonic::transport::Error> {
+fn endpoint(
+    address: &str,
+    ping_after: Duration,
+    ping_timeout: Duration,
+) -> Result<Endpoint, tonic::transport::Error> {
     Ok(Endpoint::from_shared(format!("http://{address}"))?
         .connect_timeout(SETUP_TIMEOUT_MIN)
         .tcp_nodelay(true)
-        .http2_keep_alive_interval(keep_alive)
-        .keep_alive_timeout(keep_alive)
+        .http2_keep_alive_interval(ping_after)
+        .keep_alive_timeout(ping_timeout)
         .keep_alive_while_idle(true)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES))

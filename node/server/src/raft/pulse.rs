@@ -29,14 +29,17 @@ impl Pulse {
                 let now = changes.borrow_watched();
                 (now.vote.leader_id.term, now.state == ServerState::Leader)
             };
-            // The next look follows within another interval. So with the default timeouts the ticks are back before an
-            // election is due.
-            let hears_a_leader = self.heard.within(term, every * 3 / 2);
-            self.raft.runtime_config().tick(!leads && !hears_a_leader);
+            // No election is due before the shortest timeout has passed since the leader's last call.
+            let calm_for = self.heard.ago(term).filter(|_| !leads).and_then(|ago| {
+                self.config.election_timeout_min.checked_sub(ago).filter(|left| !left.is_zero())
+            });
+            self.raft.runtime_config().tick(!leads && calm_for.is_none());
             if leads && self.raft.trigger().heartbeat().await.is_err() {
                 return;
             }
-            if let Ok(Err(_core_ended)) = tokio::time::timeout(every, changes.changed()).await {
+            if let Ok(Err(_core_ended)) =
+                tokio::time::timeout(calm_for.unwrap_or(every), changes.changed()).await
+            {
                 return;
             }
         }

@@ -38,8 +38,13 @@ impl Heard {
 
     /// True if the leader of `term` called within `bound` (SILENCE-1).
     pub(super) fn within(&self, term: u64, bound: Duration) -> bool {
-        let last = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        last.is_some_and(|(of, at)| of == term && at.elapsed() <= bound)
+        self.ago(term).is_some_and(|ago| ago <= bound)
+    }
+
+    /// The time since the last call from the leader of `term`. `None` if there was none.
+    pub(super) fn ago(&self, term: u64) -> Option<Duration> {
+        let (of, at) = (*self.0.lock().unwrap_or_else(PoisonError::into_inner))?;
+        (of == term).then(|| at.elapsed())
     }
 }
 
