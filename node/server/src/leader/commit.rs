@@ -20,6 +20,7 @@ use super::dispatch_loop::Event;
 use super::endings::{self, Ended, RunNames};
 use super::session::Outbox;
 use super::{Shared, pace};
+use crate::raft::Haste;
 
 /// Approximate bytes of output in one log entry of completions. An entry must always
 /// fit a message between nodes.
@@ -60,7 +61,7 @@ pub(super) async fn run_begins(
 ) {
     let mut taken = Vec::new();
     while batches.recv_many(&mut taken, TAKEN_MAX).await > 0 {
-        let pace = pace::Commit::begin(pace::BEGINS_APART);
+        let pace = pace::BEGINS.begin();
         let size = taken.iter().map(|batch| batch.begins.len()).sum();
         let max = shared.limits.begin_batch_max;
         for batch in split(std::mem::take(&mut taken), max, |batch| batch.begins.len()) {
@@ -153,12 +154,13 @@ pub(super) async fn run_completions(
 ) {
     let mut taken = Vec::new();
     while batches.recv_many(&mut taken, TAKEN_MAX).await > 0 {
-        let pace = pace::Commit::begin(pace::COMPLETIONS_APART);
-        let size = taken.iter().map(|batch| batch.completions.len()).sum();
+        let pace = pace::COMPLETIONS.begin();
+        let runs: Vec<_> = taken.iter().flat_map(|batch| &batch.completions).map(|ended| ended.run).collect();
+        let haste = shared.replica.read(|state| pace::haste_of_completions(state, shared.clock.now(), &runs));
         let max = shared.limits.complete_batch_max;
         for batch in split(std::mem::take(&mut taken), max, |batch| batch.completions.len()) {
             for batch in split(batch, ENTRY_BYTES_MAX, CompletionBatch::weight_bytes) {
-                commit_completions(&shared, batch).await;
+                commit_completions(&shared, batch, haste).await;
                 // Wake the dispatcher even if the commit failed. A run that waits for a slot must
                 // not wait for the next completion.
                 if events.send(Event::Completed).await.is_err() {
@@ -166,11 +168,11 @@ pub(super) async fn run_completions(
                 }
             }
         }
-        pace.rest(size).await;
+        pace.rest(runs.len()).await;
     }
 }
 
-async fn commit_completions(shared: &Shared, batch: Vec<CompletionBatch>) {
+async fn commit_completions(shared: &Shared, batch: Vec<CompletionBatch>, haste: Haste) {
     let now = shared.clock.now();
     let is_dated = shared.replica.read(State::knows_level_6);
     let dated = |batch: CompletionBatch| {
@@ -188,7 +190,7 @@ async fn commit_completions(shared: &Shared, batch: Vec<CompletionBatch>) {
     let what = |completion: &Completion| (completion.run, completion.token, now.minus(completion.ended_ago));
     let whats: Vec<_> = all.iter().map(what).collect();
     let command = Command { now, request: None, note: None, action: Action::Complete(all) };
-    let Some(Outcome::Completed(results)) = shared.propose("complete", &command).await else {
+    let Some(Outcome::Completed(results)) = shared.propose_with("complete", &command, haste).await else {
         outboxes.iter().for_each(Outbox::end);
         return;
     };

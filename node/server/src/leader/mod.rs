@@ -48,7 +48,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::clock::SharedClock;
 use crate::metrics::Metrics;
-use crate::raft::{Leadership, Replica};
+use crate::raft::{Haste, Leadership, Replica};
 use crate::timings::Timings;
 use crate::traces::Traces;
 
@@ -136,9 +136,14 @@ impl Shared {
     /// Proposes a command of the leader itself. Returns `None` if it was not committed: the caller's next
     /// round decides anew from the ledger.
     async fn propose(&self, what: &'static str, command: &Command) -> Option<Outcome> {
+        self.propose_with(what, command, Haste::AtOnce).await
+    }
+
+    /// Proposes a command that may wait for others. The time of a commit is only measured without such a wait.
+    async fn propose_with(&self, what: &'static str, command: &Command, haste: Haste) -> Option<Outcome> {
         let proposed_at = Instant::now();
-        let proposed = self.replica.propose(command).await;
-        if proposed.is_ok() {
+        let proposed = self.replica.propose_with(command, haste).await;
+        if proposed.is_ok() && haste == Haste::AtOnce {
             self.metrics.commit_seconds.observe(proposed_at.elapsed().as_secs_f64());
         }
         match proposed {

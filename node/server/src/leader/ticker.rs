@@ -86,7 +86,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
         let (due, next) = shared.replica.read(|state| collect(state, timings, now, batch, &mut faulty));
         let is_full = due.len() == batch;
         if !due.is_empty() {
-            let pace = pace::Commit::begin(pace::FIRES_APART);
+            let pace = pace::FIRES.begin();
             let size = due.len();
             let groups = compute(timings, due, now, batch_max, &mut faulty);
             if !groups.is_empty() && !propose(&shared, now, groups).await {

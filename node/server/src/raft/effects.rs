@@ -15,8 +15,8 @@ pub struct Effects {
 }
 
 impl Effects {
-    /// Starts collecting, with an empty list. Call it before scanning `State::ready`: a run that becomes
-    /// ready during the scan is then found twice rather than never.
+    /// Starts collecting, with an empty list. Call it before scanning ready runs and limits: a change
+    /// during the scan is then found twice rather than never.
     pub fn start(&self) {
         let mut effects = self.lock();
         effects.clear();

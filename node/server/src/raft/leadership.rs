@@ -103,8 +103,8 @@ impl LeadershipWatch {
             if changed {
                 tracing::info!(node = self.config.node_id.0, "{leadership}");
             }
-            // A lease ends by time alone, so look again even if nothing changes: a leader when its lease would end. A
-            // follower counts its leader as silent only after three election timeouts, so it looks less often.
+            // A lease ends by time alone, so look again even if nothing changes: every third heartbeat, and more often
+            // when the lease is about to end or there is no leader.
             let beat = self.config.heartbeat_interval;
             let pause = match leadership {
                 Leadership::Leader { .. } => {

@@ -58,9 +58,11 @@ const SNAPSHOT_KEEP_ALIVE: Duration = Duration::from_secs(20);
 /// Shortest limit on the setup of a stream, however short the election timeout is.
 const SETUP_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 
-/// Longest wait of a commit for entries to go with (NET-5). It is longer than the pause between two commits of a steady
-/// load. A follower applies the log so much later, which only stale reads show.
-const COMMIT_WAIT_MAX: Duration = Duration::from_millis(20);
+/// Wait of a commit for entries to go with (NET-5). A follower applies the log so much later.
+const COMMIT_WAIT: Duration = Duration::from_millis(1);
+/// That wait while entries follow each other within this time. It is longer than the pause between two writes of a steady
+/// load.
+const BUSY_COMMIT_WAIT: Duration = Duration::from_millis(20);
 /// Shortest silence before a ping on the lane of questions. Members ask each other for the time every second, so a
 /// connection that works needs no pings.
 const QUESTIONS_PING_AFTER: Duration = Duration::from_millis(1500);
@@ -352,15 +354,21 @@ impl NetStreamAppend<TypeConfig> for Connection {
 fn with_commits(
     requests: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin + Send,
 ) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send {
-    stream::unfold(requests.fuse(), |mut requests| async move {
+    let start = (requests.fuse(), None::<Instant>, COMMIT_WAIT);
+    stream::unfold(start, |(mut requests, mut entries_at, mut wait)| async move {
         let mut next = requests.next().await?;
-        let until = Instant::now() + COMMIT_WAIT_MAX;
+        let until = Instant::now() + wait;
         while next.entries.is_empty()
             && let Ok(Some(newer)) = timeout_at(until, requests.next()).await
         {
             next = newer;
         }
-        Some((next, requests))
+        if !next.entries.is_empty() {
+            let is_busy =
+                entries_at.replace(Instant::now()).is_some_and(|at| at.elapsed() < BUSY_COMMIT_WAIT);
+            wait = if is_busy { BUSY_COMMIT_WAIT } else { COMMIT_WAIT };
+        }
+        Some((next, (requests, entries_at, wait)))
     })
 }
 
@@ -528,6 +536,23 @@ mod tests {
         assert_eq!([next().await, next().await, next().await], [Some(1), Some(2), Some(0)]);
         drop(sender);
         assert_eq!(next().await, None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn net_5_a_commit_waits_long_only_on_a_busy_stream() {
+        let (sender, requests) = tokio::sync::mpsc::unbounded_channel();
+        let requests = tokio_stream::wrappers::UnboundedReceiverStream::new(requests);
+        let mut sent = Box::pin(with_commits(requests));
+        let mut wait_of = async |previous, count| {
+            let start = Instant::now();
+            sender.send(request(previous, count)).unwrap();
+            sent.next().await.unwrap();
+            start.elapsed()
+        };
+        for (index, wait) in (0..).zip([COMMIT_WAIT, BUSY_COMMIT_WAIT, COMMIT_WAIT]) {
+            assert_eq!(wait_of(index, 1).await, Duration::ZERO, "entries never wait");
+            assert_eq!(wait_of(index + 1, 0).await, wait);
+        }
     }
 
     #[tokio::test]

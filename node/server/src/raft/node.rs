@@ -133,7 +133,8 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
     });
     let (published, leadership) = watch::channel(Leadership::Follower { leader: None });
     let (barriers, asked) = mpsc::channel(BARRIERS_WAITING_MAX);
-    let (proposals, waiting) = mpsc::channel(proposer::WAITING_MAX);
+    let (own_proposals, of_leader) = mpsc::channel(proposer::WAITING_MAX);
+    let (proposals, of_callers) = mpsc::channel(proposer::WAITING_MAX);
     let answers = Answers::default();
     let belongs = Belongs::from_the_start(&config);
     let inner = Arc::new(Inner {
@@ -148,6 +149,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
         answers: answers.clone(),
         faults: faults.clone(),
         belongs: belongs.clone(),
+        own_proposals,
         proposals,
         barriers,
         stopping: CancellationToken::new(),
@@ -198,7 +200,8 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
     running.spawn(until(stopping.clone(), Box::pin(joining::serve(replica.clone(), asked_to_join))));
     running.spawn(until(stopping.clone(), Box::pin(checkpointer.run())));
     running.spawn(until(stopping.clone(), Box::pin(packer)));
-    running.spawn(until(stopping.clone(), Box::pin(proposer::run(inner.raft.clone(), waiting))));
+    running
+        .spawn(until(stopping.clone(), Box::pin(proposer::run(inner.raft.clone(), of_leader, of_callers))));
     running.spawn(until(stopping, Box::pin(inner.clone().serve_barriers(asked))));
     running.spawn(Box::pin(pulse.run()));
     running.spawn(Box::pin(watch.run()));

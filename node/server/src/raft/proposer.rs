@@ -1,22 +1,22 @@
 //! Writes commands that are proposed at the same time into the log together.
 //!
 //! ```text
-//!   propose_together ──► waiting ──► all that wait, up to a limit ──► one write, one message per follower
-//!                           ▲                    │
-//!                           └── meanwhile the next ones gather
+//!   propose ───────────► of the leader ──┐
+//!   propose_together ──► of callers ─────┴─► gathered, up to a limit ──► one write, one message per follower
 //! ```
 //! Adjacent edits of schedules form a group, which is one entry of the log. Consensus and the log have a cost
 //! per entry, and the edits share it.
 //!
 //! - PROPOSE-1 a proposal that was taken gets an answer. If the node ends first, the answer is
 //!   dropped and the outcome is unknown.
+//! - PROPOSE-2 a proposal waits for others only as its [`Haste`] allows. Each queue keeps its order.
+//! - PROPOSE-3 the leader's own proposals are taken before those of callers.
 //! - GROUP-1 no two commands of an entry are about one schedule. The revision of a schedule is the log index
 //!   of its last edit, so two edits need two entries.
 //! - GROUP-2 an entry of several commands has the effect of one entry for each, one after the other. A
 //!   rejected command does not keep the others from being applied.
 
 use std::collections::HashSet;
-use std::future::pending;
 
 use belfry_core::{Applied, ScheduleKey};
 use bytes::Bytes;
@@ -24,13 +24,17 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use openraft::errors::ClientWriteError;
 use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep_until};
 
 use super::types::{LogId, Proposal, Raft, TypeConfig};
 
-/// Proposals that may wait. Further callers wait for a place.
+/// Proposals that may wait in a queue. Further callers wait for a place.
 pub(super) const WAITING_MAX: usize = 1024;
 /// Proposals taken and written at once. openraft sends up to 300 entries in a message.
 const TAKEN_MAX: usize = 256;
+/// The number from which proposals do not wait for others: the cost of a write is small beside theirs.
+const GATHERED_MAX: usize = 128;
+const _: () = assert!(GATHERED_MAX <= TAKEN_MAX);
 /// Bytes of commands in one entry, unless a single command has more. An entry is
 /// read, sent and written as a whole.
 const GROUP_BYTES_MAX: usize = 256 << 10;
@@ -41,6 +45,18 @@ const GROUP_COMMANDS_MAX: usize = 32;
 /// The position and the result of a command, or the reason why it is not known to be written.
 pub(super) type Written = Result<(LogId, Applied), ClientWriteError<TypeConfig>>;
 
+/// The time at which a proposal is written. A write costs every node a sync and a message, however much it carries, so
+/// all proposals that wait go with the first one that cannot.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Haste {
+    /// Write it without a wait.
+    AtOnce,
+    /// Write it once no write is under way, and at this time at the latest.
+    AfterWrites(Instant),
+    /// Write it with another proposal, and at this time at the latest.
+    WithOthers(Instant),
+}
+
 /// A proposal that waits for the next write.
 #[derive(Debug)]
 pub(super) struct Waiting {
@@ -48,6 +64,8 @@ pub(super) struct Waiting {
     pub(super) command: Bytes,
     /// The schedule that the command edits. `None` if it does anything else.
     pub(super) edited: Option<ScheduleKey>,
+    /// The time at which it is written.
+    pub(super) haste: Haste,
     /// The position of the command among those of its caller, from 0 on.
     pub(super) number: usize,
     /// Takes the result to the caller.
@@ -58,20 +76,26 @@ pub(super) struct Waiting {
 pub(super) type Answer = mpsc::UnboundedSender<(usize, Written)>;
 
 /// Hands groups to consensus until the node stops.
-pub(super) async fn run(raft: Raft, mut waiting: mpsc::Receiver<Waiting>) {
+pub(super) async fn run(
+    raft: Raft,
+    mut of_leader: mpsc::Receiver<Waiting>,
+    mut of_callers: mpsc::Receiver<Waiting>,
+) {
     let mut taken = Vec::with_capacity(TAKEN_MAX);
     let mut under_way = FuturesUnordered::new();
+    let mut until = None;
     loop {
-        let answered = async {
-            match under_way.next().await {
-                Some(()) => (),
-                None => pending().await,
-            }
-        };
+        let room = TAKEN_MAX - taken.len();
         tokio::select! {
             biased;
-            () = answered => continue,
-            count = waiting.recv_many(&mut taken, TAKEN_MAX) => if count == 0 { return },
+            Some(()) = under_way.next() => {}
+            Some(own) = of_leader.recv() => taken.push(own),
+            count = of_callers.recv_many(&mut taken, room) => if count == 0 { return },
+            () = async { sleep_until(until.unwrap_or_else(Instant::now)).await }, if until.is_some() => {}
+        }
+        until = wait_until(&taken, !under_way.is_empty()).filter(|until| *until > Instant::now());
+        if until.is_some() || taken.is_empty() {
+            continue;
         }
         let (proposals, answers): (Vec<_>, Vec<_>) = groups(taken.drain(..))
             .into_iter()
@@ -93,6 +117,19 @@ pub(super) async fn run(raft: Raft, mut waiting: mpsc::Receiver<Waiting>) {
             }
         });
     }
+}
+
+/// The time until which these proposals wait for more. `None` if they are to be written now (PROPOSE-2).
+fn wait_until(taken: &[Waiting], is_writing: bool) -> Option<Instant> {
+    if taken.len() >= GATHERED_MAX {
+        return None;
+    }
+    let until = |waiting: &Waiting| match waiting.haste {
+        Haste::AtOnce => None,
+        Haste::AfterWrites(latest) => is_writing.then_some(latest),
+        Haste::WithOthers(latest) => Some(latest),
+    };
+    taken.iter().map(until).min().flatten()
 }
 
 fn answer(answers: Vec<(usize, Answer)>, id: LogId, applied: Vec<Applied>) {
@@ -153,12 +190,34 @@ mod tests {
 
     fn waiting(edited: Option<&str>, bytes: usize) -> Waiting {
         let (answer, _) = mpsc::unbounded_channel();
-        Waiting { command: vec![0; bytes].into(), edited: edited.map(key), number: 0, answer }
+        Waiting {
+            command: vec![0; bytes].into(),
+            edited: edited.map(key),
+            haste: Haste::AtOnce,
+            number: 0,
+            answer,
+        }
     }
 
     fn sizes(all: &[(Option<&str>, usize)]) -> Vec<usize> {
         let groups = groups(all.iter().map(|(edited, bytes)| waiting(*edited, *bytes)));
         groups.into_iter().map(|group| group.commands.len()).collect()
+    }
+
+    #[test]
+    fn propose_2_proposals_go_with_the_most_urgent_one() {
+        use Haste::{AfterWrites, AtOnce, WithOthers};
+        let until = |all: &[Haste], is_writing| {
+            let taken: Vec<_> = all.iter().map(|&haste| Waiting { haste, ..waiting(None, 1) }).collect();
+            wait_until(&taken, is_writing)
+        };
+        let soon = Instant::now();
+        let later = soon + std::time::Duration::from_millis(1);
+        assert_eq!(until(&[WithOthers(later)], false), Some(later));
+        assert_eq!(until(&[WithOthers(later), AtOnce], true), None);
+        assert_eq!(until(&[WithOthers(later), AfterWrites(soon)], true), Some(soon));
+        assert_eq!(until(&[WithOthers(later), AfterWrites(soon)], false), None);
+        assert_eq!(until(&[AfterWrites(later); GATHERED_MAX], true), None, "enough have gathered");
     }
 
     #[test]

@@ -25,16 +25,19 @@ use super::leadership::{Leadership, best_successor};
 use super::log::RaftLog;
 use super::machine::Shared;
 use super::network::Network;
-use super::proposer::{WAITING_MAX, Waiting};
+use super::proposer::{Haste, WAITING_MAX, Waiting};
 use super::silence::Answers;
 use super::status::{self, RaftStatus};
-use super::types::{LogId, Proposal, Raft, TypeConfig};
+use super::types::{LogId, Raft, TypeConfig};
 use super::{Member, NodeId};
 use crate::clock::Reading;
 use crate::codec::{CommandEncoder, encode_command};
 
 /// Longest wait for a member to identify itself.
 pub(super) const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(1);
+/// Longest wait of a caller's command for the write before it: the time of a write on busy machines in one data centre.
+/// Over a longer distance, writes overlap.
+const EDIT_WAIT_MAX: Duration = Duration::from_millis(5);
 /// Tries of one handover.
 const TRANSFER_TRIES: u32 = 3;
 /// Read barriers that may wait. Further callers wait for a place.
@@ -59,6 +62,8 @@ pub(super) struct Inner {
     pub(super) answers: Answers,
     pub(super) faults: Faults,
     pub(super) belongs: Belongs,
+    /// The queue of the leader's own proposals (PROPOSE-3).
+    pub(super) own_proposals: mpsc::Sender<Waiting>,
     pub(super) proposals: mpsc::Sender<Waiting>,
     pub(super) barriers: mpsc::Sender<oneshot::Sender<Result<(), ProposeError>>>,
     pub(super) stopping: CancellationToken,
@@ -173,21 +178,20 @@ impl Replica {
     /// Proposes a command and waits until it is committed and applied here. A
     /// rejection is part of the result.
     pub async fn propose(&self, command: &Command) -> Result<(LogPosition, Applied), ProposeError> {
-        let proposal = Proposal::new(self.admit(encode_command(command))?);
-        let write = self.inner.raft.client_write(proposal);
-        let written = tokio::time::timeout(self.inner.config.propose_timeout, write).await;
-        match written.map_err(|_elapsed| ProposeError::OutcomeUnknown)? {
-            Ok(response) => {
-                let applied = response.data.into_iter().next();
-                Ok((
-                    position(response.log_id),
-                    applied.expect("a command is answered with what became of it"),
-                ))
-            }
-            Err(RaftError::APIError(error)) => Err(self.not_written(error)),
-            // The core may have sent the command before it ended.
-            Err(RaftError::Fatal(_)) => Err(ProposeError::OutcomeUnknown),
-        }
+        self.propose_with(command, Haste::AtOnce).await
+    }
+
+    /// Proposes a command as [`Replica::propose`] does. It may wait for others to share a write with.
+    pub async fn propose_with(
+        &self,
+        command: &Command,
+        haste: Haste,
+    ) -> Result<(LogPosition, Applied), ProposeError> {
+        let alone = Prepared { command: self.admit(encode_command(command))?, edited: None };
+        self.write(&self.inner.own_proposals, vec![alone], haste)
+            .await
+            .pop()
+            .expect("each command has a result")
     }
 
     /// Encodes a command that will be proposed together with others. A caller with several commands uses one
@@ -204,16 +208,25 @@ impl Replica {
         &self,
         commands: Vec<Prepared>,
     ) -> Vec<Result<(LogPosition, Applied), ProposeError>> {
+        self.write(&self.inner.proposals, commands, Haste::AfterWrites(Instant::now() + EDIT_WAIT_MAX)).await
+    }
+
+    async fn write(
+        &self,
+        queue: &mpsc::Sender<Waiting>,
+        commands: Vec<Prepared>,
+        haste: Haste,
+    ) -> Vec<Result<(LogPosition, Applied), ProposeError>> {
         // PROPOSE-1
         let mut results = vec![Err(ProposeError::OutcomeUnknown); commands.len()];
         let (answer, mut answers) = mpsc::unbounded_channel();
         let write = async {
-            let Ok(places) = self.inner.proposals.reserve_many(commands.len()).await else {
+            let Ok(places) = queue.reserve_many(commands.len()).await else {
                 results.fill(Err(ProposeError::Stopped));
                 return;
             };
             for (number, (place, Prepared { command, edited })) in places.zip(commands).enumerate() {
-                place.send(Waiting { command, edited, number, answer: answer.clone() });
+                place.send(Waiting { command, edited, haste, number, answer: answer.clone() });
             }
             drop(answer);
             while let Some((number, written)) = answers.recv().await {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use belfry_core::{Action, Applied, Effect, LogPosition, Outcome, Rejection};
 
-use super::super::{Leadership, ProposeError, RaftConfig, Role};
+use super::super::{Haste, Leadership, ProposeError, RaftConfig, Role};
 use super::cluster::{Cluster, has, reached};
 use super::site::Disk;
 use super::{command, create, eventually, key, until};
@@ -34,6 +34,23 @@ async fn what_is_acknowledged_survives_the_leader() {
     let clusters: Vec<_> =
         cluster.living().iter().map(|(_, replica)| replica.cluster_id().unwrap()).collect();
     assert!(clusters.windows(2).all(|pair| pair[0] == pair[1]), "{clusters:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn propose_2_a_proposal_that_waits_goes_with_the_next_one_or_at_its_time() {
+    let cluster = Cluster::start([Disk::real(1)]).await;
+    let (_, leader) = cluster.leader().await;
+    let within = |time| Haste::WithOthers(tokio::time::Instant::now() + time);
+    let (first, second, alone) = (create("first"), create("second"), create("alone"));
+
+    let mut waiting = Box::pin(leader.propose_with(&first, within(Duration::from_secs(3600))));
+    assert!(futures_util::poll!(&mut waiting).is_pending());
+    eventually("a read barrier", leader.read_barrier()).await.unwrap();
+    assert!(!has(&leader, "first"));
+    let (at, _) = eventually("the next proposal", leader.propose(&second)).await.unwrap();
+    assert_eq!(eventually("the one that waited", waiting).await.unwrap().0.index, at.index - 1);
+
+    eventually("its time", leader.propose_with(&alone, within(Duration::from_millis(5)))).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
