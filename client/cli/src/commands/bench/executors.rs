@@ -2,13 +2,14 @@
 //! record.
 
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use belfry_executor::{COMMAND, CommandHandler};
-use belfry_sdk::executor::{ExecutorError, Handler, Outcome, RunContext, Summary};
+use belfry_sdk::executor::{ExecutorError, Handler, Outcome, Probe, RunContext, Summary};
 use belfry_sdk::pb;
 use clap::ValueEnum;
 use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::record::Record;
@@ -21,6 +22,10 @@ const NOOP: &str = "bench";
 const NOOP_SLOTS: u32 = 4096;
 /// Slots for processes by default. Here the machine is the limit, so a few more than it has cores are enough.
 const COMMAND_SLOTS: u32 = 16;
+/// Longest wait for the executors to connect. A thousand of them take some seconds.
+const CONNECT_WITHIN: Duration = Duration::from_secs(10);
+/// Interval between two looks at their connections.
+const CONNECT_LOOK: Duration = Duration::from_millis(10);
 
 /// The work of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -63,12 +68,13 @@ pub(super) struct Crew {
 pub(super) struct Executors {
     shutdown: CancellationToken,
     running: Vec<JoinHandle<Result<Summary, ExecutorError>>>,
+    probes: Vec<Probe>,
 }
 
 impl Executors {
     pub(super) fn start(site: &Site, crew: Crew, record: &Arc<Record>) -> Result<Self, Failure> {
         let shutdown = CancellationToken::new();
-        let mut executors = Self { shutdown: shutdown.clone(), running: Vec::new() };
+        let mut executors = Self { shutdown: shutdown.clone(), running: Vec::new(), probes: Vec::new() };
         for number in 1..=crew.executors {
             let builder = site
                 .executor()
@@ -83,9 +89,21 @@ impl Executors {
                 }
             };
             let executor = builder.build().map_err(|error| Failure::usage(error.to_string()))?;
+            executors.probes.push(executor.probe());
             executors.running.push(tokio::spawn(executor.run(shutdown.clone().cancelled_owned())));
         }
         Ok(executors)
+    }
+
+    /// Waits until all executors are connected, one has ended, or [`CONNECT_WITHIN`] has passed.
+    pub(super) async fn settle(&self) {
+        let until = Instant::now() + CONNECT_WITHIN;
+        while !self.probes.iter().all(Probe::is_connected)
+            && !self.running.iter().any(JoinHandle::is_finished)
+            && Instant::now() < until
+        {
+            sleep(CONNECT_LOOK).await;
+        }
     }
 
     /// Waits until an executor ends by itself, which is a failure.

@@ -107,6 +107,10 @@ pub(super) async fn carry_out<F: Future<Output = Result<(), Failure>>>(
     let record = Arc::new(Record::new(shape.schedules * shape.instants));
     let crew = Crew { executors: args.executors, slots: args.slots, handler: args.handler };
     let mut executors = Executors::start(site, crew, &record)?;
+    if args.at.is_none() {
+        // The first instant follows from the speed of some creations, which connecting executors would slow down.
+        executors.settle().await;
+    }
     let (plan, creation) = prepare(site, args, shape).await?;
 
     rest_until(plan.first_ms, MEASURED_BEFORE).await;
