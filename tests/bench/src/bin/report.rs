@@ -18,7 +18,7 @@ use belfry_bench::scenarios::{
 };
 use belfry_tests::binary;
 use belfry_tests::cluster::Cluster;
-use clap::Parser;
+use clap::{Parser, ValueEnum};
 
 /// Nodes of a cluster: as many as most have.
 const NODES: u64 = 3;
@@ -60,8 +60,8 @@ struct Options {
     only: Vec<Group>,
 }
 
-/// The measurements that share a cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+/// The measurements that share a cluster, in the order of the page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Group {
     Storm,
     Tenants,
@@ -72,6 +72,7 @@ enum Group {
     Change,
     Growth,
     History,
+    Tenfold,
     Idle,
     ColdStart,
 }
@@ -88,8 +89,10 @@ async fn main() -> anyhow::Result<()> {
         sizes: if options.quick { "quick".into() } else { "full".into() },
         ..Report::default()
     };
-    use Group::{Beside, Change, ColdStart, Crud, Failover, Growth, History, Idle, Steady, Storm, Tenants};
-    for group in [Storm, Tenants, Beside, Steady, Crud, Failover, Change, Growth, History, Idle, ColdStart] {
+    use Group::{
+        Beside, Change, ColdStart, Crud, Failover, Growth, History, Idle, Steady, Storm, Tenants, Tenfold,
+    };
+    for &group in Group::value_variants() {
         if !options.only.is_empty() && !options.only.contains(&group) {
             continue;
         }
@@ -107,6 +110,7 @@ async fn main() -> anyhow::Result<()> {
             Change => changes(&cluster, &sizes, rows).await?,
             Growth => growth(&cluster, &sizes, rows).await?,
             History => history(&cluster, &sizes, rows).await?,
+            Tenfold => tenfold(&mut cluster, &sizes, rows).await?,
             Idle => idle(&cluster, &sizes, rows).await?,
             ColdStart => cold(&mut cluster, &sizes, rows).await?,
         }
@@ -468,6 +472,30 @@ async fn history(cluster: &Cluster, sizes: &Sizes, rows: &mut Vec<Row>) -> anyho
     }
     let [first, .., last] = DAYS;
     rows.push(growth.row(&format!("storm of {due} beside {last} days of history by {first}")));
+    Ok(())
+}
+
+/// Compares the cost of some things with that of ten times as many, in turn, each time on a new cluster.
+async fn tenfold(cluster: &mut Cluster, sizes: &Sizes, rows: &mut Vec<Row>) -> anyhow::Result<()> {
+    for id in 1..=NODES {
+        cluster.stop_node(id).await?;
+    }
+    for &(thing, few) in &sizes.tenfold {
+        let (mut costs, mut problem) = ([1, few, 10 * few].map(|count| (count, Vec::new())), None);
+        for _ in 0..REPEATS {
+            for (count, costs) in &mut costs {
+                match thing.cost(*count, start("").await?, NODES).await {
+                    Ok(cost) => costs.push(cost),
+                    Err(error) => problem = Some(format!("{error:#}")),
+                }
+            }
+        }
+        // The cost of a single one is that of starting and stopping, which would make the ratio look better.
+        let [one, of_few, of_many] = costs.map(|(_, costs)| median(&costs));
+        let ratio = || Some((of_many? - one?) / (of_few? - one?));
+        let name = format!("{} {} by {few}", 10 * few, thing.plural());
+        rows.push(computed(&name, "CPU of all", ("x", Asked::AtMost(11.0)), (ratio(), &problem)));
+    }
     Ok(())
 }
 

@@ -6,11 +6,23 @@ mod cold_start;
 mod instant;
 mod kill;
 mod tenants;
+mod tenfold;
 
 pub use bench::{Bench, Figures, Interval};
 pub use cold_start::{ColdStart, cold_start, restart};
 pub use kill::{Kill, kill_the_leader};
 pub use tenants::{Tenants, storm_beside_others};
+pub use tenfold::Thing;
+
+/// The smaller numbers of things in a comparison with ten times as many. Each costs about a second of CPU.
+const TENFOLD: [(Thing, u64); 6] = [
+    (Thing::Schedule, 10_000),
+    (Thing::Executor, 100),
+    (Thing::Namespace, 1_000),
+    (Thing::Calendar, 1_000),
+    (Thing::Pool, 1_000),
+    (Thing::Line, 5_000),
+];
 
 /// The sizes of all scenarios.
 #[derive(Clone, Debug)]
@@ -45,6 +57,8 @@ pub struct Sizes {
     pub growth_storm: u64,
     /// Rows that one day leaves in the ledger: more than the storm itself leaves.
     pub history_day: u64,
+    /// Things whose cost is compared with that of ten times as many, and their number.
+    pub tenfold: Vec<(Thing, u64)>,
 }
 
 impl Sizes {
@@ -67,6 +81,7 @@ impl Sizes {
             growth_storm: 10_000,
             // Thirty days have nine tenths of the rows that the ledger keeps.
             history_day: 30_000,
+            tenfold: TENFOLD.to_vec(),
         }
     }
 
@@ -89,6 +104,7 @@ impl Sizes {
             growth: vec![0, 1_000, 5_000],
             growth_storm: 1_000,
             history_day: 2_000,
+            tenfold: TENFOLD.map(|(thing, few)| (thing, few / 10)).to_vec(),
         }
     }
 }

@@ -1,0 +1,115 @@
+//! Measures the CPU that a number of things costs, so that ten times as many can be compared with it.
+
+use std::path::Path;
+
+use anyhow::Context as _;
+use belfry_tests::cluster::Cluster;
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeValLike as _;
+
+/// Runs for each executor of a storm. It has one slot, so that a run takes the same messages however many executors share
+/// the storm.
+const RUNS_OF_AN_EXECUTOR: u64 = 30;
+
+/// A kind of thing of which a cluster may have many.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Thing {
+    /// A schedule that is created, runs once, has its row read, and is deleted.
+    Schedule,
+    /// An executor that connects, takes its part of a storm, and leaves.
+    Executor,
+    /// A namespace with limits, and a schedule in it.
+    Namespace,
+    /// A calendar, and a schedule that uses it.
+    Calendar,
+    /// A pool with limits, and a schedule that uses it.
+    Pool,
+    /// A line of a crontab that is imported.
+    Line,
+}
+
+impl Thing {
+    /// The name of many of them.
+    pub fn plural(self) -> &'static str {
+        match self {
+            Self::Schedule => "schedules with their rows",
+            Self::Executor => "executors",
+            Self::Namespace => "namespaces",
+            Self::Calendar => "calendars",
+            Self::Pool => "pools",
+            Self::Line => "lines of an import",
+        }
+    }
+
+    /// The seconds of CPU that the command line and the nodes spend on `count` of these.
+    ///
+    /// The nodes are stopped at the end, so that the cost always has the checkpoint of all changes.
+    pub async fn cost(self, count: u64, mut cluster: Cluster, nodes: u64) -> anyhow::Result<f64> {
+        let nodes: Vec<_> = (1..=nodes).collect();
+        let arguments = self.prepare(count, &cluster.folder().join("input"))?;
+        let mut before = cpu_of_ended_children()?;
+        for id in &nodes {
+            before += cluster.metric(*id, "process_cpu_seconds_total").await.context("a node is silent")?;
+        }
+        cluster.cli(&nodes, &arguments.iter().map(String::as_str).collect::<Vec<_>>()).await?.ok()?;
+        for id in &nodes {
+            cluster.stop_node(*id).await?;
+        }
+        let cost = cpu_of_ended_children()? - before;
+        eprintln!("   {cost:.2} s of CPU for {count} {}", self.plural());
+        Ok(cost)
+    }
+
+    /// Returns the arguments of the command that makes `count` of these. Writes `file` if the command reads one.
+    fn prepare(self, count: u64, file: &Path) -> std::io::Result<Vec<String>> {
+        let words = |line: &str| line.split(' ').map(str::to_owned).collect::<Vec<_>>();
+        let reading = |command: &str, entry: &dyn Fn(u64) -> String| {
+            std::fs::write(file, (0..count).map(entry).collect::<String>())?;
+            Ok([words(command), vec![file.display().to_string()]].concat())
+        };
+        match self {
+            Self::Schedule => Ok(words(&format!("bench storm --due {count}"))),
+            Self::Executor => {
+                let due = count * RUNS_OF_AN_EXECUTOR;
+                Ok(words(&format!("bench storm --due {due} --executors {count} --slots 1")))
+            }
+            Self::Namespace => reading("apply --file", &|number| {
+                let namespace = format!("---\nkind: Namespace\nname: n{number}\nrunning_max: 2\n");
+                namespace + &schedule(number, &format!("namespace: n{number}"), "")
+            }),
+            Self::Calendar => reading("apply --file", &|number| {
+                let calendar = format!("---\nkind: Calendar\nname: c{number}\ndays: ['*-12-25']\n");
+                calendar
+                    + &schedule(number, "", &format!("calendars: [{{calendar: c{number}, mode: EXCLUDE}}]"))
+            }),
+            Self::Pool => reading("apply --file", &|number| {
+                let pool = format!("---\nkind: Pool\nname: p{number}\nslots: 2\n");
+                pool + &schedule(number, &format!("pool: p{number}"), "")
+            }),
+            Self::Line => reading("import crontab --tz UTC --apply", &|number| {
+                format!("{} 3 1 1 * /bin/echo {number}\n", number % 60)
+            }),
+        }
+    }
+}
+
+/// The document of a schedule that is due once a year, with a further field of its own and one of its timing.
+fn schedule(number: u64, field: &str, of_timing: &str) -> String {
+    format!(
+        "---
+kind: Schedule
+name: s{number}
+{field}
+target: {{command: {{argv: [/bin/true]}}}}
+timing:
+  include: [{{cron: {{expression: 0 3 1 1 *}}}}]
+  {of_timing}
+"
+    )
+}
+
+/// Seconds of CPU of the child processes that have ended and were waited for.
+fn cpu_of_ended_children() -> nix::Result<f64> {
+    let usage = getrusage(UsageWho::RUSAGE_CHILDREN)?;
+    Ok((usage.user_time() + usage.system_time()).num_microseconds() as f64 / 1e6)
+}
