@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use belfry_server::store::{
     BlockKey, CheckpointPort as _, DataFolder, Identity, LogEntry, LogId, LogPort as _, SledCheckpoint,
-    WalLog, WalOptions,
+    StoreError, WalLog, WalOptions,
 };
 use belfry_tests::by_hand::create;
 use belfry_tests::cluster::{Cluster, Setup};
@@ -124,13 +124,14 @@ fn after_a_failed_write_a_start_reads_what_the_disk_has() {
         Ok(disk) => disk,
         Err(cause) => return not_run("a disk that refuses a write", &cause),
     };
-    let open = || {
+    let try_open = || {
         let identity = Identity { cluster_id: None, node_id: Some(1) };
         let folder = DataFolder::open(&disk.path().join("node"), identity).unwrap();
-        let log = WalLog::open(&folder.log_path(), folder.log_owner(), WalOptions::default()).unwrap();
-        let state = SledCheckpoint::open(&folder.state_path()).unwrap();
-        (folder, log, state)
+        let log = WalLog::open(&folder.log_path(), folder.log_owner(), WalOptions::default())?;
+        let state = SledCheckpoint::open(&folder.state_path())?;
+        Ok::<_, StoreError>((folder, log, state))
     };
+    let open = || try_open().unwrap();
     let append = |log: &WalLog, index| {
         let id = LogId { term: 1, node: 1, index };
         let (tell, told) = std::sync::mpsc::channel();
@@ -156,7 +157,12 @@ fn after_a_failed_write_a_start_reads_what_the_disk_has() {
     drop((folder, log, state));
     disk.mend().unwrap();
 
-    let (folder, log, state) = open();
+    // Linux 7.3 refuses to read the place of the failed write. The error has the remedy.
+    let (folder, log, state) = try_open().unwrap_or_else(|refusal| {
+        assert!(refusal.to_string().contains("mount its file system anew"), "{refusal}");
+        disk.mount_anew().unwrap();
+        open()
+    });
     let found = held(&log, &state);
     println!(
         "{appended} entries and {committed} checkpoints were acknowledged; found {} and {:?}",

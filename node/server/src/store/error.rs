@@ -121,6 +121,10 @@ fn io_advice(source: &io::Error) -> &'static str {
         io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => {
             "make the data folder writable for this user, then start the node again"
         }
+        // Some kernels refuse to read the place of a failed write for as long as the file system stays mounted.
+        _ if source.raw_os_error() == Some(nix::libc::EIO) => {
+            "check the disk, mount its file system anew, then start the node again"
+        }
         // Every other kind is trouble of the disk itself, or a file that was removed.
         _ => "check the disk and the data folder, then start the node again",
     }
