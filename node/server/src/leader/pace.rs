@@ -4,7 +4,7 @@
 //! wake-ups. At a few hundred evenly spread runs a second, a commit for each run would keep
 //! the cluster busy with nothing else.
 //!
-//! - PACE-1: after a quiet spell the next commit starts at once.
+//! - PACE-1: after a quiet spell the next commit starts at once, but for PACE-4.
 //! - PACE-2: after a small commit, requests gather until the minimum distance has passed. After a large
 //!   commit the next one starts at once.
 //! - PACE-3: the distance of fires grows with the time that their commit took, up to a limit. So a slow or busy cluster

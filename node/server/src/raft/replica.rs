@@ -181,7 +181,8 @@ impl Replica {
         self.propose_with(command, Haste::AtOnce).await
     }
 
-    /// Proposes a command as [`Replica::propose`] does. It may wait for others to share a write with.
+    /// Proposes a command as [`Replica::propose`] does, before those of callers (PROPOSE-3). It waits for others to share a
+    /// write with for as long as `haste` allows. The wait counts towards the time after which its outcome is unknown.
     pub async fn propose_with(
         &self,
         command: &Command,

@@ -25,7 +25,7 @@
 //!   and at each full namespace. After that, each run costs O(1) in a storm, and O(log n) and a look at those
 //!   needs where namespaces take turns.
 //! - New credit costs a look at the needs of its pool that no executor had room for.
-//! - A change of limits costs O(log n). Pools without runs and executors cost nothing afterwards.
+//! - A change of limits costs O(log n). Of the pools without runs and executors, a report looks at a thousand at most.
 //! - Runs that stay where they are cost nothing until they are compared with the ledger.
 
 mod allowance;
