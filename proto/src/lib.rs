@@ -8,7 +8,7 @@
 
 mod codec;
 
-pub use codec::Codec;
+pub use codec::{Codec, RawCodec, decode};
 
 /// The public API, `belfry.v1`.
 #[allow(missing_docs, clippy::all)]

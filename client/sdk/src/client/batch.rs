@@ -11,13 +11,15 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use belfry_proto::v1::batch_schedules_response::result::Result as Item;
+use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, stream};
 use prost::Message as _;
 use tokio::time::{Instant, sleep, timeout};
-use tonic::{Code, Response, Status, Streaming};
+use tonic::{Code, Status, Streaming};
 use tonic_types::pb as rpc;
 
 use super::call::Repeat;
+use super::unary::Method;
 use super::{ANSWER_BYTES_MAX, Call, Client, Mutation};
 use crate::backoff::Backoff;
 use crate::error::ClientError;
@@ -25,6 +27,8 @@ use crate::pb;
 use crate::pb::schedule_service_client::ScheduleServiceClient;
 use crate::random;
 
+/// The service of all batches.
+const SERVICE: &str = "ScheduleService";
 /// First and longest wait before a broken list goes on.
 const BACKOFF_FIRST: Duration = Duration::from_millis(50);
 const BACKOFF_CAP: Duration = Duration::from_secs(1);
@@ -67,12 +71,9 @@ macro_rules! batches {
                 Box::pin(async move {
                     let (requests, repeat) = repeatable(requests);
                     let count = requests.len();
-                    let send = |connection, request| async move {
-                        let mut client = ScheduleServiceClient::new(connection);
-                        client = client.max_decoding_message_size(ANSWER_BYTES_MAX);
-                        client.$name(request).await.and_then(settled)
-                    };
-                    let response = self.call(stringify!($name), pb::$request { requests }, repeat, send).await?;
+                    let method = Method { service: SERVICE, name: stringify!($name) };
+                    let answer = self.unary_checked(method, &pb::$request { requests }, repeat, settled);
+                    let response = answer.await?;
                     let results: Vec<_> = response.results.into_iter().map(|it| $read(it.result)).collect();
                     complete(results, count)
                 })
@@ -122,13 +123,8 @@ impl Client {
         while results.len() < names.len() {
             let names = names[results.len()..].to_vec();
             let request = pb::BatchGetSchedulesRequest { names, ..Default::default() };
-            let send = |connection, request| async move {
-                ScheduleServiceClient::new(connection)
-                    .max_decoding_message_size(ANSWER_BYTES_MAX)
-                    .batch_get_schedules(request)
-                    .await
-            };
-            let response = self.call("batch_get_schedules", request, Repeat::Always, send).await?;
+            let method = Method { service: SERVICE, name: "batch_get_schedules" };
+            let response: pb::BatchSchedulesResponse = self.unary(method, &request, Repeat::Always).await?;
             if response.results.is_empty() {
                 return Err(malformed("no answer for any of them"));
             }
@@ -220,10 +216,9 @@ impl Listing {
 
 /// The answer to a batch, or the error of its first item that was UNAVAILABLE: the whole batch is repeated
 /// then.
-fn settled(
-    response: Response<pb::BatchSchedulesResponse>,
-) -> Result<Response<pb::BatchSchedulesResponse>, Status> {
-    let unavailable = response.get_ref().results.iter().find_map(|result| match &result.result {
+fn settled(answer: Bytes) -> Result<pb::BatchSchedulesResponse, Status> {
+    let response: pb::BatchSchedulesResponse = belfry_proto::decode(answer)?;
+    let unavailable = response.results.iter().find_map(|result| match &result.result {
         Some(Item::Error(status)) if Code::from_i32(status.code) == Code::Unavailable => Some(status),
         _ => None,
     });

@@ -97,8 +97,7 @@ impl Client {
                     let mut attempt = Request::new(request.clone());
                     let limit = self.try_limit(&repeat, deadline);
                     attempt.set_timeout(limit);
-                    // Box the try: a request can be large, and callers hold the future of the whole call.
-                    match timeout(limit, Box::pin(send(connection, attempt))).await {
+                    match timeout(limit, send(connection, attempt)).await {
                         Ok(Ok(response)) => return Ok(response.into_inner()),
                         Ok(Err(status)) => Fault::of(status),
                         Err(_) => Fault::Silent,

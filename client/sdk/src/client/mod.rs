@@ -7,6 +7,7 @@ mod call;
 mod ensure;
 mod snapshot;
 mod trigger;
+mod unary;
 mod watch;
 
 use std::collections::BTreeMap;
@@ -20,20 +21,12 @@ use tonic::{Code, Status};
 pub use self::batch::{ItemResult, SchedulePages};
 pub use self::snapshot::SnapshotParts;
 pub use self::trigger::Trigger;
+use self::unary::Method;
 pub use self::watch::Watch;
 use crate::address::{Address, Directory, from_env, parse_all};
 use crate::credentials::Credentials;
 use crate::error::ClientError;
 use crate::pb;
-use crate::pb::account_service_client::AccountServiceClient;
-use crate::pb::audit_service_client::AuditServiceClient;
-use crate::pb::backfill_service_client::BackfillServiceClient;
-use crate::pb::calendar_service_client::CalendarServiceClient;
-use crate::pb::cluster_service_client::ClusterServiceClient;
-use crate::pb::namespace_service_client::NamespaceServiceClient;
-use crate::pb::pool_service_client::PoolServiceClient;
-use crate::pb::run_service_client::RunServiceClient;
-use crate::pb::schedule_service_client::ScheduleServiceClient;
 use crate::transport::{Dialer, Link, NotConnected};
 
 /// Largest answer accepted. A page of 1000 schedules with large targets is far below it.
@@ -256,22 +249,23 @@ macro_rules! calls {
         impl Client {$($(
             $(#[$doc])*
             pub fn $name(&self, request: pb::$request) -> Call<'_, $answer> {
-                Box::pin(async move {
-                    let (request, repeat) = call::Repeat::$kind(request);
-                    let send = |connection, request| async move {
-                        let mut client = $service::new(connection);
-                        client = client.max_decoding_message_size(ANSWER_BYTES_MAX);
-                        client.$name(request).await
-                    };
-                    self.call(stringify!($name), request, repeat, send).await
-                })
+                let (request, repeat) = call::Repeat::$kind(request);
+                self.unary(Method { service: stringify!($service), name: stringify!($name) }, &request, repeat)
             }
         )+)+}
+
+        /// Each method, with the types of its request and its answer.
+        #[cfg(test)]
+        const CALLS: &[(Method, &str, &str)] = &[$($((
+            Method { service: stringify!($service), name: stringify!($name) },
+            stringify!($request),
+            stringify!($answer),
+        ),)+)+];
     };
 }
 
 calls! {
-    ScheduleServiceClient {
+    ScheduleService {
         /// Creates a schedule. [`ClientError::AlreadyExists`] when the name is taken.
         mutation create_schedule(CreateScheduleRequest) -> pb::Schedule;
         /// Reads one schedule.
@@ -291,7 +285,7 @@ calls! {
         /// Reads when a timing would fire, and how that differs from a schedule as it is.
         read preview_timing(PreviewTimingRequest) -> pb::TimingPreview;
     }
-    RunServiceClient {
+    RunService {
         /// Reads one run, with the tail of its output.
         read get_run(GetRunRequest) -> pb::Run;
         /// Reads one page of runs, newest first.
@@ -311,7 +305,7 @@ calls! {
         /// Explains why a run is in its state, or why there is none.
         read explain_run(ExplainRunRequest) -> pb::RunExplanation;
     }
-    CalendarServiceClient {
+    CalendarService {
         /// Makes a calendar or replaces it. [`ClientError::Conflict`] when the etag is not the current one.
         mutation put_calendar(PutCalendarRequest) -> pb::Calendar;
         /// Reads one calendar.
@@ -321,7 +315,7 @@ calls! {
         /// Deletes a calendar that no schedule uses.
         mutation delete_calendar(DeleteCalendarRequest) -> ();
     }
-    PoolServiceClient {
+    PoolService {
         /// Declares a pool or changes it.
         mutation put_pool(PutPoolRequest) -> pb::Pool;
         /// Reads one pool.
@@ -331,7 +325,7 @@ calls! {
         /// Forgets the limits of a pool.
         mutation delete_pool(DeletePoolRequest) -> ();
     }
-    NamespaceServiceClient {
+    NamespaceService {
         /// Declares a namespace or changes it.
         mutation put_namespace(PutNamespaceRequest) -> pb::Namespace;
         /// Reads one namespace.
@@ -341,7 +335,7 @@ calls! {
         /// Forgets the limits of a namespace; its schedules stay.
         mutation delete_namespace(DeleteNamespaceRequest) -> ();
     }
-    BackfillServiceClient {
+    BackfillService {
         /// Begins to run instants of the past.
         mutation create_backfill(CreateBackfillRequest) -> pb::Backfill;
         /// Reads one backfill.
@@ -355,7 +349,7 @@ calls! {
         /// Ends a backfill.
         mutation cancel_backfill(ControlBackfillRequest) -> pb::Backfill;
     }
-    AccountServiceClient {
+    AccountService {
         /// Makes an account or replaces it. [`ClientError::Conflict`] when the etag is not the current one.
         mutation put_account(PutAccountRequest) -> pb::Account;
         /// Reads one account, with its tokens.
@@ -371,11 +365,11 @@ calls! {
         /// Reads who the caller is, and what it may do.
         read who_am_i(WhoAmIRequest) -> pb::WhoAmIResponse;
     }
-    AuditServiceClient {
+    AuditService {
         /// Reads one page of the changes that callers made, newest first.
         read list_changes(ListChangesRequest) -> pb::ListChangesResponse;
     }
-    ClusterServiceClient {
+    ClusterService {
         /// Reads the status of the cluster as the asked node sees it. Works without a leader.
         read get_cluster_status(GetClusterStatusRequest) -> pb::ClusterStatus;
         /// Hands leadership to another voter. Takes no request id: it is tried again only while certainly no
@@ -391,5 +385,29 @@ calls! {
         read add_member(AddMemberRequest) -> pb::AddMemberResponse;
         /// Removes a member. Safe to repeat.
         read remove_member(RemoveMemberRequest) -> pb::RemoveMemberResponse;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_call_has_the_path_and_the_types_of_the_contract() {
+        let mut contract = BTreeMap::new();
+        for service in belfry_proto::descriptors().services() {
+            for method in service.methods() {
+                let answer = match method.output().name() {
+                    "Empty" => "()".to_owned(),
+                    name => format!("pb::{name}"),
+                };
+                let path = format!("/{}/{}", service.full_name(), method.name());
+                contract.insert(path, (method.input().name().to_owned(), answer));
+            }
+        }
+        for (method, request, answer) in CALLS {
+            let types = (request.to_string(), answer.to_string());
+            assert_eq!(contract.get(&method.path()), Some(&types), "{}", method.path());
+        }
     }
 }

@@ -1,0 +1,86 @@
+//! Calls with one answer, as bytes.
+//!
+//! The generated clients compile gRPC, and our tries around it, once for each call of the contract. Here all
+//! calls share that code. A request is encoded once, and its tries share the bytes.
+
+use std::any::Any;
+
+use belfry_proto::RawCodec;
+use bytes::Bytes;
+use prost::Message;
+use tonic::client::Grpc;
+use tonic::codegen::http::uri::PathAndQuery;
+use tonic::{Request, Response, Status};
+
+use super::call::Repeat;
+use super::{ANSWER_BYTES_MAX, Call, Client};
+use crate::transport::Link;
+
+/// A method of the contract.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Method {
+    /// The name of its service: `ScheduleService`.
+    pub(super) service: &'static str,
+    /// Its name as the client has it: `get_schedule`.
+    pub(super) name: &'static str,
+}
+
+impl Method {
+    /// Makes one try.
+    async fn send(self, link: Link, request: Request<Bytes>) -> Result<Response<Bytes>, Status> {
+        let mut grpc = Grpc::new(link).max_decoding_message_size(ANSWER_BYTES_MAX);
+        grpc.ready().await.map_err(|error| Status::unknown(format!("Service was not ready: {error}")))?;
+        let path = PathAndQuery::try_from(self.path()).expect("the names of Rust are valid in a path");
+        grpc.unary(request, path, RawCodec).await
+    }
+
+    /// Its path: `/belfry.v1.ScheduleService/GetSchedule`.
+    pub(super) fn path(self) -> String {
+        let mut path = ["/belfry.v1.", self.service, "/"].concat();
+        for word in self.name.split('_') {
+            let mut letters = word.chars();
+            path.extend(letters.next().map(|first| first.to_ascii_uppercase()));
+            path.push_str(letters.as_str());
+        }
+        path
+    }
+}
+
+/// An answer of any type.
+type Answer = Box<dyn Any + Send>;
+/// Decodes an answer.
+type Read = dyn Fn(Bytes) -> Result<Answer, Status> + Send + Sync;
+
+impl Client {
+    /// Makes a call, with as many tries as `repeat` allows.
+    pub(super) fn unary<A: Message + Default + 'static>(
+        &self,
+        method: Method,
+        request: &impl Message,
+        repeat: Repeat,
+    ) -> Call<'_, A> {
+        self.unary_checked(method, request, repeat, belfry_proto::decode)
+    }
+
+    /// Makes a call whose answer `read` decodes. If that fails, the try has failed.
+    pub(super) fn unary_checked<A: Send + 'static>(
+        &self,
+        method: Method,
+        request: &impl Message,
+        repeat: Repeat,
+        read: fn(Bytes) -> Result<A, Status>,
+    ) -> Call<'_, A> {
+        let read = Box::new(move |answer| Ok(Box::new(read(answer)?) as Answer));
+        let answer = self.tries(method, request.encode_to_vec().into(), repeat, read);
+        Box::pin(async { Ok(*answer.await?.downcast().expect("`read` has made it")) })
+    }
+
+    fn tries(&self, method: Method, request: Bytes, repeat: Repeat, read: Box<Read>) -> Call<'_, Answer> {
+        Box::pin(async move {
+            let send = |link, request| async {
+                read(method.send(link, request).await?.into_inner()).map(Response::new)
+            };
+            self.call(method.name, request, repeat, send).await
+        })
+    }
+}
