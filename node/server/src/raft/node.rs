@@ -121,6 +121,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
 
     let heard = Heard::default();
     let (asking, asked_to_join) = mpsc::channel(joining::ASKING_MAX);
+    let stopping = CancellationToken::new();
     let service = Peer::service(PeerParts {
         raft: raft.clone(),
         log: log.clone(),
@@ -130,6 +131,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
         identity: identity.clone(),
         heard: heard.clone(),
         asking,
+        stopping: stopping.clone(),
     });
     let (published, leadership) = watch::channel(Leadership::Follower { leader: None });
     let (barriers, asked) = mpsc::channel(BARRIERS_WAITING_MAX);
@@ -152,7 +154,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
         own_proposals,
         proposals,
         barriers,
-        stopping: CancellationToken::new(),
+        stopping: stopping.clone(),
         running: tokio::sync::Mutex::default(),
         changing: Arc::default(),
         saving: Arc::new(tokio::sync::Semaphore::new(1)),
@@ -184,7 +186,6 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
 
     // Most tasks end when the node stops. The pulse and the watch end with the core, the watch to report why it ended.
     let mut running = JoinSet::new();
-    let stopping = inner.stopping.clone();
     if by_itself {
         // JOIN-3: before this node belongs to the cluster, a membership without it is no removal.
         let joining = async {

@@ -8,9 +8,10 @@ use std::sync::Arc;
 
 use belfry_proto::internal as pb;
 use belfry_proto::internal::raft_service_server::{RaftService, RaftServiceServer};
-use futures_util::{Stream, StreamExt as _};
+use futures_util::{Stream, StreamExt as _, stream};
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::checkpoint::Checkpoints;
@@ -24,6 +25,8 @@ use super::network::MESSAGE_BYTES_MAX;
 use super::silence::Heard;
 use super::snapshot::{SnapshotData, SnapshotFile, TemporaryPath};
 use super::types::{Membership, Raft, Snapshot, SnapshotMeta};
+
+const STOPPING: &str = "this node is stopping";
 
 /// The node-to-node service, to be added to the server of the peer port.
 pub type PeerService = RaftServiceServer<Peer>;
@@ -39,6 +42,7 @@ pub(super) struct PeerParts {
     pub(super) identity: Arc<Identity>,
     pub(super) heard: Heard,
     pub(super) asking: mpsc::Sender<Asking>,
+    pub(super) stopping: CancellationToken,
 }
 
 /// Answers the other nodes. Every call but `Identify` and `Join` is admitted by [`Identity`] first.
@@ -69,6 +73,10 @@ impl Peer {
 
     async fn admit<T>(&self, request: Request<T>) -> Result<T, Status> {
         self.parts.identity.admit(request.metadata(), &self.membership()).await?;
+        // openraft would log an error for each request that finds it stopped.
+        if self.parts.stopping.is_cancelled() {
+            return Err(stopped(STOPPING));
+        }
         Ok(request.into_inner())
     }
 
@@ -134,13 +142,17 @@ impl RaftService for Peer {
         // The first item that is not readable ends the stream, because skipping it would leave a gap.
         let input = self.admit(request).await?.map(readable);
         let heard = self.parts.heard.clone();
-        let input = input.take_while(|item| ready(item.is_some())).filter_map(ready);
+        let stopping = self.parts.stopping.clone();
+        let input = input.take_while(move |item| ready(item.is_some() && !stopping.is_cancelled()));
+        let input = input.filter_map(ready);
         // Record the call before openraft sees the request. A task that learns of the leader from openraft
         // then finds that the leader was heard.
         let input = input.inspect(move |request| heard.note(request.vote.leader_id.term));
         let output = self.parts.raft.stream_append(Box::pin(input));
         let output = output.map(|item| item.map(convert::append_result_to_wire).map_err(stopped));
-        Ok(Response::new(Box::pin(output)))
+        let stopping = self.parts.stopping.clone();
+        let cut_off = stream::iter([STOPPING]).filter(move |_| ready(stopping.is_cancelled()));
+        Ok(Response::new(Box::pin(output.chain(cut_off.map(|why| Err(stopped(why)))))))
     }
 
     async fn install_snapshot(
@@ -185,8 +197,7 @@ impl RaftService for Peer {
         let (answer, answered) = oneshot::channel();
         let too_many = |_| Status::resource_exhausted("other nodes are being let in: ask again");
         self.parts.asking.try_send((request.into_inner(), answer)).map_err(too_many)?;
-        joining::answer(answered.await.map_err(|_| Status::unavailable("this node is stopping"))?)
-            .map(Response::new)
+        joining::answer(answered.await.map_err(|_| stopped(STOPPING))?).map(Response::new)
     }
 
     async fn identify(
