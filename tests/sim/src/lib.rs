@@ -7,7 +7,8 @@
 //!   every 250 ms, and at the end: invariants ◄── replicas, starts by executors ── record ──► trace and its hash
 //! ```
 //! - A seed gives the same trace in every process. Time is turmoil's, chance is seeded (`chance`, and
-//!   `random` in server and SDK), nothing runs on other threads (`disk`), and every iteration has an order.
+//!   `random` in server and SDK), no other thread runs beside the simulation (`disk`), and every
+//!   iteration has an order.
 //!   It needs `--cfg tokio_unstable` (`.cargo/config.toml`): only so does tokio seed its own choices.
 //! - Not simulated: the files of the log and sled (their in-memory twins stand for them), the admin port,
 //!   webhooks, processes.

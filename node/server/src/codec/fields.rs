@@ -40,28 +40,56 @@ impl<'a> Fields<'a> {
         self.rest.is_empty()
     }
 
-    /// Reads the next field.
+    /// Reads the next field. It is inlined, because a call for each field costs more than reading it.
+    #[inline(always)]
     pub(super) fn next(&mut self) -> Result<Option<Field<'a>>, CodecError> {
         if self.are_read() {
             return Ok(None);
         }
-        let (number, wire_type) = decode_key(&mut self.rest)?;
-        let value = match wire_type {
-            WireType::Varint => Value::Varint(decode_varint(&mut self.rest)?),
-            WireType::LengthDelimited => {
-                let length = usize::try_from(decode_varint(&mut self.rest)?).unwrap_or(usize::MAX);
-                let split = self.rest.split_at_checked(length);
-                let (bytes, rest) =
-                    split.ok_or(CodecError::Field { message: self.message, field: number })?;
+        let (number, value) = match usual_field(self.rest) {
+            Some((number, value, rest)) => {
                 self.rest = rest;
-                Value::Bytes(bytes)
+                (number, value)
             }
-            _ => {
-                skip_field(wire_type, number, &mut self.rest, DecodeContext::default())?;
-                Value::Other
-            }
+            None => self.unusual_field()?,
         };
         Ok(Some(Field { within: self.message, number, value }))
+    }
+
+    /// Passes over a field that [`usual_field`] does not read, or says why it is damaged.
+    #[cold]
+    fn unusual_field(&mut self) -> Result<(u32, Value<'a>), CodecError> {
+        let (number, wire_type) = decode_key(&mut self.rest)?;
+        skip_field(wire_type, number, &mut self.rest, DecodeContext::default())
+            .map_err(|_| CodecError::Field { message: self.message, field: number })?;
+        Ok((number, Value::Other))
+    }
+}
+
+/// Reads an intact field of a number or of bytes. Returns the bytes behind it, too.
+#[inline(always)]
+fn usual_field(bytes: &[u8]) -> Option<(u32, Value<'_>, &[u8])> {
+    const VARINT: u32 = WireType::Varint as u32;
+    const LENGTH_DELIMITED: u32 = WireType::LengthDelimited as u32;
+    let (key, rest) = varint(bytes)?;
+    let key = u32::try_from(key).ok().filter(|key| key >> 3 != 0)?;
+    let (value, rest) = varint(rest)?;
+    match key & 7 {
+        VARINT => Some((key >> 3, Value::Varint(value), rest)),
+        LENGTH_DELIMITED => {
+            let (bytes, rest) = rest.split_at_checked(usize::try_from(value).ok()?)?;
+            Some((key >> 3, Value::Bytes(bytes), rest))
+        }
+        _ => None,
+    }
+}
+
+/// Reads a number, and returns the bytes behind it.
+#[inline(always)]
+fn varint(mut bytes: &[u8]) -> Option<(u64, &[u8])> {
+    match bytes {
+        [only @ ..0x80, rest @ ..] => Some((u64::from(*only), rest)),
+        _ => Some((decode_varint(&mut bytes).ok()?, bytes)),
     }
 }
 
@@ -71,6 +99,7 @@ impl<'a> Field<'a> {
     }
 
     /// Reads a `uint64`.
+    #[inline]
     pub(super) fn unsigned(&self) -> Result<u64, CodecError> {
         match self.value {
             Value::Varint(value) => Ok(value),
@@ -79,11 +108,13 @@ impl<'a> Field<'a> {
     }
 
     /// Reads a `sint64`.
+    #[inline]
     pub(super) fn signed(&self) -> Result<i64, CodecError> {
         Ok(unzigzag(self.unsigned()?))
     }
 
     /// Reads a `bool`.
+    #[inline]
     pub(super) fn flag(&self) -> Result<bool, CodecError> {
         Ok(self.unsigned()? != 0)
     }
@@ -94,6 +125,7 @@ impl<'a> Field<'a> {
     }
 
     /// Reads `bytes`, or a message that is read in place.
+    #[inline]
     pub(super) fn bytes(&self) -> Result<&'a [u8], CodecError> {
         match self.value {
             Value::Bytes(bytes) => Ok(bytes),
@@ -102,6 +134,7 @@ impl<'a> Field<'a> {
     }
 
     /// Reads a `string`.
+    #[inline]
     pub(super) fn text(&self) -> Result<&'a str, CodecError> {
         str::from_utf8(self.bytes()?).map_err(|_| self.malformed())
     }

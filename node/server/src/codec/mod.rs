@@ -594,7 +594,7 @@ mod tests {
     #[test]
     fn codec_2_no_size_of_a_compressed_block_is_believed() {
         let zones = ZoneData { version: "v".repeat(4096), change: None };
-        let plain = encode_block(&[Record::Totals(Totals { zones, ..Totals::default() })]);
+        let plain = encode_block(&[Record::Totals(Box::new(Totals { zones, ..Totals::default() }))]);
         let compressed = compress_block(plain.clone());
         assert!(compressed.len() < plain.len() / 4);
         let lz4 = pb::Block::decode(compressed).unwrap().lz4;

@@ -79,7 +79,8 @@ pub fn compress_block(value: Bytes) -> Bytes {
     if block.encoded_len() < value.len() { block.encode_to_vec().into() } else { value }
 }
 
-fn decompress_block(lz4: &[u8]) -> Result<Vec<u8>, CodecError> {
+/// Decompresses a block into `room`, which grows if it has to.
+fn decompress_block<'a>(lz4: &[u8], room: &'a mut Vec<u8>) -> Result<&'a [u8], CodecError> {
     let malformed = |error: DecompressError| CodecError::Compressed(error.into());
     let (said, packed) = lz4_flex::block::uncompressed_size(lz4).map_err(malformed)?;
     // Check the stated size before allocating (CODEC-2).
@@ -87,11 +88,14 @@ fn decompress_block(lz4: &[u8]) -> Result<Vec<u8>, CodecError> {
     if said > max {
         return Err(CodecError::CompressedSize { said, max });
     }
-    let value = lz4_flex::decompress(packed, said).map_err(malformed)?;
-    if value.len() != said {
-        return Err(CodecError::CompressedSize { said, max: value.len() });
+    if room.len() < said {
+        *room = vec![0; said];
     }
-    Ok(value)
+    let found = lz4_flex::decompress_into(packed, &mut room[..said]).map_err(malformed)?;
+    if found != said {
+        return Err(CodecError::CompressedSize { said, max: found });
+    }
+    Ok(&room[..said])
 }
 
 /// Decodes the records of a block.
@@ -106,6 +110,9 @@ pub struct BlockDecoder {
     /// The namespace of the last schedule. Its neighbours share the text.
     namespace: ArcStr,
     notes: NoteDecoder,
+    /// Memory for a decompressed block. The next block reuses it.
+    room: Vec<u8>,
+    last_bytes: usize,
 }
 
 impl BlockDecoder {
@@ -114,14 +121,24 @@ impl BlockDecoder {
         let mut fields = Fields::of("Block", value);
         match fields.next()? {
             Some(field) if field.number == LZ4 && fields.are_read() => {
-                self.decode_records(&decompress_block(field.bytes()?)?)
+                let mut room = std::mem::take(&mut self.room);
+                let records = self.decode_records(decompress_block(field.bytes()?, &mut room)?);
+                self.room = room;
+                records
             }
             _ => self.decode_records(value),
         }
     }
 
+    /// The size of the last block without compression.
+    pub fn last_bytes(&self) -> usize {
+        self.last_bytes
+    }
+
     fn decode_records(&mut self, block: &[u8]) -> Result<Vec<Record>, CodecError> {
-        let (mut records, mut fields) = (Vec::new(), Fields::of("Block", block));
+        self.last_bytes = block.len();
+        let (mut records, mut fields) =
+            (Vec::with_capacity(RECORDS_MAX.min(block.len())), Fields::of("Block", block));
         while let Some(field) = fields.next()? {
             if records.len() == RECORDS_MAX {
                 let value = RECORDS_MAX as u64 + 1;
@@ -132,13 +149,13 @@ impl BlockDecoder {
                 2 => Record::Run(Box::new(decode_run(field.message()?)?)),
                 3 => {
                     let (id, report) = decode_report(field.message()?);
-                    Record::Report(id, report)
+                    Record::Report(id, Box::new(report))
                 }
                 4 => {
                     let (sequence, answer) = decode_answer(field.bytes()?)?;
                     Record::Answer(sequence, answer)
                 }
-                5 => Record::Totals(decode_totals(&field.message()?)),
+                5 => Record::Totals(Box::new(decode_totals(&field.message()?))),
                 6 => Record::Object(Box::new(objects::decode(field.message()?)?)),
                 8 => {
                     let change = StoredChange::read(field.bytes()?)?;

@@ -25,8 +25,9 @@ use belfry_proto::internal as pb;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use prost::Message as _;
 
-use super::checkpoint::{Checkpoints, Head, corrupt, key_of, pack, read_state};
+use super::checkpoint::{Checkpoints, Head, corrupt, key_of, pack};
 use super::convert;
+use super::loading::read_state;
 use super::machine::{Replicated, Shared};
 use super::node::Stores;
 use super::snapshot::{self, BlockReader, TemporaryPath};

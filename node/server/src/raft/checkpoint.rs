@@ -12,19 +12,19 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-use belfry_core::State;
 use belfry_core::digest::Digest;
-use belfry_core::state::{BlockId, Digester, Record, digest_of};
+use belfry_core::state::{BlockId, Record, digest_of};
 use belfry_proto::internal as pb;
 use bytes::Bytes;
 use prost::Message as _;
 use tokio::sync::{OwnedMutexGuard, watch};
 
 use super::convert;
+use super::loading::read_state;
 use super::machine::{Cut, Replicated, Shared};
 use super::snapshot::{self, SnapshotFile};
 use super::types::{LogId, StoredMembership};
-use crate::codec::{self, BlockDecoder, CodecError};
+use crate::codec;
 use crate::store::{BlockKey, CheckpointPort, Offload};
 
 /// Newest version of the checkpoint's layout. Version 1 has no compressed blocks.
@@ -95,7 +95,7 @@ pub(super) struct BlockDigests {
 }
 
 impl BlockDigests {
-    fn set(&mut self, key: BlockKey, digest: Option<Digest>) {
+    pub(super) fn set(&mut self, key: BlockKey, digest: Option<Digest>) {
         let former = match digest {
             Some(digest) => {
                 self.total = self.total.plus(digest);
@@ -302,31 +302,6 @@ pub(super) fn pack(records: &[Record]) -> Bytes {
 
 pub(super) fn key_of(id: BlockId) -> BlockKey {
     BlockKey { kind: id.kind as u8, number: id.number }
-}
-
-/// Builds the state from its blocks, and computes their digests. It decodes one block after the other: all of
-/// them at once take three times the memory of the state, which shares equal parts.
-pub(super) fn read_state(
-    blocks: impl Iterator<Item = io::Result<(BlockKey, Bytes)>>,
-) -> io::Result<(State, BlockDigests)> {
-    let (mut digests, mut failure) = (BlockDigests::default(), None);
-    let (mut decoder, mut digester) = (BlockDecoder::default(), Digester::default());
-    let mut read = |block: io::Result<(BlockKey, Bytes)>| {
-        let (key, value) = block?;
-        let records = decoder.decode(&value).map_err(unreadable(key))?;
-        digests.set(key, Some(digester.digest_of(&records)));
-        io::Result::Ok(records)
-    };
-    let records = blocks.map_while(|block| read(block).map_err(|error| failure = Some(error)).ok()).flatten();
-    let state = State::restore(records);
-    match failure {
-        Some(error) => Err(error),
-        None => Ok((state.map_err(corrupt)?, digests)),
-    }
-}
-
-fn unreadable(key: BlockKey) -> impl FnOnce(CodecError) -> io::Error {
-    move |error| corrupt(format!("block {}/{}: {error}", key.kind, key.number))
 }
 
 /// The digest of the records of an encoded block.

@@ -28,6 +28,7 @@ mod identity;
 mod joining;
 mod latency;
 mod leadership;
+mod loading;
 mod log;
 mod machine;
 mod members;

@@ -16,6 +16,7 @@ use super::fault::Faults;
 use super::identity::{Identity, IdentityPort};
 use super::joining::{self, Belongs, Joining};
 use super::leadership::{Leadership, LeadershipWatch};
+use super::loading::NoThread;
 use super::log::RaftLog;
 use super::machine::{Machine, Shared};
 use super::network::Network;
@@ -60,6 +61,9 @@ pub enum StartError {
     /// The checkpoint cannot be read. The error of the store names the cause and the fix.
     #[error(transparent)]
     Store(io::Error),
+    /// The system refuses a thread. The error names the fix.
+    #[error(transparent)]
+    Thread(io::Error),
     /// The checkpoint differs from the data that was written.
     #[error("the checkpoint of the state cannot be used: {0}; {LOST_DATA_ADVICE}")]
     Checkpoint(#[source] io::Error),
@@ -97,6 +101,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
     let opened = offload.run(move || Checkpoints::open(checkpoint, folder, within)).await;
     let (checkpoints, replicated) = opened.map_err(|error| match error.kind() {
         _ if error.get_ref().is_some_and(|inner| inner.is::<StoreError>()) => StartError::Store(error),
+        _ if error.get_ref().is_some_and(|inner| inner.is::<NoThread>()) => StartError::Thread(error),
         io::ErrorKind::Unsupported => StartError::NewerCheckpoint(error),
         _ => StartError::Checkpoint(error),
     })?;

@@ -179,17 +179,17 @@ impl Default for Totals {
     }
 }
 
-/// One stored record.
+/// One stored record. Large kinds are boxed, because a start moves millions of records.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Record {
     /// Counters: exactly one.
-    Totals(Totals),
+    Totals(Box<Totals>),
     /// A schedule.
     Schedule(Box<Schedule>),
     /// A row.
     Run(Box<Run>),
     /// The report about a row.
-    Report(RunId, Report),
+    Report(RunId, Box<Report>),
     /// An answer, with its sequence.
     Answer(u64, Answer),
     /// An object.
@@ -248,7 +248,7 @@ impl State {
         let (schedules, runs) =
             (ScheduleId(ids.start)..ScheduleId(ids.end), RunId(ids.start)..RunId(ids.end));
         match block.kind {
-            BlockKind::Totals => vec![Record::Totals(self.totals.clone())],
+            BlockKind::Totals => vec![Record::Totals(Box::new(self.totals.clone()))],
             BlockKind::Schedules => self
                 .slots
                 .range(schedules)
@@ -257,9 +257,11 @@ impl State {
             BlockKind::Runs => {
                 self.runs.copies(runs).into_iter().map(|run| Record::Run(Box::new(run))).collect()
             }
-            BlockKind::Reports => {
-                self.reports.range(runs).map(|(id, report)| Record::Report(*id, report.clone())).collect()
-            }
+            BlockKind::Reports => self
+                .reports
+                .range(runs)
+                .map(|(id, report)| Record::Report(*id, Box::new(report.clone())))
+                .collect(),
             BlockKind::Answers => self
                 .answers
                 .range(ids)

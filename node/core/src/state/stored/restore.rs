@@ -20,12 +20,12 @@ impl State {
         let (mut runs, mut timed) = (Vec::new(), Vec::new());
         for record in records {
             match record {
-                Record::Totals(totals) => state.totals = totals,
+                Record::Totals(totals) => state.totals = *totals,
                 Record::Schedule(schedule) => state.restore_schedule(*schedule, &mut names, &mut timed)?,
                 Record::Run(run) => runs.push(run),
                 Record::Report(id, report) => {
                     state.reports_weight_bytes += report.weight_bytes();
-                    state.reports.insert(id, report);
+                    state.reports.insert(id, *report);
                 }
                 Record::Answer(sequence, answer) => answers.push(sequence, answer)?,
                 Record::Object(object) => state.restore_object(*object)?,

@@ -67,13 +67,14 @@ fn lower_half(sequence: u64) -> u32 {
 impl Answers {
     /// The sequence of the answer to a request id.
     fn find(&self, id: &DrawnId) -> Option<u64> {
-        self.find_at(place_of(id), id)
+        self.find_at(place_of(id), |found| found == id)
     }
 
-    fn find_at(&self, (table, hash): (usize, u32), id: &DrawnId) -> Option<u64> {
+    /// Looks for an id at its place. `is_id` is asked only about ids with the same hash.
+    fn find_at(&self, (table, hash): (usize, u32), is_id: impl Fn(&DrawnId) -> bool) -> Option<u64> {
         let is_its = |entry: &Entry| {
             let answer = || self.by_sequence.get(&self.whole(entry.sequence)?);
-            entry.hash == hash && answer().is_some_and(|answer| answer.id == *id)
+            entry.hash == hash && answer().is_some_and(|answer| is_id(&answer.id))
         };
         self.by_id[table].find(spread(hash), is_its).and_then(|entry| self.whole(entry.sequence))
     }
@@ -167,7 +168,8 @@ impl AnswerList {
         for (table, entries) in entries.into_iter().enumerate() {
             index.by_id[table] = HashTable::with_capacity(entries.len());
             for (hash, sequence) in entries {
-                if index.find_at((table, hash), &index.by_sequence[&sequence].id).is_some() {
+                // The answers of a table lie all over the memory. Hashes rarely agree, so few of them are read.
+                if index.find_at((table, hash), |id| *id == index.by_sequence[&sequence].id).is_some() {
                     return Err(RestoreError::Twice { what: Self::WHAT, id: sequence });
                 }
                 index.put_at((table, hash), sequence);

@@ -81,7 +81,11 @@ impl Definitions {
     /// Gives the equal definition that is in use already, or else takes this one into use.
     pub(crate) fn share(&mut self, definition: Arc<Definition>) -> Arc<Definition> {
         let known = self.shared.place_of(&definition);
-        if let Some(shared) = known.and_then(|place| self.shared.made[place].1.upgrade()) {
+        let remembered = known.map(|place| &self.shared.made[place].1);
+        if remembered.is_some_and(|shared| shared.as_ptr() == Arc::as_ptr(&definition)) {
+            return definition;
+        }
+        if let Some(shared) = remembered.and_then(Weak::upgrade) {
             return shared;
         }
         let shared = self.find_or_add(definition.clone());

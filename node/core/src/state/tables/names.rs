@@ -96,7 +96,11 @@ impl NameList {
 
     /// Gives a key that shares the text of its namespace with the others.
     pub(crate) fn sharing(&mut self, key: ScheduleKey) -> ScheduleKey {
-        ScheduleKey { namespace: self.of(&key.namespace).0.clone(), ..key }
+        let (shared, _) = self.of(&key.namespace);
+        if ArcStr::ptr_eq(shared, &key.namespace) {
+            return key;
+        }
+        ScheduleKey { namespace: shared.clone(), ..key }
     }
 
     /// Adds a schedule. Its key comes from [`NameList::sharing`].
