@@ -321,7 +321,7 @@ impl Soak {
         }
         for id in 1..=3 {
             let data = self.scenario.cluster.data(id);
-            // The log goes by whole segments: it grows up to one of 64 MiB.
+            // The log goes by whole segments: it grows by up to one of them.
             let (log, state) = (usage::of_folder(&data.join("log"))?, usage::of_folder(&data.join("state"))?);
             println!("{when}: node {id}: {} MiB of log and {} MiB of state on disk", log >> 20, state >> 20);
         }

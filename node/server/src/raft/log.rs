@@ -26,7 +26,7 @@ use super::convert;
 use super::fault::Faults;
 use super::latency::LatencyHistogram;
 use super::types::{Entry, LogId, TypeConfig, Vote};
-use crate::store::{Durable, LogPort};
+use crate::store::{Durable, LogEntry, LogPort};
 
 /// Bytes of entries in one append message: enough to fill the network, few enough to be sent again.
 const REPLICATE_BYTES_MAX: usize = 2 << 20;
@@ -59,8 +59,7 @@ impl Gone {
 
 impl RaftLog {
     pub(super) fn new(port: Arc<dyn LogPort>, faults: Faults) -> Self {
-        let state = port.state();
-        let sizes = Sizes::of_existing(state.last.map(|id| id.index), state.retained_bytes);
+        let sizes = Sizes::of_existing(&*port);
         Self {
             port,
             sync_latency: Arc::default(),
@@ -191,7 +190,7 @@ impl RaftLogStorage<TypeConfig> for RaftLog {
     {
         let entries: Vec<_> = entries.into_iter().map(convert::entry_to_store).collect();
         if let Some(last) = entries.last() {
-            let bytes = entries.iter().map(|entry| entry.payload.len() as u64).sum();
+            let bytes = payload_bytes(&entries);
             self.appended_bytes.fetch_add(bytes, Ordering::Relaxed);
             self.sizes().append(last.id.index, bytes);
         }
@@ -224,6 +223,10 @@ impl RaftLogStorage<TypeConfig> for RaftLog {
     }
 }
 
+fn payload_bytes(entries: &[LogEntry]) -> u64 {
+    entries.iter().map(|entry| entry.payload.len() as u64).sum()
+}
+
 /// The approximate size of each part of the log: one sample per [`SAMPLE_BYTES`].
 #[derive(Debug, Default)]
 struct Sizes {
@@ -237,8 +240,16 @@ struct Sizes {
 const SAMPLE_BYTES: u64 = 64 << 10;
 
 impl Sizes {
-    fn of_existing(last: Option<u64>, bytes: u64) -> Self {
-        Self { samples: last.map(|index| (index, bytes)).into_iter().collect(), last, total_bytes: bytes }
+    /// Samples the entries of an earlier start, so that they are purged like new ones.
+    fn of_existing(port: &dyn LogPort) -> Self {
+        let mut sizes = Self { last: port.state().purged.map(|id| id.index), ..Self::default() };
+        loop {
+            let next = sizes.last.map_or(0, |last| last + 1);
+            // Ignore an error: openraft meets it again and reports it.
+            let entries = port.read(next, u64::MAX, SAMPLE_BYTES as usize).unwrap_or_default();
+            let Some(last) = entries.last() else { return sizes };
+            sizes.append(last.id.index, payload_bytes(&entries));
+        }
     }
 
     fn append(&mut self, last: u64, bytes: u64) {
@@ -276,8 +287,8 @@ mod tests {
 
     #[test]
     fn purging_keeps_the_last_bytes() {
-        let mut sizes = Sizes::of_existing(Some(10), 1000);
-        for index in 11..=20 {
+        let mut sizes = Sizes::default();
+        for index in 10..=20 {
             sizes.append(index, SAMPLE_BYTES);
         }
         assert_eq!(sizes.purgeable(u64::MAX), None);
@@ -288,6 +299,21 @@ mod tests {
         assert_eq!(sizes.purgeable(SAMPLE_BYTES * 8), None);
         sizes.truncate_after(Some(17));
         assert_eq!(sizes.purgeable(SAMPLE_BYTES), Some(16));
+    }
+
+    #[test]
+    fn the_entries_of_an_earlier_start_are_purged_like_new_ones() {
+        let id = |index| crate::store::LogId { term: 1, node: 1, index };
+        let entry = |index| LogEntry { id: id(index), payload: vec![0; SAMPLE_BYTES as usize].into() };
+        let port = crate::store::MemoryLog::new();
+        assert_eq!(Sizes::of_existing(&port).purgeable(0), None);
+        port.append((1..=20).map(entry).collect(), Box::new(|appended| appended.unwrap()));
+        port.purge(id(4), Box::new(|purged| purged.unwrap()));
+        let sizes = Sizes::of_existing(&port);
+        assert_eq!(sizes.purgeable(SAMPLE_BYTES * 3), Some(17));
+        assert_eq!(sizes.purgeable(SAMPLE_BYTES * 16), None);
+        port.purge(id(20), Box::new(|purged| purged.unwrap()));
+        assert_eq!(Sizes::of_existing(&port).purgeable(0), Some(20));
     }
 
     #[test]

@@ -84,12 +84,11 @@ pub struct WalOptions {
 }
 
 impl Default for WalOptions {
-    /// Segments of 64 MiB keep purging coarse and files few. Filling 1 MiB ahead costs about two
-    /// milliseconds once in a while. 4 MiB per sync take a slow disk some ten milliseconds. The queue is as
-    /// long as one segment.
+    /// Segments are small, because a start reads them whole, purged entries included. Filling 1 MiB ahead
+    /// costs about two milliseconds once in a while. 4 MiB per sync take a slow disk some ten milliseconds.
     fn default() -> WalOptions {
         WalOptions {
-            segment_bytes: 64 << 20,
+            segment_bytes: 16 << 20,
             grow_bytes: 1 << 20,
             batch_bytes_max: 4 << 20,
             queue_bytes_max: 64 << 20,
