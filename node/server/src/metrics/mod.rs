@@ -482,7 +482,7 @@ fn register(handles: &mut Handles) {
     );
     registry.register(
         "commit_seconds",
-        "Time until a majority had stored a command of the leader itself and it was applied",
+        "Time until a majority had stored a command of the leader itself and it was applied; completions that waited for other commands are left out",
         commit_seconds.clone(),
     );
     registry.register(

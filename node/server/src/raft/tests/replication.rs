@@ -1,15 +1,17 @@
 //! Writes, reads, restarts, snapshots.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use belfry_core::{Action, Applied, Effect, LogPosition, Outcome, Rejection};
+use tokio::sync::mpsc;
 
+use super::super::proposer::{self, Waiting};
 use super::super::{Haste, Leadership, ProposeError, RaftConfig, Role};
 use super::cluster::{Cluster, has, reached};
 use super::site::Disk;
 use super::{command, create, eventually, key, until};
-use crate::codec::CommandEncoder;
+use crate::codec::{CommandEncoder, encode_command};
 use crate::store::LogPort;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -34,6 +36,26 @@ async fn what_is_acknowledged_survives_the_leader() {
     let clusters: Vec<_> =
         cluster.living().iter().map(|(_, replica)| replica.cluster_id().unwrap()).collect();
     assert!(clusters.windows(2).all(|pair| pair[0] == pair[1]), "{clusters:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn propose_3_the_leader_goes_before_callers_that_came_earlier() {
+    let cluster = Cluster::start([Disk::real(1)]).await;
+    let (_, leader) = cluster.leader().await;
+    let ((own, of_leader), (called, of_callers)) = (mpsc::channel(1), mpsc::channel(3));
+    let (answer, mut answers) = mpsc::unbounded_channel();
+    for (number, queue) in [&called, &called, &called, &own].into_iter().enumerate() {
+        let (command, answer) = (encode_command(&create(&format!("s{number}"))), answer.clone());
+        queue.try_send(Waiting { command, edited: None, haste: Haste::AtOnce, number, answer }).unwrap();
+    }
+    let proposing = tokio::spawn(proposer::run(leader.inner.raft.clone(), of_leader, of_callers));
+    let mut order = BTreeMap::new();
+    while order.len() < 4 {
+        let (number, written) = eventually("an answer", answers.recv()).await.unwrap();
+        order.insert(written.unwrap().0.index, number);
+    }
+    assert_eq!(order.into_values().collect::<Vec<_>>(), [3, 0, 1, 2]);
+    proposing.abort();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
