@@ -38,6 +38,10 @@ const ANSWERS_FOR: Duration = Duration::from_secs(120);
 /// Time after which all these answers are gone: one period until the first may go, another one in which a
 /// million go, and the checkpoint of that.
 const FORGOTTEN: Duration = Duration::from_secs(2 * ANSWERS_FOR.as_secs() + 60);
+/// The factor by which ten times as many things may cost more.
+const TENFOLD_MAX: f64 = 11.0;
+/// The factor by which a run may cost more beside many sleeping schedules or rows than beside few.
+const BESIDE_MAX: f64 = 1.5;
 /// Path of the cost per item in the figures of a benchmark.
 const COST: &str = "/cost/cpu_us_per_item";
 /// Connections of the baseline: more do not make it faster on two cores.
@@ -383,7 +387,8 @@ async fn changes(cluster: &Cluster, sizes: &Sizes, rows: &mut Vec<Row>) -> anyho
             rows.push(computed(&name, "CPU of all", ("us each", Asked::Nothing), (cost, &figures.problem)));
             growth.add(cost, figures.problem);
         }
-        rows.push(growth.row(&format!("{change} {many} by {few}")));
+        let tenfolds = (many as f64 / few as f64).log10();
+        rows.push(growth.row(&format!("{change} {many} by {few}"), (TENFOLD_MAX / 10.0).powf(tenfolds)));
     }
     Ok(())
 }
@@ -402,9 +407,9 @@ impl Growth {
     }
 
     /// The cost per item in the last case, divided by that in the first.
-    fn row(&self, name: &str) -> Row {
+    fn row(&self, name: &str, max: f64) -> Row {
         let ratio = || Some(self.costs.last().copied()?? / self.costs.first().copied()??);
-        computed(name, "CPU of each", ("x", Asked::AtMost(1.5)), (ratio(), &self.problem))
+        computed(name, "CPU of each", ("x", Asked::AtMost(max)), (ratio(), &self.problem))
     }
 }
 
@@ -445,7 +450,7 @@ async fn growth(cluster: &Cluster, sizes: &Sizes, rows: &mut Vec<Row>) -> anyhow
         growth.add(cost, problem);
     }
     if let [few, .., many] = sizes.growth[..] {
-        rows.push(growth.row(&format!("storm of {due} beside {many} by {few}")));
+        rows.push(growth.row(&format!("storm of {due} beside {many} by {few}"), BESIDE_MAX));
     }
     Ok(())
 }
@@ -471,7 +476,7 @@ async fn history(cluster: &Cluster, sizes: &Sizes, rows: &mut Vec<Row>) -> anyho
         growth.add(cost, problem);
     }
     let [first, .., last] = DAYS;
-    rows.push(growth.row(&format!("storm of {due} beside {last} days of history by {first}")));
+    rows.push(growth.row(&format!("storm of {due} beside {last} days of history by {first}"), BESIDE_MAX));
     Ok(())
 }
 
@@ -494,7 +499,7 @@ async fn tenfold(cluster: &mut Cluster, sizes: &Sizes, rows: &mut Vec<Row>) -> a
         let [one, of_few, of_many] = costs.map(|(_, costs)| median(&costs));
         let ratio = || Some((of_many? - one?) / (of_few? - one?));
         let name = format!("{} {} by {few}", 10 * few, thing.plural());
-        rows.push(computed(&name, "CPU of all", ("x", Asked::AtMost(11.0)), (ratio(), &problem)));
+        rows.push(computed(&name, "CPU of all", ("x", Asked::AtMost(TENFOLD_MAX)), (ratio(), &problem)));
     }
     Ok(())
 }
