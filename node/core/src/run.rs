@@ -756,7 +756,7 @@ impl Report {
         (self.message.len() + self.output_tail.len() + file) as u64 + 32
     }
 
-    /// Copies the output. A slice would keep the whole log entry in memory.
+    /// Copies the output. A slice would keep the whole log entry or message in memory.
     #[must_use]
     pub fn detached(self) -> Self {
         Self { output_tail: Bytes::copy_from_slice(&self.output_tail), ..self }

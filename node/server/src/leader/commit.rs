@@ -3,7 +3,11 @@
 //! Each committer has one proposal under way. Requests that arrive meanwhile, or shortly after a small commit
 //! ([`pace`]), share the next one. A single begin is thus committed at once, and a storm in entries of
 //! thousands. No run costs a consensus round or a sync of its own.
+//!
+//! The messages of one executor that share an entry get one answer. Its runs then begin together, and its credit comes
+//! back in one message. So the messages of a storm stay large.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,16 +22,13 @@ use tokio::sync::mpsc;
 use super::dispatch::SessionId;
 use super::dispatch_loop::Event;
 use super::endings::{self, Ended, RunNames};
+use super::inbox::Inbox;
 use super::session::Outbox;
 use super::{Shared, pace};
 use crate::raft::Haste;
 
-/// Approximate bytes of output in one log entry of completions. An entry must always
-/// fit a message between nodes.
+/// Approximate bytes of one log entry. An entry must always fit a message between nodes.
 pub(super) const ENTRY_BYTES_MAX: usize = 1 << 20;
-
-/// Batches taken from the queue at once.
-const TAKEN_MAX: usize = 256;
 
 /// Begins asked for by one executor in one message.
 pub(super) struct BeginBatch {
@@ -41,14 +42,21 @@ pub(super) struct BeginBatch {
 
 /// Completions reported by one executor in one message.
 pub(super) struct CompletionBatch {
+    pub(super) session: SessionId,
     pub(super) completions: Vec<Completion>,
     /// The time of arrival. The wait for the commit is added to the age of each completion.
     pub(super) received_at: UnixMillis,
     pub(super) outbox: Outbox,
 }
 
+impl BeginBatch {
+    pub(super) fn weight_bytes(&self) -> usize {
+        self.executor.len() + self.executor_name.len() + size_of_val(&*self.begins)
+    }
+}
+
 impl CompletionBatch {
-    fn weight_bytes(&self) -> usize {
+    pub(super) fn weight_bytes(&self) -> usize {
         self.completions.iter().map(|completion| completion.report.weight_bytes() as usize).sum()
     }
 }
@@ -56,19 +64,33 @@ impl CompletionBatch {
 /// Commits begins until the reign ends.
 pub(super) async fn run_begins(
     shared: Arc<Shared>,
-    mut batches: mpsc::Receiver<BeginBatch>,
+    mut batches: Inbox<BeginBatch>,
     events: mpsc::Sender<Event>,
 ) {
-    let mut taken = Vec::new();
-    while batches.recv_many(&mut taken, TAKEN_MAX).await > 0 {
+    while let Some(taken) = batches.take().await {
         let pace = pace::BEGINS.begin();
         let size = taken.iter().map(|batch| batch.begins.len()).sum();
         let max = shared.limits.begin_batch_max;
-        for batch in split(std::mem::take(&mut taken), max, |batch| batch.begins.len()) {
-            commit_begins(&shared, batch, &events).await;
+        for batch in split(taken, max, |batch| batch.begins.len()) {
+            for batch in split(joined(batch), ENTRY_BYTES_MAX, BeginBatch::weight_bytes) {
+                commit_begins(&shared, batch, &events).await;
+            }
         }
         pace.rest(size).await;
     }
+}
+
+/// Adds the later batches of each session to its first one.
+fn joined(batches: Vec<BeginBatch>) -> Vec<BeginBatch> {
+    let (mut joined, mut places) = (Vec::<BeginBatch>::new(), BTreeMap::new());
+    for batch in batches {
+        let place = *places.entry(batch.session).or_insert(joined.len());
+        match joined.get_mut(place) {
+            Some(first) => first.begins.extend(batch.begins),
+            None => joined.push(batch),
+        }
+    }
+    joined
 }
 
 async fn commit_begins(shared: &Shared, batch: Vec<BeginBatch>, events: &mpsc::Sender<Event>) {
@@ -149,16 +171,15 @@ fn observe<'a>(shared: &Shared, results: impl Iterator<Item = (&'a Begin, &'a Be
 /// Commits completions until the reign ends.
 pub(super) async fn run_completions(
     shared: Arc<Shared>,
-    mut batches: mpsc::Receiver<CompletionBatch>,
+    mut batches: Inbox<CompletionBatch>,
     events: mpsc::Sender<Event>,
 ) {
-    let mut taken = Vec::new();
-    while batches.recv_many(&mut taken, TAKEN_MAX).await > 0 {
+    while let Some(taken) = batches.take().await {
         let pace = pace::COMPLETIONS.begin();
         let runs: Vec<_> = taken.iter().flat_map(|batch| &batch.completions).map(|ended| ended.run).collect();
         let haste = shared.replica.read(|state| pace::haste_of_completions(state, shared.clock.now(), &runs));
         let max = shared.limits.complete_batch_max;
-        for batch in split(std::mem::take(&mut taken), max, |batch| batch.completions.len()) {
+        for batch in split(taken, max, |batch| batch.completions.len()) {
             for batch in split(batch, ENTRY_BYTES_MAX, CompletionBatch::weight_bytes) {
                 commit_completions(&shared, batch, haste).await;
                 // Wake the dispatcher even if the commit failed. A run that waits for a slot must
@@ -182,7 +203,7 @@ async fn commit_completions(shared: &Shared, batch: Vec<CompletionBatch>, haste:
             completion.report.output_bytes = if is_dated { completion.report.output_bytes } else { 0 };
             completion.report.output_file = completion.report.output_file.take().filter(|_| is_dated);
         }
-        (batch.outbox, completions)
+        ((batch.session, batch.outbox), completions)
     };
     let (outboxes, completions): (Vec<_>, Vec<_>) = batch.into_iter().map(dated).unzip();
     let sizes: Vec<_> = completions.iter().map(Vec::len).collect();
@@ -191,30 +212,30 @@ async fn commit_completions(shared: &Shared, batch: Vec<CompletionBatch>, haste:
     let whats: Vec<_> = all.iter().map(what).collect();
     let command = Command { now, request: None, note: None, action: Action::Complete(all) };
     let Some(Outcome::Completed(results)) = shared.propose_with("complete", &command, haste).await else {
-        outboxes.iter().for_each(Outbox::end);
+        outboxes.iter().for_each(|(_, outbox)| outbox.end());
         return;
     };
     let mut ended_attempts = Vec::with_capacity(whats.len());
     let mut answers = whats.into_iter().zip(results);
-    for (outbox, size) in outboxes.into_iter().zip(sizes) {
-        let acks = answers
-            .by_ref()
-            .take(size)
-            .map(|((run, token, ended_at), answer)| {
-                let accepted = match answer {
-                    CompletionResult::Accepted { ended } => {
-                        ended_attempts.push(Ended { run, at: ended_at, ending: ended });
-                        if let Some(ending) = ended {
-                            shared.metrics.count_runs_ended(ending.name(), 1);
-                        }
-                        true
+    let mut replies = BTreeMap::new();
+    for ((session, outbox), size) in outboxes.into_iter().zip(sizes) {
+        let acks = answers.by_ref().take(size).map(|((run, token, ended_at), answer)| {
+            let accepted = match answer {
+                CompletionResult::Accepted { ended } => {
+                    ended_attempts.push(Ended { run, at: ended_at, ending: ended });
+                    if let Some(ending) = ended {
+                        shared.metrics.count_runs_ended(ending.name(), 1);
                     }
-                    CompletionResult::Repeated => true,
-                    CompletionResult::Refused => false,
-                };
-                pb::CompletionAck { run_id: run.0, fencing_token: token.0, accepted }
-            })
-            .collect();
+                    true
+                }
+                CompletionResult::Repeated => true,
+                CompletionResult::Refused => false,
+            };
+            pb::CompletionAck { run_id: run.0, fencing_token: token.0, accepted }
+        });
+        replies.entry(session).or_insert_with(|| (outbox, Vec::new())).1.extend(acks);
+    }
+    for (outbox, acks) in replies.into_values() {
         outbox.send(pb::executor_reply::Message::CompletionAcks(pb::CompletionAcks { acks }));
     }
     endings::tell(shared, &ended_attempts);

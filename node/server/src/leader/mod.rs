@@ -21,6 +21,7 @@ mod dispatch_loop;
 mod endings;
 mod expiry;
 mod housekeeping;
+mod inbox;
 mod latest_notes;
 mod ledger;
 mod members;
@@ -82,9 +83,6 @@ pub struct LeaderLimits {
 /// and their streams with them (back-pressure by HTTP/2 flow control).
 const EVENTS_MAX: usize = 4096;
 
-/// Batches that wait for a committer. When the queue is full, the sessions wait.
-const BATCHES_MAX: usize = 1024;
-
 /// Longest wait of a call for the work of a leader to begin. The first leader of a cluster commits an entry before
 /// it.
 const REIGN_BEGINS_WITHIN: Duration = Duration::from_secs(5);
@@ -108,8 +106,8 @@ pub(crate) struct Reign {
     term: u64,
     shared: Arc<Shared>,
     events: mpsc::Sender<dispatch_loop::Event>,
-    begins: mpsc::Sender<commit::BeginBatch>,
-    completions: mpsc::Sender<commit::CompletionBatch>,
+    begins: inbox::Sender<commit::BeginBatch>,
+    completions: inbox::Sender<commit::CompletionBatch>,
     executors: Arc<Mutex<Vec<pb::ExecutorStatus>>>,
     ended: CancellationToken,
     began_at: Instant,
@@ -242,8 +240,8 @@ impl Leader {
             tails: Arc::default(),
         });
         let (events, events_in) = mpsc::channel(EVENTS_MAX);
-        let (begins, begins_in) = mpsc::channel(BATCHES_MAX);
-        let (completions, completions_in) = mpsc::channel(BATCHES_MAX);
+        let (begins, begins_in) = inbox::open();
+        let (completions, completions_in) = inbox::open();
         let executors = Arc::new(Mutex::new(Vec::new()));
         let mut tasks = JoinSet::new();
         // Collect effects before the dispatch loop scans the ready runs, so that no run falls in between.

@@ -76,6 +76,12 @@ pub(super) struct Outbox {
 }
 
 impl Outbox {
+    /// Creates an empty outbox, and the end from which the stream takes its messages.
+    pub(super) fn open(ended: CancellationToken) -> (Self, mpsc::Receiver<Reply>) {
+        let (sender, receiver) = mpsc::channel(OUTBOX_MAX);
+        (Self { sender, ended }, receiver)
+    }
+
     pub(super) fn send(&self, message: pb::executor_reply::Message) {
         if self.sender.try_send(Ok(pb::ExecutorReply { message: Some(message) })).is_err() {
             self.end();
@@ -130,8 +136,7 @@ impl ExecutorService for ExecutorSessions {
         let mut messages = request.into_inner();
         let greeting = hello(&reign, &caller, &mut messages).await?;
         let mandate = Mandate { caller, guard: self.guard.clone(), judged_at: Instant::now() };
-        let (sender, receiver) = mpsc::channel(OUTBOX_MAX);
-        let outbox = Outbox { sender, ended: reign.ended.child_token() };
+        let (outbox, receiver) = Outbox::open(reign.ended.child_token());
         let ended = outbox.ended.clone();
         tokio::spawn(serve(reign, session, mandate, greeting, messages, outbox));
         // When the session ends, tell the executor to dial again, without waiting for the rest of the outbox.
@@ -413,7 +418,8 @@ async fn handle(
             reign.events.send(Event::Settled { session, runs }).await.ok()?;
             let (executor, executor_name) = (executor.clone(), executor_name.clone());
             let batch = BeginBatch { session, executor, executor_name, begins, outbox: outbox.clone() };
-            reign.begins.send(batch).await.ok()
+            let bytes = batch.weight_bytes();
+            reign.begins.send(batch, bytes).await
         }
         Message::Completions(completions) => {
             if completions.completions.len() > RUNS_PER_MESSAGE_MAX {
@@ -429,8 +435,9 @@ async fn handle(
             reign.shared.extended.forget(runs.iter().copied());
             reign.events.send(Event::Ended { session, runs }).await.ok()?;
             for completions in in_parts(completions) {
-                let batch = CompletionBatch { completions, received_at, outbox: outbox.clone() };
-                reign.completions.send(batch).await.ok()?;
+                let batch = CompletionBatch { session, completions, received_at, outbox: outbox.clone() };
+                let bytes = size_of_val(&*batch.completions) + batch.weight_bytes();
+                reign.completions.send(batch, bytes).await?;
             }
             Some(())
         }
@@ -564,7 +571,8 @@ fn completion(completion: pb::Completion) -> Option<Completion> {
             output_dropped: false,
             output_bytes: completion.output_bytes,
             output_file: completion.output_file.and_then(|file| output_file(*file)),
-        },
+        }
+        .detached(),
     })
 }
 
@@ -580,6 +588,7 @@ fn clipped(mut text: String, max: usize) -> String {
     if text.len() > max {
         let end = (0..=max).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
         text.truncate(end);
+        text.shrink_to_fit();
     }
     text
 }

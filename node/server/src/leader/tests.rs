@@ -8,11 +8,16 @@ use belfry_core::command::{
     TriggerOverlap,
 };
 use belfry_core::run::{AttemptResult, Reason, Report};
-use belfry_core::{AttemptNo, ScheduleKey};
+use belfry_core::{AttemptNo, FencingToken, RunId, ScheduleKey};
+use belfry_proto::v1::executor_reply::Message as Reply;
+use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::{Leader, LeaderLimits, Shared, expiry, housekeeping};
+use super::commit::{self, BeginBatch, CompletionBatch};
+use super::dispatch::SessionId;
+use super::session::Outbox;
+use super::{Leader, LeaderLimits, Shared, expiry, housekeeping, inbox};
 use crate::api::tests::Alone;
 use crate::clock::SystemClock;
 use crate::config;
@@ -54,6 +59,55 @@ fn shared(replica: Replica) -> Shared {
     }
 }
 
+fn success(run: RunId, token: FencingToken) -> Completion {
+    Completion {
+        run,
+        token,
+        result: AttemptResult::Succeeded,
+        ended_ago: Duration::ZERO,
+        retryable: Retryable::Perhaps,
+        report: Report::default(),
+    }
+}
+
+/// An answer for each message would be more than an outbox holds.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_messages_of_an_executor_that_share_an_entry_get_one_answer() {
+    let alone = Alone::start().await;
+    let mut shared = shared(alone.replica().clone());
+    (shared.limits.begin_batch_max, shared.limits.complete_batch_max) = (800, 800);
+    let shared = Arc::new(shared);
+    let mut streams = [(); 2].map(|()| Outbox::open(CancellationToken::new()));
+    let ((begins, to_begin), (completions, to_complete)) = (inbox::open(), inbox::open());
+    for number in 0..1000 {
+        let (run, session) = (RunId(number), SessionId(number % 2));
+        let outbox = streams[session.0 as usize].0.clone();
+        let (executor, executor_name) = (session.0.to_string().into(), "".into());
+        let asked = vec![Begin { run, attempt: AttemptNo(1) }];
+        let batch = BeginBatch { session, executor, executor_name, begins: asked, outbox: outbox.clone() };
+        begins.send(batch, 0).await.unwrap();
+        let (ended, received_at) = (vec![success(run, FencingToken(1))], shared.clock.now());
+        let batch = CompletionBatch { session, completions: ended, received_at, outbox };
+        completions.send(batch, 0).await.unwrap();
+    }
+    drop((begins, completions));
+    let (events, _dispatcher) = mpsc::channel(16);
+    commit::run_begins(shared.clone(), to_begin, events.clone()).await;
+    commit::run_completions(shared, to_complete, events).await;
+
+    for (session, (_, replies)) in (0..).zip(&mut streams) {
+        let runs = std::iter::from_fn(|| replies.try_recv().ok()).map(|reply| match reply.unwrap().message {
+            Some(Reply::BeginReplies(begun)) => begun.replies.iter().map(|one| one.run_id).collect(),
+            Some(Reply::CompletionAcks(ended)) => ended.acks.iter().map(|one| one.run_id).collect(),
+            other => panic!("{other:?}"),
+        });
+        let own: Vec<u64> = (session..1000).step_by(2).collect();
+        let (first, rest) = own.split_at(400);
+        assert_eq!(runs.collect::<Vec<Vec<u64>>>(), [first, rest, first, rest]);
+    }
+    alone.stop().await;
+}
+
 /// The leader reads the leases, and proposes their end after that. A report may come in between.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_run_that_completes_while_its_lease_expires_is_told_once() {
@@ -73,15 +127,7 @@ async fn a_run_that_completes_while_its_lease_expires_is_told_once() {
     let Outcome::Begun(results) = commit(Action::Begin(vec![group])).await else { panic!("it was begun") };
     let BeginResult::Begun { token, .. } = results[0] else { panic!("it was begun") };
     let losses = vec![LeaseLoss { run: run.id, token, reason: Reason::LeaseLost }];
-    let completion = Completion {
-        run: run.id,
-        token,
-        result: AttemptResult::Succeeded,
-        ended_ago: Duration::ZERO,
-        retryable: Retryable::Perhaps,
-        report: Report::default(),
-    };
-    commit(Action::Complete(vec![completion])).await;
+    commit(Action::Complete(vec![success(run.id, token)])).await;
 
     expiry::lose(&shared, now, losses).await;
     expiry::expire(&shared, now, vec![run.id]).await;
