@@ -73,10 +73,10 @@ pub(super) fn run(
     plans: &mut [Plan],
 ) -> Result<(), Failure> {
     converse(async {
-        let client = context.client()?;
+        let (client, actor) = (context.client()?, local_user());
         let (mut done, total) = (0, plans.len());
         for mut call in in_calls(plans, |plan| plan.definition.encoded_len()) {
-            Box::pin(import(&client, origin, args, &mut call)).await?;
+            Box::pin(import(&client, origin, args, &actor, &mut call)).await?;
             let before = done;
             done += call.len();
             if done < total && done / PROGRESS_EVERY > before / PROGRESS_EVERY {
@@ -91,6 +91,7 @@ async fn import(
     client: &Client,
     origin: &Origin,
     args: &ImportArgs,
+    actor: &str,
     plans: &mut [&mut Plan],
 ) -> Result<(), Failure> {
     let planned: Vec<pb::Schedule> = plans.iter().map(|plan| labelled(&plan.definition, origin)).collect();
@@ -112,7 +113,7 @@ async fn import(
                 }
                 updates.push((index, change(planned, existing, origin)));
             }
-            None => creations.push((index, creation(planned, &plan.pause_reason, local_user()))),
+            None => creations.push((index, creation(planned, &plan.pause_reason, actor.to_owned()))),
         }
     }
     let is_new: Vec<usize> = creations.iter().map(|(index, _)| *index).collect();

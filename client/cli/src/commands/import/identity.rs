@@ -110,10 +110,11 @@ impl Traits {
         }
     }
 
-    fn of_draft(draft: &Draft, origin: &Origin) -> Option<Self> {
-        let key = draft.identity.as_ref()?.key.clone();
+    /// Returns `None` if the key of the draft is not among the `keys` of the existing schedules.
+    fn of_draft(draft: &Draft, origin: &Origin, keys: &BTreeSet<&str>) -> Option<Self> {
+        let key = (*keys.get(draft.identity.as_ref()?.key.as_str())?).to_owned();
         let timing = Some(draft.when.proto(false));
-        let schedule = pb::Schedule { name: draft.name.clone(), timing, ..draft.schedule.clone() };
+        let schedule = pb::Schedule { name: draft.name.clone(), timing, ..(*draft.schedule).clone() };
         let imported = fingerprint(&schedule, origin);
         Some(Self::of(&schedule, key, imported))
     }
@@ -150,7 +151,8 @@ fn assign(drafts: &mut [Draft], existing: &[pb::Schedule], origin: &Origin, pref
     let mut existing: Vec<_> = existing.iter().map(|schedule| Existing::of(schedule, prefix)).collect();
     // Try paused schedules first: if several match, they are the better guess.
     existing.sort_by_key(|existing| existing.is_in_use);
-    let traits: Vec<_> = drafts.iter().map(|draft| Traits::of_draft(draft, origin)).collect();
+    let keys: BTreeSet<&str> = existing.iter().map(|existing| existing.traits.key.as_str()).collect();
+    let traits: Vec<_> = drafts.iter().map(|draft| Traits::of_draft(draft, origin, &keys)).collect();
     let pairs = pairs(&traits, &existing);
 
     let mut taken = BTreeSet::new();
@@ -162,6 +164,10 @@ fn assign(drafts: &mut [Draft], existing: &[pb::Schedule], origin: &Origin, pref
     }
     let by_name: BTreeMap<&str, &Existing<'_>> =
         existing.iter().map(|existing| (existing.schedule.name.as_str(), existing)).collect();
+    let mut in_use = BTreeMap::<&str, Vec<&Existing<'_>>>::new();
+    for existing in existing.iter().filter(|existing| existing.is_in_use) {
+        in_use.entry(&existing.traits.key).or_default().push(existing);
+    }
     for (draft, _) in drafts.iter_mut().zip(&pairs).filter(|(_, pair)| pair.is_none()) {
         let Some(Identity { key, own_name }) = &draft.identity else { continue };
         let of_name = by_name.get(draft.name.as_str()).copied();
@@ -177,7 +183,7 @@ fn assign(drafts: &mut [Draft], existing: &[pb::Schedule], origin: &Origin, pref
             continue;
         }
         // Warn: if this is the same line after an edit, two schedules would do its work.
-        let same_command = existing.iter().filter(|other| other.is_in_use && other.traits.key == *key);
+        let same_command = in_use.get(key.as_str()).into_iter().flatten().copied();
         let mut former = of_name.into_iter().chain(same_command);
         if let Some(other) = former.find(|other| !taken.contains(&other.schedule.name)) {
             let (short, runs) = (other.short_name(), other.runs());
@@ -278,7 +284,7 @@ mod tests {
             identity: Some(Identity::of(&schedule, "", format!("{}-own", schedule.name))),
             expression: time.to_owned(),
             what: command.to_owned(),
-            schedule,
+            schedule: Box::new(schedule),
             when: When {
                 rule: Rule::Cron(time.to_owned()),
                 time_zone: "UTC".to_owned(),

@@ -166,7 +166,7 @@ fn carry_out(context: &Context, origin: &Origin, args: &ImportArgs, found: Found
             Box::pin(identity::settle(&client, &context.parent(), origin, args, &mut drafts)).await
         })?;
     }
-    let mut plans: Vec<Plan> = Vec::new();
+    let mut plans: Vec<Plan> = Vec::with_capacity(drafts.len());
     let mut taken: BTreeMap<String, String> = BTreeMap::new();
     let mut outlooks = Outlooks::default();
     let drafts = chosen(&args.only, drafts, |draft| &draft.name);

@@ -31,8 +31,8 @@ pub(super) struct Draft {
     pub(super) expression: String,
     /// The command, for people.
     pub(super) what: String,
-    /// The schedule without its name, its timing and its origin.
-    pub(super) schedule: pb::Schedule,
+    /// The schedule without its name, its timing and its origin. It is large, and drafts are moved often.
+    pub(super) schedule: Box<pb::Schedule>,
     pub(super) when: When,
     pub(super) remarks: Remarks,
     /// The reason why the entry does not run at the source either, if so.
@@ -113,7 +113,7 @@ pub(super) struct Plan {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) result: Option<Outcome>,
     #[serde(skip)]
-    pub(super) definition: pb::Schedule,
+    pub(super) definition: Box<pb::Schedule>,
     #[serde(skip)]
     pub(super) pause_reason: String,
 }
@@ -138,8 +138,9 @@ impl Plan {
             }
         }
         let (_, shown) = when.rule.proto(false);
-        let definition =
-            pb::Schedule { name: name.clone(), timing: Some(when.proto(next.is_empty())), ..schedule };
+        let mut definition = schedule;
+        definition.name.clone_from(&name);
+        definition.timing = Some(when.proto(next.is_empty()));
         let pause_reason = match pause {
             Some(why) => format!("{PAUSE_REASON}{origin}; {why}"),
             None => format!("{PAUSE_REASON}{origin}"),

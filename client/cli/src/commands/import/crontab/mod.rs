@@ -138,7 +138,7 @@ impl Reader<'_> {
             identity: Some(identity),
             expression: entry.written.clone(),
             what: entry.command.clone(),
-            schedule,
+            schedule: Box::new(schedule),
             when: When {
                 rule: Rule::Cron(entry.expression.clone()),
                 time_zone: entry.time_zone.as_deref().or(self.zone).unwrap_or("UTC").to_owned(),

@@ -162,7 +162,7 @@ impl Reader<'_> {
             identity: None,
             expression: expression.to_owned(),
             what,
-            schedule: pb::Schedule {
+            schedule: Box::new(pb::Schedule {
                 labels: labels(job)?,
                 description: job.text("displayname")?.unwrap_or_default().to_owned(),
                 target: Some(pb::Target { target: Some(target) }),
@@ -172,7 +172,7 @@ impl Reader<'_> {
                 max_runs,
                 completion_action: completion_action.into(),
                 ..Default::default()
-            },
+            }),
             when,
             remarks,
             pause,

@@ -198,7 +198,7 @@ impl Reader<'_> {
             identity: None,
             expression: expression.to_owned(),
             what: template.in_words(),
-            schedule,
+            schedule: Box::new(schedule),
             when,
             remarks,
             pause,
