@@ -59,7 +59,8 @@ impl Cell {
     pub(crate) fn new(text: impl Into<String>, tone: Tone) -> Self {
         let text: String = text.into();
         // TABLE-1
-        Self { text: text.replace(char::is_control, " "), tone, letters_max: None }
+        let text = if text.contains(char::is_control) { text.replace(char::is_control, " ") } else { text };
+        Self { text, tone, letters_max: None }
     }
 
     /// A text that may be long: it is cut on terminals, and whole in pipes and files.
@@ -68,8 +69,9 @@ impl Cell {
         Self { letters_max: Some(letters_max), ..Self::new(line, Tone::Plain) }
     }
 
-    fn within(&self, room: Option<usize>) -> Self {
-        match self.letters_max.filter(|_| room.is_some()) {
+    /// The cell as a terminal shows it.
+    fn cut(&self) -> Self {
+        match self.letters_max {
             Some(max) => Self::new(text::shortened(&self.text, max), self.tone),
             None => self.clone(),
         }
@@ -135,20 +137,21 @@ impl Table {
 
     /// Lays out rows. The headers come with the first page, and again when a column is added.
     pub(crate) fn lay_out(&mut self, rows: &[Vec<Cell>], has_colour: bool) -> String {
-        let fitted = |row: &Vec<Cell>| row.iter().map(|cell| cell.within(self.room)).collect();
-        let rows: &[Vec<Cell>] = &rows.iter().map(fitted).collect::<Vec<_>>();
+        let cut = |row: &Vec<Cell>| row.iter().map(Cell::cut).collect();
+        let cut: Option<Vec<Vec<Cell>>> = self.room.map(|_| rows.iter().map(cut).collect());
+        let rows = cut.as_deref().unwrap_or(rows);
         let has_new_columns = self.choose_columns(rows);
         let is_headed = !self.headers.is_empty() && (has_new_columns || !self.has_headers_written);
         self.has_headers_written = true;
         let headers = is_headed.then(|| self.headers.clone());
         let is_shown = |column: usize| !self.left_out.get(column).copied().unwrap_or(false);
-        let shown = |row: &Vec<Cell>| -> Vec<Cell> {
+        let shown = headers.iter().chain(rows).map(|row| {
             let cells = row.iter().enumerate().filter(|(column, _)| is_shown(*column));
-            cells.map(|(_, cell)| cell.clone()).collect()
-        };
-        let rows: Vec<Vec<Cell>> = headers.iter().chain(rows).map(shown).collect();
+            cells.map(|(_, cell)| cell).collect()
+        });
+        let rows: Vec<Vec<&Cell>> = shown.collect();
         let lines = self.aligned(&rows);
-        let line = |(line, row): (String, &Vec<Cell>)| {
+        let line = |(line, row): (String, &Vec<&Cell>)| {
             let line = if has_colour { painted(&line, row) } else { line };
             line.trim_end().to_owned() + "\n"
         };
@@ -177,7 +180,7 @@ impl Table {
     }
 
     /// One line per row.
-    fn aligned(&mut self, rows: &[Vec<Cell>]) -> Vec<String> {
+    fn aligned(&mut self, rows: &[Vec<&Cell>]) -> Vec<String> {
         let mut table = comfy_table::Table::new();
         table.load_style(presets::NOTHING);
         table.add_rows(rows.iter().map(|row| row.iter().map(|cell| &cell.text)));
@@ -205,7 +208,7 @@ fn width(headers: &[Cell], rows: &[Vec<Cell>]) -> usize {
 }
 
 /// Colours the cells of a line after its layout, because the layout would count the colour codes as letters.
-fn painted(line: &str, row: &[Cell]) -> String {
+fn painted(line: &str, row: &[&Cell]) -> String {
     let (mut text, mut rest) = (String::new(), line);
     for cell in row.iter().filter(|cell| !cell.text.is_empty()) {
         // Nothing but blanks stands before the next cell, so the first place where its text is found is its

@@ -100,7 +100,8 @@ impl Api {
         });
         let done: Vec<_> =
             stream::iter(parts).buffered(UNDER_WAY_MAX / PROPOSED_TOGETHER_MAX).collect().await;
-        Ok(answer(names.len(), done.into_iter().flatten().map(|done| done.map(Item::Schedule))))
+        let done = done.into_iter().flatten();
+        Ok(answer(names.len(), done.map(|done| done.map(|schedule| Item::Schedule(*schedule)))))
     }
 
     /// Proposes the plain creations together. Requests that need more than a proposal run separately.
@@ -108,7 +109,7 @@ impl Api {
         &self,
         caller: &Caller,
         requests: Vec<pb::CreateScheduleRequest>,
-    ) -> impl Future<Output = Vec<Result<pb::Schedule, ApiError>>> + Send + use<'_> {
+    ) -> impl Future<Output = Vec<Result<Box<pb::Schedule>, ApiError>>> + Send + use<'_> {
         // Read all requests before the first await. Their parsed form takes less memory.
         let (mut commands, mut others) = (Vec::with_capacity(requests.len()), Vec::new());
         for (index, request) in requests.into_iter().enumerate() {
@@ -127,8 +128,9 @@ impl Api {
                 others.into_iter().map(|read| Box::pin(self.make_or_repeat(read, NEXT_TIMES_IN_LIST)));
             let (proposed, others) = join(self.propose_together(commands), all(others)).await;
             let made = proposed.into_iter().map(|outcome| self.encode_outcome(outcome?, NEXT_TIMES_IN_LIST));
-            let mut done: Vec<_> =
-                places.into_iter().zip(made).chain(other_places.into_iter().zip(others)).collect();
+            let done = places.into_iter().zip(made).chain(other_places.into_iter().zip(others));
+            // On the heap, because schedules are large, and are moved several times from here.
+            let mut done: Vec<_> = done.map(|(index, done)| (index, done.map(Box::new))).collect();
             done.sort_unstable_by_key(|(index, _)| *index);
             done.into_iter().map(|(_, done)| done).collect()
         }

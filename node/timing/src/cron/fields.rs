@@ -2,7 +2,7 @@
 //!
 //! A field has at most 60 values, so a set of them is one `u64`.
 
-use std::fmt;
+use std::fmt::{self, Write as _};
 
 /// One of the six fields of a cron expression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -197,18 +197,19 @@ impl ValueSet {
 
     /// The set as numbers and ranges, `0-5,10`.
     pub(crate) fn ranges(self) -> String {
-        let mut parts = Vec::new();
-        let mut value = 0;
-        while value < 64 {
-            let length = (self.0 >> value).trailing_ones();
-            match length {
-                0 => value += 1,
-                1 => parts.push(value.to_string()),
-                more => parts.push(format!("{value}-{}", value + more - 1)),
-            }
-            value += length;
+        let (mut text, mut next) = (String::new(), self.first());
+        while let Some(first) = next {
+            let last = first + (self.0 >> first).trailing_ones() - 1;
+            let comma = if text.is_empty() { "" } else { "," };
+            // Writing to a string cannot fail.
+            let _ = if last == first {
+                write!(text, "{comma}{first}")
+            } else {
+                write!(text, "{comma}{first}-{last}")
+            };
+            next = self.from(last + 1);
         }
-        parts.join(",")
+        text
     }
 }
 
