@@ -3,17 +3,17 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use belfry_proto::RawCodec;
 use belfry_server::clock::SystemClock;
 use belfry_server::config::{Config, Listen};
 use belfry_server::node::{Listeners, Node};
 use belfry_server::raft::Leadership;
-use bytes::{Buf as _, BufMut as _, Bytes};
+use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use prost::Message as _;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
-use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
@@ -98,7 +98,7 @@ async fn call(channel: Channel, method: &Method, messages: Vec<Bytes>) -> Result
     let mut request = Request::new(stream::iter(messages).chain(more));
     request.set_timeout(ANSWER_TIMEOUT);
     let path = method.path.parse().expect("a path of the contract");
-    let answers = client.streaming(request, path, Raw);
+    let answers = client.streaming(request, path, RawCodec);
     if !method.answers_many {
         let answer = answers.await?.into_inner().message().await?;
         return answer.map(drop).ok_or_else(|| Status::internal("an answer without a message"));
@@ -150,43 +150,5 @@ impl Site {
             (node, endpoint.connect_lazy())
         });
         Self { runtime, channel, methods: methods(), calls: 0, _node: node, _data: data }
-    }
-}
-
-/// A codec that passes the bytes of messages on.
-#[derive(Clone, Copy)]
-struct Raw;
-
-impl Codec for Raw {
-    type Encode = Bytes;
-    type Decode = Bytes;
-    type Encoder = Raw;
-    type Decoder = Raw;
-
-    fn encoder(&mut self) -> Raw {
-        Raw
-    }
-
-    fn decoder(&mut self) -> Raw {
-        Raw
-    }
-}
-
-impl Encoder for Raw {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn encode(&mut self, item: Bytes, out: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        out.put(item);
-        Ok(())
-    }
-}
-
-impl Decoder for Raw {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
-        Ok(Some(from.copy_to_bytes(from.remaining())))
     }
 }
