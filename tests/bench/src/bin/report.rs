@@ -487,7 +487,7 @@ async fn tenfold(cluster: &mut Cluster, sizes: &Sizes, rows: &mut Vec<Row>) -> a
     }
     for &(thing, few) in &sizes.tenfold {
         let (mut costs, mut problem) = ([1, few, 10 * few].map(|count| (count, Vec::new())), None);
-        for _ in 0..REPEATS {
+        for _ in 0..sizes.rounds {
             for (count, costs) in &mut costs {
                 match thing.cost(*count, start("").await?, NODES).await {
                     Ok(cost) => costs.push(cost),

@@ -15,9 +15,10 @@ pub use tenants::{Tenants, storm_beside_others};
 pub use tenfold::Thing;
 
 /// The smaller numbers of things in a comparison with ten times as many. Each costs about a second of CPU.
-const TENFOLD: [(Thing, u64); 6] = [
+const TENFOLD: [(Thing, u64); 7] = [
     (Thing::Schedule, 10_000),
-    (Thing::Executor, 100),
+    (Thing::Executor { slots: 1, runs: 30 }, 100),
+    (Thing::Executor { slots: 16, runs: 100 }, 100),
     (Thing::Namespace, 1_000),
     (Thing::Calendar, 1_000),
     (Thing::Pool, 1_000),
@@ -35,7 +36,7 @@ pub struct Sizes {
     pub beside: u64,
     /// Runs of that storm that PostgreSQL does one by one.
     pub one_by_one: u64,
-    /// Rounds in which the two are measured in turn.
+    /// Rounds in which the two are measured in turn, and in which things are compared with ten times as many.
     pub rounds: u32,
     /// Runs per second, and the number of seconds.
     pub steady: (u64, u64),

@@ -7,38 +7,40 @@ use belfry_tests::cluster::Cluster;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike as _;
 
-/// Runs for each executor of a storm. It has one slot, so that a run takes the same messages however many executors share
-/// the storm.
-const RUNS_OF_AN_EXECUTOR: u64 = 30;
-
 /// A kind of thing of which a cluster may have many.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Thing {
     /// A schedule that is created, runs once, has its row read, and is deleted.
     Schedule,
     /// An executor that connects, takes its part of a storm, and leaves.
-    Executor,
+    Executor {
+        /// Runs that it takes at once.
+        slots: u32,
+        /// Its part of the storm.
+        runs: u64,
+    },
     /// A namespace with limits, and a schedule in it.
     Namespace,
     /// A calendar, and a schedule that uses it.
     Calendar,
     /// A pool with limits, and a schedule that uses it.
     Pool,
-    /// A line of a crontab that is imported.
+    /// A line of a crontab that is imported. Half of the lines were imported before.
     Line,
 }
 
 impl Thing {
     /// The name of many of them.
-    pub fn plural(self) -> &'static str {
-        match self {
+    pub fn plural(self) -> String {
+        let name = match self {
             Self::Schedule => "schedules with their rows",
-            Self::Executor => "executors",
+            Self::Executor { slots, .. } => return format!("executors ({slots}-slot)"),
             Self::Namespace => "namespaces",
             Self::Calendar => "calendars",
             Self::Pool => "pools",
             Self::Line => "lines of an import",
-        }
+        };
+        name.to_owned()
     }
 
     /// The seconds of CPU that the command line and the nodes spend on `count` of these.
@@ -46,12 +48,14 @@ impl Thing {
     /// The nodes are stopped at the end, so that the cost always has the checkpoint of all changes.
     pub async fn cost(self, count: u64, mut cluster: Cluster, nodes: u64) -> anyhow::Result<f64> {
         let nodes: Vec<_> = (1..=nodes).collect();
-        let arguments = self.prepare(count, &cluster.folder().join("input"))?;
+        let commands = self.prepare(count, cluster.folder())?;
         let mut before = cpu_of_ended_children()?;
         for id in &nodes {
             before += cluster.metric(*id, "process_cpu_seconds_total").await.context("a node is silent")?;
         }
-        cluster.cli(&nodes, &arguments.iter().map(String::as_str).collect::<Vec<_>>()).await?.ok()?;
+        for arguments in commands {
+            cluster.cli(&nodes, &arguments.iter().map(String::as_str).collect::<Vec<_>>()).await?.ok()?;
+        }
         for id in &nodes {
             cluster.stop_node(*id).await?;
         }
@@ -60,35 +64,40 @@ impl Thing {
         Ok(cost)
     }
 
-    /// Returns the arguments of the command that makes `count` of these. Writes `file` if the command reads one.
-    fn prepare(self, count: u64, file: &Path) -> std::io::Result<Vec<String>> {
+    /// Returns the arguments of the commands that make `count` of these. Writes the files that they read into `folder`.
+    fn prepare(self, count: u64, folder: &Path) -> std::io::Result<Vec<Vec<String>>> {
         let words = |line: &str| line.split(' ').map(str::to_owned).collect::<Vec<_>>();
-        let reading = |command: &str, entry: &dyn Fn(u64) -> String| {
-            std::fs::write(file, (0..count).map(entry).collect::<String>())?;
+        let reading = |command: &str, count: u64, entry: &dyn Fn(u64) -> String| {
+            let file = folder.join(format!("input-{count}"));
+            std::fs::write(&file, (0..count).map(entry).collect::<String>())?;
             Ok([words(command), vec![file.display().to_string()]].concat())
         };
+        let applying =
+            |entry: &dyn Fn(u64) -> String| reading("apply --file", count, entry).map(|apply| vec![apply]);
         match self {
-            Self::Schedule => Ok(words(&format!("bench storm --due {count}"))),
-            Self::Executor => {
-                let due = count * RUNS_OF_AN_EXECUTOR;
-                Ok(words(&format!("bench storm --due {due} --executors {count} --slots 1")))
+            Self::Schedule => Ok(vec![words(&format!("bench storm --due {count}"))]),
+            Self::Executor { slots, runs } => {
+                let due = count * runs;
+                Ok(vec![words(&format!("bench storm --due {due} --executors {count} --slots {slots}"))])
             }
-            Self::Namespace => reading("apply --file", &|number| {
+            Self::Namespace => applying(&|number| {
                 let namespace = format!("---\nkind: Namespace\nname: n{number}\nrunning_max: 2\n");
                 namespace + &schedule(number, &format!("namespace: n{number}"), "")
             }),
-            Self::Calendar => reading("apply --file", &|number| {
+            Self::Calendar => applying(&|number| {
                 let calendar = format!("---\nkind: Calendar\nname: c{number}\ndays: ['*-12-25']\n");
                 calendar
                     + &schedule(number, "", &format!("calendars: [{{calendar: c{number}, mode: EXCLUDE}}]"))
             }),
-            Self::Pool => reading("apply --file", &|number| {
+            Self::Pool => applying(&|number| {
                 let pool = format!("---\nkind: Pool\nname: p{number}\nslots: 2\n");
                 pool + &schedule(number, &format!("pool: p{number}"), "")
             }),
-            Self::Line => reading("import crontab --tz UTC --apply", &|number| {
-                format!("{} 3 1 1 * /bin/echo {number}\n", number % 60)
-            }),
+            Self::Line => {
+                let line = |number| format!("{} 3 1 1 * /bin/echo {number}\n", number % 60);
+                let import = |count| reading("import crontab --tz UTC --apply", count, &line);
+                [count.div_ceil(2), count].into_iter().map(import).collect()
+            }
         }
     }
 }
