@@ -4,8 +4,8 @@
 //! ([`pace`]), share the next one. A single begin is thus committed at once, and a storm in entries of
 //! thousands. No run costs a consensus round or a sync of its own.
 //!
-//! The messages of one executor that share an entry get one answer. Its runs then begin together, and its credit comes
-//! back in one message. So the messages of a storm stay large.
+//! The messages of one executor that share an entry get one answer. Its runs then begin together, so that their ends
+//! can share a message again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
