@@ -65,4 +65,5 @@ pub const OLDEST_FEATURE_LEVEL: u32 = 5;
 ///   ended; backfills have windows; window policies; retention drops outputs alone; a late begin names the pool
 ///   or namespace that was full; accounts and tokens; the pools that a namespace may use; the changes that
 ///   callers made.
-pub const FEATURE_LEVEL: u32 = 6;
+/// - 7: rules in the dialect of Quartz.
+pub const FEATURE_LEVEL: u32 = 7;
