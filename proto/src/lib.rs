@@ -2,11 +2,13 @@
 //! reads and writes them.
 //!
 //! - [`v1`] is the public API. It only grows.
+//! - [`methods`] has the right and the place that the contract declares for each method of the public API.
 //! - [`internal`] is the language between nodes, and the form in which they store their state. It only grows
 //!   too: an old log must keep its meaning for ever, and nodes of two releases work side by side during a
 //!   rolling deploy.
 
 mod codec;
+pub mod methods;
 
 pub use codec::{Codec, RawCodec, decode};
 

@@ -10,6 +10,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use belfry_proto::methods::Mutation;
 use belfry_proto::v1::batch_schedules_response::result::Result as Item;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, stream};
@@ -20,7 +21,7 @@ use tonic_types::pb as rpc;
 
 use super::call::Repeat;
 use super::unary::Method;
-use super::{ANSWER_BYTES_MAX, Call, Client, Mutation};
+use super::{ANSWER_BYTES_MAX, Call, Client};
 use crate::backoff::Backoff;
 use crate::error::ClientError;
 use crate::pb;

@@ -17,10 +17,11 @@
 use std::error::Error as _;
 use std::time::Duration;
 
+use belfry_proto::methods::Mutation;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, ConnectError, Request, Response, Status, TimeoutExpired};
 
-use super::{Client, Mutation};
+use super::Client;
 use crate::address::Address;
 use crate::backoff::Backoff;
 use crate::error::{ClientError, Refusal, innermost};

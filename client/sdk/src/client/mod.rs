@@ -196,49 +196,6 @@ impl State {
     }
 }
 
-/// A request that changes something.
-trait Mutation {
-    fn request_id(&mut self) -> &mut String;
-    fn validate_only(&self) -> bool;
-}
-
-macro_rules! mutations {
-    ($($request:ident),+ $(,)?) => {$(
-        impl Mutation for pb::$request {
-            fn request_id(&mut self) -> &mut String {
-                &mut self.request_id
-            }
-            fn validate_only(&self) -> bool {
-                self.validate_only
-            }
-        }
-    )+};
-}
-
-mutations!(
-    CreateScheduleRequest,
-    UpdateScheduleRequest,
-    DeleteScheduleRequest,
-    PauseScheduleRequest,
-    ResumeScheduleRequest,
-    TriggerScheduleRequest,
-    CancelRunRequest,
-    ResolveRunRequest,
-    RepeatRunRequest,
-    PutCalendarRequest,
-    DeleteCalendarRequest,
-    PutPoolRequest,
-    DeletePoolRequest,
-    PutNamespaceRequest,
-    DeleteNamespaceRequest,
-    CreateBackfillRequest,
-    ControlBackfillRequest,
-    PutAccountRequest,
-    DeleteAccountRequest,
-    AddTokenRequest,
-    RevokeTokenRequest,
-);
-
 /// A call that is under way. It is boxed, because the code of any other future, HTTP/2 included, is compiled
 /// again in each crate that awaits it.
 pub type Call<'a, T> = Pin<Box<dyn Future<Output = Result<T, ClientError>> + Send + 'a>>;
@@ -254,10 +211,11 @@ macro_rules! calls {
             }
         )+)+}
 
-        /// Each method, with the types of its request and its answer.
+        /// Each method, with the way to repeat it and the types of its request and its answer.
         #[cfg(test)]
-        const CALLS: &[(Method, &str, &str)] = &[$($((
+        const CALLS: &[(Method, &str, &str, &str)] = &[$($((
             Method { service: stringify!($service), name: stringify!($name) },
+            stringify!($kind),
             stringify!($request),
             stringify!($answer),
         ),)+)+];
@@ -392,22 +350,28 @@ calls! {
 mod tests {
     use super::*;
 
+    /// Batches and streams have modules of their own.
     #[test]
-    fn each_call_has_the_path_and_the_types_of_the_contract() {
+    fn each_call_of_the_contract_is_there_with_its_types_and_its_request_id() {
         let mut contract = BTreeMap::new();
-        for service in belfry_proto::descriptors().services() {
-            for method in service.methods() {
+        let services = belfry_proto::descriptors().services();
+        for service in services.filter(|service| service.package_name() == "belfry.v1") {
+            let plain =
+                service.methods().filter(|it| !it.is_server_streaming() && !it.name().starts_with("Batch"));
+            for method in plain {
                 let answer = match method.output().name() {
                     "Empty" => "()".to_owned(),
                     name => format!("pb::{name}"),
                 };
                 let path = format!("/{}/{}", service.full_name(), method.name());
-                contract.insert(path, (method.input().name().to_owned(), answer));
+                let has_id = method.input().get_field_by_name("request_id").is_some();
+                contract.insert(path, (has_id, method.input().name().to_owned(), answer));
             }
         }
-        for (method, request, answer) in CALLS {
-            let types = (request.to_string(), answer.to_string());
-            assert_eq!(contract.get(&method.path()), Some(&types), "{}", method.path());
+        for (method, repeat, request, answer) in CALLS {
+            let call = (*repeat == "mutation", request.to_string(), answer.to_string());
+            assert_eq!(contract.remove(&method.path()), Some(call), "{}", method.path());
         }
+        assert!(contract.is_empty(), "`calls!` lacks {:?}", contract.keys());
     }
 }

@@ -167,7 +167,7 @@ where
         let connection = connection.filter(|_| !UNIMPORTANT.contains(&request.uri().path()));
         let on_connection = connection.and_then(|it| it.begin(is_executor));
         let traces = Some(&self.shared.traces).filter(|_| method.is_of_callers());
-        let of_trace = traces.and_then(|it| it.open_call(request.headers_mut(), method.is_change()));
+        let of_trace = traces.and_then(|it| it.open_call(request.headers_mut(), method.is_change));
         of_trace.iter().for_each(|span| _ = request.extensions_mut().insert(span.clone()));
         let call = Call { is_executor, of_trace, ..call };
         Box::pin(call.answer(inner, request, on_connection).instrument(span))
@@ -374,7 +374,7 @@ impl Call {
         let purpose = if self.method.kind == Kind::Executor { Purpose::Session } else { Purpose::Call };
         let caller = match self.method.needs {
             Needs::Nothing => return Ok(None),
-            Needs::Known | Needs::Namespace(_) | Needs::Execute | Needs::Admin => {
+            Needs::Known | Needs::View | Needs::Run | Needs::Edit | Needs::Execute | Needs::Admin => {
                 guard.identify_patiently(request.headers(), purpose).await?
             }
         };

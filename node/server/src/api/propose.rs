@@ -8,9 +8,9 @@ use belfry_core::command::RequestKey;
 use belfry_core::{
     Action, Command, Definition, LogPosition, Outcome, Rejection, Revision, Schedule, UnixMillis,
 };
+use belfry_proto::methods::Mutation;
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
-use prost::Message;
 use tokio::sync::watch;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -22,33 +22,6 @@ use crate::errors::ApiError;
 
 /// Longest request id; a ULID has 26 bytes, a UUID 36.
 const REQUEST_ID_BYTES_MAX: usize = 64;
-
-/// A request that changes something.
-pub(super) trait Mutation: Message {
-    /// The kind of the request: two kinds with the same fields are different requests.
-    const NAME: &'static str;
-    /// The request id that the client chose.
-    fn request_id(&mut self) -> &mut String;
-}
-
-macro_rules! mutations {
-    ($($request:ident)+) => {
-        $(impl Mutation for pb::$request {
-            const NAME: &'static str = stringify!($request);
-
-            fn request_id(&mut self) -> &mut String {
-                &mut self.request_id
-            }
-        })+
-    };
-}
-
-mutations! {
-    CreateScheduleRequest UpdateScheduleRequest DeleteScheduleRequest PauseScheduleRequest ResumeScheduleRequest
-    TriggerScheduleRequest CancelRunRequest ResolveRunRequest RepeatRunRequest PutCalendarRequest DeleteCalendarRequest
-    PutPoolRequest DeletePoolRequest PutNamespaceRequest DeleteNamespaceRequest CreateBackfillRequest ControlBackfillRequest
-    PutAccountRequest DeleteAccountRequest AddTokenRequest RevokeTokenRequest
-}
 
 /// Takes the id out of a request, and returns its identity: the id and a fingerprint of the rest. `None`
 /// without an id.

@@ -252,20 +252,22 @@ async fn each_method_needs_its_right_whether_or_not_the_object_exists() {
         if exists {
             guarded.schedules_by(&editor).create_schedule(creation("a", "a")).await.unwrap();
         }
-        for method in &METHODS {
+        for method in METHODS {
             let name = method.path.rsplit('/').next().unwrap();
             if is_batch(name) || method.needs == Needs::Execute {
                 continue;
             }
             let holders = [&nobody, &viewer, &runner, &editor];
             let allowed = match method.needs {
-                Needs::Namespace(right) => [false, right as u32 <= 1, right as u32 <= 2, true],
+                Needs::View => [false, true, true, true],
+                Needs::Run => [false, false, true, true],
+                Needs::Edit => [false, false, false, true],
                 Needs::Admin => [false; 4],
                 Needs::Nothing | Needs::Known | Needs::Execute => [true; 4],
             };
             for (token, allowed) in holders.into_iter().zip(allowed) {
                 // Deletions and changes of those who may make them would change the next line.
-                if allowed && method.needs == Needs::Namespace(belfry_core::account::Right::Edit) {
+                if allowed && method.needs == Needs::Edit {
                     continue;
                 }
                 let (code, reason) = guarded.call(method.path, sample(name), Some(token)).await;
