@@ -24,8 +24,10 @@ export const withRule = (timing, text) => ({ ...timing, include: [ruleFrom(text)
 export const fireLine = ({ time, local_time, note }, zone, more, kind = "fire") =>
   h(`li.${kind}`, {}, h("span", {}, local_time ?? dayAndClock(time, zone)), more && h("time.soft", { datetime: time }, more), note && h("span.wait", {}, note));
 
-/** @param {string} text - An interval such as `15m`, or a cron expression. */
+/** @param {string} text - An interval such as `15m`, a cron expression, or `quartz` and an expression in that dialect. */
 function ruleFrom(text) {
+  const [, quartz] = /^(?:--)?quartz\s+(.*)$/i.exec(text) ?? [];
+  if (quartz) return { quartz: { expression: quartz } };
   const [, number, unit] = /^(?:every\s+)?(\d+)\s*(s|m|min|h|d)$/.exec(text) ?? [];
   const seconds = { s: 1, m: 60, min: 60, h: 3_600, d: 86_400 }[unit];
   return seconds ? { interval: { every: `${Number(number) * seconds}s` } } : { cron: { expression: text } };
@@ -34,6 +36,7 @@ function ruleFrom(text) {
 /** The rule as {@link ruleFrom} reads it. Empty if it takes more than a line. @param {Rule[]} [rules] */
 export function editable([rule, ...others] = []) {
   if (others.length) return "";
+  if (rule?.quartz) return `quartz ${rule.quartz.expression}`;
   return rule?.cron?.expression ?? (rule?.interval && !millis(rule.interval.phase) ? `${millis(rule.interval.every) / 1_000}s` : "");
 }
 

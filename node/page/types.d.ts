@@ -35,6 +35,7 @@ export interface Run {
 
 export interface Rule {
   cron?: { expression: string; resolved_expression?: string; allow_never?: boolean };
+  quartz?: { expression: string; allow_never?: boolean };
   interval?: { every: string; phase?: string };
   at_time?: string;
   at_local_time?: string;

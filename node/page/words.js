@@ -163,6 +163,7 @@ const long = (duration) => span(millis(duration));
 /** @param {Rule} rule */
 function ruleInWords(rule) {
   if (rule.cron) return rule.cron.expression;
+  if (rule.quartz) return `quartz ${rule.quartz.expression}`;
   if (rule.interval) return `every ${long(rule.interval.every)}`;
   if (rule.fixed_delay) return `${long(rule.fixed_delay.delay)} after each run`;
   if (rule.calendar) {

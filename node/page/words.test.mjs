@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import { editable, withRule } from "./timing.js";
 import { away, clock, day, millis, now, policiesInWords, span, timingInWords, why } from "./words.js";
 
 test("lengths of time are as exact as people need them", () => {
@@ -30,6 +31,14 @@ test("rules are told in words", () => {
   const rules = Object.fromEntries(policiesInWords({ retry: { max_attempts: 3 }, pause_after_failures: 5, start_deadline: "600s" }));
   assert.equal(rules.Fails, "tried 3 times; paused after 5 in a row");
   assert.equal(rules.Begins, "within 10 min, or expires");
+});
+
+test("a quartz rule is shown with its dialect, and keeps it through an edit", () => {
+  const include = [{ quartz: { expression: "0 0 9 ? * 2-6" } }];
+  assert.equal(timingInWords({ include }), "quartz 0 0 9 ? * 2-6");
+  const edited = withRule({ include }, editable(include).replace("9", "10"));
+  assert.deepEqual(edited.include, [{ quartz: { expression: "0 0 10 ? * 2-6" } }]);
+  assert.deepEqual(withRule({ include }, "0 9 * * 1-5").include, [{ cron: { expression: "0 9 * * 1-5" } }]);
 });
 
 test("a state is explained once", () => {

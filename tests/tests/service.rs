@@ -98,6 +98,44 @@ async fn a_service_declares_its_schedules_and_waits_for_their_runs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_quartz_rule_fires_and_is_kept_by_edits_documents_and_restarts() {
+    let mut cluster = Cluster::start(1, "").await.unwrap();
+    let client = cluster.client().unwrap();
+    let declared = |quartz: &str| Schedule::quartz(quartz).handler("invoice", &Order { customer: 7 });
+    let refused = client.ensure(declared("0 0 9 L * ?")).await.unwrap_err();
+    assert!(refused.to_string().contains("write --cron '0 9 L * *'"), "{refused}");
+    // The cron dialect refuses the year, and reads no Sunday in the 1.
+    let (each_second, sundays) = ("* * * ? * 1-7 2020-2100", "0 0 9 ? * 1 2099");
+    client.ensure(declared(sundays)).await.unwrap();
+
+    let cli = async |words: &[&str]| cluster.cli(&[1], words).await.unwrap().ok().unwrap();
+    cli(&["schedule", "set", "invoice", "--tz", "Asia/Tokyo", "--allow-never"]).await;
+    let file = cluster.folder().join("exported.yaml");
+    std::fs::write(&file, cli(&["export"]).await).unwrap();
+    cli(&["schedule", "delete", "invoice"]).await;
+    cli(&["apply", "-f", file.to_str().unwrap()]).await;
+    let listed = cli(&["schedule", "list"]).await;
+    assert!(
+        listed.contains(&format!("quartz {sundays}")) && listed.contains("2099-01-04T00:00:00Z"),
+        "{listed}"
+    );
+
+    cli(&["schedule", "set", "invoice", "--quartz", each_second]).await;
+    cluster.kill_node(1).await.unwrap();
+    cluster.start_node(1).unwrap();
+    cluster.wait_for_leader().await.unwrap();
+    let restarted_at = SystemTime::now();
+    let (fired, mut fires) = tokio::sync::mpsc::channel(1);
+    let witness = move |run: RunContext| {
+        _ = fired.try_send(run.nominal_time);
+        async {}
+    };
+    let executor = Executor::at(cluster.endpoints()).handler("invoice", witness).build().unwrap();
+    let later = async move { while SystemTime::from(fires.recv().await.unwrap()) <= restarted_at {} };
+    tokio::time::timeout(PATIENCE, executor.run(later)).await.unwrap().unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wait_needs_no_room_for_a_watch() {
     let cluster = Cluster::start(1, "[limits]\nwatchers_max = 0\n").await.unwrap();
     let mut options = cluster.options(cluster.endpoints()).unwrap();

@@ -257,6 +257,26 @@ fn a_timing_is_explained_without_a_cluster() {
 }
 
 #[test]
+fn a_quartz_expression_counts_sunday_as_1_and_is_warned_of_as_cron() {
+    let (weekdays, saturday) = ("0 0 9 ? * 2-6", "2026-11-21T00:00");
+    let first = |flags: &[&str]| {
+        let ended =
+            run(&[&["schedule", "next", "--from", saturday, "-n", "1", "-o", "name"], flags].concat());
+        (ended.stdout, ended.stderr)
+    };
+    assert_eq!(first(&["--quartz", weekdays]), ("2026-11-23T09:00:00Z\n".into(), String::new()));
+    assert_eq!(first(&["--quartz", weekdays, "--exclude-quartz", "* * * ? * 2"]).0, "2026-11-24T09:00:00Z\n");
+    let (fire, warning) = first(&["--cron", weekdays]);
+    assert_eq!(fire, "2026-11-21T09:00:00Z\n");
+    assert!(warning.contains("Tuesday to Saturday here, but Monday to Friday in Quartz"), "{warning}");
+    check_refused(&["schedule", "next", "--quartz", "0 0 9 ? * 6#3"], "write --cron '0 9 * * FRI#3'");
+    check_refused(&["schedule", "next", "--quartz", "0 0 9 30 2 ?"], "--allow-never");
+    assert!(
+        first(&["--quartz", "0 0 9 30 2 ?", "--allow-never"]).1.contains("never fires: it runs only by hand")
+    );
+}
+
+#[test]
 fn what_only_a_cluster_knows_is_not_guessed() {
     check_refused(&["schedule", "next"], "say when: an expression");
     check_refused(&["schedule", "next", "--delay", "1h"], "--delay counts from the end of a run");

@@ -19,6 +19,8 @@ class Settings(TypedDict, total=False):
     """
 
     cron: str | list[str]
+    quartz: str | list[str]
+    """An expression in the dialect of Quartz: seconds first, Sunday as 1, an optional year."""
     every: Span
     """A fixed interval, from 1 s to 366 days."""
     at: datetime | list[datetime]
@@ -31,6 +33,8 @@ class Settings(TypedDict, total=False):
     """So long after the end of the last run."""
     exclude_cron: str | list[str]
     """A cron expression whose instants are left out."""
+    exclude_quartz: str | list[str]
+    """A Quartz expression whose instants are left out."""
     tz: str
     start: datetime
     end: datetime

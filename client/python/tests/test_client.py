@@ -103,6 +103,15 @@ def test_every_setting_is_taken(client: belfry.Client) -> None:
     assert [found.name.split("/")[-1] for found in client.schedules("team=shop")] == ["all"]
 
 
+def test_a_quartz_expression_counts_sunday_as_1(client: belfry.Client) -> None:
+    made = client.ensure("quartz", quartz="0 0 9 ? 1 2-6 2099", exclude_quartz="* * * ? * 5", handler="x")
+    # 1 January 2099 is a Thursday.
+    assert made.next_time == datetime(2099, 1, 2, 9, tzinfo=timezone.utc)
+    with pytest.raises(belfry.InvalidArgument, match="--cron '0 9 L "):
+        client.ensure("quartz", quartz="0 0 9 L * ?", handler="x")
+    client.forget("quartz")
+
+
 URL = "https://shop.example/health"
 
 

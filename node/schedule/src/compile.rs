@@ -140,6 +140,14 @@ impl Rules<'_> {
     ) -> Option<Timing> {
         match &rule.rule {
             Some(Kind::Cron(cron)) => self.cron(field, cron, found),
+            Some(Kind::Quartz(quartz)) => {
+                let read =
+                    Timing::parse_quartz(&quartz.expression, self.zone, self.never(quartz.allow_never));
+                read.map_err(|error| {
+                    found.add_for(format_args!("{field}.quartz.expression"), error, INVALID_CRON)
+                })
+                .ok()
+            }
             Some(Kind::Interval(interval)) => {
                 compile_interval(format_args!("{field}.interval"), interval, found)
             }
@@ -156,18 +164,22 @@ impl Rules<'_> {
                 None
             }
             None => {
-                let why = "is empty: give cron, interval, at_time, at_local_time, calendar or fixed_delay";
+                let why =
+                    "is empty: give cron, quartz, interval, at_time, at_local_time, calendar or fixed_delay";
                 found.add(field, why);
                 None
             }
         }
     }
 
+    fn never(&self, allow_never: bool) -> NeverFiring {
+        if allow_never { NeverFiring::Allow } else { self.never }
+    }
+
     fn cron(&self, field: Arguments<'_>, cron: &pb::Cron, found: &mut Violations) -> Option<Timing> {
-        let never = if cron.allow_never { NeverFiring::Allow } else { self.never };
         let text =
             if cron.resolved_expression.is_empty() { &cron.expression } else { &cron.resolved_expression };
-        match Timing::parse_cron(text, self.zone, never, &self.seed) {
+        match Timing::parse_cron(text, self.zone, self.never(cron.allow_never), &self.seed) {
             Ok(compiled) => Some(compiled),
             Err(error) => {
                 // The error names the column and the way out.

@@ -125,7 +125,7 @@ impl Reader<'_> {
                 let at = compiled.next(i64::MIN).unwrap_or(i64::MAX);
                 self.in_reach(format_args!("{field}.at_local_time"), at, past, found);
             }
-            Some(Kind::Interval(_) | Kind::Calendar(_) | Kind::FixedDelay(_)) | None => {}
+            Some(Kind::Quartz(_) | Kind::Interval(_) | Kind::Calendar(_) | Kind::FixedDelay(_)) | None => {}
         }
         Some(compiled)
     }
@@ -207,8 +207,17 @@ pub fn may_never_fire(timing: &pb::Timing) -> bool {
     allows_never(timing) || timing.include.iter().any(is_single)
 }
 
-fn allows_never(timing: &pb::Timing) -> bool {
-    timing.include.iter().any(|rule| matches!(&rule.rule, Some(Kind::Cron(cron)) if cron.allow_never))
+/// Returns true if a timing has an expression with `allow_never`: it may be meant to run by hand only.
+pub fn allows_never(timing: &pb::Timing) -> bool {
+    timing.include.iter().any(|rule| {
+        matches!(
+            rule.rule,
+            Some(
+                Kind::Cron(pb::Cron { allow_never: true, .. })
+                    | Kind::Quartz(pb::Quartz { allow_never: true, .. })
+            )
+        )
+    })
 }
 
 /// Writes a rule as its normal form does, as far as that follows from its text alone.
@@ -236,7 +245,7 @@ fn write_in_one_way(rule: &mut pb::Rule) {
                 }
             }
         }
-        Some(Kind::AtLocalTime(_) | Kind::FixedDelay(_)) | None => {}
+        Some(Kind::Quartz(_) | Kind::AtLocalTime(_) | Kind::FixedDelay(_)) | None => {}
     }
 }
 

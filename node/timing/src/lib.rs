@@ -6,7 +6,7 @@
 //! environment: instants come in as milliseconds since the Unix epoch, and the zone data is compiled in.
 //!
 //! ```text
-//! cron text ──── cron ────────► values and days ─┐
+//! cron, Quartz ─ cron ────────► values and days ─┐
 //! lists, text ── calendar_rule ► times and days ─┴─► wall: matching wall times ──► instants ─┐
 //!                                                     (zone: offsets from jiff's bundled tzdb) │
 //! interval, at, at_local ──────────────────────────────────────────────────────────────────────┤
@@ -30,7 +30,7 @@
 //! - DAY-1: day-of-month and day-of-week must both match if either text begins with `*` or `?`. Otherwise one
 //!   is enough.
 //! - COMP-1 to COMP-4 are in `composition`, RULE-1 to RULE-3 in `calendar_rule`, CAL-1 and CAL-2 in
-//!   `calendar`, SPREAD-1 and SPREAD-2 in `spread`.
+//!   `calendar`, SPREAD-1 and SPREAD-2 in `spread`, QUARTZ-1 to QUARTZ-3 in `cron::quartz`.
 
 mod calendar;
 mod calendar_rule;

@@ -7,7 +7,7 @@ use crate::{
     civil::format_wall,
     clock_text::{TimeError, parse_civil},
     composition::{Composed, Composition, CompositionError},
-    cron::{self, CronError, HashSeed, NeverFiring, Parsed},
+    cron::{self, CronError, Expression, HashSeed, NeverFiring, Parsed},
     duration_text::format_duration,
     format_time, intern,
     interval::{Interval, TimingError},
@@ -40,14 +40,25 @@ impl Timing {
         never: NeverFiring,
         hash_seed: &HashSeed,
     ) -> Result<Timing, CronError> {
-        let parsed = match cron::parse(expression, hash_seed)? {
-            Parsed::Fields(parsed) => parsed,
+        match cron::parse(expression, hash_seed)? {
+            Parsed::Fields(parsed) => Timing::of_expression(parsed, zone, never),
             Parsed::Every(every) => {
                 let timing = Timing::every(every, Duration::ZERO)
                     .map_err(|source| CronError::EveryRange { column: 1, source })?;
-                return Ok(Timing { resolved: Some(expression.into()), ..timing });
+                Ok(Timing { resolved: Some(expression.into()), ..timing })
             }
-        };
+        }
+    }
+
+    /// Reads an expression in the dialect of Quartz and of the crate `cron`: seconds first, Sunday as 1, an optional
+    /// year, and no `L`, `W` or `#`.
+    ///
+    /// An expression that matches no instant before the horizon is refused, unless `never` allows it.
+    pub fn parse_quartz(expression: &str, zone: &TimeZone, never: NeverFiring) -> Result<Timing, CronError> {
+        Timing::of_expression(cron::quartz::parse(expression)?, zone, never)
+    }
+
+    fn of_expression(parsed: Expression, zone: &TimeZone, never: NeverFiring) -> Result<Timing, CronError> {
         let cron = || Cron { expression: parsed.clone(), rule: parsed.in_zone(zone.clone()) };
         let kind = || Kind::Cron(Box::new(cron()));
         let rule = intern::rule(format!("{parsed} {zone}"), |canonical| Rule { canonical, kind: kind() });

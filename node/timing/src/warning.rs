@@ -40,6 +40,24 @@ pub enum Warning {
         /// The day-of-week field.
         week_days: String,
     },
+    /// Both day fields of a Quartz expression are restricted: both must match (QUARTZ-2).
+    BothDays {
+        /// The day-of-month field.
+        month_days: String,
+        /// The day-of-week field.
+        week_days: String,
+    },
+    /// A cron expression has the shape of one for Quartz, which reads other weekdays in its numbers.
+    LooksLikeQuartz {
+        /// Begin of the day-of-week field, counted from 1.
+        column: usize,
+        /// The day-of-week field.
+        text: String,
+        /// Its days, in words.
+        here: String,
+        /// The days that Quartz reads in it, in words.
+        in_quartz: String,
+    },
     /// The timing never fires.
     NeverFires,
     /// A rule that names hours and follows real time fires in both passes of the next repeated hour.
@@ -113,6 +131,23 @@ impl fmt::Display for Warning {
                 write!(
                     f,
                     "fires on days matching `{month_days}` and also on weekdays matching `{week_days}`: cron reads two restricted day fields as one or the other"
+                )
+            }
+            Warning::BothDays { month_days, week_days } => {
+                write!(
+                    f,
+                    "fires only on days that match both `{month_days}` and the weekdays `{week_days}`: write `?` in one of the day fields to ignore it"
+                )
+            }
+            Warning::LooksLikeQuartz { column, text, here, in_quartz } => {
+                let remedy = if text.contains(['L', 'l', '#']) {
+                    "write the day as a name, as in `FRI#3` or `FRIL`"
+                } else {
+                    "write the days as names, or give the expression as --quartz"
+                };
+                write!(
+                    f,
+                    "column {column}: `{text}` means {here} here, but {in_quartz} in Quartz, where Sunday is 1: {remedy}"
                 )
             }
             Warning::NeverFires => f.write_str("never fires: it runs only by hand"),

@@ -8,14 +8,20 @@ const ZONES: [&str; 5] = ["UTC", "Europe/Berlin", "Australia/Lord_Howe", "Pacifi
 /// Instants searched per expression.
 const INSTANTS: usize = 20;
 
-/// Reads a zone and an expression. The expression is refused, or its instants rise and lie within the
-/// horizon.
+/// Reads a zone and an expression, in both dialects. The expression is refused, or its instants rise and lie
+/// within the horizon.
 pub fn cron(input: &[u8]) {
     let Some((zone, text)) = input.split_first() else { return };
     let zone = TimeZone::parse(ZONES[usize::from(*zone) % ZONES.len()]).expect("the bundled data has it");
     let text = String::from_utf8_lossy(text);
     let seed = HashSeed::new("fuzz", "fuzz");
-    let Ok(timing) = Timing::parse_cron(&text, &zone, NeverFiring::Allow, &seed) else { return };
+    let cron = Timing::parse_cron(&text, &zone, NeverFiring::Allow, &seed);
+    for timing in [cron, Timing::parse_quartz(&text, &zone, NeverFiring::Allow)].iter().flatten() {
+        walk(timing, &text, &zone);
+    }
+}
+
+fn walk(timing: &Timing, text: &str, zone: &TimeZone) {
     let mut after = 0;
     for _ in 0..INSTANTS {
         let Some(next) = timing.next(after) else { break };

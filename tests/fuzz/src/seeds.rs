@@ -30,8 +30,9 @@ pub fn seeds(target: &str) -> Vec<Vec<u8>> {
 const CRONTAB: &str = "MAILTO=a@b.c\nCRON_TZ=Europe/Berlin\n*/5 * * * * echo a\n@daily run%in\n0 3 1,15 * MON-FRI root x\n@reboot y\n~ ~ * * * z\n";
 
 fn cron() -> Vec<Vec<u8>> {
-    const EXPRESSIONS: [&str; 14] = [
+    const EXPRESSIONS: [&str; 15] = [
         "* * * * *",
+        "0 0/20 9 ? JAN-MAR 2-6 2027/2",
         "*/5 0-6/2,12 1,15 JAN-MAR MON#2",
         "0 30 2 * * SUN",
         "H H(1-5) L * *",

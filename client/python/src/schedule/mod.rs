@@ -11,7 +11,7 @@ use pyo3::types::{PyAnyMethods as _, PyDict, PyDictMethods as _};
 use pyo3::{Bound, FromPyObject, PyAny, PyErr, PyResult};
 
 /// Keywords that name instants. Several add up.
-const RULES: [&str; 6] = ["cron", "every", "at", "at_local", "calendar_rule", "delay"];
+const RULES: [&str; 7] = ["cron", "quartz", "every", "at", "at_local", "calendar_rule", "delay"];
 
 /// Reads a schedule. Its payload, body and standard input are bytes already.
 pub(crate) fn schedule(name: &str, settings: &Bound<'_, PyDict>) -> PyResult<Schedule> {
@@ -41,6 +41,7 @@ pub(crate) fn schedule(name: &str, settings: &Bound<'_, PyDict>) -> PyResult<Sch
 fn rule(key: &str, value: &Bound<'_, PyAny>) -> PyResult<Rule> {
     Ok(match key {
         "cron" => Rule::cron(read::<String>(key, value)?),
+        "quartz" => Rule::quartz(read::<String>(key, value)?),
         "every" => Rule::every(span(key, value)?),
         "at" => Rule::at(instant(key, value)?),
         "at_local" => Rule::at_local(read::<String>(key, value)?),
@@ -54,6 +55,9 @@ fn set(schedule: Schedule, key: &str, value: &Bound<'_, PyAny>) -> PyResult<Sche
         "reset" => texts(key, value)?.iter().fold(schedule, |schedule, field| schedule.reset(field)),
         "exclude_cron" => {
             texts(key, value)?.into_iter().fold(schedule, |schedule, cron| schedule.exclude(Rule::cron(cron)))
+        }
+        "exclude_quartz" => {
+            texts(key, value)?.into_iter().map(Rule::quartz).fold(schedule, Schedule::exclude)
         }
         "tz" => schedule.tz(read::<String>(key, value)?),
         "start" => schedule.start(instant(key, value)?),

@@ -72,6 +72,11 @@ impl Schedule {
         Self::on(Rule::cron(expression))
     }
 
+    /// Runs by an expression in the dialect of Quartz: see [`Rule::quartz`].
+    pub fn quartz(expression: impl Into<String>) -> Self {
+        Self::on(Rule::quartz(expression))
+    }
+
     /// Runs at a fixed interval: see [`Rule::every`].
     pub fn every(interval: Duration) -> Self {
         Self::on(Rule::every(interval))

@@ -30,6 +30,12 @@ impl Rule {
         Self::of_cron(expression.into(), false)
     }
 
+    /// The instants of an expression in the dialect of Quartz and of the crate `cron`: seconds first, Sunday as 1, and
+    /// an optional year. `0 0 9 ? * 2-6` is Monday to Friday at 9. `L`, `W` and `#` need [`Rule::cron`].
+    pub fn quartz(expression: impl Into<String>) -> Self {
+        Self(Ok(Kind::Quartz(pb::Quartz { expression: expression.into(), allow_never: false })))
+    }
+
     /// A fixed interval from 1 s to 366 days, counted from 1970-01-01T00:00:00Z. So it does not begin anew with a
     /// deploy.
     #[must_use]
@@ -74,6 +80,7 @@ impl Rule {
                 Ok(Kind::Interval(pb::Interval { phase: Some(duration(phase)), ..interval }))
             }
             Kind::Cron(_)
+            | Kind::Quartz(_)
             | Kind::AtTime(_)
             | Kind::AtLocalTime(_)
             | Kind::Calendar(_)

@@ -261,3 +261,25 @@ fn a_mode_of_a_newer_release_is_called_unknown() {
         assert_eq!(problem(&used(mode)), format!("INVALID_FIELD {expected}"));
     }
 }
+
+#[test]
+fn a_quartz_rule_is_kept_as_written_and_refused_by_its_field() {
+    let quartz = |expression: &str, allow_never| {
+        including(vec![Rule::Quartz(pb::Quartz { expression: expression.into(), allow_never })])
+    };
+    let weekdays = quartz("0 0 9 ? * 2-6", false);
+    assert_eq!(read_timing(&weekdays), weekdays);
+    let ours = read_timing(&including(vec![cron("0 9 * * MON-FRI")]));
+    assert_eq!(compile(&weekdays, &[]).unwrap(), compile(&ours, &[]).unwrap());
+    let last = problem(&quartz("0 0 9 L * ?", false));
+    assert!(
+        last.starts_with("INVALID_CRON schedule.timing.include[0].quartz.expression: column 7: "),
+        "{last}"
+    );
+    for (expression, why) in
+        [("0 0 9 30 2 ?", "never fires"), ("0 0 9 * * ? 1999", "has no instant from now on")]
+    {
+        assert!(problem(&quartz(expression, false)).contains(why), "{expression}");
+        assert_eq!(read_timing(&quartz(expression, true)), quartz(expression, true));
+    }
+}

@@ -234,7 +234,10 @@ pub(super) fn check_not_passed(timing: &Timing) -> Result<(), Violations> {
     let single = |rule: &pb::Rule| match &rule.rule {
         Some(Rule::AtTime(at)) => Some(("at_time", belfry_timing::format_time(instant(at)?.0))),
         Some(Rule::AtLocalTime(at)) => Some(("at_local_time", at.clone())),
-        Some(Rule::Cron(_) | Rule::Interval(_) | Rule::Calendar(_) | Rule::FixedDelay(_)) | None => None,
+        Some(
+            Rule::Cron(_) | Rule::Quartz(_) | Rule::Interval(_) | Rule::Calendar(_) | Rule::FixedDelay(_),
+        )
+        | None => None,
     };
     let singles: Option<Vec<_>> = declared_timing(timing).include.iter().map(single).collect();
     match singles.and_then(|singles| singles.into_iter().next()) {

@@ -119,7 +119,12 @@ fn fixed_delay(timing: &pb::Timing) -> Option<std::time::Duration> {
     timing.include.iter().find_map(|rule| match &rule.rule {
         Some(Rule::FixedDelay(fixed)) => fixed.delay?.try_into().ok(),
         Some(
-            Rule::Cron(_) | Rule::Interval(_) | Rule::AtTime(_) | Rule::AtLocalTime(_) | Rule::Calendar(_),
+            Rule::Cron(_)
+            | Rule::Quartz(_)
+            | Rule::Interval(_)
+            | Rule::AtTime(_)
+            | Rule::AtLocalTime(_)
+            | Rule::Calendar(_),
         )
         | None => None,
     })

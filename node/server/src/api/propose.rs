@@ -17,7 +17,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::{Api, audit};
 use crate::access::{Caller, Permit};
 use crate::codec::CommandEncoder;
-use crate::codec::definition::{self, DECLARED_FROM};
+use crate::codec::definition::{self, TooNew};
 use crate::errors::ApiError;
 
 /// Longest request id; a ULID has 26 bytes, a UUID 36.
@@ -120,9 +120,11 @@ impl Api {
     /// yet.
     pub(super) fn define(&self, schedule: pb::Schedule) -> Result<Arc<Definition>, ApiError> {
         let level = self.0.replica.read(belfry_core::State::feature_level);
-        let refused =
-            ApiError::FeatureLevel { what: "a field of this schedule", level, needed: DECLARED_FROM };
-        definition::define(schedule, level).ok_or(refused)
+        definition::define(schedule, level).map_err(|TooNew { what, needed }| ApiError::FeatureLevel {
+            what,
+            level,
+            needed,
+        })
     }
 
     /// Proposes again while the schedule is not caught up with its instants. The ticker records them within

@@ -24,6 +24,9 @@ use super::{CodecError, level_5, required};
 /// The feature level from which on declarations are stored in the contract's own form.
 pub const DECLARED_FROM: u32 = 6;
 
+/// The feature level from which on all members read rules in the dialect of Quartz.
+const QUARTZ_FROM: u32 = 7;
+
 /// Limit on the bytes of cached definitions: some thousands of small ones, or a few large ones.
 const REMEMBERED_BYTES_MAX: usize = 256 << 10;
 
@@ -32,15 +35,28 @@ const TIMING: u32 = 7;
 const TARGET: u32 = 8;
 const PAYLOAD: u32 = 2;
 
-/// Defines a schedule by its normal form. `None` if it has a field that members at this feature level do not
-/// know.
-pub fn define(schedule: pb::Schedule, level: u32) -> Option<Arc<Definition>> {
+/// A part of a schedule that some member of the cluster does not know yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TooNew {
+    /// The part, in words.
+    pub what: &'static str,
+    /// The feature level that it needs.
+    pub needed: u32,
+}
+
+/// Defines a schedule by its normal form. Refuses a field that members at this feature level do not know.
+pub fn define(schedule: pb::Schedule, level: u32) -> Result<Arc<Definition>, TooNew> {
+    let mut all_rules =
+        schedule.timing.iter().flat_map(|timing| timing.include.iter().chain(&timing.exclude));
+    if level < QUARTZ_FROM && all_rules.any(|rule| matches!(rule.rule, Some(pb::rule::Rule::Quartz(_)))) {
+        return Err(TooNew { what: "a quartz rule", needed: QUARTZ_FROM });
+    }
     let former = if level >= DECLARED_FROM {
         None
     } else if level_5::holds(&schedule) {
         Some(level_5::FORM)
     } else {
-        return None;
+        return Err(TooNew { what: "a field of this schedule", needed: DECLARED_FROM });
     };
     let bytes = schedule.encode_to_vec();
     let is_alike = |last: &Arc<Definition>| {
@@ -48,13 +64,13 @@ pub fn define(schedule: pb::Schedule, level: u32) -> Option<Arc<Definition>> {
         declaration.bytes == bytes && declaration.former.is_some() == former.is_some()
     };
     if let Some(alike) = DEFINED.with_borrow(|last| last.clone().filter(is_alike)) {
-        return Some(alike);
+        return Ok(alike);
     }
     let is_small = bytes.len() <= SMALL_BYTES_MAX;
     let declaration = Declaration { bytes: bytes.into(), former };
     let defined = Arc::new(rules(schedule, declaration).expect("this release knows its own normal form"));
     DEFINED.set(is_small.then(|| defined.clone()));
-    Some(defined)
+    Ok(defined)
 }
 
 /// Limit on the declarations that threads keep.
@@ -371,8 +387,8 @@ mod tests {
         }
         let mut newer = full;
         newer.policies.as_mut().unwrap().window_policy = pb::WindowPolicy::SinceSuccess.into();
-        assert_eq!(define(newer.clone(), 5), None);
-        assert!(define(newer, FEATURE_LEVEL).is_some());
+        assert_eq!(define(newer.clone(), 5).unwrap_err().needed, 6);
+        assert!(define(newer, FEATURE_LEVEL).is_ok());
     }
 
     #[test]
@@ -467,12 +483,26 @@ mod tests {
             }
         }
         let fields: BTreeSet<_> = fields.iter().map(String::as_str).collect();
-        let newer: Vec<_> = fields.difference(&known).collect();
-        assert!(
-            newer.is_empty(),
-            "{newer:?} came after feature level 6: raise the level, and let `define` refuse them below it. Until \
-             level 6 is released, add them to testdata/level_6_fields.txt instead"
+        let newer: Vec<_> = fields.difference(&known).copied().collect();
+        assert_eq!(
+            newer,
+            ["Quartz allow_never", "Quartz expression", "Rule quartz"],
+            "these came after feature level 6: let `define` refuse a new one below its level, and name it here"
         );
+    }
+
+    #[test]
+    fn a_quartz_rule_needs_feature_level_7_also_as_an_exclude() {
+        let quartz =
+            pb::rule::Rule::Quartz(pb::Quartz { expression: "0 0 9 ? * 2".into(), allow_never: false });
+        let mut excluding = schedule(vec![at(1)]);
+        excluding.timing.as_mut().unwrap().exclude.push(pb::Rule { rule: Some(quartz.clone()) });
+        for declared_as in [schedule(vec![at(1), quartz]), excluding] {
+            assert_eq!(declared(&define(declared_as.clone(), 7).unwrap()), declared_as);
+            for level in [5, 6] {
+                assert_eq!(define(declared_as.clone(), level).unwrap_err().needed, 7);
+            }
+        }
     }
 
     #[test]

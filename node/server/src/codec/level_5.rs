@@ -104,20 +104,24 @@ fn encode_target(target: Option<&TargetKind>) -> (String, Bytes) {
 
 fn encode_rule(rule: &v1::Rule) -> pb::Rule {
     use pb::rule;
-    let rule = rule.rule.as_ref().map(|rule| match rule {
-        Declared::Cron(cron) => rule::Rule::Cron(rule::Cron {
-            expression: cron.expression.clone(),
-            resolved: cron.resolved_expression.clone(),
-            allow_never: cron.allow_never,
-        }),
-        Declared::Interval(interval) => rule::Rule::Interval(rule::Interval {
-            every_ms: interval.every.map_or(0, millis),
-            phase_ms: interval.phase.map_or(0, millis),
-        }),
-        Declared::AtTime(at) => rule::Rule::AtUnixMs(instant(at).unwrap_or_default()),
-        Declared::AtLocalTime(at) => rule::Rule::AtLocal(at.clone()),
-        Declared::Calendar(rule) => rule::Rule::Calendar(encode_calendar_rule(rule)),
-        Declared::FixedDelay(fixed) => rule::Rule::FixedDelayMs(fixed.delay.map_or(0, millis)),
+    let rule = rule.rule.as_ref().and_then(|rule| {
+        Some(match rule {
+            Declared::Cron(cron) => rule::Rule::Cron(rule::Cron {
+                expression: cron.expression.clone(),
+                resolved: cron.resolved_expression.clone(),
+                allow_never: cron.allow_never,
+            }),
+            Declared::Interval(interval) => rule::Rule::Interval(rule::Interval {
+                every_ms: interval.every.map_or(0, millis),
+                phase_ms: interval.phase.map_or(0, millis),
+            }),
+            Declared::AtTime(at) => rule::Rule::AtUnixMs(instant(at).unwrap_or_default()),
+            Declared::AtLocalTime(at) => rule::Rule::AtLocal(at.clone()),
+            Declared::Calendar(rule) => rule::Rule::Calendar(encode_calendar_rule(rule)),
+            Declared::FixedDelay(fixed) => rule::Rule::FixedDelayMs(fixed.delay.map_or(0, millis)),
+            // LEVEL5-1.
+            Declared::Quartz(_) => return None,
+        })
     });
     pb::Rule { rule }
 }

@@ -46,7 +46,7 @@ pub enum CronError {
     #[error(
         "column {column}: found {found} {} instead of five: write `minute hour day-of-month month day-of-week`{}",
         if *found == 1 { "field" } else { "fields" },
-        if *found > 6 { ", or six with seconds first; years are not supported" } else { ", or six with seconds first" }
+        if *found > 6 { ", or six with seconds first; years are not supported, except by --quartz, where Sunday is 1" } else { ", or six with seconds first" }
     )]
     FieldCount {
         /// Begin of the first missing field, or of the first one too many.
@@ -124,6 +124,16 @@ pub enum CronError {
         /// The fault, and the right way to write it.
         problem: Problem,
     },
+    /// The text is outside the dialect of Quartz.
+    #[error("column {column}: {fault}: {remedy}")]
+    Quartz {
+        /// Where the fault begins.
+        column: usize,
+        /// The wrong part, and the reason.
+        fault: String,
+        /// The way out. It has the expression for `--cron` if there is one.
+        remedy: String,
+    },
     /// The expression is well formed but names no instant before the horizon.
     #[error(
         "`{expression}` never fires: correct the day, or pass --allow-never if it is meant to run only by hand"
@@ -146,6 +156,7 @@ impl CronError {
             | CronError::AfterMacro { column, .. }
             | CronError::EveryText { column, .. }
             | CronError::EveryRange { column, .. }
+            | CronError::Quartz { column, .. }
             | CronError::Field { column, .. } => Some(*column),
             CronError::Empty
             | CronError::TooLong { .. }

@@ -21,8 +21,13 @@ use super::{
     hash::HashSeed,
     items::Items,
     piece::Piece,
+    quartz,
 };
-use crate::{duration_text, interval, wall::DstRule, warning::Warning};
+use crate::{
+    duration_text, interval,
+    wall::{DstRule, Years},
+    warning::Warning,
+};
 
 /// A text that was read.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +45,8 @@ pub(crate) struct Expression {
     pub(crate) minutes: ValueSet,
     pub(crate) hours: ValueSet,
     pub(crate) months: ValueSet,
+    /// Only the dialect of Quartz can name years.
+    pub(crate) years: Years,
     pub(crate) days: DayRule,
     pub(crate) dst: DstRule,
     /// The text with each `H` replaced by its values.
@@ -49,13 +56,7 @@ pub(crate) struct Expression {
 
 /// Reads an expression.
 pub(crate) fn parse(text: &str, seed: &HashSeed) -> Result<Parsed, CronError> {
-    if text.len() > EXPRESSION_BYTES_MAX {
-        return Err(CronError::TooLong { bytes: text.len() });
-    }
-    let unexpected = |c: &char| !(c.is_ascii_graphic() || matches!(c, ' ' | '\t'));
-    if let Some((index, character)) = text.chars().enumerate().find(|(_, c)| unexpected(c)) {
-        return Err(CronError::Character { column: index + 1, character });
-    }
+    check_text(text)?;
     let words: Vec<Piece<'_>> = Piece::words(text).collect();
     let first = words.first().ok_or(CronError::Empty)?;
     refuse_zone(text, first, words.get(1))?;
@@ -63,6 +64,18 @@ pub(crate) fn parse(text: &str, seed: &HashSeed) -> Result<Parsed, CronError> {
         return parse_macro(text, &words, seed);
     }
     parse_fields(text, &words, seed).map(Parsed::Fields)
+}
+
+/// Refuses a text that is too long, or has a character that no dialect has.
+pub(super) fn check_text(text: &str) -> Result<(), CronError> {
+    if text.len() > EXPRESSION_BYTES_MAX {
+        return Err(CronError::TooLong { bytes: text.len() });
+    }
+    let unexpected = |c: &char| !(c.is_ascii_graphic() || matches!(c, ' ' | '\t'));
+    if let Some((index, character)) = text.chars().enumerate().find(|(_, c)| unexpected(c)) {
+        return Err(CronError::Character { column: index + 1, character });
+    }
+    Ok(())
 }
 
 fn refuse_zone(text: &str, first: &Piece<'_>, second: Option<&Piece<'_>>) -> Result<(), CronError> {
@@ -147,10 +160,19 @@ fn parse_fields(text: &str, words: &[Piece<'_>], seed: &HashSeed) -> Result<Expr
     warnings.extend(day_warning(*month_day, *week_day));
     let combine =
         if begins_open(*month_day) || begins_open(*week_day) { Combine::Both } else { Combine::Either };
-    let is_wildcard = minute.text.starts_with('*') || hour.text.starts_with('*');
-    let dst = if is_wildcard { DstRule::Wildcard } else { DstRule::Fixed };
+    // Quartz has seconds, and needs a `?` beside its weekdays.
+    if words.len() == 6 && month_day.text == "?" {
+        warnings.extend(quartz::other_reading(*week_day, &week_days));
+    }
+    let dst = dst_rule(*minute, *hour);
     let days = DayRule { month_days, week_days, combine };
-    Ok(Expression { seconds, minutes, hours, months, days, dst, resolved, warnings })
+    Ok(Expression { seconds, minutes, hours, months, years: Years::Every, days, dst, resolved, warnings })
+}
+
+/// Chooses between DST-1 and DST-2.
+pub(super) fn dst_rule(minute: Piece<'_>, hour: Piece<'_>) -> DstRule {
+    let is_wildcard = minute.text.starts_with('*') || hour.text.starts_with('*');
+    if is_wildcard { DstRule::Wildcard } else { DstRule::Fixed }
 }
 
 /// Reports whether a day field leaves the decision to the other one (DAY-1).

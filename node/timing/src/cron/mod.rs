@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! grammar ─► items ─► fields, days        advice: the right way to write a text that is refused
+//! quartz: the other dialect, which the crate `cron` reads into the same sets
 //! ```
 //!
 //! The result is a rule over wall-clock time. `wall` finds its fires.
@@ -14,6 +15,7 @@ mod grammar;
 mod hash;
 mod items;
 mod piece;
+pub(crate) mod quartz;
 
 pub(crate) use self::{
     days::{Combine, MonthDays, WeekDays},
@@ -45,7 +47,7 @@ pub enum NeverFiring {
 impl Expression {
     /// The rule in a zone.
     pub(crate) fn in_zone(&self, zone: TimeZone) -> WallRule {
-        let days = Days::new(Years::Every, self.months, |month| self.days.in_month(month));
+        let days = Days::new(self.years.clone(), self.months, |month| self.days.in_month(month));
         let times = Times::Product { hours: self.hours, minutes: self.minutes, seconds: self.seconds };
         WallRule { walker: Walker { days, times }, dst: self.dst, zone }
     }
@@ -60,6 +62,10 @@ impl fmt::Display for Expression {
         };
         let (seconds, minutes) = (self.seconds.text(Field::Second), self.minutes.text(Field::Minute));
         let (hours, months) = (self.hours.text(Field::Hour), self.months.text(Field::Month));
-        write!(f, "{seconds} {minutes} {hours} {} {months} {dst}", self.days)
+        write!(f, "{seconds} {minutes} {hours} {} {months} {dst}", self.days)?;
+        match &self.years {
+            Years::Every => Ok(()),
+            Years::These(years) => write!(f, " {years:?}"),
+        }
     }
 }

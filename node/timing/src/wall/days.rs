@@ -24,7 +24,7 @@ pub(crate) struct Days {
 }
 
 /// The matching years.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Years {
     Every,
     /// Years in order.

@@ -2,8 +2,8 @@
 //!
 //! It looks the answer up in bits: days of a month, values of a field. The `cron` crate walks forward too,
 //! but it cannot serve here: it has no lists of times, no `L`, `W` or `#`, and both of its day fields must
-//! always match. It is the oracle instead: a property test (`the_cron_crate_finds_the_same_fires`) holds this
-//! walker against it.
+//! always match. Its walker is the oracle instead: a property test (`the_cron_crate_finds_the_same_fires`)
+//! holds this one against it.
 
 use super::{days::Days, times::Times};
 use crate::{HORIZON_SECONDS, civil::DAY_SECONDS};

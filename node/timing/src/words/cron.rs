@@ -2,6 +2,7 @@
 
 use super::lists::{and, counted, even_step, month, nth, ordinal, ranges, weekday};
 use crate::cron::{Combine, Expression, Field, MonthDays, ValueSet, WeekDays};
+use crate::wall::Years;
 
 /// Number of times of a day up to which they are listed.
 const TIMES_LISTED_MAX: u32 = 6;
@@ -19,7 +20,27 @@ pub(super) fn words(expression: &Expression) -> String {
     let goes_on = is_all(expression.hours, Field::Hour) && days.is_empty();
     let days =
         if days.is_empty() && !(goes_on && months.is_empty()) { " every day".to_owned() } else { days };
-    format!("{times}{days}{months}")
+    let years = match &expression.years {
+        Years::Every => String::new(),
+        Years::These(years) => {
+            format!(" {} {}", if months.is_empty() { "in" } else { "of" }, year_ranges(years))
+        }
+    };
+    format!("{times}{days}{months}{years}")
+}
+
+/// Years in order. Three or more neighbours become `2027 to 2030`.
+fn year_ranges(years: &[i64]) -> String {
+    let parts = years.chunk_by(|year, next| year + 1 == *next).flat_map(|run| match run {
+        [first, _, .., last] => vec![format!("{first} to {last}")],
+        few => few.iter().map(ToString::to_string).collect(),
+    });
+    and(&parts.collect::<Vec<_>>())
+}
+
+/// A day-of-week field in words.
+pub(crate) fn days_of_week(days: &WeekDays) -> String {
+    week_days(days).unwrap_or_else(|| "every day".to_owned())
 }
 
 fn is_all(set: ValueSet, field: Field) -> bool {

@@ -20,6 +20,7 @@ use crate::{
     zone::TimeZone,
 };
 
+pub(crate) use self::cron::days_of_week;
 use self::lists::{and, capital};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);

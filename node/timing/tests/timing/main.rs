@@ -14,6 +14,7 @@ mod marks;
 mod model;
 mod oracle;
 mod properties;
+mod quartz;
 mod scenarios;
 mod second_by_second;
 mod warnings;

@@ -60,4 +60,17 @@ proptest! {
         let theirs: Vec<i64> = theirs.after(&after_that).take(FIRES).map(|at| at.timestamp_millis()).collect();
         prop_assert_eq!(ours, theirs, "{} after {}", text, after_that);
     }
+
+    #[test]
+    fn a_quartz_rule_has_the_fires_of_the_cron_crate_in_utc(
+        (second, minute, hour) in (field(0, 59), field(0, 59), field(0, 23)),
+        (day, month, weekday, year) in (field(1, 31), field(1, 12), field(1, 7), field(1970, 2100)),
+    ) {
+        let text = format!("{second} {minute} {hour} {day} {month} {weekday} {year}");
+        let ours = Timing::parse_quartz(&text, &TimeZone::utc(), NeverFiring::Allow).unwrap();
+        let ours: Vec<i64> = ours.between(0, i64::MAX).take(FIRES).collect();
+        let theirs = cron::Schedule::from_str(&text).unwrap();
+        let theirs = theirs.after(&DateTime::<Utc>::UNIX_EPOCH).take(FIRES).map(|at| at.timestamp_millis());
+        prop_assert_eq!(ours, theirs.collect::<Vec<_>>(), "{}", text);
+    }
 }

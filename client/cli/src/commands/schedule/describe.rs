@@ -254,7 +254,7 @@ fn advise(schedule: &ScheduleView, runs: &[RunView], known: &Known<'_>, now: i64
             "it starts nothing by itself: `belfry schedule resume {name}` once the reason is gone"
         ));
     }
-    if schedule.is_completed() && schedule.timing().include.iter().any(timing::may_never_fire) {
+    if schedule.is_completed() && belfry_schedule::allows_never(schedule.timing()) {
         advice.push(format!("it runs by hand only: `belfry schedule trigger {name}`"));
     } else if schedule.is_completed() && schedule.is_exhausted() {
         let (runs, more) = (schedule.status().begun_count, advice::on_completed(&schedule.name));

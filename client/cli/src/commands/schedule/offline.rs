@@ -49,7 +49,7 @@ impl SpecArgs {
         let declared = declared.filter(|timing| !timing.include.is_empty());
         let declared = declared.ok_or_else(|| {
             Failure::usage(
-                "say when: an expression, --cron EXPR, --every DURATION, --at TIME, --at-local CIVIL or --calendar-rule RULE",
+                "say when: an expression, --cron EXPR, --quartz EXPR, --every DURATION, --at TIME, --at-local CIVIL or --calendar-rule RULE",
             )
         })?;
         if let Some(used) = declared.calendars.first() {
@@ -106,11 +106,16 @@ fn sentences(text: &str) -> Vec<String> {
 /// Refuses a timing in the words of a cluster. A wrong cron expression is shown with a caret under the
 /// mistake.
 fn refused(given: &pb::Timing, found: Violations, seed: &HashSeed) -> Failure {
-    let wrong = given.include.iter().chain(&given.exclude).find_map(|rule| {
-        let Some(pb::rule::Rule::Cron(cron)) = &rule.rule else { return None };
-        let never = if cron.allow_never { NeverFiring::Allow } else { NeverFiring::Refuse };
-        let error = Timing::parse_cron(&cron.expression, &TimeZone::utc(), never, seed).err()?;
-        Some((&cron.expression, error))
+    let never = |is_allowed| if is_allowed { NeverFiring::Allow } else { NeverFiring::Refuse };
+    let utc = TimeZone::utc();
+    let wrong = given.include.iter().chain(&given.exclude).find_map(|rule| match &rule.rule {
+        Some(pb::rule::Rule::Cron(pb::Cron { expression, allow_never, .. })) => {
+            Some((expression, Timing::parse_cron(expression, &utc, never(*allow_never), seed).err()?))
+        }
+        Some(pb::rule::Rule::Quartz(pb::Quartz { expression, allow_never })) => {
+            Some((expression, Timing::parse_quartz(expression, &utc, never(*allow_never)).err()?))
+        }
+        _other => None,
     });
     match (found.all(), wrong) {
         ([only], Some((text, error))) if only.reason == INVALID_CRON => {

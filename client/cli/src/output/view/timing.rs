@@ -19,7 +19,14 @@ impl Shown for pb::Timing {
                     interval.phase.get_or_insert_default();
                 }
                 Some(Rule::FixedDelay(fixed)) => drop(fixed.delay.get_or_insert_default()),
-                Some(Rule::Cron(_) | Rule::AtTime(_) | Rule::AtLocalTime(_) | Rule::Calendar(_)) | None => {}
+                Some(
+                    Rule::Cron(_)
+                    | Rule::Quartz(_)
+                    | Rule::AtTime(_)
+                    | Rule::AtLocalTime(_)
+                    | Rule::Calendar(_),
+                )
+                | None => {}
             }
         }
     }
@@ -49,15 +56,11 @@ pub(crate) fn beside(timing: &pb::Timing) -> Vec<String> {
     timing.calendars.iter().map(in_words).chain(spread).collect()
 }
 
-/// Returns true for a rule that is meant to be run by hand only.
-pub(crate) fn may_never_fire(rule: &pb::Rule) -> bool {
-    matches!(&rule.rule, Some(Rule::Cron(cron)) if cron.allow_never)
-}
-
 fn rule_in_short(rule: &pb::Rule) -> String {
     let duration = |part: &Option<_>| part.as_ref().map_or("0s".to_owned(), text::duration);
     match &rule.rule {
         Some(Rule::Cron(cron)) => cron.expression.clone(),
+        Some(Rule::Quartz(quartz)) => format!("quartz {}", quartz.expression),
         Some(Rule::Interval(interval)) => match duration(&interval.phase).as_str() {
             "0s" => format!("every {}", duration(&interval.every)),
             phase => format!("every {} + {phase}", duration(&interval.every)),

@@ -162,9 +162,29 @@ async fn a_new_field_waits_for_the_last_member() {
     let known = update(pb::WindowPolicy::Unspecified, "priority");
     assert_eq!(schedules.update_schedule(known).await.unwrap().into_inner().priority, 9);
 
+    // The last member is replaced by one of the release before this one.
+    level.store(6, Ordering::SeqCst);
+    until(6).await;
+    let quartz = pb::Quartz { expression: "0 0 9 ? * 2-6".into(), allow_never: false };
+    let include = vec![pb::Rule { rule: Some(pb::rule::Rule::Quartz(quartz)) }];
+    let quartz = pb::CreateScheduleRequest {
+        schedule: Some(pb::Schedule {
+            timing: Some(pb::Timing { include, ..Default::default() }),
+            ..schedule()
+        }),
+        ..creation("team", "quartz")
+    };
+    let refused = schedules.create_schedule(quartz.clone()).await.unwrap_err();
+    assert_eq!(told(&refused), (Code::FailedPrecondition, "FEATURE_LEVEL".into()));
+    assert!(
+        refused.message().starts_with("a quartz rule needs feature level 7, and the cluster is at 6"),
+        "{refused}"
+    );
+
     // The last member is replaced by one of this release. The level then rises by itself.
     level.store(belfry_core::FEATURE_LEVEL, Ordering::SeqCst);
     until(belfry_core::FEATURE_LEVEL).await;
+    schedules.create_schedule(quartz).await.unwrap();
     schedules.create_schedule(since_success("all")).await.unwrap();
     let updated = schedules.update_schedule(newer).await.unwrap().into_inner();
     assert_eq!(

@@ -47,6 +47,25 @@ async fn a_patch_changes_what_its_body_has() {
 }
 
 #[tokio::test]
+async fn a_patch_turns_a_cron_rule_that_looks_like_quartz_into_one() {
+    let site = Site::start().await;
+    site.create("tick").await;
+    let path = "/v1/namespaces/default/schedules/tick";
+    let patch = async |dialect: &str| {
+        let patch = json!({ "timing": { "include": [{ dialect: { "expression": "0 0 9 ? * 2-6" } }] } });
+        let patched =
+            site.send(site.request(Method::PATCH, path), patch.to_string()).await.json(StatusCode::OK);
+        assert_eq!(patched["timing"]["include"][0][dialect]["expression"], "0 0 9 ? * 2-6");
+        patched["status"]["warnings"][0].as_str().unwrap_or_default().to_owned()
+    };
+    assert!(patch("cron").await.contains("Tuesday to Saturday here, but Monday to Friday in Quartz"));
+    assert_eq!(patch("quartz").await, "");
+    let described = site.get("/openapi.json").await.json(StatusCode::OK);
+    assert_eq!(described["components"]["schemas"]["Quartz"]["properties"]["expression"]["type"], "string");
+    site.node.stop().await;
+}
+
+#[tokio::test]
 async fn all_mistakes_are_named_at_once() {
     let site = Site::start().await;
     let mut schedule = yearly();

@@ -46,7 +46,7 @@ impl DefinitionArgs {
         self.apply(&mut schedule)?;
         if schedule.timing.as_ref().is_none_or(|timing| timing.include.is_empty()) {
             return Err(Failure::usage(
-                "say when it fires: --cron EXPR, --every DURATION, --at TIME, --calendar-rule RULE or --delay DURATION",
+                "say when it fires: --cron EXPR, --quartz EXPR, --every DURATION, --at TIME, --calendar-rule RULE or --delay DURATION",
             ));
         }
         if schedule.target.is_none() {

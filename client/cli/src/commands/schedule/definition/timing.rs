@@ -16,6 +16,9 @@ pub(crate) struct TimingArgs {
     /// Cron expression: five fields or six with seconds first, macros, L, W, #, H.
     #[arg(long, value_name = "EXPR")]
     cron: Vec<String>,
+    /// Expression in the dialect of Quartz: seconds first, Sunday as 1, an optional year; no L, W or #.
+    #[arg(long, value_name = "EXPR")]
+    quartz: Vec<String>,
     /// Interval, counted from 1970: it does not start anew with a deploy.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     every: Vec<Duration>,
@@ -44,6 +47,9 @@ pub(crate) struct TimingArgs {
     /// Leave out the instants of this cron expression, or `none`; repeatable.
     #[arg(long, value_name = "EXPR")]
     exclude_cron: Vec<Named>,
+    /// Leave out the instants of this Quartz expression, or `none`; repeatable.
+    #[arg(long, value_name = "EXPR")]
+    exclude_quartz: Vec<Named>,
     /// Leave out the instants of this calendar rule, or `none`; repeatable.
     #[arg(long, value_name = "RULE")]
     exclude_calendar_rule: Vec<Named>,
@@ -109,6 +115,7 @@ impl TimingArgs {
         use pb::rule::Rule;
         let mut rules: Vec<Rule> =
             self.cron.iter().map(|expression| cron(expression, self.allow_never)).collect();
+        rules.extend(self.quartz.iter().map(|expression| quartz(expression, self.allow_never)));
         if self.allow_never && rules.is_empty() {
             rules = self.allowed(current)?;
         }
@@ -139,12 +146,15 @@ impl TimingArgs {
     fn allowed(&self, current: &pb::Timing) -> Result<Vec<pb::rule::Rule>, Failure> {
         let allowed = |rule: &pb::Rule| match &rule.rule {
             Some(pb::rule::Rule::Cron(current)) => Some(cron(&current.expression, true)),
+            Some(pb::rule::Rule::Quartz(current)) => Some(quartz(&current.expression, true)),
             _other => None,
         };
         let allowed: Option<Vec<_>> = current.include.iter().map(allowed).collect();
         match allowed.filter(|rules| !rules.is_empty() && !self.has_rules()) {
             Some(rules) => Ok(rules),
-            None => Err(Failure::usage("--allow-never goes with --cron: other rules always fire")),
+            None => {
+                Err(Failure::usage("--allow-never goes with --cron or --quartz: other rules always fire"))
+            }
         }
     }
 
@@ -163,6 +173,11 @@ impl TimingArgs {
         if !self.exclude_cron.is_empty() {
             exclude.retain(|rule| !matches!(rule.rule, Some(Rule::Cron(_))));
             exclude.extend(Named::all(&self.exclude_cron).map(|expression| rule(cron(expression, false))));
+        }
+        if !self.exclude_quartz.is_empty() {
+            exclude.retain(|rule| !matches!(rule.rule, Some(Rule::Quartz(_))));
+            exclude
+                .extend(Named::all(&self.exclude_quartz).map(|expression| rule(quartz(expression, false))));
         }
         if !self.exclude_calendar_rule.is_empty() {
             exclude.retain(|rule| !matches!(rule.rule, Some(Rule::Calendar(_))));
@@ -196,6 +211,10 @@ fn cron(expression: &str, allow_never: bool) -> pb::rule::Rule {
         allow_never,
         resolved_expression: String::new(),
     })
+}
+
+fn quartz(expression: &str, allow_never: bool) -> pb::rule::Rule {
+    pb::rule::Rule::Quartz(pb::Quartz { expression: expression.to_owned(), allow_never })
 }
 
 /// Parses an instant with an offset, or in the local time of a zone.
