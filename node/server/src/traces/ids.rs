@@ -21,13 +21,12 @@ pub struct TraceId([u8; 16]);
 pub(super) struct Place {
     pub(super) trace: TraceId,
     span: u64,
-    flags: u8,
+    is_sampled: bool,
 }
 
-/// The flag of a trace that is sent.
-const SAMPLED: u8 = 1;
-/// The flag of a trace whose id is random enough to sample by it.
-const RANDOM: u8 = 2;
+/// The flag of a trace that is sent. No other flag is set or passed on: OpenTelemetry for Go before 1.42 and for Rust
+/// before 0.32 refuse a header that ends in `03`.
+const SAMPLED: u128 = 1;
 
 impl Place {
     /// Reads the header. `None` if it is not valid: the W3C asks to begin a new trace then.
@@ -40,15 +39,14 @@ impl Place {
         is_valid.then(|| Self {
             trace: TraceId(trace.to_be_bytes()),
             span: span as u64,
-            flags: flags as u8 & (SAMPLED | RANDOM),
+            is_sampled: flags & SAMPLED != 0,
         })
     }
 
     /// The first span of a trace with these random bits. This share of them is sampled.
     pub(super) fn first(trace: u64, span: u64, share: f64) -> Self {
         let trace = TraceId(xxh3_128(&trace.to_be_bytes()).to_be_bytes());
-        let flags = if trace.is_within(share) { SAMPLED | RANDOM } else { RANDOM };
-        Self { trace, span: span.max(1), flags }
+        Self { trace, span: span.max(1), is_sampled: trace.is_within(share) }
     }
 
     /// A span below this one.
@@ -57,7 +55,7 @@ impl Place {
     }
 
     pub(super) fn is_sampled(&self) -> bool {
-        self.flags & SAMPLED != 0
+        self.is_sampled
     }
 
     pub(super) fn span_id(&self) -> Vec<u8> {
@@ -67,7 +65,8 @@ impl Place {
 
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "00-{}-{:016x}-{:02x}", self.trace, self.span, self.flags)
+        let flags = if self.is_sampled { SAMPLED } else { 0 };
+        write!(f, "00-{}-{:016x}-{flags:02x}", self.trace, self.span)
     }
 }
 
@@ -91,8 +90,7 @@ impl TraceId {
 
     /// The header `traceparent` of the code that an attempt runs.
     pub(super) fn parent(self, attempt: u32, is_sampled: bool) -> String {
-        let flags = if is_sampled { SAMPLED | RANDOM } else { RANDOM };
-        Place { trace: self, span: u64::from_be_bytes(self.span("attempt", attempt)), flags }.to_string()
+        Place { trace: self, span: u64::from_be_bytes(self.span("attempt", attempt)), is_sampled }.to_string()
     }
 
     /// True for this share of all traces.
@@ -121,7 +119,7 @@ mod tests {
     #[test]
     fn ids_stay_as_they_are() {
         let id = TraceId::of("01J-20261123T020000Z");
-        assert_eq!(id.parent(1, true), "00-2526dcebcecc0999dbdb6e472d59935e-41430b706020c9e9-03");
+        assert_eq!(id.parent(1, true), "00-2526dcebcecc0999dbdb6e472d59935e-41430b706020c9e9-01");
         assert_ne!(id.span("attempt", 1), id.span("attempt", 2));
     }
 
@@ -143,6 +141,19 @@ mod tests {
         ] {
             assert_eq!(Place::read(wrong), None, "{wrong}");
         }
+    }
+
+    #[test]
+    fn a_header_ends_in_01_or_00() {
+        let flags = |header: String| header.rsplit('-').next().unwrap().to_owned();
+        let run = |is_sampled| flags(TraceId::of("key").parent(1, is_sampled));
+        assert_eq!([true, false].map(run), ["01", "00"]);
+        assert_eq!([1.0, 0.0].map(|share| flags(Place::first(1, 2, share).to_string())), ["01", "00"]);
+        let passed_on = |given| {
+            let header = format!("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-{given}");
+            flags(Place::read(&header).unwrap().below(7).to_string())
+        };
+        assert_eq!(["03", "ff", "02"].map(passed_on), ["01", "01", "00"]);
     }
 
     #[test]

@@ -98,7 +98,7 @@ async fn a_person_follows_a_call_to_its_run_and_to_the_code_of_the_run() {
     assert!(collector.spans.iter().all(|span| span.start_time_unix_nano <= span.end_time_unix_nano));
     assert_eq!(collector.spans.len(), 5, "the creation is sampled, and the read has no caller who traces");
     let trace = hex(&root.trace_id);
-    assert_eq!(grants[0].trace_parent, format!("00-{trace}-{}-03", hex(&attempt.span_id)));
+    assert_eq!(grants[0].trace_parent, format!("00-{trace}-{}-01", hex(&attempt.span_id)));
 
     let scrape = client.get(format!("http://{}/metrics", alone.admin));
     let scrape = scrape.header("accept", "application/openmetrics-text").send().await.unwrap();
