@@ -164,6 +164,7 @@ async fn refusals_reach_neither_the_disk_nor_the_log_of_the_cluster() {
         let counted = cluster.metric(node, "belfry_refused_total{reason=\"TOKEN_UNKNOWN\"}").await.unwrap();
         assert!(counted >= CALLS as f64, "only {counted} were counted");
         assert_eq!(cluster.metric(node, "belfry_raft_last_log_index").await.unwrap(), last_entry);
+        cluster.wait_for_log(node, "TOKEN_UNKNOWN").await.unwrap();
         let lines = cluster.log(node).unwrap().matches("TOKEN_UNKNOWN").count();
         // A minute may end meanwhile.
         assert!((1..=2).contains(&lines), "{lines} lines");

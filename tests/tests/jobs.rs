@@ -4,10 +4,13 @@
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use belfry_executor::{ClusterAccess, JobHandler};
 use belfry_sdk::executor::{Executor, ExecutorBuilder, Summary};
+use belfry_sdk::transport::Dialer;
 use belfry_sdk::{Client, pb};
 use belfry_tests::binary;
 use belfry_tests::by_hand::{trigger, wait_for};
@@ -58,6 +61,15 @@ impl Site {
 
     /// Starts an executor of Jobs. Aborting the task kills it.
     fn executor(&self, shutdown: CancellationToken) -> JoinHandle<Summary> {
+        self.executor_with(shutdown, |successor| successor)
+    }
+
+    /// Starts an executor whose successors are changed by `adapt`.
+    fn executor_with(
+        &self,
+        shutdown: CancellationToken,
+        adapt: impl Fn(ExecutorBuilder) -> ExecutorBuilder + Send + Sync + 'static,
+    ) -> JoinHandle<Summary> {
         let (client, endpoints, access) =
             (self.client.clone(), self.cluster.endpoints(), ClusterAccess::Address(self.server.url()));
         tokio::spawn(async move {
@@ -74,7 +86,7 @@ impl Site {
             };
             tokio::select! {
                 summary = executor.run(shutdown.cancelled_owned()) => summary.unwrap(),
-                never = handler.take_up(&id, &client, describe, connected) => match never {},
+                never = handler.take_up(&id, &client, || adapt(describe()), connected) => match never {},
             }
         })
     }
@@ -125,6 +137,23 @@ async fn an_executor_that_is_told_to_stop_leaves_its_jobs_to_the_next_one() {
     let run = wait_for(&site.client, &run, &[State::Failed, State::Unknown]).await.unwrap();
     assert_eq!((run.state(), run.exit_code, run.message.as_str()), (State::Failed, Some(3), "exit code 3"));
     assert_eq!(site.server.started().len(), 1);
+    second.abort();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_successor_that_panics_is_followed_by_another() {
+    let site = Site::start().await;
+    let first = site.executor(CancellationToken::new());
+    let run = site.begin("report", 30).await;
+    first.abort();
+    let is_first = AtomicBool::new(true);
+    let second = site.executor_with(CancellationToken::new(), move |successor| {
+        let panics = Dialer::by(Arc::new(|_| panic!("the first successor breaks")));
+        if is_first.swap(false, Ordering::Relaxed) { successor.dialer(panics) } else { successor }
+    });
+    site.server.finish(0);
+    wait_for(&site.client, &run, &[State::Succeeded]).await.unwrap();
+    assert_eq!((site.server.started().len(), second.is_finished()), (1, false));
     second.abort();
 }
 

@@ -1,9 +1,21 @@
 //! Logs of this process: on stderr, so that they never mix with data (OUT-1).
+//!
+//! - LOG-1: a line that cannot be written is lost, and nothing else happens.
+//! - LOG-2: after [`detach`] no thread waits for stderr, except briefly at a panic and at the end of the process.
+
+use std::backtrace::{Backtrace, BacktraceStatus};
+use std::io::{self, Write as _};
+use std::panic::PanicHookInfo;
+use std::sync::OnceLock;
 
 use clap::ValueEnum;
 use tracing_subscriber::EnvFilter;
 
 use crate::exit::Failure;
+use crate::outlet::Outlet;
+
+/// The queue in front of stderr, in a process that stays.
+static DETACHED: OnceLock<Outlet> = OnceLock::new();
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -32,7 +44,7 @@ pub(crate) fn start(format: LogFormat, usually: Usually, verbosity: u8) {
 }
 
 fn install(format: LogFormat, filter: EnvFilter) {
-    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
+    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(|| Stderr);
     // This fails only if logging was started before, and then logging works.
     let _ = match format {
         LogFormat::Text => {
@@ -53,6 +65,69 @@ pub(crate) fn start_with_filter(format: LogFormat, filter: &str) -> Result<(), F
         .map_err(|error| Failure::usage(format!("log.level `{filter}` is no filter: {error}")))?;
     install(format, filter);
     Ok(())
+}
+
+/// Puts a queue in front of stderr, for a process that stays (LOG-2). The messages of panics take the same way.
+pub(crate) fn detach(format: LogFormat) -> io::Result<()> {
+    let outlet = Outlet::open(io::stderr(), move |lines| lost(format, jiff::Timestamp::now(), lines))?;
+    DETACHED.get_or_init(|| outlet);
+    std::panic::set_hook(Box::new(|panic| {
+        write(panicked(panic).as_bytes());
+        // The process may abort next.
+        flush();
+    }));
+    Ok(())
+}
+
+/// Writes whole lines to stderr, behind the lines of the log.
+pub(crate) fn write(text: &[u8]) {
+    match DETACHED.get() {
+        Some(outlet) => outlet.write(text),
+        // LOG-1: there is no other place to report an error.
+        None => _ = io::stderr().write_all(text),
+    }
+}
+
+/// Gives the queued lines time to come out before the process ends.
+pub(crate) fn flush() {
+    if let Some(outlet) = DETACHED.get() {
+        outlet.flush();
+    }
+}
+
+/// The writer of the log. It never fails: the logger would report that by `eprintln`, which panics (LOG-1).
+struct Stderr;
+
+impl io::Write for Stderr {
+    fn write(&mut self, text: &[u8]) -> io::Result<usize> {
+        write(text);
+        Ok(text.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// The line that stands for lost ones. It does not pass the logger, where it could be filtered out or lost itself.
+fn lost(format: LogFormat, now: jiff::Timestamp, lines: u64) -> String {
+    let (now, target, message) = (format!("{now:.6}"), module_path!(), "log lines were lost");
+    match format {
+        LogFormat::Text => format!("{now}  WARN {target}: {message} lines={lines}\n"),
+        LogFormat::Json => {
+            let fields = serde_json::json!({"message": message, "lines": lines});
+            let line =
+                serde_json::json!({"timestamp": now, "level": "WARN", "fields": fields, "target": target});
+            format!("{line}\n")
+        }
+    }
+}
+
+/// The report of a panic, as Rust itself prints it.
+fn panicked(panic: &PanicHookInfo<'_>) -> String {
+    let (thread, backtrace) = (std::thread::current(), Backtrace::capture());
+    let report = format!("thread '{}' {panic}\n", thread.name().unwrap_or("<unnamed>"));
+    if backtrace.status() == BacktraceStatus::Captured { format!("{report}{backtrace}") } else { report }
 }
 
 fn level(usually: Usually, verbosity: u8) -> &'static str {
@@ -80,5 +155,27 @@ mod tests {
         assert_eq!(level(Usually::Warnings, 0), "warn,openraft=error");
         assert_eq!(level(Usually::Warnings, 1), level(Usually::Progress, 0));
         assert_eq!(level(Usually::Progress, 9), "trace");
+    }
+
+    /// The test runs itself in a new process, because the log and the hook for panics belong to the process.
+    #[test]
+    fn the_last_lines_and_a_panic_come_out_before_the_process_ends() {
+        const ALONE: &str = "BELFRY_TEST_ALONE";
+        if std::env::var_os(ALONE).is_some() {
+            detach(LogFormat::Text).unwrap();
+            install(LogFormat::Text, EnvFilter::new("info"));
+            (0..1000).for_each(|number| tracing::info!(number));
+            let _ = std::panic::catch_unwind(|| panic!("the reason"));
+            std::process::exit(7);
+        }
+        let name = "the_last_lines_and_a_panic_come_out_before_the_process_ends";
+        let mut alone = std::process::Command::new(std::env::current_exe().unwrap());
+        let ended = alone.arg(name).env(ALONE, "1").env("RUST_BACKTRACE", "0").output().unwrap();
+        let log = String::from_utf8(ended.stderr).unwrap();
+        assert_eq!((ended.status.code(), log.matches("number=").count()), (Some(7), 1000), "{log}");
+        assert!(
+            log.contains("' panicked at client/cli/src/logs.rs:") && log.ends_with("the reason\n"),
+            "{log}"
+        );
     }
 }

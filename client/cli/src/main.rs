@@ -14,10 +14,11 @@ mod exit;
 mod login;
 mod logs;
 mod names;
+mod outlet;
 mod output;
 mod text;
 
-use std::io::{IsTerminal as _, Write as _};
+use std::io::IsTerminal as _;
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
@@ -35,10 +36,12 @@ fn main() -> ExitCode {
         Ok(cli) => cli,
         Err(refusal) => return refused(&refusal),
     };
-    match commands::run(cli) {
+    let exit = match commands::run(cli) {
         Ok(()) => Exit::Ok.into(),
         Err(failure) => failed(&failure),
-    }
+    };
+    logs::flush();
+    exit
 }
 
 /// Prints help to stdout if the user asked for it, and reports a wrong command line as a failure.
@@ -54,7 +57,6 @@ fn refused(refusal: &clap::Error) -> ExitCode {
 
 fn failed(failure: &Failure) -> ExitCode {
     let report = failure.report(std::io::stderr().is_terminal());
-    // Ignore an error: there is no other place to report it.
-    let _ = std::io::stderr().write_all(report.as_bytes());
+    logs::write(report.as_bytes());
     failure.exit().into()
 }

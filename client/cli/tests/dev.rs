@@ -21,7 +21,12 @@ struct Dev {
 
 impl Dev {
     fn start(data: &Path) -> Self {
-        let mut process = Command::new(env!("CARGO_BIN_EXE_belfry"))
+        Self::start_by(&mut Command::new(env!("CARGO_BIN_EXE_belfry")), data)
+    }
+
+    /// Starts it by a command that takes the arguments of `belfry`.
+    fn start_by(belfry: &mut Command, data: &Path) -> Self {
+        let mut process = belfry
             .env_clear()
             .args(["dev", "--nodes", "1", "--no-demo", "--api", "127.0.0.1:0", "--data"])
             .arg(data)
@@ -265,6 +270,27 @@ fn a_drained_executor_ends_and_the_cluster_goes_on() {
     assert!(line.contains("SUCCEEDED"), "{line}");
     let (status, rest) = dev.interrupt();
     assert_eq!(status.code(), Some(0), "{rest}");
+}
+
+#[test]
+fn the_cluster_goes_on_when_its_output_is_closed_and_its_log_is_full() {
+    let folder = tempfile::tempdir().unwrap();
+    // `head` passes the first line on and ends. Then the shell says so.
+    let script = r#"exec "$0" -v "$@" 2>/dev/full > >(head -1; exec <&-; echo closed)"#;
+    let mut shell = Command::new("bash");
+    let mut dev = Dev::start_by(shell.args(["-c", script, env!("CARGO_BIN_EXE_belfry")]), folder.path());
+    dev.line_with("closed");
+    create_greet(&dev);
+    assert_eq!(dev.json(&["schedule", "trigger", "greet", "--wait"])["state"], "SUCCEEDED");
+    // It says that it drains, and then waits for this run.
+    let (begun, witness) = (folder.path().join("begun"), folder.path().join("witness"));
+    nix::unistd::mkfifo(&begun, nix::sys::stat::Mode::S_IRWXU).unwrap();
+    let command = format!("echo > {}; sleep 0.5; echo done > {}", begun.display(), witness.display());
+    dev.json(&["schedule", "create", "last", "--at", "2100-01-01T00:00:00Z", "--command", &command]);
+    dev.json(&["schedule", "trigger", "last"]);
+    std::fs::read(begun).unwrap();
+    assert_eq!(dev.interrupt().0.code(), Some(0));
+    assert_eq!(std::fs::read_to_string(witness).unwrap(), "done\n");
 }
 
 /// A process that does not outlive its test.

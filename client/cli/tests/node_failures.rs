@@ -11,7 +11,7 @@ use std::net::TcpListener;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStderr, Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
@@ -38,10 +38,7 @@ fn node(data: &Path, more: &[&str]) -> Command {
 }
 
 /// A node that leads; it is killed when it is dropped.
-struct Running(
-    Child,
-    #[expect(dead_code, reason = "the node would fail to write to a closed pipe")] BufReader<ChildStderr>,
-);
+struct Running(Child);
 
 impl Running {
     fn start(data: &Path) -> Self {
@@ -51,7 +48,7 @@ impl Running {
         while !said.contains("leading") {
             assert!(log.read_line(&mut said).expect("logs are UTF-8") > 0, "it ended before it led: {said}");
         }
-        Running(child, log)
+        Running(child)
     }
 }
 

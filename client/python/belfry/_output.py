@@ -9,7 +9,7 @@ import logging
 import sys
 import threading
 from collections.abc import Iterable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from typing import Any, TextIO
 
 from belfry.run import current
@@ -23,9 +23,20 @@ class _Stream:
 
     def write(self, text: str) -> int:
         run = current.get()
-        if run is not None:
-            run._attempt.write(text)
-        return self._stream.write(text)
+        if run is None:
+            return self._stream.write(text)
+        run._attempt.write(text)
+        # A full disk or a closed pipe does not fail the run, which has the text.
+        with suppress(OSError):
+            self._stream.write(text)
+        return len(text)
+
+    def flush(self) -> None:
+        try:
+            self._stream.flush()
+        except OSError:
+            if current.get() is None:
+                raise
 
     def writelines(self, lines: Iterable[str]) -> None:
         for line in lines:

@@ -18,10 +18,10 @@ from dataclasses import dataclass
 from types import FrameType
 from typing import Any, TypeVar
 
-from belfry._belfry import Attempt, Engine, Overdue, Seat
+from belfry._belfry import Attempt, Engine, Seat
 from belfry._handlers import Handler, carry_out, carry_out_async
 from belfry._output import captured
-from belfry.errors import Cancelled
+from belfry.errors import BelfryError, Cancelled
 from belfry.run import Run
 
 Function = TypeVar("Function", bound="Callable[..., None] | Callable[..., Coroutine[Any, Any, None]]")
@@ -122,10 +122,13 @@ class Executor:
         """Takes runs until :meth:`stop` or a cancel, and runs coroutines in the event loop that awaits this."""
         engine = self._make()
         loop, ended = asyncio.get_running_loop(), asyncio.Event()
+        failures: list[BaseException] = []
 
         def attend() -> None:
             try:
                 self._attend(engine)
+            except BaseException as error:
+                failures.append(error)
             finally:
                 loop.call_soon_threadsafe(ended.set)
 
@@ -137,6 +140,8 @@ class Executor:
                 engine.stop()
                 await ended.wait()
                 raise
+        if failures:
+            raise failures[0]
         return Summary(**engine.summary())
 
     def stop(self) -> None:
@@ -178,9 +183,12 @@ class Executor:
     @contextlib.contextmanager
     def _serving(self, engine: Engine) -> Iterator[None]:
         with captured():
-            engine.start(min(_log.getEffectiveLevel(), logging.CRITICAL))
+            log = threading.Thread(target=_pass_log_on, args=(engine,), name="belfry-log", daemon=True)
+            log.start()
+            self._threads.add(log)
             _running.add(self)
             try:
+                engine.start(min(_log.getEffectiveLevel(), logging.CRITICAL))
                 yield
             finally:
                 self._end()
@@ -205,25 +213,22 @@ class Executor:
                 if event is None:
                     return
                 if isinstance(event, Seat):
-                    self._add_thread(event)
-                elif isinstance(event, Overdue):
-                    if event.interrupt(_interrupt, Cancelled):
-                        _log.error("a function goes on although its run was told to end: it is interrupted")
-                else:
-                    _log.log(*event)
+                    self._add_thread(engine, event)
+                elif event.interrupt(_interrupt, Cancelled):
+                    engine.log(logging.ERROR, "a function goes on although its run was told to end: it is interrupted")
 
-    def _add_thread(self, seat: Seat) -> None:
-        thread = threading.Thread(target=self._work, args=(seat,), name="belfry-run", daemon=True)
+    def _add_thread(self, engine: Engine, seat: Seat) -> None:
+        thread = threading.Thread(target=self._work, args=(engine, seat), name="belfry-run", daemon=True)
         self._threads.add(thread)
         try:
             thread.start()
         except RuntimeError as error:
             self._threads.discard(thread)
-            _log.error("no thread for another run: %s", error)
+            engine.log(logging.ERROR, f"no thread for another run: {error}")
             # The seat asks for another thread when it is dropped.
             time.sleep(1)
 
-    def _work(self, seat: Seat) -> None:
+    def _work(self, engine: Engine, seat: Seat) -> None:
         """Carries out functions until there are none for a while."""
         thread = threading.get_ident()
         try:
@@ -236,6 +241,9 @@ class Executor:
         except Cancelled:
             # The interrupt came when the function had ended.
             pass
+        except Exception as error:
+            # A hook for exceptions could keep the traceback, and with it the run and the seat.
+            engine.log(logging.ERROR, f"a thread for runs has failed, and another takes its place: {error!a}")
         finally:
             self._threads.discard(threading.current_thread())
 
@@ -268,6 +276,8 @@ class Executor:
             if task.cancelled():
                 # Before its first step.
                 attempt.finish("cancelled", None, "")
+            elif error := task.exception():
+                attempt.finish("failed", None, f"the result of the handler cannot be reported: {error!a}")
 
         # The loop itself forgets tasks that nothing else refers to.
         self._tasks[key] = task = loop.create_task(carried_out())
@@ -291,10 +301,18 @@ def _loop(executor: Executor, engine: Engine) -> Iterator[None]:
         if left:
             await asyncio.wait(left, timeout=_LAST_WORDS)
 
+    serving = loop.create_task(serve())
+
     def run() -> None:
         asyncio.set_event_loop(loop)
-        loop.run_until_complete(serve())
-        loop.close()
+        while not serving.done():
+            try:
+                loop.run_until_complete(serving)
+            except BaseException as error:
+                # A task or callback that a handler has started may raise SystemExit, or stop the loop.
+                engine.log(logging.ERROR, f"the event loop was interrupted: {error!a}")
+        # Without the loop no coroutine can run, so the executor ends.
+        engine.stop()
 
     thread = threading.Thread(target=run, name="belfry-loop", daemon=True)
     thread.start()
@@ -303,6 +321,25 @@ def _loop(executor: Executor, engine: Engine) -> Iterator[None]:
     finally:
         loop.call_soon_threadsafe(ended.set)
         thread.join(_LAST_WORDS)
+        if not thread.is_alive():
+            loop.close()
+    if serving.done() and (serving.cancelled() or serving.exception()):
+        cause = None if serving.cancelled() else serving.exception()
+        raise BelfryError(f"the event loop of the coroutines has ended: {cause or 'its task was cancelled'}") from cause
+
+
+def _pass_log_on(engine: Engine) -> None:
+    """Gives the lines of the engine to ``logging`` until the log ends."""
+    poll = select.poll()
+    poll.register(engine.lines_fileno(), select.POLLIN)
+    while True:
+        poll.poll()
+        for line in engine.lines():
+            if line is None:
+                return
+            # A handler or a filter of the log that fails costs this line only.
+            with contextlib.suppress(BaseException):
+                _log.log(*line)
 
 
 @contextlib.contextmanager

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use crate::attempt::{Overdue, Stage, duration};
 use crate::errors;
 use crate::handlers::{Coroutine, Function, Message};
-use crate::log;
+use crate::log::{self, Entry, Log};
 use crate::mailbox::Mailbox;
 use crate::options::Connection;
 use crate::pool::{Pool, Seat};
@@ -28,8 +28,6 @@ pub(crate) enum Event {
     Thread,
     /// The function of a run that was given up is still running.
     Overdue(Arc<Stage>),
-    /// A line for the log, with its level as Python counts them.
-    Log(u8, String),
     /// The executor has ended.
     Ended,
 }
@@ -46,6 +44,7 @@ pub(crate) struct Engine {
     pool: Arc<Pool>,
     events: Arc<Mailbox<Event>>,
     messages: Arc<Mailbox<Message>>,
+    log: Arc<Log>,
 }
 
 #[pymethods]
@@ -105,6 +104,7 @@ impl Engine {
             pool: threads,
             events,
             messages,
+            log: Arc::new(Log::new().map_err(mailbox)?),
         })
     }
 
@@ -113,7 +113,7 @@ impl Engine {
         self.generation.check()?;
         let executor = lock(&self.executor).take();
         let executor = executor.ok_or_else(|| PyRuntimeError::new_err("the executor was started before"))?;
-        log::listen(&self.events, level);
+        log::listen(&self.log, level);
         let (shutdown, ended) = (self.shutdown.clone(), Arc::clone(&self.ended));
         let events = Arc::clone(&self.events);
         let running = runtime()?.spawn(async move {
@@ -141,9 +141,28 @@ impl Engine {
         Ok(())
     }
 
-    /// Lets threads end that have no run.
+    /// Lets threads end that have no run, and the thread of the log after its last line.
     fn close(&self) {
         self.pool.close();
+        self.log.push(None);
+    }
+
+    /// Adds a line to the log without waiting.
+    fn log(&self, level: u8, line: String) -> PyResult<()> {
+        self.generation.check()?;
+        self.log.push(Some((level, line)));
+        Ok(())
+    }
+
+    /// Can be read while there are lines for the log.
+    fn lines_fileno(&self) -> RawFd {
+        self.log.fileno()
+    }
+
+    /// The lines since the last call, each with its level. `None` ends the log.
+    fn lines(&self) -> PyResult<Vec<Entry>> {
+        self.generation.check()?;
+        Ok(self.log.take())
     }
 
     /// Can be read while there are events.
@@ -151,14 +170,12 @@ impl Engine {
         self.events.fileno()
     }
 
-    /// The events since the last call: a `Seat` for a new thread, an `Overdue` function, a line for the log, or `None`
-    /// for the end.
+    /// The events since the last call: a `Seat` for a new thread, an `Overdue` function, or `None` for the end.
     fn events(&self, py: Python<'_>) -> PyResult<Vec<Py<PyAny>>> {
         self.generation.check()?;
         let of = |event| match event {
             Event::Thread => Seat::new(Arc::clone(&self.pool)).into_py_any(py),
             Event::Overdue(stage) => Overdue(stage).into_py_any(py),
-            Event::Log(level, line) => (level, line).into_py_any(py),
             Event::Ended => Ok(py.None()),
         };
         self.events.take(usize::MAX).into_iter().map(of).collect()

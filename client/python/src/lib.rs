@@ -3,6 +3,7 @@
 //! ```text
 //!  threads of Python                        threads of Rust
 //!    main thread ── events() ◄── mailbox ──┐
+//!    log thread  ── lines()  ◄── mailbox ──┤
 //!    threads     ── next()   ◄── pool ─────┼── handlers ── executor of the SDK ── node
 //!    event loop  ── runs()   ◄── mailbox ──┘
 //! ```

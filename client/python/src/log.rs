@@ -1,26 +1,62 @@
 //! The log of the SDK, for Python's `logging`.
 //!
-//! One executor at a time passes it on: the last one that was started.
+//! One executor at a time passes it on: the last one that was started. The log has a queue and a thread of Python to
+//! itself, because `logging` may wait for a pipe for ever.
 
 use std::io;
+use std::os::fd::RawFd;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Once, PoisonError, Weak};
 
 use tracing::level_filters::LevelFilter;
 use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
 
-use crate::engine::Event;
 use crate::mailbox::Mailbox;
 
-/// Most events that wait for Python, with which a line is still kept.
+/// Most lines that wait for Python. The oldest ones make room.
 const WAITING_MAX: usize = 1000;
 
-static LISTENER: Mutex<Weak<Mailbox<Event>>> = Mutex::new(Weak::new());
+static LISTENER: Mutex<Weak<Log>> = Mutex::new(Weak::new());
 static INSTALLED: Once = Once::new();
 
-/// Passes the log on to this mailbox. The first call sets the lowest level, as Python counts them.
-pub(crate) fn listen(events: &Arc<Mailbox<Event>>, level: u8) {
-    *LISTENER.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(events);
+/// A line with its level as Python counts them, or `None` for the end of the log.
+pub(crate) type Entry = Option<(u8, String)>;
+
+/// The lines that wait for Python.
+pub(crate) struct Log {
+    waiting: Mailbox<Entry>,
+    /// Lines that were dropped since Python last took some.
+    lost: AtomicU64,
+}
+
+impl Log {
+    pub(crate) fn new() -> io::Result<Self> {
+        Ok(Self { waiting: Mailbox::new()?, lost: AtomicU64::new(0) })
+    }
+
+    /// The descriptor that can be read while there are lines.
+    pub(crate) fn fileno(&self) -> RawFd {
+        self.waiting.fileno()
+    }
+
+    pub(crate) fn push(&self, entry: Entry) {
+        if self.waiting.push_within(WAITING_MAX, entry) {
+            self.lost.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Takes all lines, behind a warning about those that were dropped.
+    pub(crate) fn take(&self) -> Vec<Entry> {
+        let lost = self.lost.swap(0, Ordering::Relaxed);
+        let warning = (lost > 0).then(|| Some((30, format!("log lines were lost lines={lost}"))));
+        warning.into_iter().chain(self.waiting.take(usize::MAX)).collect()
+    }
+}
+
+/// Passes the log on to this queue. The first call sets the lowest level, as Python counts them.
+pub(crate) fn listen(log: &Arc<Log>, level: u8) {
+    *LISTENER.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(log);
     INSTALLED.call_once(|| {
         let filter = match level {
             0..=10 => LevelFilter::DEBUG,
@@ -80,9 +116,9 @@ impl io::Write for Line {
 impl Drop for Line {
     fn drop(&mut self) {
         let listener = LISTENER.lock().unwrap_or_else(PoisonError::into_inner).upgrade();
-        if let Some(events) = listener {
+        if let Some(log) = listener {
             let text = String::from_utf8_lossy(&self.text).trim_end().to_owned();
-            events.push_within(WAITING_MAX, Event::Log(self.level, text));
+            log.push(Some((self.level, text)));
         }
     }
 }

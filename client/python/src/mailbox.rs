@@ -31,16 +31,14 @@ impl<T> Mailbox<T> {
         self.push_within(usize::MAX, item);
     }
 
-    /// Drops the item if `limit` others wait already.
-    pub(crate) fn push_within(&self, limit: usize, item: T) {
+    /// Drops the oldest item if `limit` wait already, and returns true then.
+    pub(crate) fn push_within(&self, limit: usize, item: T) -> bool {
         let mut items = self.lock();
-        if items.len() >= limit {
-            return;
-        }
         items.push_back(item);
         if items.len() == 1 {
             self.ring();
         }
+        items.len() > limit && items.pop_front().is_some()
     }
 
     /// Takes the oldest items, at most `limit`.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import signal
 import threading
 from typing import Any
@@ -234,3 +235,124 @@ print(executor.trial("work"))
     printed, trial = said.split("Trial(")
     assert printed == "without a handler\nwith a handler\n"
     assert r"output='WARNING plain: without a handler\nWARNING shop: with a handler\n'" in trial
+
+
+_STOPPABLE = """
+import asyncio, belfry, logging, os, sys, threading
+executor = belfry.Executor(grace=0)
+{setup}
+threading.Thread(target=lambda: (sys.stdin.read(), executor.stop()), daemon=True).start()
+out = os.fdopen(os.dup(1), "w", buffering=1)
+{breakage}
+try:
+    print("ended", {start}, file=out)
+except BaseException as error:
+    print("raised", repr(error), file=out)
+os._exit(0)
+"""
+
+
+def stoppable(setup: str, breakage: str = "", start: str = "executor.run()") -> str:
+    """A program whose executor stops at the end of its input. It says how the executor has ended."""
+    return _STOPPABLE.format(setup=setup, breakage=breakage, start=start)
+
+
+_BROKEN_LOGS = {
+    "full": "full = os.open('/dev/full', os.O_WRONLY); os.dup2(full, 1); os.dup2(full, 2)",
+    "closed": "reader, pipe = os.pipe(); os.close(reader); os.dup2(pipe, 1); os.dup2(pipe, 2)",
+    "unread": "import fcntl; reader, pipe = os.pipe(); os.dup2(pipe, 2)\n"
+    "os.write(pipe, bytes(fcntl.fcntl(pipe, fcntl.F_GETPIPE_SZ)))",
+    "raising": "logging.getLogger('belfry').addFilter(lambda _: 1 / 0)",
+}
+
+
+@pytest.mark.parametrize("kind", _BROKEN_LOGS)
+def test_a_log_that_cannot_be_written_stops_no_run(node: Node, program: Start, kind: str) -> None:
+    name = f"log-{kind}"
+    setup = f"logging.basicConfig(level='INFO')\nexecutor.handler({name!r})(lambda: print('paid', flush=True))"
+    started = program(stoppable(setup, _BROKEN_LOGS[kind]))
+    run = result_of(node, name)
+    assert (run["state"], run["output_tail"]) == ("SUCCEEDED", "paid\n")
+    started.close_input()
+    started.says("succeeded=1")
+
+
+def test_lines_that_a_slow_log_has_lost_are_counted(node: Node, caplog: pytest.LogCaptureFixture) -> None:
+    executor = belfry.Executor()
+    executor.handler("slow-log")(lambda: None)
+    is_held, goes_on, has_last = threading.Event(), threading.Event(), threading.Event()
+
+    class Slow(logging.Handler):
+        def emit(self, record: logging.LogRecord) -> None:
+            if record.getMessage() == "the first":
+                is_held.set()
+                goes_on.wait()
+            if record.getMessage() == "line 1499":
+                has_last.set()
+
+    log, slow = logging.getLogger("belfry"), Slow()
+    log.addHandler(slow)
+    with serving(executor):
+        try:
+            assert result_of(node, "slow-log")["state"] == "SUCCEEDED"
+            assert executor._engine is not None
+            executor._engine.log(logging.ERROR, "the first")
+            is_held.wait()
+            for number in range(1500):
+                executor._engine.log(logging.ERROR, f"line {number}")
+        finally:
+            goes_on.set()
+        has_last.wait()
+        log.removeHandler(slow)
+    at = caplog.messages.index("log lines were lost lines=500")
+    assert caplog.messages[at + 1] == "line 500"
+
+
+@pytest.mark.parametrize("kind", ["def", "async def"])
+def test_a_result_that_cannot_be_reported_fails_only_its_run(node: Node, program: Start, kind: str) -> None:
+    name = f"unreported-{kind.split()[0]}"
+    # The text is not valid Unicode. The hook keeps tracebacks, as error trackers do.
+    setup = f"""
+kept = []
+threading.excepthook = kept.append
+
+@executor.handler({name!r})
+{kind} work(run):
+    if run.attempt == 1:
+        raise ValueError("\\udcff")
+"""
+    program(stoppable(setup))
+    run = result_of(node, name, "--retries", "1", "--retry-backoff", "1s")
+    assert (run["state"], run["attempt"]) == ("SUCCEEDED", 2)
+
+
+@pytest.mark.parametrize("call", ["sys.exit", "asyncio.get_running_loop().stop"])
+def test_the_event_loop_goes_on_after_a_handler_has_interrupted_it(node: Node, program: Start, call: str) -> None:
+    name = f"loop-{call[-4:]}"
+    setup = f"""
+@executor.handler({name!r})
+async def work():
+    asyncio.get_running_loop().call_soon({call})
+    await asyncio.sleep(0.01)
+"""
+    started = program(stoppable(setup))
+    assert result_of(node, name, "--attempt-timeout", "60s")["state"] == "SUCCEEDED"
+    started.says("the event loop was interrupted")
+
+
+def test_an_executor_whose_event_loop_is_gone_ends_and_says_why(node: Node, program: Start) -> None:
+    setup = """
+@executor.handler("loop-gone")
+async def work():
+    for task in asyncio.all_tasks() - {asyncio.current_task()}:
+        task.cancel()
+"""
+    started = program(stoppable(setup))
+    result_of(node, "loop-gone")
+    started.says("raised BelfryError('the event loop of the coroutines has ended: its task was cancelled')")
+
+
+@pytest.mark.parametrize("start", ["executor.run()", "asyncio.run(executor.serve())"])
+def test_a_failure_of_the_attending_thread_is_raised(program: Start, start: str) -> None:
+    breakage = "executor._attend = lambda engine: 1 / 0"
+    program(stoppable("executor.handler('unused')(lambda: None)", breakage, start)).says("raised ZeroDivisionError")

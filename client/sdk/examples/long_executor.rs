@@ -14,7 +14,7 @@ const BATCHES: u32 = 100;
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    tracing_subscriber::fmt().with_env_filter("info").init();
+    tracing_subscriber::fmt().log_internal_errors(false).with_env_filter("info").init();
     Executor::from_env().slots(8).handler("copy", copy).build()?.run_until_signal().await?;
     Ok(())
 }

@@ -24,7 +24,7 @@ async fn scan(run: RunContext) -> anyhow::Result<()> {
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    tracing_subscriber::fmt().init();
+    tracing_subscriber::fmt().log_internal_errors(false).init();
     let client = Client::from_env()?;
     if std::env::args().nth(1).as_deref() == Some("now") {
         let run = client.trigger("report").wait(Duration::from_secs(60)).await?;

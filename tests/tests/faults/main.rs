@@ -10,6 +10,7 @@
 mod clock;
 mod disk;
 mod kill;
+mod log;
 mod partition;
 mod pods;
 mod power;

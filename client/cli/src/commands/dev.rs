@@ -7,19 +7,21 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use belfry_sdk::executor::Executor;
+use belfry_sdk::executor::{Executor, ExecutorError, Summary};
 use belfry_sdk::{Client, ClientError, ClientOptions, LOCAL_NODE, pb};
 use belfry_server::clock::SystemClock;
 use belfry_server::config::{Config, Member};
 use belfry_server::node::{Handover, Listeners, Node};
 use clap::Args;
 use tokio::net::TcpListener;
+use tokio::task::JoinError;
 use tokio_util::sync::CancellationToken;
 
 use super::executor::init;
 use super::{Context, cannot_start, signals};
 use crate::exit::{Exit, Failure};
 use crate::logs::{self, LogFormat, Usually};
+use crate::outlet::Outlet;
 use crate::output::Table;
 use crate::output::view::RunView;
 use crate::text;
@@ -76,22 +78,27 @@ pub(crate) fn run(context: &Context, args: DevArgs) -> Result<(), Failure> {
             args.api
         )));
     }
+    logs::detach(LogFormat::Text).map_err(|error| cannot_start(&error))?;
     logs::start(LogFormat::Text, Usually::Warnings, context.global.verbose);
+    // The output of this command is a log, too: the cluster does not depend on its reader.
+    let out = Outlet::open(std::io::stdout(), |lines| format!("[{lines} lines are missing here]\n"));
+    let out = out.map_err(|error| cannot_start(&error))?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(|error| cannot_start(&error))?;
-    let result = runtime.block_on(Box::pin(serve(context, &args)));
+    let result = runtime.block_on(Box::pin(serve(context, &args, &out)));
     runtime.shutdown_timeout(Duration::from_secs(1));
+    out.flush();
     result
 }
 
-async fn serve(context: &Context, args: &DevArgs) -> Result<(), Failure> {
+async fn serve(context: &Context, args: &DevArgs, out: &Outlet) -> Result<(), Failure> {
     let mut signals = signals()?;
     let folder = data_folder(args)?;
     let cluster = DevCluster::start(&folder, args).await?;
-    let say = |line: &str| context.printer.text(&format!("{line}\n"));
+    let say = |line: &str| out.write(format!("{line}\n"));
     // Announce the cluster only once all of its features are in force.
     tokio::select! {
-        () = cluster.upgraded() => context.printer.text(&welcome(&cluster, &folder))?,
+        () = cluster.upgraded() => out.write(welcome(&cluster, &folder)),
         fault = cluster.fatal() => return Err(failed(&fault)),
         () = signals.next() => {
             cluster.stop().await;
@@ -106,23 +113,23 @@ async fn serve(context: &Context, args: &DevArgs) -> Result<(), Failure> {
 
     let client = Client::connect(ClientOptions::new(cluster.endpoints.clone()))?;
     let mut is_drained = false;
-    let mut shown = Box::pin(show(context, &client, &cluster, args));
+    let mut shown = Box::pin(show(context, &client, &cluster, args, out));
     let ended = loop {
         tokio::select! {
             result = &mut shown => break result,
             fault = cluster.fatal() => break Err(failed(&fault)),
-            result = &mut executing, if !is_drained => match result {
-                Ok(Ok(summary)) if summary.drain_requested => {
+            result = &mut executing, if !is_drained => match check_drained(result) {
+                Ok(()) => {
                     is_drained = true;
-                    say(&drained(&program(), &cluster))?;
+                    say(&drained(&program(), &cluster));
                 }
-                other => break Err(failed(&format!("the executor ended by itself: {other:?}"))),
+                Err(failure) => break Err(failure),
             },
             () = signals.next() => break Ok(()),
         }
     };
     drop(shown);
-    say("\ndraining: what runs may end, a second Ctrl-C ends at once")?;
+    say("\ndraining: what runs may end, a second Ctrl-C ends at once");
     shutdown.cancel();
     tokio::select! {
         () = async {
@@ -135,9 +142,19 @@ async fn serve(context: &Context, args: &DevArgs) -> Result<(), Failure> {
         () = signals.next() => return Err(Failure::silent(Exit::Interrupted)),
     }
     if ended.is_ok() {
-        say("stopped; started again, it carries on from here")?;
+        say("stopped; started again, it carries on from here");
     }
     ended
+}
+
+/// Judges the end of the executor. Only a drain lets the cluster go on without it.
+fn check_drained(ended: Result<Result<Summary, ExecutorError>, JoinError>) -> Result<(), Failure> {
+    match ended {
+        Ok(Ok(summary)) if summary.drain_requested => Ok(()),
+        Ok(Ok(_)) => Err(failed(&"the executor has ended although it was not drained")),
+        Ok(Err(error)) => Err(failed(&error)),
+        Err(error) => Err(failed(&format!("the executor has ended: {error}"))),
+    }
 }
 
 fn failed(error: &dyn std::fmt::Display) -> Failure {
@@ -255,6 +272,7 @@ async fn show(
     client: &Client,
     cluster: &DevCluster,
     args: &DevArgs,
+    out: &Outlet,
 ) -> Result<(), Failure> {
     let mut ended = EndedRuns::default();
     // Skip runs that ended in an earlier session.
@@ -262,13 +280,13 @@ async fn show(
     if !args.no_demo {
         create_demo(client).await?;
     }
-    context.printer.text(&what_to_try(&program(), cluster, args))?;
+    out.write(what_to_try(&program(), cluster, args));
     let mut table = Table::new(RunView::log_headers());
     loop {
         let runs = ended.take(list(client).await?).into_iter().map(RunView::from);
         let rows: Vec<_> = runs.map(|run| run.log_cells(text::now_millis())).collect();
         if !rows.is_empty() {
-            context.printer.text(&context.printer.lay_out(&mut table, &rows))?;
+            out.write(context.printer.lay_out(&mut table, &rows));
         }
         tokio::time::sleep(LOOK_PERIOD).await;
     }
@@ -402,6 +420,19 @@ mod tests {
         assert_eq!(address("127.0.0.1:7400", ADMIN_ABOVE).as_deref(), Some("127.0.0.1:7402"));
         assert_eq!(address("127.0.0.1:7400", WEB_ABOVE).as_deref(), Some("127.0.0.1:7403"));
         assert_eq!((address("127.0.0.1:0", 2), address("127.0.0.1:65535", 2)), (None, None));
+    }
+
+    #[tokio::test]
+    async fn only_a_drain_lets_the_cluster_go_on_without_its_executor() {
+        let said = |ended| check_drained(ended).map_err(|failure| failure.report(false));
+        let mut summary = Summary::default();
+        assert!(said(Ok(Ok(summary))).unwrap_err().contains("it was not drained"));
+        summary.drain_requested = true;
+        assert_eq!(said(Ok(Ok(summary))), Ok(()));
+        let panicked = ExecutorError::Panicked { message: "the reason".to_owned() };
+        assert!(said(Ok(Err(panicked))).unwrap_err().contains("the reason"));
+        let task = tokio::spawn(async { panic!("the reason") });
+        assert!(said(task.await).unwrap_err().contains("the reason"));
     }
 
     fn run(name: &str, ended: bool) -> pb::Run {

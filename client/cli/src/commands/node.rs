@@ -54,6 +54,7 @@ pub(crate) fn run(context: &Context, args: NodeArgs) -> Result<(), Failure> {
         ConfigLogFormat::Text => LogFormat::Text,
         ConfigLogFormat::Json => LogFormat::Json,
     };
+    logs::detach(format).map_err(|error| cannot_start(&error))?;
     logs::start_with_filter(format, &config.log.level)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(|error| cannot_start(&error))?;

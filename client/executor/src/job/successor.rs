@@ -169,7 +169,7 @@ impl<'a, D: Fn() -> ExecutorBuilder> Successor<'a, D> {
                     "these Jobs are looked after"
                 ),
                 Err(error) => {
-                    tracing::warn!(executor_id, %error, "the cluster does not let its Jobs be taken up")
+                    tracing::warn!(executor_id, %error, "its Jobs are not taken up: the next look tries again")
                 }
             }
             executor_id

@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
 use super::names::FileName;
-use super::{Common, FILE_MODE, FOLDER_MODE, OutputFolder};
+use super::{Common, FILE_MODE, FOLDER_MODE, OutputFolder, caught};
 
 /// Most bytes of an attempt that wait for the writer.
 const WAITING_MAX: usize = 256 * 1024;
@@ -130,15 +130,16 @@ impl OutputFile {
             (std::mem::take(&mut waiting.bytes), std::mem::take(&mut waiting.gap), waiting.has_ended)
         };
         let open = &mut *self.open.lock().unwrap_or_else(PoisonError::into_inner);
-        let written = self.append(open, &bytes);
+        let written = caught(|| self.append(open, &bytes));
+        let written = written.unwrap_or_else(|| Err(io::Error::other("the writer panicked")));
         let lost = gap + if written.is_ok() { 0 } else { bytes.len() as u64 };
         open.lost += lost;
         if let Err(cause) = &written {
-            self.common.warn(&self.name, cause);
+            caught(|| self.common.warn(&self.name, cause));
         }
         if has_ended {
             // A gap at the end is said there, if the disk takes it.
-            let _ = self.append(open, b"");
+            caught(|| self.append(open, b""));
             open.file = None;
         }
         self.common.missing_bytes.fetch_add(lost, Ordering::Relaxed);

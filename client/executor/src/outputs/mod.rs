@@ -11,6 +11,7 @@
 //!   waits in memory for a disk that stands still.
 //! - OUTPUT-2: the names in a run lead to no place outside of the folder.
 //! - OUTPUT-3: files that an executor writes to are locked, so that no other one removes them.
+//! - OUTPUT-4: a panic ends neither of the two threads. It costs one write, or one look at the folder.
 
 mod file;
 mod names;
@@ -19,6 +20,7 @@ mod upkeep;
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -166,6 +168,11 @@ fn write_all(files: &Receiver<Arc<OutputFile>>) {
     for file in files {
         file.write_out();
     }
+}
+
+/// Does one step of a thread. Returns `None` after a panic, which the panic hook has reported (OUTPUT-4).
+fn caught<T>(step: impl FnOnce() -> T) -> Option<T> {
+    catch_unwind(AssertUnwindSafe(step)).ok()
 }
 
 /// Creates a file and removes it.

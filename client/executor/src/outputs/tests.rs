@@ -156,6 +156,52 @@ async fn output_3_old_files_go_unless_a_run_writes_to_them() {
     assert_eq!(ours.bytes(), 0);
 }
 
+/// Runs `work` on a thread whose log panics at each line. The receiver hears of each.
+fn with_a_log_that_panics(work: impl FnOnce() + Send + 'static) -> (Thread, Receiver<()>) {
+    let (tell, told) = channel();
+    let panics = move || -> io::Sink {
+        tell.send(()).unwrap();
+        panic!("the log is broken")
+    };
+    let thread = thread::spawn(move || {
+        // With a single subscriber, `tracing` lets the first thread at a line decide for all whether it is logged.
+        let _second = tracing::Dispatch::new(tracing_subscriber::registry());
+        tracing::subscriber::with_default(tracing_subscriber::fmt().with_writer(panics).finish(), work);
+    });
+    (thread.thread().clone(), told)
+}
+
+#[tokio::test]
+async fn output_4_the_writer_goes_on_after_a_panic() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut outputs = open(folder.path(), 1 << 30);
+    let (to_write, writes) = sync_channel(FILES_MAX);
+    outputs.to_write = to_write;
+    let (_, panics) = with_a_log_that_panics(move || write_all(&writes));
+    fs::write(folder.path().join("shop"), "").unwrap();
+    assert_eq!(keep(&outputs, FIRST, &[b"one\n"]).await, None);
+    panics.recv().unwrap();
+    assert_eq!(outputs.missing_bytes(), 4);
+    fs::remove_file(folder.path().join("shop")).unwrap();
+    let kept = keep(&outputs, SECOND, &[b"two\n"]).await.unwrap();
+    assert_eq!(fs::read_to_string(kept.path).unwrap(), "two\n");
+}
+
+#[test]
+fn output_4_the_upkeep_goes_on_after_a_panic() {
+    let root = tempfile::tempdir().unwrap();
+    let folder = root.path().join("outputs");
+    let outputs = open(&folder, 1 << 30);
+    // Each look at a file in place of the folder fails, and is logged.
+    fs::remove_dir(&folder).unwrap();
+    fs::write(&folder, "").unwrap();
+    let common = Arc::downgrade(&outputs.common);
+    let (upkeep, panics) = with_a_log_that_panics(|| upkeep::run(common));
+    panics.recv().unwrap();
+    upkeep.unpark();
+    panics.recv().expect("it looks again");
+}
+
 #[test]
 fn a_folder_that_cannot_be_used_is_an_error() {
     let folder = tempfile::tempdir().unwrap();

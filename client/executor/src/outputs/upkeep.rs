@@ -11,7 +11,7 @@ use std::thread;
 use std::time::{Duration, SystemTime};
 
 use super::names::is_of_an_output;
-use super::{Common, OutputLimits};
+use super::{Common, OutputLimits, caught};
 
 /// Time between two looks at a folder that does not get full. Other executors may write there, too.
 const LOOK_EVERY: Duration = Duration::from_secs(600);
@@ -102,7 +102,7 @@ impl Common {
 /// Looks through the folder until nothing uses it any more.
 pub(super) fn run(common: Weak<Common>) {
     while let Some(common) = common.upgrade() {
-        common.tidy(SystemTime::now());
+        caught(|| common.tidy(SystemTime::now()));
         drop(common);
         thread::sleep(LOOK_AGAIN);
         thread::park_timeout(LOOK_EVERY);

@@ -11,6 +11,7 @@ use futures_util::{FutureExt as _, poll};
 use tokio::time::{Instant, timeout};
 use tracing::{Instrument as _, Span};
 
+use super::caught::message_of;
 use super::context::{RunContext, Told};
 use super::copy::OutputCopy;
 use super::handler::{Boxed, Outcome};
@@ -182,12 +183,7 @@ fn last_words(ended: &Outcome) -> (Option<i32>, &str) {
 }
 
 fn panicked(payload: Box<dyn Any + Send>) -> Outcome {
-    let words = payload
-        .downcast_ref::<&str>()
-        .map(|words| (*words).to_owned())
-        .or_else(|| payload.downcast_ref::<String>().cloned())
-        .unwrap_or_else(|| "no message".to_owned());
-    Outcome::failed(format!("the handler panicked: {words}"))
+    Outcome::failed(format!("the handler panicked: {}", message_of(&*payload)))
 }
 
 fn completion(run_id: u64, fencing_token: u64, outcome: Outcome, output: &OutputTail) -> pb::Completion {

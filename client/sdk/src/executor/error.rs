@@ -90,6 +90,12 @@ pub enum ExecutorError {
         #[source]
         cause: std::io::Error,
     },
+    /// The loop of the executor panicked, in its own code or in code that it calls, such as a logger or a dialer.
+    #[error("the executor panicked ({message}): the runs that it still had become UNKNOWN; start it again")]
+    Panicked {
+        /// The message of the panic.
+        message: String,
+    },
     /// The cluster does not take this executor.
     #[error("the cluster refuses this executor: {message}; correct its settings and start it again")]
     Refused {

@@ -16,6 +16,8 @@
 //!   is handed back unstarted.
 //! - EXEC-6: a cancel reaches only the lease whose token it names. A run that is cancelled before
 //!   it begins does not begin.
+//! - EXEC-7: no part ends unnoticed. A panic of the loop is the error of [`Executor::run`], a connection that ends is
+//!   dialled again, and an attempt reports its own end (SHARED-1).
 
 mod attempt;
 mod builder;
@@ -50,9 +52,11 @@ mod watched;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
@@ -123,14 +127,19 @@ impl Executor {
     /// An operator can drain the executor through the cluster too. It then takes no more runs and ends with
     /// its last one, however long that takes. A shutdown meanwhile gives the rest the grace period.
     ///
-    /// The executor reconnects for as long as it takes. An error is a refusal that trying again cannot mend.
+    /// The executor reconnects for as long as it takes. An error is a refusal that trying again cannot mend, or a
+    /// panic outside of handlers.
     pub async fn run(self, shutdown: impl Future<Output = ()> + Send) -> Result<Summary, ExecutorError> {
         self.run_boxed(Box::pin(shutdown)).await
     }
 
     /// The code of a future that is not boxed is compiled again in each crate that awaits it.
     fn run_boxed<'a>(self, shutdown: BoxFuture<'a, ()>) -> BoxFuture<'a, Result<Summary, ExecutorError>> {
-        Box::pin(runtime::Runtime::new(self.config, self.directory).run(shutdown))
+        let running = runtime::Runtime::new(self.config, self.directory).run(shutdown);
+        Box::pin(AssertUnwindSafe(running).catch_unwind().map(|ended| {
+            ended
+                .unwrap_or_else(|panic| Err(ExecutorError::Panicked { message: caught::message_of(&*panic) }))
+        }))
     }
 
     /// Runs until the process is told to end, by SIGTERM (systemd and Kubernetes) or SIGINT (Ctrl-C), and

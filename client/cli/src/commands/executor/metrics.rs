@@ -5,6 +5,7 @@
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use axum::Router;
 use axum::extract::State;
@@ -34,6 +35,9 @@ belfry executor
 /readyz    200 while it is connected and takes runs; else 503 and why
 /metrics   Prometheus text
 ";
+
+/// Time before the server of the port starts again. Probes wait in the queue of the port meanwhile.
+const SERVE_AGAIN: Duration = Duration::from_millis(500);
 
 /// The results of attempts. Their series begin at 0, so that `increase()` sees the first event.
 const RESULTS: [RunResult; 5] = [
@@ -172,10 +176,32 @@ pub(super) fn listen(address: SocketAddr) -> Result<TcpListener, Failure> {
 
 /// Answers until the process ends. Must be called within the runtime.
 pub(super) fn serve(listener: TcpListener, metrics: Arc<ExecutorMetrics>) -> std::io::Result<()> {
-    let listener = tokio::net::TcpListener::from_std(listener)?;
     tracing::info!(address = %listener.local_addr()?, "answers probes and scrapes");
-    tokio::spawn(serve_router(listener, router(metrics), CancellationToken::new()));
+    let router = router(metrics);
+    tokio::spawn(keep_serving(listener, move |port| {
+        serve_router(port, router.clone(), CancellationToken::new())
+    }));
     Ok(())
+}
+
+/// Starts the server of a port again whenever it ends. Ending the executor instead would make its runs UNKNOWN.
+async fn keep_serving<F>(listener: TcpListener, mut server: impl FnMut(tokio::net::TcpListener) -> F)
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    loop {
+        let cause = match listener.try_clone().and_then(tokio::net::TcpListener::from_std) {
+            Ok(port) => match tokio::spawn(server(port)).await {
+                // The process is ending.
+                Err(error) if error.is_cancelled() => return,
+                Err(error) => error.to_string(),
+                Ok(()) => "its server has returned".to_owned(),
+            },
+            Err(error) => error.to_string(),
+        };
+        tracing::error!(cause, "the port of --metrics does not answer: its server starts again");
+        tokio::time::sleep(SERVE_AGAIN).await;
+    }
 }
 
 fn router(metrics: Arc<ExecutorMetrics>) -> Router {
@@ -202,9 +228,31 @@ async fn metrics_text(State(metrics): State<Arc<ExecutorMetrics>>, headers: Head
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     use super::*;
+
+    #[tokio::test]
+    async fn the_port_answers_again_after_its_server_has_ended() {
+        let listener = listen("127.0.0.1:0".parse().unwrap()).unwrap();
+        let address = listener.local_addr().unwrap();
+        let mut starts = 0;
+        tokio::spawn(keep_serving(listener, move |port| {
+            starts += 1;
+            async move {
+                assert!(starts > 1, "the first server panics, and the second returns");
+                if starts > 2 {
+                    let router = router(Arc::new(ExecutorMetrics::new(&[], 8, None)));
+                    serve_router(port, router, CancellationToken::new()).await;
+                }
+            }
+        }));
+        let mut probe = tokio::net::TcpStream::connect(address).await.unwrap();
+        probe.write_all(b"GET /healthz HTTP/1.0\r\n\r\n").await.unwrap();
+        let mut answer = String::new();
+        probe.read_to_string(&mut answer).await.unwrap();
+        assert!(answer.starts_with("HTTP/1.0 200 OK"), "{answer}");
+    }
 
     #[test]
     fn is_ready_while_it_is_connected_and_takes_runs() {

@@ -145,6 +145,7 @@ pub(super) fn run(context: &Context, args: ServeArgs) -> Result<(), Failure> {
     if init::is_needed() {
         return init::run();
     }
+    logs::detach(args.log_format).map_err(|error| cannot_start(&error))?;
     logs::start(args.log_format, Usually::Progress, context.global.verbose);
     #[cfg(target_os = "linux")]
     if let Err(error) = hidden {

@@ -208,3 +208,33 @@ async fn a_cancel_comes_through_after_a_reconnect() {
     decide.send(Outcome::cancelled("")).unwrap();
     assert_eq!(session.completion().await.result(), RunResult::Cancelled);
 }
+
+#[tokio::test]
+async fn exec_7_a_panic_of_the_loop_is_an_error_and_stops_the_runs() {
+    let mut leader = FakeLeader::start().await;
+    let (breaks, broken) = oneshot::channel::<()>();
+    let (begins, mut begun) = mpsc::channel(1);
+    let waits = move |_: RunContext| {
+        let begins = begins.clone();
+        async move {
+            let (_alive, dropped) = oneshot::channel::<()>();
+            begins.send(dropped).await.unwrap();
+            std::future::pending::<Outcome>().await
+        }
+    };
+    let executor = Executor::at([leader.endpoint.as_str()]).handler("waits", waits).build().unwrap();
+    let probe = executor.probe();
+    // The loop polls this future itself.
+    let ended = tokio::spawn(executor.run(async {
+        broken.await.unwrap();
+        panic!("the reason")
+    }));
+    let mut session = leader.welcomed().await;
+    session.lease(grant(7, "waits"), 70).await;
+    let dropped = begun.recv().await.unwrap();
+    breaks.send(()).unwrap();
+    let error = ended.await.unwrap().unwrap_err();
+    assert!(matches!(&error, ExecutorError::Panicked { message } if message == "the reason"), "{error}");
+    assert!(!probe.is_connected());
+    dropped.await.unwrap_err();
+}
