@@ -334,6 +334,57 @@ fn an_executor_that_is_process_1_collects_what_commands_leave_behind() {
     assert_eq!(outside.0.wait().expect("it can be waited for").code(), Some(0), "it drains");
 }
 
+/// These are the conditions of macOS that Linux can show.
+#[test]
+fn it_works_without_proc_and_with_256_open_files() {
+    let allowed = Command::new("unshare").args(["--mount", "mount", "-t", "tmpfs", "none", "/proc"]).output();
+    if !allowed.is_ok_and(|output| output.status.success()) {
+        assert_ne!(
+            std::env::var("BELFRY_TEST_NEEDS").as_deref(),
+            Ok("required"),
+            "it needs root and unshare"
+        );
+        eprintln!("NOT RUN: it needs root and the command unshare");
+        return;
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let script = r#"mount -t tmpfs none /proc && ulimit -S -n 256 && exec "$0" "$@""#;
+    let mut unshare = Command::new("unshare");
+    unshare.args(["--mount", "sh", "-c", script, env!("CARGO_BIN_EXE_belfry")]);
+    let mut dev = Dev::start_by(&mut unshare, &folder.path().join("data"));
+    let line = dev.line_with("metrics");
+    let admin = line.trim().trim_end_matches("/metrics").rsplit('/').next().unwrap();
+    let metrics = get(admin, "/metrics");
+    assert!(metrics.contains("\nprocess_max_fds 1024\n"), "{metrics}");
+    assert!(metrics.contains("\nprocess_cpu_seconds_total "), "{metrics}");
+
+    let executor = Command::new("unshare")
+        .env_clear()
+        .args(unshare.get_args().take(5))
+        .args(["executor", "--pool", "bare", "--endpoint", &dev.endpoint])
+        .stdin(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn();
+    let executor = KilledAtTheEnd(executor.expect("the command can be started"));
+    // The shell ends at SIGTERM at once. Its child takes longer than a look at the group.
+    let (begun, witness) = (folder.path().join("begun"), folder.path().join("witness"));
+    nix::unistd::mkfifo(&begun, nix::sys::stat::Mode::S_IRWXU).unwrap();
+    let child =
+        r#"trap "sleep 0.3; echo tidied up > witness; exit" TERM; echo > begun; while :; do sleep 0.1; done"#;
+    let command = format!("cd {}; sh -c '{child}' & wait", folder.path().display());
+    let create = ["schedule", "create", "tidy", "--at", "2100-01-01T00:00:00Z", "--pool", "bare"];
+    dev.json(&[&create[..], &["--command", &command]].concat());
+    let run = dev.json(&["schedule", "trigger", "tidy"]);
+    std::fs::read(begun).unwrap();
+    dev.json(&["run", "cancel", run["name"].as_str().unwrap(), "--reason", "a test"]);
+    assert!(dev.line_with("tidy/").contains("CANCELLED"));
+    assert_eq!(std::fs::read_to_string(witness).unwrap(), "tidied up\n");
+
+    let name = format!("{}/{}", nix::unistd::gethostname().unwrap().display(), executor.0.id());
+    let listed = dev.json(&["executor", "list"]).to_string();
+    assert!(listed.contains(&name), "{name} is not in {listed}");
+}
+
 /// An executor of the pool `kept`, with its log as JSON.
 fn executor_with_log(dev: &Dev, folder: &Path) -> (KilledAtTheEnd, impl Iterator<Item = Value>) {
     let mut process = Command::new(env!("CARGO_BIN_EXE_belfry"))

@@ -6,42 +6,46 @@ use std::time::Duration;
 
 use nix::sys::resource::{Resource, UsageWho, getrlimit, getrusage};
 use nix::sys::statvfs::statvfs;
-use nix::sys::time::TimeVal;
+use nix::sys::time::{TimeVal, TimeValLike as _};
 
 /// Ticks in a second, in which Linux tells the start of a process (`USER_HZ`).
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// The use of the system by a process.
+/// The use of the system by a process. Systems without Linux's /proc, such as macOS, tell only a part of it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ProcessUsage {
     /// User and system CPU time since its start.
     pub cpu: Duration,
     /// Resident memory.
-    pub resident_bytes: u64,
+    pub resident_bytes: Option<u64>,
     /// Time from the beginning of 1970 to its start.
-    pub started_at: Duration,
+    pub started_at: Option<Duration>,
     /// Files and connections that it has open.
-    pub open_files: u64,
+    pub open_files: Option<u64>,
     /// Files and connections that it may have open.
-    pub open_files_max: u64,
+    pub open_files_max: Option<u64>,
 }
 
 impl ProcessUsage {
-    /// Reads the usage of this process. Returns `None` if the system does not tell it
-    /// (some of it comes from /proc).
+    /// Reads the usage of this process. Returns `None` if the system does not tell it.
     pub fn read() -> Option<Self> {
         let usage = getrusage(UsageWho::RUSAGE_SELF).ok()?;
         let read = |path| fs::read_to_string(path).ok();
-        let status = read("/proc/self/status")?;
-        let (open_files_max, _) = getrlimit(Resource::RLIMIT_NOFILE).ok()?;
+        let stats = read("/proc/self/stat").zip(read("/proc/stat"));
+        let files = fs::read_dir("/proc/self/fd").or_else(|_| fs::read_dir("/dev/fd"));
         Some(Self {
             cpu: duration(usage.user_time()) + duration(usage.system_time()),
-            resident_bytes: resident_bytes(&status)?,
-            started_at: started_at(&read("/proc/self/stat")?, &read("/proc/stat")?)?,
-            open_files: fs::read_dir("/proc/self/fd").ok()?.count() as u64,
-            open_files_max,
+            resident_bytes: read("/proc/self/status").and_then(|status| resident_bytes(&status)),
+            started_at: stats.and_then(|(of_process, of_system)| started_at(&of_process, &of_system)),
+            open_files: files.ok().map(|files| files.count() as u64),
+            open_files_max: open_files_max(),
         })
     }
+}
+
+/// The number of files and connections that this process may have open.
+pub(crate) fn open_files_max() -> Option<u64> {
+    getrlimit(Resource::RLIMIT_NOFILE).ok().map(|(soft, _hard)| soft)
 }
 
 /// Room on a disk.
@@ -57,14 +61,16 @@ impl DiskRoom {
     /// Reads the room on the disk that holds this folder. Returns `None` if the system does not tell it.
     pub fn read(folder: &Path) -> Option<Self> {
         let about = statvfs(folder).ok()?;
-        let bytes = |blocks: u64| blocks.saturating_mul(about.fragment_size());
+        // The types of these numbers differ between systems.
+        let bytes = |blocks| {
+            u64::try_from(u128::from(blocks) * u128::from(about.fragment_size())).unwrap_or(u64::MAX)
+        };
         Some(Self { free_bytes: bytes(about.blocks_available()), size_bytes: bytes(about.blocks()) })
     }
 }
 
 fn duration(time: TimeVal) -> Duration {
-    let micros = time.tv_sec() * 1_000_000 + time.tv_usec();
-    Duration::from_micros(micros.unsigned_abs())
+    Duration::from_micros(time.num_microseconds().unsigned_abs())
 }
 
 /// Reads the line `VmRSS:     5432 kB` (proc_pid_status(5)).
@@ -107,8 +113,12 @@ mod tests {
     #[test]
     fn this_process_takes_something() {
         let usage = ProcessUsage::read().unwrap();
-        assert!(usage.resident_bytes > 0 && usage.open_files > 0 && usage.open_files <= usage.open_files_max);
-        let age = SystemTime::now().duration_since(UNIX_EPOCH + usage.started_at).unwrap();
+        assert!(
+            usage.resident_bytes > Some(0)
+                && usage.open_files > Some(0)
+                && usage.open_files <= usage.open_files_max
+        );
+        let age = SystemTime::now().duration_since(UNIX_EPOCH + usage.started_at.unwrap()).unwrap();
         assert!(age < Duration::from_secs(86_400), "{age:?}");
     }
 }

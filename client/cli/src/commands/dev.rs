@@ -17,7 +17,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinError;
 use tokio_util::sync::CancellationToken;
 
-use super::executor::init;
+use super::executor::{files, init};
 use super::{Context, cannot_start, signals};
 use crate::exit::{Exit, Failure};
 use crate::logs::{self, LogFormat, Usually};
@@ -36,6 +36,10 @@ const LOOK_ROWS: i32 = 100;
 
 /// Slots of the executor.
 const SLOTS: u32 = 16;
+
+/// Open files beside those of the slots. With them the process has the 1024 that Linux allows by default: the 256 of
+/// macOS are few for up to five nodes and their callers.
+const FILES_BESIDE: u64 = 896;
 
 #[derive(Debug, Args)]
 pub(crate) struct DevArgs {
@@ -80,6 +84,7 @@ pub(crate) fn run(context: &Context, args: DevArgs) -> Result<(), Failure> {
     }
     logs::detach(LogFormat::Text).map_err(|error| cannot_start(&error))?;
     logs::start(LogFormat::Text, Usually::Warnings, context.global.verbose);
+    files::make_room(SLOTS, FILES_BESIDE);
     // The output of this command is a log, too: the cluster does not depend on its reader.
     let out = Outlet::open(std::io::stdout(), |lines| format!("[{lines} lines are missing here]\n"));
     let out = out.map_err(|error| cannot_start(&error))?;

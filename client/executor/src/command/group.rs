@@ -38,12 +38,12 @@ impl Group {
         while killpg(leader, None) != Err(Errno::ESRCH) {
             sleep(wait).await;
             wait = (2 * wait).min(LOOK_LAST);
-            let look = move || living_member(leader, known);
-            // Without an answer the executor is ending, which kills the group.
-            known = tokio::task::spawn_blocking(look).await.ok().flatten();
-            if known.is_none() {
-                return;
-            }
+            known = match tokio::task::spawn_blocking(move || look(leader, known)).await {
+                Ok(Seen::Living(process)) => Some(process),
+                Ok(Seen::Nothing) => None,
+                // Without an answer the executor is ending, which kills the group.
+                Ok(Seen::Ended) | Err(_) => return,
+            };
         }
     }
 
@@ -59,23 +59,40 @@ impl Drop for Group {
     }
 }
 
-/// A living process of the group. Tries `known` first, because a machine may have thousands of processes.
+/// The members of a group, as Linux's /proc shows them.
+enum Seen {
+    /// This member lives.
+    Living(PathBuf),
+    /// There are members, and all have ended.
+    Ended,
+    /// No member is shown, as on a system without /proc. Then the group lives as long as it can be signalled.
+    Nothing,
+}
+
+/// Looks for a living process of the group. Tries `known` first, because a machine may have thousands of processes.
 ///
 /// A process that has ended keeps its number until its parent reads its exit status. In some containers
 /// process 1 never does, so the number alone does not tell.
-fn living_member(group: Pid, known: Option<PathBuf>) -> Option<PathBuf> {
-    known.filter(|process| lives_in(group, process)).or_else(|| {
-        let mut processes = std::fs::read_dir("/proc").ok()?.flatten().map(|entry| entry.path());
-        processes.find(|process| lives_in(group, process))
-    })
+fn look(group: Pid, known: Option<PathBuf>) -> Seen {
+    let all = std::fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut seen = Seen::Nothing;
+    for process in known.into_iter().chain(all) {
+        match lives_in(group, &process) {
+            Some(true) => return Seen::Living(process),
+            Some(false) => seen = Seen::Ended,
+            None => {}
+        }
+    }
+    seen
 }
 
+/// Tells whether a member of the group lives. `None` if the process is no member.
+///
 /// Reads `/proc/PID/stat`: `PID (NAME) STATE PARENT GROUP …`. The name may contain any characters.
-fn lives_in(group: Pid, process: &Path) -> bool {
-    let Ok(stat) = std::fs::read(process.join("stat")) else { return false };
+fn lives_in(group: Pid, process: &Path) -> Option<bool> {
+    let stat = std::fs::read(process.join("stat")).ok()?;
     let stat = String::from_utf8_lossy(&stat);
-    let Some((_, fields)) = stat.rsplit_once(") ") else { return false };
-    let mut fields = fields.split(' ');
-    let (state, of) = (fields.next(), fields.nth(1));
-    !matches!(state, Some("Z" | "X")) && of == Some(group.to_string().as_str())
+    let mut fields = stat.rsplit_once(") ")?.1.split(' ');
+    let (state, of) = (fields.next()?, fields.nth(1)?);
+    (of == group.to_string()).then_some(!matches!(state, "Z" | "X"))
 }

@@ -1,6 +1,5 @@
 //! The user that a command runs as.
 
-use std::ffi::CString;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -14,6 +13,7 @@ pub(super) struct Identity {
     pub(super) uid: u32,
     pub(super) gid: u32,
     /// All groups of the user, including `gid`.
+    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux can set them"))]
     pub(super) groups: Vec<u32>,
     pub(super) home: PathBuf,
     pub(super) shell: PathBuf,
@@ -69,12 +69,16 @@ impl Identity {
     }
 }
 
+#[cfg(target_os = "linux")]
 fn groups_of(name: &str, gid: Gid) -> nix::Result<Vec<Gid>> {
-    let name = CString::new(name).map_err(|_| nix::Error::EINVAL)?;
-    #[cfg(target_os = "linux")]
-    return nix::unistd::getgrouplist(&name, gid);
-    #[cfg(not(target_os = "linux"))]
-    return Ok(vec![gid]);
+    let name = std::ffi::CString::new(name).map_err(|_| nix::Error::EINVAL)?;
+    nix::unistd::getgrouplist(&name, gid)
+}
+
+/// Only Linux lets a command have supplementary groups (see [`super::start`]).
+#[cfg(not(target_os = "linux"))]
+fn groups_of(_name: &str, gid: Gid) -> nix::Result<Vec<Gid>> {
+    Ok(vec![gid])
 }
 
 /// The folder, with a leading `~` replaced by the home of the user that the command runs as.

@@ -395,9 +395,10 @@ impl<Results> fmt::Debug for ExecutorBuilder<Results> {
 
 /// The host name, if it is known, and the process id: `host/4711`.
 fn host_and_process() -> String {
-    let host = std::env::var("HOSTNAME")
-        .or_else(|_| std::fs::read_to_string("/proc/sys/kernel/hostname"))
-        .unwrap_or_default();
+    let host = std::env::var("HOSTNAME").ok();
+    #[cfg(unix)]
+    let host = host.or_else(|| nix::unistd::gethostname().ok()?.into_string().ok());
+    let host = host.unwrap_or_default();
     let host = host.trim();
     format!("{}/{}", if host.is_empty() { "unknown" } else { host }, std::process::id())
 }

@@ -36,7 +36,7 @@ use crate::transport::{Accepted, Incoming, Peer, Use, greet};
 
 /// A peer that vanished is noticed after both of these, and its resources are freed.
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
-/// A probe waits behind the unsent bytes of its connection ([`crate::transport::UNSENT_BYTES`]), which a slow
+/// A probe waits behind the unsent bytes of its connection (`transport::UNSENT_BYTES`), which a slow
 /// link carries in seconds. Backups must arrive over such a link.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
 

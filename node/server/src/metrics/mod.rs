@@ -546,10 +546,10 @@ mod tests {
 
     const PROCESS: ProcessUsage = ProcessUsage {
         cpu: Duration::from_millis(1500),
-        resident_bytes: 8192,
-        started_at: Duration::from_secs(1_700_000_000),
-        open_files: 12,
-        open_files_max: 1024,
+        resident_bytes: Some(8192),
+        started_at: Some(Duration::from_secs(1_700_000_000)),
+        open_files: Some(12),
+        open_files_max: Some(1024),
     };
 
     #[test]

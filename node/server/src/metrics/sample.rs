@@ -155,14 +155,18 @@ impl Collector for OfProcess {
         let ProcessUsage { cpu, resident_bytes, started_at, open_files, open_files_max } = self.0;
         let help = "User and system CPU time since the start of the process.";
         one(to, "process_cpu_seconds", help, ConstCounter::new(cpu.as_secs_f64()))?;
-        let help = "Start of the process, in seconds since 1970.";
-        one(to, "process_start_time_seconds", help, ConstGauge::new(started_at.as_secs_f64()))?;
+        if let Some(started_at) = started_at {
+            let help = "Start of the process, in seconds since 1970.";
+            one(to, "process_start_time_seconds", help, ConstGauge::new(started_at.as_secs_f64()))?;
+        }
         for (name, help, value) in [
             ("process_resident_memory_bytes", "Resident memory of the process.", resident_bytes),
             ("process_open_fds", "Files and connections that the process has open.", open_files),
             ("process_max_fds", "Files and connections that the process may have open.", open_files_max),
         ] {
-            one(to, name, help, ConstGauge::new(gauge(value)))?;
+            if let Some(value) = value {
+                one(to, name, help, ConstGauge::new(gauge(value)))?;
+            }
         }
         Ok(())
     }

@@ -23,12 +23,10 @@ const LOOK_AGAIN: Duration = Duration::from_millis(20);
 /// Time between two warnings about too many connections.
 const SAY_PERIOD: Duration = Duration::from_secs(60);
 
-/// The smaller one of `max` and half of the open files. `limits` is the content of Linux's
-/// `/proc/self/limits` (proc_pid_limits(5)).
-pub(super) fn within_open_files(max: usize, limits: &str) -> usize {
-    let line = limits.lines().find_map(|line| line.strip_prefix("Max open files"));
-    let soft = line.and_then(|line| line.split_whitespace().next()?.parse::<usize>().ok());
-    soft.map_or(max, |files| max.min((files / 2).max(1)))
+/// The smaller one of `max` and half of the files that the process may open.
+pub(super) fn within_open_files(max: usize, files_max: Option<u64>) -> usize {
+    let half = files_max.and_then(|files| usize::try_from(files / 2).ok());
+    half.map_or(max, |half| max.min(half.max(1)))
 }
 
 /// All connections of one listener.

@@ -37,6 +37,7 @@ const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
 
 /// Most bytes that wait in the kernel to be sent to a caller. Later data waits behind them: on a slow link,
 /// megabytes of a backup would keep a probe from being answered in time.
+#[cfg(target_os = "linux")]
 pub(crate) const UNSENT_BYTES: u32 = 256 * 1024;
 
 /// A connection that is not TCP.
@@ -112,9 +113,7 @@ impl Incoming {
     /// The connections of clients and executors. There are at most `max`, or fewer if the system allows fewer
     /// files. At most `turns` of them are read from at a time.
     pub fn callers(listener: TcpListener, max: usize, turns: usize) -> Self {
-        // Systems other than Linux have no such file, and `max` stands.
-        let limits = std::fs::read_to_string("/proc/self/limits").unwrap_or_default();
-        let allowed = connections::within_open_files(max, &limits);
+        let allowed = connections::within_open_files(max, crate::process::open_files_max());
         if allowed < max {
             tracing::info!(
                 connections = allowed,

@@ -5,14 +5,14 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 /// Files of one run: its input, its output and the process itself, and as many again while it starts.
 const FILES_PER_SLOT: u64 = 8;
 /// Files of the executor itself, with room to spare.
-const FILES_BESIDE: u64 = 256;
+pub(super) const FILES_BESIDE: u64 = 256;
 
-/// Raises the limit of open files to the number that the slots need, as far as the system allows.
+/// Raises the limit of open files to the number that the slots need and `beside` more, as far as the system allows.
 ///
 /// The limit is no higher, because commands inherit it. Some programs loop over all possible file numbers, of
 /// which containers allow a thousand million.
-pub(super) fn make_room(slots: u32) {
-    let needed = u64::from(slots) * FILES_PER_SLOT + FILES_BESIDE;
+pub(crate) fn make_room(slots: u32, beside: u64) {
+    let needed = u64::from(slots) * FILES_PER_SLOT + beside;
     let raised = getrlimit(Resource::RLIMIT_NOFILE).and_then(|(soft, hard)| {
         let allowed = soft.max(needed.min(hard));
         setrlimit(Resource::RLIMIT_NOFILE, allowed, hard).map(|()| allowed)

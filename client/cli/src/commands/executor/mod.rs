@@ -4,7 +4,7 @@
 //! that call. Then, and for a drain, which has to notice a new leader, the commands find the leader themselves.
 
 mod drain;
-mod files;
+pub(crate) mod files;
 pub(crate) mod init;
 mod list;
 mod metrics;

@@ -151,7 +151,7 @@ pub(super) fn run(context: &Context, args: ServeArgs) -> Result<(), Failure> {
     if let Err(error) = hidden {
         tracing::warn!(%error, "other processes of this user can read the memory of the executor");
     }
-    files::make_room(args.slots);
+    files::make_room(args.slots, files::FILES_BESIDE);
     let jobs = if args.jobs { Some(job_handler(&args)?) } else { None };
     let has_secrets = |name: &str| args.secrets.is_some() && matches!(name, COMMAND | HTTP);
     let limit = |builder: ExecutorBuilder, (name, slots): &(String, u32)| {
