@@ -52,6 +52,7 @@ chart() { helm template belfry "$out/chart" --namespace belfry --kube-version 1.
 
 find . -name '*.sh' -exec shellcheck {} +
 shellcheck package/debian/p* ../.ci/*
+image/check.sh
 
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' ../Cargo.toml | head -1)
 for place in helm/Chart.yaml kubernetes/kustomization.yaml; do

@@ -28,7 +28,31 @@ for file in share/bash-completion/completions/belfry share/zsh/vendor-completion
     share/man/man1/belfry.1.gz share/man/man1/belfry-schedule-create.1.gz share/doc/belfry/copyright lib/sysusers.d/belfry.conf; do
     [ -s "$work/tree/usr/$file" ] || fail "the .deb lacks /usr/$file"
 done
-[ "$(cat "$work/control/conffiles")" = $'/etc/belfry/executor.env\n/etc/belfry/node.toml' ] || fail "the conffiles differ"
+printf '%s\n' /etc/belfry/{executor.env,node.toml} /etc/needrestart/conf.d/belfry.conf | cmp -s - "$work/control/conffiles" ||
+    fail "the conffiles differ"
+
+# The host does not stop the services by itself, nor start them too early.
+has() { grep -Eq "^$2=(.* )?$3( |$)" "$work/tree/usr/lib/systemd/system/belfry-$1.service" || fail "belfry-$1.service lacks $2=$3"; }
+has executor OOMPolicy continue
+has executor After remote-fs.target
+has executor After nss-user-lookup.target
+has node After time-sync.target
+# needrestart evaluates its configuration as Perl, and restarts a unit unless a pattern that matches it says 0.
+restarted=$(perl -e 'our %nrconf; defined do shift or die "$@$!"; my $rules = $nrconf{override_rc};
+    print join " ", grep { my $unit = $_; !grep { $unit =~ /$_/ && !$rules->{$_} } keys %$rules } @ARGV' \
+    "$work/tree/etc/needrestart/conf.d/belfry.conf" belfry-node.service belfry-executor.service other.service)
+[ "$restarted" = other.service ] || fail "needrestart would restart: $restarted"
+
+# The executor's user gets subordinate ids behind those of other users, and only once.
+grep -q '^/usr/lib/belfry/subordinate-ids' "$work/control/postinst" || fail "postinst gives no subordinate ids"
+host=$work/host
+mkdir -p "$host/etc"
+echo 'belfry-executor:x:999:999::/var/lib/belfry-executor:/usr/sbin/nologin' >"$host/etc/passwd"
+printf 'ann:165536:65536\nbob:100000:65536\n' >"$host/etc/subuid"
+: >"$host/etc/subgid"
+for _ in first again; do "$work/tree/usr/lib/belfry/subordinate-ids" "$host"; done
+given=$(grep -h belfry-executor "$host"/etc/sub{u,g}id || true)
+[ "$given" = $'belfry-executor:231072:65536\nbelfry-executor:100000:65536' ] || fail "the subordinate ids are: $given"
 
 # The node takes its configuration as it comes, and with the # taken from the settings.
 config=$work/tree/etc/belfry/node.toml

@@ -70,6 +70,8 @@ put 644 "$here/systemd/belfry.sysusers.conf" usr/lib/sysusers.d/belfry.conf
 put 644 "$here/systemd/belfry.tmpfiles.conf" usr/lib/tmpfiles.d/belfry.conf
 put 644 "$here/package/node.toml" etc/belfry/node.toml
 put 644 "$here/package/executor.env" etc/belfry/executor.env
+put 644 "$here/package/needrestart.conf" etc/needrestart/conf.d/belfry.conf
+put 755 "$here/package/subordinate-ids.sh" usr/lib/belfry/subordinate-ids
 
 # The manual, for hosts that reach no other, and the licences of everything in the program.
 for page in "$here"/../docs/*.md; do

@@ -12,13 +12,17 @@ binary=${2:+$(realpath -e "$2")}
 cd "$(dirname "$0")/../.."
 
 if [ -z "$binary" ]; then
-    # With a target named, only the program is linked statically: the compiler's own plug-ins cannot be.
     export CARGO_BUILD_TARGET=${CARGO_BUILD_TARGET:-$(rustc -vV | sed -n 's/^host: //p')}
-    RUSTFLAGS="-C target-feature=+crt-static" cargo build --profile dist --locked -p belfry-cli
+    # static.args links glibc statically, and with lookups.c. A program for musl is static, and loads no modules.
+    case $CARGO_BUILD_TARGET in *-musl) static=() ;; *) static=(@deploy/image/static.args) ;; esac
+    cargo rustc --profile dist --locked -p belfry-cli --bin belfry -- "${static[@]}"
     binary=${CARGO_TARGET_DIR:-target}/$CARGO_BUILD_TARGET/dist/belfry
 fi
 if readelf --program-headers "$binary" | grep -q INTERP; then
-    fail "$binary needs shared libraries, and the image has none: build it with RUSTFLAGS='-C target-feature=+crt-static'"
+    fail "$binary needs shared libraries, and the image has none: build it with \`cargo rustc -p belfry-cli --bin belfry -- @deploy/image/static.args\`"
+fi
+if grep -qF /etc/nsswitch.conf "$binary" && ! grep -qF belfry_restrict_lookups "$binary"; then
+    echo "warning: $binary has a static glibc without deploy/image/lookups.c, or is stripped: without it, it can crash in other images" >&2
 fi
 case $(readelf --file-header "$binary" | sed -n 's/^ *Machine: *//p') in
     *X86-64) platform=linux/amd64 ;;
