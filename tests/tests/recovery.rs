@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime};
 
 use belfry_sdk::pb;
-use belfry_tests::cluster::{Cluster, PATIENCE};
+use belfry_tests::cluster::{Cluster, PATIENCE, Setup};
 use belfry_tests::journal::{Entry, Journal};
 use belfry_tests::ledger::{self, millis};
 
@@ -246,4 +246,120 @@ async fn a_snapshot_of_a_cluster_that_went_on_starts_nothing_again() {
         at_snapshot,
         count - at_snapshot
     );
+}
+
+/// Restores a snapshot in the place of the stopped node 1.
+async fn restore_in_place(cluster: &Cluster, file: &str, flags: &[&str]) -> belfry_tests::cluster::Ended {
+    std::fs::remove_dir_all(cluster.data(1)).unwrap();
+    let (data, endpoint, peer) = (cluster.data(1), cluster.endpoint(1), cluster.peer(1));
+    let api = endpoint.rsplit('/').next().unwrap();
+    let place = ["--data", data.to_str().unwrap(), "--node-id", "1", "--api", api, "--peer", &peer];
+    let restored =
+        cluster.cli(&[], &[&["cluster", "snapshot", "restore", file], &place[..], flags].concat()).await;
+    let restored = restored.unwrap();
+    assert_eq!(restored.code, Some(0), "{restored:?}");
+    restored
+}
+
+/// Rewrites the configurations of the three nodes for `cluster.join`.
+fn configure_join(cluster: &Cluster) {
+    let peers = [1, 2, 3].map(|id| cluster.peer(id));
+    for (id, peer) in (1..).zip(&peers) {
+        let members = std::fs::read_to_string(cluster.config_path(id)).unwrap();
+        let (data, listen) = (cluster.data(id), members.split_once("[listen]").unwrap().1);
+        let host = peer.split(':').next().unwrap();
+        let text = format!(
+            "[node]\ndata = {data:?}\nhost = {host:?}\n[cluster]\njoin = {peers:?}\n[listen]{listen}"
+        );
+        std::fs::write(cluster.config_path(id), text).unwrap();
+    }
+}
+
+/// Host 1 is restored, and the other two start with their old folders.
+async fn check_old_nodes_beside_a_restored_one(configure: impl Fn(&Cluster)) {
+    let mut cluster = Cluster::start(3, "").await.unwrap();
+    let journal = Journal::new(cluster.folder());
+    cluster.start_executor("one", 16).unwrap();
+    let create = ["schedule", "create", "s", "--every", "1s", "--command", &journal.command()];
+    cluster.cli(&[1, 2, 3], &create).await.unwrap().ok().unwrap();
+    let file = cluster.folder().join("monday.snapshot").to_string_lossy().into_owned();
+    cluster.cli(&[1, 2, 3], &["cluster", "snapshot", "save", &file]).await.unwrap().ok().unwrap();
+    for id in 1..=3 {
+        cluster.kill_node(id).await.unwrap();
+    }
+    configure(&cluster);
+    restore_in_place(&cluster, &file, &[]).await;
+    cluster.start_node(1).unwrap();
+    let is_new = |entry: &Entry| entry.fencing_token > 1_000_000_000;
+    until(&journal, "a run of the restored cluster", |entries| entries.iter().any(is_new)).await;
+
+    [2, 3].into_iter().for_each(|id| cluster.start_node(id).unwrap());
+    for id in [2, 3] {
+        cluster.wait_for_log(id, "this node stands down").await.unwrap();
+    }
+    // RIVAL-2: the old nodes go on refusing while the restored one is away, and do not hold it up.
+    cluster.stop_node(1).await.unwrap();
+    let refused = cluster.cli(&[2, 3], &["--timeout", "2s", "schedule", "trigger", "s"]).await.unwrap();
+    assert!(
+        refused.code != Some(0) && refused.stderr.contains("replaces this node's cluster"),
+        "{refused:?}"
+    );
+    for id in [2, 3] {
+        let log = cluster.log(id).unwrap();
+        let since = log.split_once("this node stands down").unwrap().1;
+        assert!(!since.contains("schedules fire from here"), "RIVAL-1: {log}");
+    }
+    cluster.start_node(1).unwrap();
+    cluster.wait_until_ready(1).await.unwrap();
+
+    // The restore is given up. The old cluster goes on after a restart, but not with this executor.
+    for id in 1..=3 {
+        cluster.kill_node(id).await.unwrap();
+    }
+    [2, 3].into_iter().for_each(|id| cluster.start_node(id).unwrap());
+    cluster.wait_until_ready(2).await.unwrap();
+    let log = cluster.folder().join("executor-one.log");
+    let refuses =
+        |_: &[Entry]| std::fs::read_to_string(&log).unwrap().contains("that a restore has replaced");
+    let entries = until(&journal, "the refusal of the executor", refuses).await;
+    assert!(entries.iter().skip_while(|entry| !is_new(entry)).all(is_new), "RUN-3: {entries:?}");
+    assert!(journal.begins().unwrap().values().all(|count| *count == 1), "RUN-2: {entries:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn old_members_stand_down_beside_a_restored_node() {
+    check_old_nodes_beside_a_restored_one(|_| ()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn old_nodes_that_join_stand_down_beside_a_restored_node() {
+    check_old_nodes_beside_a_restored_one(configure_join).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_names_the_tokens_that_are_valid_again_and_can_drop_them() {
+    let mut cluster = Setup::new(1).secured().start().await.unwrap();
+    let file = cluster.folder().join("monday.snapshot").to_string_lossy().into_owned();
+    let run = async |arguments: &[&str]| cluster.cli(&[1], arguments).await.unwrap().ok().unwrap();
+    run(&["account", "set", "ben", "--admin"]).await;
+    let token = run(&["account", "token", "ben"]).await;
+    run(&["cluster", "snapshot", "save", &file]).await;
+    for (flags, named, is_valid) in [
+        (&[][..], "ben (administrator): token ", true),
+        (&["--drop-tokens"], "ben (administrator): no token", false),
+    ] {
+        cluster.stop_node(1).await.unwrap();
+        let restored = restore_in_place(&cluster, &file, flags).await;
+        assert!(restored.stdout.contains(named) && restored.stderr.contains("warning: "), "{restored:?}");
+        assert!(restored.stderr.contains("With cluster.join they join by themselves"), "{restored:?}");
+        cluster.start_node(1).unwrap();
+        cluster.wait_for_leader().await.unwrap();
+        let options = belfry_sdk::ClientOptions::new([cluster.endpoint(1)]);
+        let ben = belfry_sdk::Client::connect(
+            options.credentials(belfry_sdk::Credentials::token(token.trim()).unwrap()),
+        );
+        let asked = ben.unwrap().list_members(pb::ListMembersRequest {}).await;
+        let is_refused = matches!(asked, Err(belfry_sdk::ClientError::Unauthenticated(_)));
+        assert_eq!((asked.is_ok(), is_refused), (is_valid, !is_valid), "{asked:?}");
+    }
 }

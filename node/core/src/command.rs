@@ -561,6 +561,11 @@ pub enum BeginResult {
         /// The lease was given before, and this answer repeats it.
         again: bool,
     },
+    /// The executor had the lease, and lost it before it heard so. It must not run the attempt.
+    Lost {
+        /// The token with which the executor reports that nothing started.
+        token: FencingToken,
+    },
     /// The executor must not run it: another one has it, or it is over, or its turn has not come.
     Refused,
 }

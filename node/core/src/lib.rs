@@ -65,5 +65,6 @@ pub const OLDEST_FEATURE_LEVEL: u32 = 5;
 ///   ended; backfills have windows; window policies; retention drops outputs alone; a late begin names the pool
 ///   or namespace that was full; accounts and tokens; the pools that a namespace may use; the changes that
 ///   callers made.
-/// - 7: rules in the dialect of Quartz.
+/// - 7: rules in the dialect of Quartz; a restored state names its origin; the state has the date of its last
+///   change; the holder of a lost lease is told its token.
 pub const FEATURE_LEVEL: u32 = 7;

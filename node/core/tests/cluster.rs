@@ -380,7 +380,7 @@ impl World {
         let Ok(Outcome::Begun(results)) = applied.outcome else { panic!("{applied:?}") };
         for (begin, result) in asked.into_iter().zip(results) {
             match result {
-                BeginResult::Refused => {}
+                BeginResult::Refused | BeginResult::Lost { .. } => {}
                 BeginResult::Begun { token, again: true, .. } => {
                     assert_eq!(self.held.get(&begin.run), Some(&token), "RUN-2: told of another lease");
                 }

@@ -615,6 +615,7 @@ fn render(applied: &Applied) -> String {
                     let again = if *again { " again" } else { "" };
                     format!("  begun t{token} late={}s{again}\n", lateness.as_secs_f64())
                 }
+                BeginResult::Lost { token } => format!("  lost t{token}\n"),
                 BeginResult::Refused => "  refused\n".into(),
             })
             .collect(),

@@ -9,7 +9,7 @@ use belfry_core::backfill::{BackfillMode, BackfillRequest, BackfillState};
 use belfry_core::command::{Action, Begin, BeginGroup, Command, Fire, FireGroup, Outcome, TriggerOverlap};
 use belfry_core::definition::{Declaration, Definition, Target, Timing};
 use belfry_core::run::Reason;
-use belfry_core::state::{COUNTER_GAP, Restoration};
+use belfry_core::state::{COUNTER_GAP, Restoration, Restore, counter_after_restore};
 use belfry_core::{AttemptNo, LogPosition, RunId, RunState, ScheduleId, ScheduleKey, State, UnixMillis};
 
 struct World {
@@ -80,9 +80,14 @@ impl World {
     fn restored(&self, now: i64, skip_until: Option<i64>) -> World {
         let records = self.state.blocks().into_iter().flat_map(|block| self.state.block(block));
         let mut state = State::restore(records.collect::<Vec<_>>()).unwrap();
-        let index = self.index + COUNTER_GAP;
-        let restoration =
-            Restoration { at: LogPosition { term: 1, index }, now: at(now), skip_until: skip_until.map(at) };
+        let index = counter_after_restore(self.index, at(now));
+        let restoration = Restoration {
+            former_cluster: format!("cluster at {}", self.index).into(),
+            drop_tokens: false,
+            at: LogPosition { term: 1, index },
+            now: at(now),
+            skip_until: skip_until.map(at),
+        };
         state.begin_anew(&restoration);
         assert_eq!(state.violations(), []);
         World { state, index }
@@ -160,7 +165,7 @@ fn restore_2_and_3_a_running_run_keeps_its_lease_and_numbers_go_on_above() {
     restored.begin(51, run);
     let newer = restored.state.run(run).unwrap().state.lease().unwrap().token;
     assert!(newer.0 > token.0 + COUNTER_GAP / 2, "RUN-3");
-    assert_eq!(restored.state.feature_level(), 3, "RESTORE-5");
+    assert_eq!(restored.state.feature_level(), 7, "RESTORE-5");
 }
 
 #[test]
@@ -180,4 +185,46 @@ fn restore_4_a_backfill_waits_for_somebody_to_look() {
     let backfill = restored.state.backfills_of(schedule).next().unwrap();
     assert!(matches!(backfill.state, BackfillState::Paused(_)), "{backfill:?}");
     assert_eq!(restored.state.advancing().count(), 0);
+}
+
+/// Seconds since the epoch in November 2026.
+const TODAY: i64 = 1_795_000_000;
+
+#[test]
+fn restore_3_numbers_rise_across_any_restore() {
+    let begin_one = |world: &mut World, now: i64| {
+        let schedule = world.create(&format!("s{now}"), now + 1);
+        let run = world.fire(now + 1, schedule, now + 1);
+        world.begin(now + 1, run);
+        [world.state.run(run).unwrap().state.lease().unwrap().token.0, run.0, world.index]
+    };
+    let mut worlds = vec![World::new()];
+    let mut last = begin_one(&mut worlds[0], TODAY);
+    // Twice from the first cluster, twice from a restored one, and from the first one again.
+    for (now, from) in (TODAY + 10..).step_by(10).zip([0, 0, 2, 2, 0]) {
+        let mut restored = worlds[from].restored(now, Some(now));
+        let numbers = begin_one(&mut restored, now);
+        for (number, last) in numbers.into_iter().zip(last) {
+            assert!((last + 1_000_000..1 << 53).contains(&number), "{number} after {last}");
+        }
+        last = numbers;
+        worlds.push(restored);
+    }
+}
+
+#[test]
+fn restore_3_numbers_rise_under_a_clock_that_is_behind_the_last_restore() {
+    let counter = counter_after_restore(7, at(TODAY));
+    let [first, second] = [TODAY - 7200, TODAY - 7190].map(|now| counter_after_restore(counter, at(now)));
+    assert!(counter + COUNTER_GAP < first && first < second && second < 1 << 53);
+}
+
+#[test]
+fn restore_6_a_line_of_restores_has_one_origin_and_rising_times() {
+    let first = World::new().restored(50, None);
+    let restore = |at| Some(Restore { origin: "cluster at 1".into(), at });
+    assert_eq!(first.state.last_restore().cloned(), restore(at(50)));
+    assert_eq!(first.restored(60, None).state.last_restore().cloned(), restore(at(60)));
+    let by_a_slow_clock = first.restored(40, None);
+    assert_eq!(by_a_slow_clock.state.last_restore().cloned(), restore(UnixMillis(50_001)));
 }

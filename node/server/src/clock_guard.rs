@@ -5,7 +5,8 @@
 //!                                                        └─ leader out by more than the bound: hand over
 //! ```
 //! - CLOCK-3: a leader whose clock is out hands leadership to a voter whose clock is good, and logs that. If
-//!   there is none it leads on, fires nothing early (CLOCK-1), and tries again.
+//!   there is none it leads on, fires nothing early (CLOCK-1), and tries again. If no majority of the clocks
+//!   decides which is out, it leads on, too (CLOCK-6).
 //! - CLOCK-4: a node begins to lead only after it has compared its clock. The exception is a node that
 //!   hears no other clock for 2 s after its election. A node that was cut off before hears from the
 //!   others in that time.
@@ -14,6 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use belfry_core::State;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -59,7 +61,9 @@ impl ClockGuard {
         let mut hand_over_at = Instant::now();
         loop {
             if self.is_alone() {
-                let before = std::mem::replace(&mut jump, self.clock.discipline_alone(Instant::now()));
+                let logged = self.replica.read(State::dated_at);
+                let before =
+                    std::mem::replace(&mut jump, self.clock.discipline_alone(Instant::now(), logged));
                 say_jump(before, jump);
                 tokio::time::sleep(PERIOD).await;
                 continue;
@@ -92,11 +96,12 @@ impl ClockGuard {
         readings.extend(read.into_iter().map(|reading| (reading.node, reading)));
         let members = self.replica.status().members;
         readings.retain(|node, _| members.iter().any(|member| member.id.0 == *node));
+        let logged = self.replica.read(State::dated_at);
         // Read the clock first. The time between the two readings makes it look behind, never ahead.
         let own = self.clock.raw();
         let now = Instant::now();
         let comparison = Comparison::of(own, now, readings.values().copied())?;
-        self.clock.discipline(now, comparison.clone());
+        self.clock.discipline(now, comparison.clone(), logged);
         Some(comparison)
     }
 
@@ -151,27 +156,41 @@ async fn led_for(mut leadership: watch::Receiver<Leadership>, long: Duration) {
 enum Verdict {
     Good,
     Out,
+    /// No majority of the clocks says which one is wrong. Every node then tells the same time, so any may lead.
+    Split,
 }
 
 impl Verdict {
     fn of(comparison: &Comparison, bound: Duration) -> Self {
-        if comparison.is_out(bound) { Verdict::Out } else { Verdict::Good }
+        match (comparison.is_split(bound), comparison.is_out(bound)) {
+            (true, _) => Verdict::Split,
+            (false, true) => Verdict::Out,
+            (false, false) => Verdict::Good,
+        }
     }
 
     /// Logs the verdict if it differs from the one before.
     fn say(self, before: Self, comparison: &Comparison, bound: Duration) {
         let (ahead_ms, bound_ms) = (comparison.own_ahead_ms, bound.as_millis());
         match (before, self) {
-            (Verdict::Good, Verdict::Out) => tracing::error!(
+            (Verdict::Good | Verdict::Out, Verdict::Split) => tracing::error!(
+                apart_ms = comparison.latest.0 - comparison.reference.0,
+                bound_ms,
+                "two clocks differ by more than clock.offset_max, and no third one decides: runs follow the earlier \
+                 one, and no timing can start; set the clocks right, or start the nodes that are away"
+            ),
+            (Verdict::Good | Verdict::Split, Verdict::Out) => tracing::error!(
                 ahead_ms,
                 bound_ms,
                 "this node's clock differs from the others' by more than clock.offset_max: it must not lead; \
                  is its time service running (chronyc tracking, timedatectl)?"
             ),
-            (Verdict::Out, Verdict::Good) => {
+            (Verdict::Out | Verdict::Split, Verdict::Good) => {
                 tracing::info!(ahead_ms, bound_ms, "this node's clock agrees with the others' again");
             }
-            (Verdict::Good, Verdict::Good) | (Verdict::Out, Verdict::Out) => {}
+            (Verdict::Good, Verdict::Good)
+            | (Verdict::Out, Verdict::Out)
+            | (Verdict::Split, Verdict::Split) => {}
         }
     }
 }
@@ -281,7 +300,7 @@ mod tests {
             let reading =
                 Reading { node: 2, wall: clock.raw(), at: Instant::now(), uncertainty: Duration::ZERO };
             let comparison = Comparison::of(clock.raw(), Instant::now(), [reading]).unwrap();
-            clock.discipline(Instant::now(), comparison);
+            clock.discipline(Instant::now(), comparison, None);
         };
         tokio::join!(may_lead(&clock, leadership), compare);
         assert_eq!(began.elapsed().as_millis(), 300);

@@ -13,14 +13,18 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
+use belfry_core::object::{ObjectKind, token_id};
 use belfry_core::state::{Restoration, RestoreTally};
-use belfry_core::{LogPosition, UnixMillis};
+use belfry_core::{LogPosition, State, UnixMillis};
 
 use crate::clock::{Clock as _, SystemClock};
 use crate::raft::{Backup, BackupInfo, Member, NewCluster, NodeId, Stores};
 use crate::store::{
     DataFolder, FolderError, Identity, Offload, SledCheckpoint, StoreError, WalLog, WalOptions,
 };
+
+/// The start of the year 2255, in which the microseconds since the epoch reach 2^53.
+const RESTORE_AT_MAX: UnixMillis = UnixMillis(8_993_721_600_000);
 
 /// The reason why an operation failed.
 #[derive(Debug, thiserror::Error)]
@@ -47,6 +51,11 @@ pub enum OfflineError {
         /// The fault.
         source: io::Error,
     },
+    /// The counters of the new cluster would not fit into JSON numbers.
+    #[error(
+        "the clock of this host is past the year 2254, and fencing tokens begin at its time: set the clock right"
+    )]
+    ClockAhead,
     /// The file cannot be written.
     #[error("cannot write {}: {source}", path.display())]
     Write {
@@ -139,6 +148,8 @@ pub struct RestoreOptions {
     pub peer: String,
     /// The treatment of runs that the former cluster may have begun.
     pub missed: Missed,
+    /// True if all tokens of accounts are revoked.
+    pub drop_tokens: bool,
 }
 
 /// The treatment of runs that the former cluster may have begun after the snapshot.
@@ -166,6 +177,36 @@ pub struct Restored {
     pub skip_until: Option<UnixMillis>,
     /// The changes to the state.
     pub tally: RestoreTally,
+    /// The accounts of the new cluster. The former cluster may have deleted or narrowed them after the snapshot.
+    pub accounts: Vec<RestoredAccount>,
+}
+
+/// An account that is valid after a restore.
+#[derive(Clone, PartialEq, Eq, Debug, serde::Serialize)]
+pub struct RestoredAccount {
+    /// Its name.
+    pub name: String,
+    /// True if it may do everything.
+    pub admin: bool,
+    /// The identity provider whose tokens stand for it, if there is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub login: Option<String>,
+    /// The ids of its tokens that are still of use.
+    pub tokens: Vec<String>,
+}
+
+fn accounts(state: &State, now: UnixMillis) -> Vec<RestoredAccount> {
+    let id = |kind: &ObjectKind| match kind {
+        ObjectKind::Token(token) if !token.is_spent(now) => Some(token_id(&token.hash)),
+        _other => None,
+    };
+    let accounts = state.accounts().map(|account| RestoredAccount {
+        name: account.name.to_string(),
+        admin: account.admin,
+        login: account.login.as_ref().map(|login| login.issuer.to_string()),
+        tokens: state.tokens_of(&account.name).filter_map(|token| id(&token.kind)).collect(),
+    });
+    accounts.collect()
 }
 
 /// Makes a snapshot the data folder of the first node of a new cluster.
@@ -173,11 +214,15 @@ pub fn restore(file: &Path, options: &RestoreOptions) -> Result<Restored, Offlin
     let mut backup = read(file)?;
     let summary = Summary::of(&backup);
     let now = SystemClock.now();
+    if now >= RESTORE_AT_MAX {
+        return Err(OfflineError::ClockAhead);
+    }
     let skip_until = match options.missed {
         Missed::Skip(until) => Some(until.unwrap_or(now)),
         Missed::CatchUp => None,
     };
-    let restoration = Restoration { at: backup.new_position(), now, skip_until };
+    let (former_cluster, at) = (summary.info.cluster_id.as_str().into(), backup.new_position(now));
+    let restoration = Restoration { former_cluster, drop_tokens: options.drop_tokens, at, now, skip_until };
     let tally = backup.state.begin_anew(&restoration);
     let cluster_id = ulid::Ulid::generate().to_string();
     let identity = Identity { cluster_id: Some(cluster_id.clone()), node_id: Some(options.node_id) };
@@ -189,12 +234,12 @@ pub fn restore(file: &Path, options: &RestoreOptions) -> Result<Restored, Offlin
     };
     let log = WalLog::open(&folder.log_path(), folder.log_owner(), WalOptions::default())?;
     let checkpoint = SledCheckpoint::open(&folder.state_path())?;
-    let cluster = NewCluster { node: NodeId(options.node_id), member };
+    let cluster = NewCluster { node: NodeId(options.node_id), member, position: at };
     backup
         .found(&cluster, &log, &checkpoint)
         .map_err(|source| OfflineError::Data { path: options.data.clone(), source })?;
     folder.restored()?;
-    Ok(Restored { cluster_id, summary, skip_until, tally })
+    Ok(Restored { cluster_id, summary, skip_until, tally, accounts: accounts(&backup.state, now) })
 }
 
 fn stores(folder: DataFolder) -> Result<Stores, OfflineError> {

@@ -111,7 +111,7 @@ fn completions(begins: &Action, begun: &Outcome) -> Action {
     let runs = groups.iter().flat_map(|group| group.begins.iter().map(|begin| begin.run));
     let tokens = results.iter().map(|result| match result {
         BeginResult::Begun { token, .. } => *token,
-        BeginResult::Refused => unreachable!("nobody else asked for it"),
+        BeginResult::Refused | BeginResult::Lost { .. } => unreachable!("nobody else asked for it"),
     });
     Action::Complete(runs.zip(tokens).map(complete).collect())
 }

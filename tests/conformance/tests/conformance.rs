@@ -19,12 +19,13 @@ const SDK: &str = env!("CARGO_BIN_EXE_conformance-executor");
 const BARE: &str = env!("CARGO_BIN_EXE_bare-executor");
 
 /// For each rule a scenario that notices when it is broken.
-const NOTICED: [(&str, &str); 28] = [
+const NOTICED: [(&str, &str); 30] = [
     ("DIAL-1", "redirected"),
     ("DIAL-2", "leadership_moves"),
     ("DIAL-3", "leadership_moves"),
     ("DIAL-4", "leadership_moves"),
     ("DIAL-5", "newer_leader"),
+    ("DIAL-6", "replaced_cluster"),
     ("ALIVE-1", "computes"),
     ("ALIVE-2", "silent_leader"),
     ("GRANT-1", "unknown_handler"),
@@ -33,6 +34,7 @@ const NOTICED: [(&str, &str); 28] = [
     ("BEGIN-2", "offered_twice"),
     ("BEGIN-3", "begin_answer_lost"),
     ("BEGIN-4", "late_answer"),
+    ("BEGIN-5", "lease_lost_unheard"),
     ("RESULT-1", "completion_lost"),
     ("RESULT-2", "fails"),
     ("RESULT-3", "long_texts"),

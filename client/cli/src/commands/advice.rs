@@ -110,10 +110,15 @@ pub(crate) fn on_completed(schedule: &str) -> String {
     format!("`belfry schedule set {} --max-runs N` allows it more runs", names::shown(schedule))
 }
 
-/// Advice on an instant that the former cluster may have run before this one was restored from a snapshot.
-pub(crate) fn on_restored(schedule: &str, at: Instant, state: State) -> String {
-    let backfill = backfill(schedule, (at, at), mode_for(state));
-    format!("look whether the former cluster ran it; if not, {backfill} does")
+/// Advice on instants that the former cluster may have run before this one was restored from a snapshot.
+pub(crate) fn on_restored(schedule: &str, (first, last): (Instant, Instant), state: State) -> String {
+    let backfill = backfill(schedule, (first, last), mode_for(state));
+    if first == last {
+        return format!("look whether the former cluster ran it; if not, {backfill} does");
+    }
+    format!(
+        "check which of these instants the former cluster ran, and leave those out of the range: {backfill}"
+    )
 }
 
 /// The executor to start, if no connected one can run the schedule.

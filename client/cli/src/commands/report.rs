@@ -425,7 +425,7 @@ fn findings(report: &ScheduleReportView, is_wide: bool) -> Vec<Vec<Cell>> {
 pub(super) fn advice_on(report: &ScheduleReportView) -> String {
     let is_deleted = report.delete_time.is_some();
     let advice = match report.most_urgent() {
-        Some(urgent) => on_discrepancy(urgent, &report.schedule, is_deleted),
+        Some(urgent) => on_discrepancy(urgent, report, is_deleted),
         None => format!("`belfry schedule describe {}` says more", names::shown(&report.schedule)),
     };
     if report.paused && !is_deleted {
@@ -435,9 +435,10 @@ pub(super) fn advice_on(report: &ScheduleReportView) -> String {
 }
 
 /// Advice on an instant that went wrong. A deleted schedule cannot be triggered.
-fn on_discrepancy(urgent: &DiscrepancyView, schedule: &str, is_deleted: bool) -> String {
+fn on_discrepancy(urgent: &DiscrepancyView, report: &ScheduleReportView, is_deleted: bool) -> String {
     use pb::discrepancy::Kind;
     use pb::run::State;
+    let schedule = &report.schedule;
     let (name, run) = (names::shown(schedule), names::shown(&urgent.run));
     let get = format!("`belfry run get {run}` shows its output");
     let again = advice::to_run_again(schedule, &urgent.run);
@@ -461,7 +462,17 @@ fn on_discrepancy(urgent: &DiscrepancyView, schedule: &str, is_deleted: bool) ->
             Some(_) | None => why,
         },
         (_, state, Some(at)) if urgent.is_restored() && !is_deleted => {
-            advice::on_restored(schedule, at, state)
+            let alike = report.discrepancies.iter().filter(|one| one.is_restored() && one.state() == state);
+            let first = alike.filter_map(DiscrepancyView::nominal).next_back().unwrap_or(at);
+            let advice = advice::on_restored(schedule, (first, at), state);
+            // A report lists only the newest discrepancies.
+            let is_cut = report.discrepancy_count > report.discrepancies.len() as u64
+                && report.discrepancies.last().is_some_and(DiscrepancyView::is_restored);
+            if is_cut {
+                format!("{advice}; older instants may be RESTORED, too: `belfry run list {name}` shows them")
+            } else {
+                advice
+            }
         }
         (_, State::Failed | State::TimedOut, _) => {
             or_again(get, "mend the cause, and if it cannot wait for the next instant")
@@ -536,6 +547,23 @@ mod tests {
             ..Default::default()
         }
         .into()
+    }
+
+    #[test]
+    fn the_backfill_after_a_restore_covers_all_restored_instants() {
+        let reason = pb::run::Reason::Restored.into();
+        let restored = |at| pb::Discrepancy { reason, ..discrepancy(at, State::Skipped) };
+        let advice = |discrepancy_count| {
+            let discrepancies = [9000, 6000, 3000].map(restored).to_vec();
+            let schedule = "namespaces/default/schedules/backup".into();
+            advice_on(
+                &pb::ScheduleReport { schedule, discrepancy_count, discrepancies, ..Default::default() }
+                    .into(),
+            )
+        };
+        let range = "backup --from 1970-01-01T00:00:03Z --to 1970-01-01T00:00:10Z --reason …`";
+        assert!(advice(3).ends_with(range), "{}", advice(3));
+        assert!(advice(50).contains(range) && advice(50).contains("older instants"), "{}", advice(50));
     }
 
     fn args(by: Grouping) -> ReportArgs {

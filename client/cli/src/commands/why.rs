@@ -430,7 +430,7 @@ fn on_run(answer: &pb::RunExplanation, run: &pb::Run, missing_executor: Option<S
     match run.state() {
         State::Skipped | State::Cancelled if run.reason() == Reason::Restored => {
             let at = Instant::of(run.nominal_time.as_ref());
-            advice.extend(at.map(|at| advice::on_restored(&answer.schedule, at, run.state())));
+            advice.extend(at.map(|at| advice::on_restored(&answer.schedule, (at, at), run.state())));
         }
         State::Skipped if run.reason() == Reason::MaxRuns => {
             advice.push(advice::on_completed(&answer.schedule));

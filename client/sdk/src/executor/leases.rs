@@ -15,6 +15,7 @@
 //! - EXEC-5: a lease whose answer took longer than the lease itself is handed back, not carried out.
 //! - EXEC-6: a cancel reaches only the lease whose token it names. A cancel that arrives
 //!   before its lease waits for it.
+//! - EXEC-7: a lost lease is reported as NOT_STARTED only from ASKED. In any other state its code may have run.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -257,11 +258,21 @@ impl Leases {
 
     /// Takes the answer to a Begin. Returns a lease if the run is to start now.
     pub(super) fn answer(&mut self, reply: pb::BeginReply, now: Instant) -> Option<Lease> {
-        let pb::BeginReply { run_id, fencing_token } = reply;
+        let pb::BeginReply { run_id, fencing_token, lost_fencing_token } = reply;
         let is_offered = |place: &Place| matches!(self.held.get(*place), Some(Phase::Offered { .. }));
         let offered = self.held.find(run_id).filter(is_offered);
         if let Some(Phase::Offered { taken, question }) = offered.and_then(|place| self.held.remove(place)) {
             self.unanswered -= 1;
+            if lost_fencing_token != 0 {
+                self.handler_slots.free(taken.slot);
+                self.hand_back(
+                    run_id,
+                    lost_fencing_token,
+                    "the lease was lost before its answer arrived",
+                    now,
+                );
+                return None;
+            }
             let Question { first_asked_at, forestalled, .. } = question.unwrap_or_default();
             if let Some(forestalled) = forestalled.filter(|it| it.fencing_token == fencing_token) {
                 self.handler_slots.free(taken.slot);

@@ -22,7 +22,7 @@ fn offer(run_id: u64, attempt: u32) -> Offer {
 }
 
 fn answer(run_id: u64, fencing_token: u64) -> pb::BeginReply {
-    pb::BeginReply { run_id, fencing_token }
+    pb::BeginReply { run_id, fencing_token, lost_fencing_token: 0 }
 }
 
 fn success(run_id: u64, fencing_token: u64) -> pb::Completion {
@@ -603,4 +603,17 @@ fn exec_2_what_is_said_again_is_said_of_older_runs_first() {
     let again = said(&mut leases);
     let ends: String = (RUNS / 2 + 1..=RUNS).map(|id| format!(" {id}:{id}0 SUCCEEDED")).collect();
     assert_eq!([&again[0], &again[2]], [&format!("begin{half}"), &format!("end{ends}")]);
+}
+
+#[test]
+fn exec_7_a_lost_lease_is_handed_back_only_if_its_code_never_started() {
+    let lost = |run_id| pb::BeginReply { run_id, fencing_token: 0, lost_fencing_token: 10 * run_id };
+    let (mut leases, now) = (Leases::new(2, HandlerSlots::default()), Instant::now());
+    leases.offer(offer(1, 1));
+    leases.offer(offer(2, 1));
+    said(&mut leases);
+    assert!(leases.answer(answer(2, 20), now).is_some());
+    // Run 1 is asked for, run 2 runs, and run 3 is not held.
+    assert!((1..=3).all(|run_id| leases.answer(lost(run_id), now).is_none()));
+    assert_eq!(said(&mut leases), ["credits 1", "end 1:10 NOT_STARTED"]);
 }

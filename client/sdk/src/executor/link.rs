@@ -44,6 +44,10 @@ const CONNECT_MAX: Duration = Duration::from_secs(2);
 const UNHEARD_MAX: Duration = Duration::from_secs(5);
 const WARN_AGAIN: Duration = Duration::from_secs(60);
 
+/// The reason to leave a cluster whose runs the last cluster of this executor may have run already.
+const REPLACED: &str = "this node is of a cluster that a restore has replaced, and its runs may have run already: \
+    stop the node, or restart this executor to serve that cluster again";
+
 /// An event of the connection.
 pub(super) enum Event {
     /// A leader welcomed this executor. `outbound` takes the messages for it.
@@ -71,7 +75,25 @@ pub(super) struct Link {
     followed: bool,
     /// The time without a leader, or `None` while the executor is connected.
     outage: Option<Outage>,
+    /// The cluster of the last session.
+    served: Lineage,
     state: LinkState,
+}
+
+/// The place of a cluster in its line of restores, as its Welcome names it.
+#[derive(Clone, Default)]
+struct Lineage {
+    origin: String,
+    restored_unix_ms: i64,
+}
+
+impl Lineage {
+    /// Returns true if a restore put this cluster in the place of `other`. A release that names no origin cannot
+    /// be a member of a cluster that names a restore, so it may be the former cluster.
+    fn replaces(&self, other: &Self) -> bool {
+        self.restored_unix_ms > other.restored_unix_ms
+            && (other.origin.is_empty() || other.origin == self.origin)
+    }
 }
 
 /// A time without a leader.
@@ -91,6 +113,7 @@ struct Session {
     inbound: Streaming<pb::ExecutorReply>,
     /// The longest time that an attempt may take in all.
     attempt_max_ms: u64,
+    lineage: Lineage,
     keep_alive: Interval,
     /// Keep-alive intervals since the last message of the leader.
     silent_intervals: u32,
@@ -106,6 +129,7 @@ impl Link {
             backoff: Backoff::new(BACKOFF_FIRST, BACKOFF_CAP).in_rounds_of(nodes),
             followed: false,
             outage: Some(Outage::new(Instant::now())),
+            served: Lineage::default(),
             state: LinkState::Dialling(first),
         }
     }
@@ -114,7 +138,11 @@ impl Link {
     pub(super) async fn next(&mut self) -> Event {
         match &mut self.state {
             LinkState::Dialling(dial) => match dial.as_mut().await {
+                Ok(session) if self.served.replaces(&session.lineage) => {
+                    session.lost(Status::unavailable(REPLACED))
+                }
                 Ok(session) => {
+                    self.served = session.lineage.clone();
                     self.backoff.reset();
                     self.followed = false;
                     self.outage = None;
@@ -281,6 +309,7 @@ async fn open(
         outbound,
         inbound,
         attempt_max_ms,
+        lineage: Lineage { origin: welcome.origin_cluster_id, restored_unix_ms: welcome.restored_unix_ms },
         keep_alive,
         silent_intervals: 0,
     })

@@ -62,7 +62,7 @@ impl FakeLeader {
 
     pub(crate) async fn welcomed_with_keep_alive(&mut self, keep_alive_ms: u32) -> FakeSession {
         let session = self.session().await;
-        session.say(Reply::Welcome(pb::Welcome { keep_alive_ms, term: 1, attempt_max_ms: 0 })).await;
+        session.say(Reply::Welcome(pb::Welcome { keep_alive_ms, term: 1, ..Default::default() })).await;
         session
     }
 }
@@ -76,7 +76,13 @@ impl Drop for FakeLeader {
 impl FakeSession {
     /// Welcomes an executor. Its attempts may take this long in all.
     pub(crate) async fn welcome(&self, attempt_max_ms: u64) {
-        self.say(Reply::Welcome(pb::Welcome { keep_alive_ms: 60_000, term: 1, attempt_max_ms })).await;
+        self.say(Reply::Welcome(pb::Welcome {
+            keep_alive_ms: 60_000,
+            term: 1,
+            attempt_max_ms,
+            ..Default::default()
+        }))
+        .await;
     }
 
     pub(crate) async fn say(&self, message: Reply) {
@@ -92,7 +98,7 @@ impl FakeSession {
     }
 
     pub(crate) async fn answer(&self, run_id: u64, fencing_token: u64) {
-        let replies = vec![pb::BeginReply { run_id, fencing_token }];
+        let replies = vec![pb::BeginReply { run_id, fencing_token, lost_fencing_token: 0 }];
         self.say(Reply::BeginReplies(pb::BeginReplies { replies })).await;
     }
 

@@ -42,7 +42,10 @@ use tables::{ALL_RUNS, Answers, Counts, Definitions, NameIndex, RowIndex, Runs, 
 
 pub use damage::RestoreError;
 pub use invariants::Violation;
-pub use rules::{COUNTER_GAP, MANUAL_WAITING_MAX, Merges, Restoration, RestoreTally, Standing};
+pub use rules::{
+    COUNTER_GAP, MANUAL_WAITING_MAX, Merges, Restoration, Restore, RestoreTally, Standing,
+    counter_after_restore,
+};
 pub use stored::{BlockId, BlockKind, Digester, Record, Totals, digest_of};
 pub use tables::{DueIndex, LeaseIndex, Outputs, RunIdSet};
 
@@ -110,6 +113,10 @@ impl State {
         let mut step = Step::new(self, at, command.now);
         let outcome = step.answer_once(command.request, command.note, command.action);
         step.forget_leaving();
+        let has_changed = !(step.changes.runs.is_empty() && step.changes.schedules.is_empty());
+        if has_changed && step.state.knows_level_7() {
+            step.state.totals_mut().dated_at = Some(step.now);
+        }
         Applied { outcome, effects: step.effects, changes: step.changes }
     }
 
@@ -122,6 +129,11 @@ impl State {
     /// Reports whether every member decides and writes rows as feature level 6 does.
     pub fn knows_level_6(&self) -> bool {
         self.totals.feature_level >= 6
+    }
+
+    /// Reports whether every member decides as feature level 7 does.
+    pub fn knows_level_7(&self) -> bool {
+        self.totals.feature_level >= 7
     }
 
     // ---- records to change
@@ -163,6 +175,11 @@ impl State {
     /// The feature level in force: no command of a later one may be proposed.
     pub fn feature_level(&self) -> u32 {
         self.totals.feature_level
+    }
+
+    /// The date of the last command that changed a schedule or a row. Absent below feature level 7.
+    pub fn dated_at(&self) -> Option<UnixMillis> {
+        self.totals.dated_at
     }
 
     /// Schedules by instant.

@@ -25,6 +25,9 @@ pub enum NotReady {
     /// The node does not vote yet.
     #[error("this node waits to become part of a cluster: its log says for what")]
     Joining,
+    /// The node has found a second cluster.
+    #[error("this node stands down, because a second cluster answers: its log says what to do")]
+    StandingDown,
     /// Consensus has ended on this node.
     #[error("consensus has ended here: the log of this node says why")]
     Ended,
@@ -69,6 +72,9 @@ impl Readiness {
         let status = self.replica.status();
         if status.role == Role::Stopped {
             return Err(NotReady::Ended);
+        }
+        if self.replica.standing_down().borrow().is_some() {
+            return Err(NotReady::StandingDown);
         }
         let leader_known = match &*self.replica.leadership().borrow() {
             Leadership::Leader { .. } => true,

@@ -67,6 +67,8 @@ pub(super) type Leader = (NodeId, Member);
 pub(super) struct Forward {
     own: NodeId,
     leadership: watch::Receiver<Leadership>,
+    /// The reason why this node names no leader, if it has found a second cluster.
+    standing_down: watch::Receiver<Option<String>>,
     stop: CancellationToken,
     dialer: Dialer,
     /// Ordered, so that connections are dropped in the same order in every run of a simulation.
@@ -81,7 +83,13 @@ impl Forward {
         stop: CancellationToken,
         dialer: Dialer,
     ) -> Self {
-        Self { own, leadership, stop, dialer, channels: Mutex::default() }
+        let standing_down = watch::channel(None).1;
+        Self { own, leadership, standing_down, stop, dialer, channels: Mutex::default() }
+    }
+
+    /// Refuses calls for the leader while there is a reason to stand down.
+    pub(super) fn unless(self, standing_down: watch::Receiver<Option<String>>) -> Self {
+        Self { standing_down, ..self }
     }
 
     /// Finds the leader to forward a call to; `None` if this node leads. Waits for an election to end.
@@ -90,6 +98,9 @@ impl Forward {
         headers: &HeaderMap,
         patience: Duration,
     ) -> Result<Option<Leader>, ApiError> {
+        if let Some(reason) = self.standing_down.borrow().clone() {
+            return Err(ApiError::StandingDown { reason });
+        }
         let mut leadership = self.leadership.clone();
         // A node that is elected but not ready names itself as leader. Wait until it is ready.
         let decided = |now: &Leadership| match now {

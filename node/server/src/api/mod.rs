@@ -129,7 +129,8 @@ pub struct ApiParts<E = ExecutorSessions> {
 /// Builds the API server of a node, with HTTP/2 windows of `window_bytes`.
 pub(crate) fn server<E: ExecutorService>(parts: ApiParts<E>, window_bytes: u32) -> Server {
     let leadership = parts.replica.leadership();
-    let forward = Forward::new(parts.replica.node_id(), leadership, parts.stop.clone(), parts.dialer.clone());
+    let forward = Forward::new(parts.replica.node_id(), leadership, parts.stop.clone(), parts.dialer.clone())
+        .unless(parts.replica.standing_down());
     let limits = EdgeLimits {
         calls_max: parts.limits.request_concurrency_max,
         timeout_max: parts.limits.request_timeout_max.0,

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use belfry_core::change::Note;
-use belfry_core::command::RequestKey;
+use belfry_core::command::{RequestKey, Retime};
+use belfry_core::object::Declared;
 use belfry_core::{
     Action, Command, Definition, LogPosition, Outcome, Rejection, Revision, Schedule, UnixMillis,
 };
@@ -93,11 +94,16 @@ impl Api {
         commands: Vec<Result<(Permit, Command), ApiError>>,
     ) -> Vec<Result<Outcome, ApiError>> {
         let replica = &self.0.replica;
+        let starts = commands.iter().flatten().any(|(_, command)| starts_timing(&command.action));
+        let is_in_doubt = starts && self.is_time_in_doubt().await;
         // Encode first: while the commands wait for permits, only their bytes are in memory.
         let (mut prepared, mut results) = (Vec::with_capacity(commands.len()), Vec::new());
         let mut encoder = CommandEncoder::default();
         results.extend(commands.into_iter().map(|command| {
             let (permit, mut command) = command?;
+            if is_in_doubt && starts_timing(&command.action) {
+                return Err(ApiError::TimeInDoubt);
+            }
             command.note = self.note(&permit, &command.action);
             prepared.push(replica.prepare(&mut encoder, &command)?);
             Ok((command.note, command.request))
@@ -114,6 +120,19 @@ impl Api {
             Ok(outcome)
         };
         results.into_iter().map(written).collect()
+    }
+
+    /// True if the commands that were just made may be dated too early (CLOCK-6).
+    async fn is_time_in_doubt(&self) -> bool {
+        let clock = &self.0.guarded;
+        if clock.ahead_ms().is_none() {
+            // CLOCK-4. The commands have the time of a clock that was not compared yet.
+            Box::pin(self.0.leader.begun()).await;
+            if clock.comparison().is_some_and(|comparison| comparison.is_out(clock.bound())) {
+                return true;
+            }
+        }
+        clock.is_in_doubt()
     }
 
     /// Defines a schedule by its normal form. Refuses a field that a member of the cluster does not understand
@@ -143,6 +162,17 @@ impl Api {
             }
         }
     }
+}
+
+/// True if instants begin to run from the date of this action on.
+fn starts_timing(action: &Action) -> bool {
+    matches!(
+        action,
+        Action::CreateSchedule { .. }
+            | Action::UpdateSchedule { retime: Retime::From(Some(_)), .. }
+            | Action::ResumeSchedule { .. }
+            | Action::PutObject { declared: Declared::Calendar(_), .. }
+    )
 }
 
 /// True if a proposal can succeed once the ticker has recorded the instants that are due.

@@ -31,6 +31,8 @@ pub struct Reading {
 pub struct Comparison {
     /// The time that the cluster believes.
     pub reference: UnixMillis,
+    /// The upper median. It differs from the reference only if the number of clocks is even.
+    pub latest: UnixMillis,
     /// The lead of this node's clock over the reference, in milliseconds.
     pub own_ahead_ms: i64,
     /// The leads of the other nodes' clocks, in order of id.
@@ -60,12 +62,18 @@ impl Comparison {
         others.sort_unstable();
         // Round up: a reading within one millisecond is not an exact one.
         let uncertainty_ms = i64::try_from(uncertainty.as_millis()).unwrap_or(i64::MAX).saturating_add(1);
-        Some(Self { reference, own_ahead_ms: own.0 - reference.0, others, uncertainty_ms })
+        let latest = clocks[clocks.len() / 2];
+        Some(Self { reference, latest, own_ahead_ms: own.0 - reference.0, others, uncertainty_ms })
     }
 
     /// Returns true if this node's clock is certainly further from the reference than `bound`.
     pub fn is_out(&self, bound: Duration) -> bool {
         self.exceeds(self.own_ahead_ms, bound)
+    }
+
+    /// Returns true if no majority of the clocks decides the time: the two in the middle differ by more than `bound`.
+    pub fn is_split(&self, bound: Duration) -> bool {
+        self.exceeds(self.latest.0 - self.reference.0, bound)
     }
 
     /// The other nodes whose clocks are within `bound`, as far as the readings can tell.

@@ -18,6 +18,38 @@ pub(super) struct LoneClock {
     jumped: Option<(Instant, UnixMillis)>,
 }
 
+/// The newest time that a node alone has seen, on its clock or in its log.
+#[derive(Clone, Copy, Default, Debug)]
+pub(super) struct Newest {
+    time: UnixMillis,
+    /// The first look at which the clock was behind that time.
+    behind_since: Option<Instant>,
+    /// A date of the log that the clock has contradicted for long enough.
+    dismissed: Option<UnixMillis>,
+}
+
+impl Newest {
+    /// The newest time `now`, when the clock shows `shows`. A clock that stays behind it for `held_for` is believed.
+    pub(super) fn look(
+        &mut self,
+        now: Instant,
+        shows: UnixMillis,
+        logged: Option<UnixMillis>,
+        held_for: Duration,
+    ) -> UnixMillis {
+        let newest = self.time.max(logged.filter(|_| logged != self.dismissed).unwrap_or_default());
+        let since = self.behind_since.unwrap_or(now);
+        *self = if shows >= newest {
+            Self { time: shows, behind_since: None, ..*self }
+        } else if now.duration_since(since) >= held_for {
+            Self { time: shows, behind_since: None, dismissed: logged }
+        } else {
+            Self { time: newest, behind_since: Some(since), ..*self }
+        };
+        self.time
+    }
+}
+
 /// The jump ahead of a clock that is compared with no other, in milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub enum Jump {

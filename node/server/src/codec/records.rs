@@ -9,7 +9,7 @@ use belfry_core::run::{
     Trigger, Verdict,
 };
 use belfry_core::schedule::{Counters, LastRun, Pause, Rare, Schedule};
-use belfry_core::state::{BlockKind, Record, Totals};
+use belfry_core::state::{BlockKind, Record, Restore, Totals};
 use belfry_core::zones::{ZoneChange, ZoneData, ZoneMove};
 use belfry_core::{
     AttemptNo, BackfillId, FencingToken, Generation, ObjectId, Revision, RunId, ScheduleId, ScheduleKey,
@@ -250,6 +250,13 @@ fn encode_totals(totals: &Totals) -> pb::Totals {
                 .collect(),
         }),
         restored_until_unix_ms: totals.restored_until.map(|until| until.0),
+        restored_unix_ms: totals.restore.as_ref().map(|restore| restore.at.0),
+        origin_cluster_id: totals
+            .restore
+            .as_ref()
+            .map(|restore| restore.origin.to_string())
+            .unwrap_or_default(),
+        dated_unix_ms: totals.dated_at.map(|at| at.0),
     }
 }
 
@@ -280,6 +287,10 @@ fn decode_totals(totals: &pb::Totals) -> Totals {
         next_change: totals.next_change,
         zones: decode_zones(&totals.tzdata_version, totals.zone_change.as_ref()),
         restored_until: totals.restored_until_unix_ms.map(UnixMillis),
+        restore: totals
+            .restored_unix_ms
+            .map(|at| Restore { origin: totals.origin_cluster_id.as_str().into(), at: UnixMillis(at) }),
+        dated_at: totals.dated_unix_ms.map(UnixMillis),
     }
 }
 

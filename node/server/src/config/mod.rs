@@ -234,7 +234,8 @@ section! {
         /// Longest distance of a clock from the median, ahead or behind.
         offset_max: Period = Period::from_millis(500),
         /// Time for which a node that is alone holds back a jump ahead of its clock, because no other clock
-        /// confirms it. After a suspended machine wakes up, runs are late by this time.
+        /// confirms it. After a suspended machine wakes up, runs are late by this time. After a jump back,
+        /// such a node starts no new timing for at most this time.
         jump_held_for: Period = Period::from_secs(60),
     }
 }

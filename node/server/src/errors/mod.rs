@@ -133,6 +133,18 @@ pub enum ApiError {
     /// This node knows no leader.
     #[error("no leader is known: most nodes of the cluster must be up and reach each other")]
     NoLeader,
+    /// This node has found a second cluster.
+    #[error("this node stands down: {reason}")]
+    StandingDown {
+        /// The two clusters, and the remedy.
+        reason: String,
+    },
+    /// The leader cannot tell the time from which a timing would start.
+    #[error(
+        "the leader does not know the time, so it starts no timing: two clocks differ by more than clock.offset_max, or its own was set back; \
+         set the clocks right (`belfry cluster status` shows them), start the nodes that are away, and try again"
+    )]
+    TimeInDoubt,
     /// The connection to the leader broke while a call was forwarded. The call may have been carried out.
     #[error("the connection to the leader at {address} broke: {cause}")]
     ForwardingFailed {
@@ -316,7 +328,10 @@ impl ApiError {
             }
             ApiError::Saving(SavingError::Disk(_)) => Row::new(Code::Internal, "SNAPSHOT_NOT_WRITTEN"),
             ApiError::NotLeader { leader } => leader_row(leader),
-            ApiError::NoLeader => Row::new(Code::Unavailable, "NO_LEADER").retry(RETRY_LEADER),
+            // Clients of every release know by this reason that nothing was done, and show the message.
+            ApiError::NoLeader | ApiError::StandingDown { .. } | ApiError::TimeInDoubt => {
+                Row::new(Code::Unavailable, "NO_LEADER").retry(RETRY_LEADER)
+            }
             // The SDK treats every reason of UNAVAILABLE but the two above as "may have been carried out".
             ApiError::ForwardingFailed { .. } => {
                 Row::new(Code::Unavailable, "FORWARDING_FAILED").retry(RETRY_LEADER)
@@ -657,6 +672,8 @@ mod tests {
             ApiError::Membership(ProposeError::NotLeader { leader: Some(leader.clone()) }.into()),
             ApiError::NotLeader { leader },
             ApiError::NoLeader,
+            ApiError::StandingDown { reason: "two clusters".into() },
+            ApiError::TimeInDoubt,
             ApiError::NoKey,
             ApiError::TokenNotFound { id: "3f9a2c".into() },
             ApiError::ForwardingFailed { address: "n2:7400".into(), cause: "reset".into() },
@@ -725,6 +742,8 @@ mod tests {
                 &error,
                 ApiError::NotLeader { .. }
                     | ApiError::NoLeader
+                    | ApiError::StandingDown { .. }
+                    | ApiError::TimeInDoubt
                     | ApiError::Propose(ProposeError::NotLeader { .. } | ProposeError::NoLeader)
                     | ApiError::Transfer(TransferError::NotLeader { .. })
                     | ApiError::Membership(MembershipError::Propose(ProposeError::NotLeader { .. }))

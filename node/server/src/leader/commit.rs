@@ -128,14 +128,15 @@ async fn commit_begins(shared: &Shared, batch: Vec<BeginBatch>, events: &mpsc::S
             .iter()
             .zip(results.by_ref())
             .map(|(begin, result)| {
-                let fencing_token = match result {
-                    BeginResult::Begun { token, .. } => token.0,
-                    BeginResult::Refused => {
-                        refused.push(begin.run);
-                        0
-                    }
+                let (fencing_token, lost_fencing_token) = match result {
+                    BeginResult::Begun { token, .. } => (token.0, 0),
+                    BeginResult::Lost { token } => (0, token.0),
+                    BeginResult::Refused => (0, 0),
                 };
-                pb::BeginReply { run_id: begin.run.0, fencing_token }
+                if fencing_token == 0 {
+                    refused.push(begin.run);
+                }
+                pb::BeginReply { run_id: begin.run.0, fencing_token, lost_fencing_token }
             })
             .collect();
         batch.outbox.send(pb::executor_reply::Message::BeginReplies(pb::BeginReplies { replies }));
@@ -154,7 +155,7 @@ async fn commit_begins(shared: &Shared, batch: Vec<BeginBatch>, events: &mpsc::S
 fn observe<'a>(shared: &Shared, results: impl Iterator<Item = (&'a Begin, &'a BeginResult)>, at: UnixMillis) {
     let begun = results.filter_map(|(begin, result)| match result {
         BeginResult::Begun { lateness, again: false, .. } => Some((begin.run, *lateness)),
-        BeginResult::Begun { again: true, .. } | BeginResult::Refused => None,
+        BeginResult::Begun { again: true, .. } | BeginResult::Lost { .. } | BeginResult::Refused => None,
     });
     let begun: Vec<_> = begun.collect();
     let latest = begun.iter().max_by_key(|(_, lateness)| *lateness).filter(|_| shared.traces.are_on());

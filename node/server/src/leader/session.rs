@@ -299,7 +299,10 @@ async fn serve(
         let extensions = held.into_iter().filter(|held| held.extended_for_ms > 0);
         extend(&reign, &id, extensions.map(|held| (held.run_id, held.fencing_token, held.extended_for_ms)));
         reign.shared.liveness.hear(&id, Instant::now());
+        let lineage = reign.shared.replica.lineage();
         outbox.send(pb::executor_reply::Message::Welcome(pb::Welcome {
+            origin_cluster_id: lineage.origin,
+            restored_unix_ms: lineage.restored_at.map_or(0, |at| at.0),
             keep_alive_ms: u32::try_from(reign.shared.limits.keep_alive.as_millis()).unwrap_or(u32::MAX),
             term: reign.term,
             attempt_max_ms: u64::try_from(ATTEMPT_MAX.as_millis()).expect("a day fits"),
@@ -449,7 +452,7 @@ fn refuse_begins(outbox: &Outbox, refused: &[Begin]) {
         return;
     }
     let replies =
-        refused.iter().map(|begin| pb::BeginReply { run_id: begin.run.0, fencing_token: 0 }).collect();
+        refused.iter().map(|begin| pb::BeginReply { run_id: begin.run.0, ..Default::default() }).collect();
     outbox.send(pb::executor_reply::Message::BeginReplies(pb::BeginReplies { replies }));
 }
 

@@ -10,7 +10,7 @@
 //! - BACKUP-2 a backup from the stores of a stopped node includes its whole log, even entries that it
 //!   does not know to be committed. After the loss of a majority their fate is unknown, and a run that
 //!   may have begun must not begin again.
-//! - BACKUP-3 the log of the new cluster begins at an index far above the former one, so that
+//! - BACKUP-3 the log of the new cluster begins at an index above those of all former clusters, so that
 //!   revisions and etags are not used twice.
 
 use std::fs::{self, File};
@@ -19,7 +19,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 
-use belfry_core::state::COUNTER_GAP;
+use belfry_core::state::counter_after_restore;
 use belfry_core::{LogPosition, State, UnixMillis};
 use belfry_proto::internal as pb;
 use bytes::{BufMut as _, Bytes, BytesMut};
@@ -96,6 +96,8 @@ pub struct NewCluster {
     pub node: NodeId,
     /// Its addresses, and the incarnation of its disk.
     pub member: Member,
+    /// The position at which its log begins.
+    pub position: LogPosition,
 }
 
 impl Backup {
@@ -178,11 +180,11 @@ impl Backup {
         put_in_place(temporary, path)
     }
 
-    /// The position at which the log of a cluster restored from this backup begins (BACKUP-3).
-    pub fn new_position(&self) -> LogPosition {
+    /// The position at which the log of a cluster restored from this backup at `now` begins (BACKUP-3).
+    pub fn new_position(&self, now: UnixMillis) -> LogPosition {
         LogPosition {
             term: self.position.term.max(1),
-            index: self.position.index.saturating_add(COUNTER_GAP),
+            index: counter_after_restore(self.position.index, now),
         }
     }
 
@@ -194,7 +196,7 @@ impl Backup {
         log: &impl LogPort,
         checkpoint: &impl CheckpointPort,
     ) -> io::Result<()> {
-        let applied = log_id(self.new_position(), cluster.node);
+        let applied = log_id(cluster.position, cluster.node);
         let store_id = convert::log_id_to_store(&applied);
         durably(|durable| log.purge(store_id, durable))?;
         let vote = Vote { term: store_id.term, node: cluster.node.0, committed: false };

@@ -13,8 +13,9 @@
 //!   another node answers at its address.
 //! - JOIN-3 a removal holds until the next start of the removed node. A node that was added since
 //!   its start is not added once more.
-//! - JOIN-4 nodes of one `join` belong to one cluster. A node that finds two waits,
-//!   is not ready, and names both.
+//! - JOIN-4 nodes of one `join` belong to one cluster. A node that finds two leaves out those that a
+//!   restore has replaced (RIVAL-1). If several are left, it goes on only if its own has the most nodes.
+//!   Otherwise it stands down, and names two of them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,6 +37,7 @@ use super::leadership::Leadership;
 use super::members::{Candidate, Intent, MembershipError, Step};
 use super::network::Network;
 use super::replica::{IDENTIFY_TIMEOUT, ProposeError, Replica};
+use super::rivals::{Lineage, Rivals};
 use super::silence;
 use super::types::Raft;
 use super::{Member, NodeId};
@@ -78,6 +80,7 @@ pub(super) struct Joining {
     pub(super) leadership: watch::Receiver<Leadership>,
     pub(super) faults: Faults,
     pub(super) belongs: Belongs,
+    pub(super) rivals: Rivals,
 }
 
 /// The next step after a round of questions.
@@ -87,6 +90,8 @@ enum Verdict {
     /// The nodes at these addresses belong to a cluster.
     Ask(Vec<String>),
     Wait(String),
+    /// Two clusters answer, and this node cannot choose.
+    Undecided(String),
 }
 
 impl Joining {
@@ -141,11 +146,20 @@ impl Joining {
     async fn take_a_step(&self, began: Instant, was_added: bool) -> Result<pb::JoinResponse, String> {
         let asked = self.addresses().into_iter().map(async |address| {
             let answer = self.network.identify(&address, IDENTIFY_TIMEOUT).await.ok();
+            let answer = answer.inspect(|answer| self.rivals.note(&address, answer));
             (address, answer)
         });
         let answers = join_all(asked).await;
         let is_new = !self.raft.is_initialized().await.unwrap_or(true);
-        match judge(&self.config, &self.identity.incarnation, is_new, &answers) {
+        let verdict = judge(&self.config, &self.identity.incarnation, is_new, &answers);
+        self.rivals.note_undecided(match &verdict {
+            Verdict::Undecided(reason) => Some(reason.clone()),
+            Verdict::Found(_) | Verdict::Ask(_) | Verdict::Wait(_) => None,
+        });
+        if let Some(reason) = self.rivals.reason().borrow().clone() {
+            return Err(reason);
+        }
+        match verdict {
             Verdict::Found(_) if began.elapsed() < silence::bound(&self.config) => {
                 Err("a cluster that knows this address would call now".to_owned())
             }
@@ -160,7 +174,7 @@ impl Joining {
                 }
             },
             Verdict::Ask(addresses) => self.ask(addresses, was_added).await,
-            Verdict::Wait(reason) => Err(reason),
+            Verdict::Wait(reason) | Verdict::Undecided(reason) => Err(reason),
         }
     }
 
@@ -236,16 +250,11 @@ fn judge(
     // A node that belongs to a cluster may lead it. Then it asks itself.
     let founded = answers.iter().filter_map(|(address, answer)| {
         let answer = answer.as_ref().filter(|answer| answer.initialized)?;
-        (!is_new || answer.incarnation != incarnation).then_some((address, &answer.cluster_id))
+        (!is_new || answer.incarnation != incarnation).then_some((address.as_str(), answer))
     });
-    let founded: Vec<(&String, &String)> = founded.collect();
-    if let Some((first, cluster)) = founded.first() {
-        if let Some((other, its)) = founded.iter().find(|(_, its)| its != cluster) {
-            return Verdict::Wait(format!(
-                "{first} belongs to cluster {cluster}, and {other} to cluster {its}: empty the data folders of those that shall join the other cluster"
-            ));
-        }
-        return Verdict::Ask(founded.into_iter().map(|(address, _)| address.clone()).collect());
+    let founded: Vec<_> = founded.collect();
+    if !founded.is_empty() {
+        return choose(incarnation, &founded);
     }
     if !is_new {
         return Verdict::Wait("no member of the cluster answers".to_owned());
@@ -274,6 +283,34 @@ fn judge(
         return Verdict::Wait("cluster.bootstrap is off on this node, the first of cluster.join".to_owned());
     }
     Verdict::Found(members)
+}
+
+/// Chooses the cluster to ask among the nodes that belong to one (JOIN-4).
+fn choose(incarnation: &str, founded: &[(&str, &pb::IdentifyResponse)]) -> Verdict {
+    let lineages: Vec<_> = founded.iter().map(|(_, answer)| Lineage::of(answer)).collect();
+    let mut clusters = BTreeMap::<&str, Vec<String>>::new();
+    for ((address, _), lineage) in founded.iter().zip(&lineages) {
+        // A node that has just joined does not know the lineage of its cluster yet, so any member speaks for all.
+        let mut members = lineages.iter().filter(|member| member.cluster == lineage.cluster);
+        if !members.any(|member| lineages.iter().any(|other| other.replaces(member))) {
+            clusters.entry(&lineage.cluster).or_default().push((*address).to_owned());
+        }
+    }
+    let own = founded.iter().find(|(_, answer)| answer.incarnation == incarnation);
+    let is_own = |cluster: &str| own.is_some_and(|(_, own)| own.cluster_id == cluster);
+    let mut clusters: Vec<_> = clusters.into_iter().collect();
+    clusters.sort_by_key(|(_, addresses)| std::cmp::Reverse(addresses.len()));
+    match &clusters[..] {
+        [] => Verdict::Wait("the nodes do not agree on the origin of their clusters yet".to_owned()),
+        [(_, addresses)] => Verdict::Ask(addresses.clone()),
+        [(cluster, most), (_, fewer), ..] if is_own(cluster) && most.len() > fewer.len() => {
+            Verdict::Ask(most.clone())
+        }
+        [(cluster, first), (its, other), ..] => Verdict::Undecided(format!(
+            "{} belongs to cluster {cluster}, and {} to cluster {its}: empty the data folders of those that shall join the other cluster",
+            first[0], other[0]
+        )),
+    }
 }
 
 /// Takes the steps that nodes ask for, one after the other (MEMBER-5).
@@ -358,7 +395,10 @@ mod tests {
     }
 
     fn waits(verdict: &Verdict, why: &str) {
-        assert!(matches!(verdict, Verdict::Wait(reason) if reason.contains(why)), "{verdict:?}");
+        assert!(
+            matches!(verdict, Verdict::Wait(reason) | Verdict::Undecided(reason) if reason.contains(why)),
+            "{verdict:?}"
+        );
     }
 
     #[test]
@@ -395,6 +435,30 @@ mod tests {
         }
         let verdict = judge(&config("b:1"), "life-b:1", false, &two_clusters);
         waits(&verdict, "a:1 belongs to cluster of a:1, and b:1 to cluster of b:1");
+    }
+
+    /// The verdict of the node at `own`, where the nodes of `JOIN` are of these clusters.
+    fn among(own: &str, clusters: [(&str, Option<(&str, i64)>); 3]) -> Verdict {
+        let answers = JOIN.into_iter().zip(clusters).map(|(address, (cluster, restored))| {
+            let answer = super::super::rivals::tests::answer(cluster, restored);
+            (address.to_owned(), Some(pb::IdentifyResponse { incarnation: address.to_owned(), ..answer }))
+        });
+        judge(&config(own), own, false, &answers.collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn join_4_one_stray_node_stops_only_itself() {
+        let one_stray = [("stray", None), ("good", None), ("good", None)];
+        assert_eq!(among("b:1", one_stray), Verdict::Ask(vec!["b:1".into(), "c:1".into()]));
+        assert!(matches!(among("a:1", one_stray), Verdict::Undecided(_)));
+    }
+
+    #[test]
+    fn join_4_the_nodes_of_a_replaced_cluster_do_not_count() {
+        let restored = ("new", Some(("old", 10)));
+        let ask = Verdict::Ask(vec!["a:1".into()]);
+        assert_eq!(among("a:1", [restored, ("old", None), ("old", None)]), ask);
+        assert_eq!(among("b:1", [restored, ("", None), ("old", None)]), ask);
     }
 
     #[test]

@@ -22,6 +22,7 @@ use tokio::time::Instant;
 use super::config::RaftConfig;
 use super::fault::{Fault, Faults};
 use super::joining::Belongs;
+use super::rivals::Rivals;
 use super::silence::{self, Answers, Changes, Heard, SilentMembers};
 use super::types::{Raft, TypeConfig};
 use super::{Member, NodeId};
@@ -58,6 +59,7 @@ pub(super) struct LeadershipWatch {
     pub(super) heard: Heard,
     pub(super) answers: Answers,
     pub(super) belongs: Belongs,
+    pub(super) rivals: Rivals,
     pub(super) published: watch::Sender<Leadership>,
 }
 
@@ -182,6 +184,10 @@ impl LeadershipWatch {
     }
 
     async fn judge(&self, seen: Seen) -> Leadership {
+        // RIVAL-1.
+        if self.rivals.stands_down() {
+            return Leadership::Follower { leader: None };
+        }
         if !seen.leads {
             let leader = seen.leader.filter(|(id, _)| *id != self.config.node_id);
             return Leadership::Follower { leader };

@@ -23,6 +23,7 @@ use super::network::Network;
 use super::pulse::Pulse;
 use super::removal::RemovalWatch;
 use super::replica::{BARRIERS_WAITING_MAX, Inner, Replica};
+use super::rivals::Rivals;
 use super::service::{Peer, PeerParts, PeerService};
 use super::silence::{Answers, Heard};
 use super::types::Raft;
@@ -144,6 +145,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
     let (proposals, of_callers) = mpsc::channel(proposer::WAITING_MAX);
     let answers = Answers::default();
     let belongs = Belongs::from_the_start(&config);
+    let rivals = Rivals::new(identity.clone(), shared.clone());
     let inner = Arc::new(Inner {
         raft: raft.clone(),
         config: config.clone(),
@@ -156,6 +158,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
         answers: answers.clone(),
         faults: faults.clone(),
         belongs: belongs.clone(),
+        rivals: rivals.clone(),
         own_proposals,
         proposals,
         barriers,
@@ -180,6 +183,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
         leadership: inner.leadership.clone(),
         faults: faults.clone(),
         belongs: belongs.clone(),
+        rivals: rivals.clone(),
     };
     let bootstrap =
         Bootstrap { config: config.clone(), identity, raft: raft.clone(), network, faults: faults.clone() };
@@ -187,7 +191,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
     let checkpointer = Checkpointer { raft: raft.clone(), config: config.clone(), shared, checkpoints, log };
     let by_itself = !config.join.is_empty();
     let pulse = Pulse { raft: raft.clone(), config: config.clone(), heard: heard.clone() };
-    let watch = LeadershipWatch { raft, config, faults, heard, answers, belongs, published };
+    let watch = LeadershipWatch { raft, config, faults, heard, answers, belongs, rivals, published };
 
     // Most tasks end when the node stops. The pulse and the watch end with the core, the watch to report why it ended.
     let mut running = JoinSet::new();

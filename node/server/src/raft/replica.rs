@@ -26,6 +26,7 @@ use super::log::RaftLog;
 use super::machine::Shared;
 use super::network::Network;
 use super::proposer::{Haste, WAITING_MAX, Waiting};
+use super::rivals::{Lineage, Rivals};
 use super::silence::Answers;
 use super::status::{self, RaftStatus};
 use super::types::{LogId, Raft, TypeConfig};
@@ -62,6 +63,7 @@ pub(super) struct Inner {
     pub(super) answers: Answers,
     pub(super) faults: Faults,
     pub(super) belongs: Belongs,
+    pub(super) rivals: Rivals,
     /// The queue of the leader's own proposals (PROPOSE-3).
     pub(super) own_proposals: mpsc::Sender<Waiting>,
     pub(super) proposals: mpsc::Sender<Waiting>,
@@ -251,6 +253,10 @@ impl Replica {
         if self.inner.has_stopped() {
             return Err(ProposeError::Stopped);
         }
+        // RIVAL-1. The published leadership follows only a moment later.
+        if self.inner.rivals.stands_down() {
+            return Err(ProposeError::NoLeader);
+        }
         Ok(encoded)
     }
 
@@ -390,6 +396,7 @@ impl Replica {
         let read = async |(node, address): (u64, String)| {
             let asked_at = Instant::now();
             let answer = inner.network.identify(&address, timeout).await.ok();
+            let answer = answer.inspect(|answer| inner.rivals.note(&address, answer));
             let answer = answer.filter(|answer| answer.node_id == node);
             let round_trip = asked_at.elapsed();
             inner.answers.note(node, answer.as_ref().map(|_| round_trip));
@@ -415,6 +422,16 @@ impl Replica {
     /// the leader has said that it votes.
     pub fn belongs(&self) -> bool {
         self.inner.belongs.get()
+    }
+
+    /// The place of this node's cluster in its line of restores.
+    pub fn lineage(&self) -> Lineage {
+        Lineage::own(&self.inner.identity, &self.inner.shared)
+    }
+
+    /// The reason why this node stands down for a second cluster, and every change of it.
+    pub fn standing_down(&self) -> watch::Receiver<Option<String>> {
+        self.inner.rivals.reason()
     }
 
     /// The fault that ended this node's part in the cluster, if there was one.

@@ -22,6 +22,7 @@ use super::joining::{self, Asking};
 use super::log::RaftLog;
 use super::machine::Shared;
 use super::network::MESSAGE_BYTES_MAX;
+use super::rivals::Lineage;
 use super::silence::Heard;
 use super::snapshot::{SnapshotData, SnapshotFile, TemporaryPath};
 use super::types::{Membership, Raft, Snapshot, SnapshotMeta};
@@ -209,7 +210,10 @@ impl RaftService for Peer {
         let cluster = self.parts.identity.cluster();
         let own = self.parts.config.initial_members.get(&self.parts.config.node_id).cloned();
         let (api_address, peer_address) = own.map(|own| (own.api, own.peer)).unwrap_or_default();
+        let lineage = Lineage::own(&self.parts.identity, &self.parts.shared);
         Ok(Response::new(pb::IdentifyResponse {
+            origin_cluster_id: lineage.origin,
+            restored_unix_ms: lineage.restored_at.map(|at| at.0),
             initialized: has_log || cluster.is_some(),
             cluster_id: cluster.unwrap_or_default(),
             node_id: self.parts.identity.node,

@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 /// Advice for data that is lost on this node. An older copy lacks votes and acknowledged entries, and
 /// nothing would show that.
-pub const LOST_DATA_ADVICE: &str = "put the data folder back as it was when the node stopped, never an older copy; if \
-     it is gone for good, see \"A lost or damaged disk\" in docs/operations.md";
+pub const LOST_DATA_ADVICE: &str = "if most nodes of the cluster run, empty the data folder and let this node join as a \
+     new member (with cluster.join: start it again); if the folder was only moved, put it back, but never an older \
+     copy; see \"A lost or damaged disk\" in docs/operations.md";
 
 /// The reason why a store cannot be opened, read or written.
 #[derive(Debug, thiserror::Error)]

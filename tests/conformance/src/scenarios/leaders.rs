@@ -16,6 +16,21 @@ pub(super) async fn leadership_moves(stage: &mut Stage) -> Result<(), Breach> {
     goes_on(stage, id).await
 }
 
+pub(super) async fn replaced_cluster(stage: &mut Stage) -> Result<(), Breach> {
+    const RESTORED_UNIX_MS: i64 = 1_795_000_000_000;
+    stage.manners.restored_unix_ms = RESTORED_UNIX_MS;
+    stage.new_leader().await?;
+    stage.fence().await?;
+    stage.manners.restored_unix_ms = 0;
+    stage.hang_up();
+    stage.next_stream().await?;
+    let (streams, expected) = (stage.book.streams, "the executor leaves the former cluster without a credit");
+    stage.until("DIAL-6", expected, |book| book.credits > 0 || book.streams > streams).await?;
+    check("DIAL-6", stage.book.credits == 0, expected, "it asks for offers")?;
+    stage.manners.restored_unix_ms = RESTORED_UNIX_MS;
+    stage.fence().await
+}
+
 pub(super) async fn newer_leader(stage: &mut Stage) -> Result<(), Breach> {
     let id = stage.running("wait").await?;
     let streams = stage.book.streams;

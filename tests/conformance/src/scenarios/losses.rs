@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use belfry_proto::v1 as pb;
-use pb::completion::Result::Succeeded;
+use pb::completion::Result::{NotStarted, Succeeded};
 use tokio::time::Instant;
 
 use crate::book::{AttemptId, words};
@@ -25,6 +25,20 @@ pub(super) async fn begin_answer_lost(stage: &mut Stage) -> Result<(), Breach> {
     stage.until("BEGIN-3", expected, |book| book.of(id).asked > asked).await?;
     stage.reported(id, Succeeded).await?;
     stage.fence().await
+}
+
+pub(super) async fn lease_lost_unheard(stage: &mut Stage) -> Result<(), Breach> {
+    stage.manners.begins = Answers::Lost;
+    let grant = stage.grant("succeed", "never");
+    let id = stage.offer(grant).await?;
+    stage.until("GRANT-1", "the executor asks to begin", |book| book.of(id).asked > 0).await?;
+    stage.manners.begins = Answers::Given;
+    stage.answer_as_lost(id);
+    let expected = "a lease that was lost before its answer is reported as NOT_STARTED";
+    stage.until("BEGIN-5", expected, |book| book.of(id).report().is_some()).await?;
+    let (began, report) = (stage.book.of(id).began, stage.book.of(id).report().map(pb::Completion::result));
+    let happened = format!("{report:?}, and its code has started {began} times");
+    check("BEGIN-5", began == 0 && report == Some(NotStarted), expected, happened)
 }
 
 pub(super) async fn begin_refused(stage: &mut Stage) -> Result<(), Breach> {

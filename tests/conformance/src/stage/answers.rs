@@ -21,7 +21,10 @@ impl Stage {
         self.silent_ticks = 0;
         let keep_alive_ms = u32::try_from(millis(self.manners.keep_alive)).unwrap_or(u32::MAX);
         let (term, attempt_max_ms) = (self.book.streams.into(), millis(ATTEMPT_MAX));
-        self.say(Reply::Welcome(pb::Welcome { keep_alive_ms, term, attempt_max_ms }));
+        let (origin_cluster_id, restored_unix_ms) = ("judge".to_owned(), self.manners.restored_unix_ms);
+        let welcome =
+            pb::Welcome { keep_alive_ms, term, attempt_max_ms, origin_cluster_id, restored_unix_ms };
+        self.say(Reply::Welcome(welcome));
         Ok(())
     }
 
@@ -87,7 +90,7 @@ impl Stage {
             if let Some(id) = id.filter(|_| self.manners.begins == Answers::Given) {
                 self.book.answered(id);
             }
-            replies.push(pb::BeginReply { run_id: begin.run_id, fencing_token });
+            replies.push(pb::BeginReply { run_id: begin.run_id, fencing_token, lost_fencing_token: 0 });
         }
         if self.manners.begins != Answers::Lost {
             self.say(Reply::BeginReplies(pb::BeginReplies { replies }));

@@ -57,6 +57,8 @@ pub(crate) struct Manners {
     pub(crate) answers_keep_alives: bool,
     /// Holds for streams that begin from now on.
     pub(crate) keep_alive: Duration,
+    /// The time of the restore that made the cluster, for streams that begin from now on.
+    pub(crate) restored_unix_ms: i64,
 }
 
 const POLITE: Manners = Manners {
@@ -64,6 +66,7 @@ const POLITE: Manners = Manners {
     completions: Answers::Given,
     answers_keep_alives: true,
     keep_alive: Duration::from_secs(1),
+    restored_unix_ms: 0,
 };
 
 pub(crate) struct Stage {
@@ -293,7 +296,15 @@ impl Stage {
     pub(crate) fn answer(&mut self, id: AttemptId) {
         let fencing_token = self.book.lease(id);
         self.book.answered(id);
-        let replies = vec![pb::BeginReply { run_id: id.run, fencing_token }];
+        let replies = vec![pb::BeginReply { run_id: id.run, fencing_token, lost_fencing_token: 0 }];
+        self.say(Reply::BeginReplies(pb::BeginReplies { replies }));
+    }
+
+    /// Answers a Begin whose lease was lost meanwhile.
+    pub(crate) fn answer_as_lost(&mut self, id: AttemptId) {
+        let lost_fencing_token = self.book.lease(id);
+        self.book.answered(id);
+        let replies = vec![pb::BeginReply { run_id: id.run, fencing_token: 0, lost_fencing_token }];
         self.say(Reply::BeginReplies(pb::BeginReplies { replies }));
     }
 

@@ -60,6 +60,8 @@ struct Session {
     outbound: mpsc::Sender<pb::ExecutorMessage>,
     inbound: Streaming<pb::ExecutorReply>,
     keep_alive: Duration,
+    /// The origin of its cluster, and the time of its restore.
+    cluster: (String, i64),
 }
 
 /// Ends the process when the judge is gone: stdin ends then.
@@ -91,16 +93,18 @@ async fn main() {
     let (mut session, mut dials) = (None, 0);
     let mut dialling = Box::pin(dial(nodes[0].clone(), executor.hello(), Duration::ZERO));
     let (mut keep_alive_at, mut silent) = (Instant::now(), 0);
+    let mut served = (String::new(), 0);
     while !(executor.draining && executor.held.is_empty()) {
         tokio::select! {
             dialled = &mut dialling, if session.is_none() => match dialled {
-                Ok(opened) => {
+                Ok(opened) if executor.breaks("DIAL-6") || !is_replaced(&opened.cluster, &served) => {
+                    served.clone_from(&opened.cluster);
                     (dials, silent, keep_alive_at) = (0, 0, Instant::now() + opened.keep_alive);
                     executor.welcomed(opened.outbound.clone());
                     session = Some(opened);
                 }
                 Err(_) if executor.breaks("DIAL-1") => return,
-                Err(_) => {
+                Ok(_) | Err(_) => {
                     dials += 1;
                     let wait = Duration::from_millis(50 << (dials / nodes.len()).min(6));
                     dialling = Box::pin(dial(nodes[dials % nodes.len()].clone(), executor.hello(), wait));
@@ -145,6 +149,10 @@ async fn main() {
     }
 }
 
+fn is_replaced((origin, restored): &(String, i64), served: &(String, i64)) -> bool {
+    *restored < served.1 && (origin.is_empty() || *origin == served.0)
+}
+
 async fn next_of(session: &mut Option<Session>) -> Option<pb::ExecutorReply> {
     match session {
         Some(session) => session.inbound.message().await.ok().flatten(),
@@ -166,7 +174,8 @@ async fn dial(node: String, hello: pb::Hello, wait: Duration) -> Result<Session,
         match inbound.message().await?.and_then(|reply| reply.message) {
             Some(Reply::Welcome(welcome)) => {
                 let keep_alive = Duration::from_millis(welcome.keep_alive_ms.into());
-                Ok(Session { outbound, inbound, keep_alive })
+                let cluster = (welcome.origin_cluster_id, welcome.restored_unix_ms);
+                Ok(Session { outbound, inbound, keep_alive, cluster })
             }
             other => Err(Status::unavailable(format!("no welcome: {other:?}"))),
         }
@@ -291,7 +300,8 @@ impl Executor {
     }
 
     fn answered(&mut self, reply: &pb::BeginReply) {
-        let pb::BeginReply { run_id, fencing_token } = *reply;
+        let (run_id, is_lost) = (reply.run_id, reply.lost_fencing_token != 0);
+        let fencing_token = if is_lost { reply.lost_fencing_token } else { reply.fencing_token };
         let Some(Held::Asked { grant, asked_at, cancelled }) = self.held.get(&run_id) else { return };
         let is_late = asked_at.elapsed() >= Duration::from_millis(grant.lease_duration_ms);
         let (grant, is_cancelled) = (grant.clone(), *cancelled == Some(fencing_token));
@@ -300,6 +310,7 @@ impl Executor {
             return;
         }
         let unstarted = match () {
+            () if is_lost && !self.breaks("BEGIN-5") => Some(Ending::NotStarted),
             () if is_cancelled => Some(Ending::Cancelled),
             () if self.draining || (is_late && !self.breaks("BEGIN-4")) => Some(Ending::NotStarted),
             () => None,

@@ -8,7 +8,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use belfry_sdk::pb;
-use belfry_server::offline::{self, Missed, OfflineError, RestoreOptions, Restored, Summary};
+use belfry_server::offline::{
+    self, Missed, OfflineError, RestoreOptions, Restored, RestoredAccount, Summary,
+};
 use belfry_timing::{TimeZone, format_time, parse_time};
 use clap::{Args, Subcommand};
 use serde::Serialize;
@@ -70,6 +72,9 @@ pub(crate) struct RestoreArgs {
     /// nothing after the snapshot.
     #[arg(long)]
     catch_up: bool,
+    /// Revoke all tokens of accounts. Without it, tokens that were revoked after the snapshot are valid again.
+    #[arg(long)]
+    drop_tokens: bool,
 }
 
 /// The content of a snapshot, as a document.
@@ -240,8 +245,10 @@ fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
         api: args.api.clone(),
         peer: args.peer.clone(),
         missed,
+        drop_tokens: args.drop_tokens,
     };
-    let Restored { cluster_id, summary, skip_until, tally } = offline::restore(&args.file, &options)?;
+    let Restored { cluster_id, summary, skip_until, tally, accounts } =
+        offline::restore(&args.file, &options)?;
     let document = serde_json::json!({
         "cluster_id": cluster_id,
         "node_id": args.node_id,
@@ -251,9 +258,11 @@ fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
         "not_run": tally.not_run,
         "running": tally.running,
         "paused_backfills": tally.paused_backfills,
+        "accounts": accounts,
+        "dropped_tokens": tally.dropped_tokens,
     });
     context.printer.one(&document, &cluster_id, |printer| {
-        printer.facts(vec![
+        let mut facts = vec![
             ("Cluster", cluster_id.as_str().into()),
             (
                 "Restored from",
@@ -274,12 +283,36 @@ fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
                     .map_or("nothing".to_owned(), |at| format!("instants up to {}", format_time(at.0)))
                     .into(),
             ),
-        ])
+        ];
+        facts.extend(accounts.iter().map(|account| ("Account", valid_again(account).into())));
+        facts.extend(args.drop_tokens.then(|| ("Dropped tokens", tally.dropped_tokens.to_string().into())));
+        printer.facts(facts)
     })?;
+    if !accounts.is_empty() {
+        let tokens = match args.drop_tokens {
+            true => "No account has a token: make new ones with `belfry account token NAME`",
+            false => "Revoked tokens are valid again, too: --drop-tokens revokes all",
+        };
+        prose(&format!(
+            "warning: these accounts have the rights that they had in the snapshot, even if they were deleted or \
+             changed later: check `belfry account list`. {tokens}"
+        ));
+    }
     prose(&format!(
-        "start node {} on {}, then let others in with `belfry cluster add`",
+        "start node {} on {}, then the other nodes with empty data folders. With cluster.join they join by \
+         themselves; with cluster.members add them with `belfry cluster add`",
         args.node_id,
         args.data.display()
     ));
     Ok(())
+}
+
+/// An account with the ways to act as it.
+fn valid_again(account: &RestoredAccount) -> String {
+    let admin = if account.admin { " (administrator)" } else { "" };
+    let tokens = account.tokens.iter().map(|id| format!("token {id}"));
+    let ways: Vec<_> =
+        tokens.chain(account.login.iter().map(|issuer| format!("login by {issuer}"))).collect();
+    let ways = if ways.is_empty() { "no token".to_owned() } else { ways.join(", ") };
+    format!("{}{admin}: {ways}", account.name)
 }

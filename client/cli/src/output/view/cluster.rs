@@ -176,9 +176,14 @@ impl ClusterView {
     /// The distance of its clock from the median of all.
     fn clock(&self, node: &pb::NodeStatus) -> Cell {
         let Some(ahead) = node.clock_ahead_ms else { return "-".into() };
-        let is_out = self.clock_offset_max_ms > 0 && ahead.unsigned_abs() > self.clock_offset_max_ms;
+        let is_out =
+            |ahead: &i64| self.clock_offset_max_ms > 0 && ahead.unsigned_abs() > self.clock_offset_max_ms;
+        let known = self.nodes.iter().filter_map(|node| node.clock_ahead_ms);
+        let later = known.clone().filter(|ahead| *ahead > 0 && is_out(ahead)).count();
+        let verdict =
+            if 2 * later == known.count() { "no majority says which is right" } else { "must not lead" };
         let text = format!("{ahead:+} ms");
-        if is_out { Cell::new(text + ", must not lead", Tone::Bad) } else { text.into() }
+        if is_out(&ahead) { Cell::new(format!("{text}, {verdict}"), Tone::Bad) } else { text.into() }
     }
 
     fn where_executors_are_known(&self) -> String {
@@ -282,8 +287,12 @@ mod tests {
         let screen = ClusterView::from(status.clone()).screen(&printer);
         assert!(screen.contains("-3 ms") && !screen.contains("must not lead"), "{screen}");
         status.nodes[0].clock_ahead_ms = Some(501);
-        let screen = ClusterView::from(status).screen(&printer);
+        let screen = ClusterView::from(status.clone()).screen(&printer);
         assert!(screen.contains("+501 ms, must not lead"), "{screen}");
+        status.nodes.truncate(1);
+        status.nodes.push(pb::NodeStatus { clock_ahead_ms: Some(0), ..Default::default() });
+        let screen = ClusterView::from(status).screen(&printer);
+        assert!(screen.contains("+501 ms, no majority says which is right"), "{screen}");
     }
 
     #[test]

@@ -56,6 +56,29 @@ async fn tries_the_next_node_when_one_is_gone() {
 }
 
 #[tokio::test]
+async fn leaves_a_cluster_that_a_restore_has_replaced() {
+    let mut leader = FakeLeader::start().await;
+    let _subject = Subject::start(&leader);
+    for (origin, restored_unix_ms, is_served) in [
+        ("a", 0, true),
+        ("a", 20, true),
+        ("a", 0, false),
+        ("a", 10, false),
+        ("", 0, false),
+        ("a", 20, true),
+        ("b", 0, true),
+        ("", 0, true),
+    ] {
+        let mut session = leader.session().await;
+        let welcome =
+            pb::Welcome { origin_cluster_id: origin.into(), restored_unix_ms, ..Default::default() };
+        session.say(Reply::Welcome(welcome)).await;
+        let has_credit = matches!(session.hear().await, Some(Message::Credits(_)));
+        assert_eq!(has_credit, is_served, "origin {origin:?}, restored at {restored_unix_ms}");
+    }
+}
+
+#[tokio::test]
 async fn gives_up_when_the_cluster_refuses_it() {
     let leader = FakeLeader::start().await;
     leader.refuse_next(Status::permission_denied("pool batch is not yours"));
@@ -84,8 +107,11 @@ async fn a_storm_of_short_runs_is_carried_in_batches() {
                 granted = upto;
             }
             Message::Begins(begins) => {
-                let leased =
-                    |begin: pb::Begin| pb::BeginReply { run_id: begin.run_id, fencing_token: begin.run_id };
+                let leased = |begin: pb::Begin| pb::BeginReply {
+                    run_id: begin.run_id,
+                    fencing_token: begin.run_id,
+                    lost_fencing_token: 0,
+                };
                 let replies = begins.begins.into_iter().map(leased).collect();
                 session.say(Reply::BeginReplies(pb::BeginReplies { replies })).await;
             }

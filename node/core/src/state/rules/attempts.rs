@@ -43,7 +43,11 @@ impl Step<'_> {
             };
         }
         if !self.state.ready.contains(&begin.run) || run.attempt.next() != begin.attempt {
-            return BeginResult::Refused;
+            // The request alone settles nothing: it may be a late copy of one whose answer started the code.
+            let is_lost =
+                self.state.knows_level_7() && run.state.is_unknown() && run.attempt == begin.attempt;
+            let lost = run.state.lease().filter(|lease| is_lost && lease.executor == *executor);
+            return lost.map_or(BeginResult::Refused, |lease| BeginResult::Lost { token: lease.token });
         }
         let schedule = &self.state.slots[&run.schedule].schedule;
         let definition = schedule.definition_of(run.generation);

@@ -27,7 +27,7 @@ use crate::state::State;
 use crate::state::step::Step;
 
 pub use merges::{Merges, Standing};
-pub use restoration::{COUNTER_GAP, Restoration, RestoreTally};
+pub use restoration::{COUNTER_GAP, Restoration, Restore, RestoreTally, counter_after_restore};
 pub use triggers::MANUAL_WAITING_MAX;
 
 /// The actor recorded for automatic changes.

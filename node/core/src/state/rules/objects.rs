@@ -81,7 +81,7 @@ impl Step<'_> {
         Ok(Outcome::Object(Box::new(object)))
     }
 
-    fn remove_object(&mut self, name: &ObjectName) {
+    pub(super) fn remove_object(&mut self, name: &ObjectName) {
         let Some(id) = self.state.object_ids.remove(name) else { return };
         self.state.objects.remove(&id);
         if let ObjectName::Token(_, hash) = name {

@@ -8,27 +8,59 @@
 //!   instants.
 //! - RESTORE-2: rows that were RUNNING stay so, because their executors may still report. If none does within
 //!   the lease, the policy for unknown outcomes decides.
-//! - RESTORE-3: tokens and handles of runs jump so far that the former cluster cannot have handed them out.
+//! - RESTORE-3: tokens and handles of runs jump to the time of the restore. So no former cluster can have handed
+//!   them out, not even one that was restored from the same snapshot.
 //! - RESTORE-4: backfills are paused, because the former cluster may have gone on with them.
 //! - RESTORE-5: the feature level rises, so that only nodes that know these rules take part.
+//! - RESTORE-6: the state names its origin and the time of its restore. So nodes and executors can tell which of two
+//!   clusters replaces the other.
+
+use arcstr::ArcStr;
 
 use crate::backfill::{BackfillState, BackfillVerb};
 use crate::ids::{BackfillId, LogPosition, UnixMillis};
+use crate::object::ObjectName;
 use crate::run::{Reason, Run, RunEvent, RunState, Verdict};
 use crate::state::State;
 use crate::state::rules::BELFRY;
 use crate::state::step::Step;
 
-/// Jump of the counters. A cluster that begins a million runs a second needs eleven days for as many, and
-/// JSON numbers have room for nine thousand restores.
+/// Least value of the counters of a restored cluster, in every release. A cluster that begins a million runs a
+/// second needs eleven days for as many.
 pub const COUNTER_GAP: u64 = 1_000_000_000_000;
 
-/// The first feature level that knows restored states.
-const LEVEL: u32 = 3;
+/// The first feature level that knows the origin of a restored state.
+const LEVEL: u32 = 7;
+
+/// The value at which a counter goes on after a restore at `now` (RESTORE-3): the microseconds since the epoch.
+///
+/// No cluster counts a million a second, so no counter overtakes the clock. The values stay below 2^53, where
+/// JSON numbers end, until the year 2255.
+pub fn counter_after_restore(counter: u64, now: UnixMillis) -> u64 {
+    let millis = u64::try_from(now.0).unwrap_or(0);
+    match millis.saturating_mul(1000) {
+        micros if micros > counter.max(COUNTER_GAP) => micros,
+        // The clock is wrong, or was wrong at an earlier restore. A later try still jumps further.
+        _ => counter.saturating_add(COUNTER_GAP).saturating_add(millis),
+    }
+}
+
+/// The restore that made a cluster (RESTORE-6).
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Restore {
+    /// The id of the first cluster in this line of restores.
+    pub origin: ArcStr,
+    /// The time of the restore. It is later than that of the cluster which the snapshot is from.
+    pub at: UnixMillis,
+}
 
 /// The terms on which a state begins anew.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Restoration {
+    /// The id of the cluster that the snapshot is from.
+    pub former_cluster: ArcStr,
+    /// True if all tokens of accounts are revoked.
+    pub drop_tokens: bool,
     /// Begin of the log of the new cluster. The revisions of the restored state stay below it.
     pub at: LogPosition,
     /// The current time.
@@ -47,30 +79,51 @@ pub struct RestoreTally {
     pub running: u64,
     /// Backfills that wait for an operator.
     pub paused_backfills: u64,
+    /// Tokens of accounts that were revoked.
+    pub dropped_tokens: u64,
 }
 
 impl State {
     /// Turns a state that was read from a snapshot into that of a new cluster.
     pub fn begin_anew(&mut self, restoration: &Restoration) -> RestoreTally {
-        let Restoration { at, now, skip_until } = *restoration;
+        let Restoration { ref former_cluster, drop_tokens, at, now, skip_until } = *restoration;
         let totals = self.totals_mut();
-        totals.feature_level = totals.feature_level.max(LEVEL);
-        totals.next_token = totals.next_token.saturating_add(COUNTER_GAP);
-        totals.next_run = totals.next_run.saturating_add(COUNTER_GAP);
+        totals.next_token = counter_after_restore(totals.next_token, now);
+        totals.next_run = counter_after_restore(totals.next_run, now);
         totals.restored_until = skip_until;
+        totals.restore = Some(match totals.restore.take() {
+            Some(Restore { origin, at }) => Restore { origin, at: now.max(UnixMillis(at.0 + 1)) },
+            None => Restore { origin: former_cluster.clone(), at: now },
+        });
         let running = self.runs.values().filter(|run| matches!(run.state, RunState::Running(_))).count();
         let mut tally = RestoreTally { running: running as u64, ..RestoreTally::default() };
+        let mut step = Step::new(self, at, now);
+        step.raise_feature_level(LEVEL);
+        if drop_tokens {
+            tally.dropped_tokens = step.drop_tokens();
+        }
         if skip_until.is_some() {
-            let mut step = Step::new(self, at, now);
             tally.paused_backfills = step.pause_backfills();
             tally.not_run = step.end_waiting_runs();
-            step.forget_leaving();
         }
+        step.forget_leaving();
         tally
+    }
+
+    /// The restore that made this cluster, if there was one.
+    pub fn last_restore(&self) -> Option<&Restore> {
+        self.totals.restore.as_ref()
     }
 }
 
 impl Step<'_> {
+    fn drop_tokens(&mut self) -> u64 {
+        let tokens = self.state.tokens().map(|token| ObjectName::Token(token.account.clone(), token.hash));
+        let tokens: Vec<_> = tokens.collect();
+        tokens.iter().for_each(|token| self.remove_object(token));
+        tokens.len() as u64
+    }
+
     /// RESTORE-4. Comes before any run ends, because a backfill would make its next row then.
     fn pause_backfills(&mut self) -> u64 {
         let running = |id: &BackfillId| {

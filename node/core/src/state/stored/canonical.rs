@@ -65,7 +65,11 @@ impl Record {
                 .unless_default(4, totals.restored_until, |out, until| {
                     out.option(until, |out, until| out.signed(until.0))
                 })
-                .unless_default(5, totals.next_change, Canonical::number),
+                .unless_default(5, totals.next_change, Canonical::number)
+                .unless_default(6, totals.restore.as_ref(), |out, restore| {
+                    out.option(restore, |out, restore| out.text(&restore.origin).signed(restore.at.0))
+                })
+                .unless_default(7, totals.dated_at, |out, at| out.option(at, |out, at| out.signed(at.0))),
             Record::Schedule(schedule) => write_schedule(out, schedule, definitions),
             Record::Run(run) => write_run(out, run),
             Record::Report(id, report) => out

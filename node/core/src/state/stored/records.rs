@@ -161,6 +161,11 @@ pub struct Totals {
     /// The last instant that may have run in the cluster which this state was restored from. Instants up to
     /// it are not run.
     pub restored_until: Option<UnixMillis>,
+    /// The restore that made this cluster.
+    pub restore: Option<crate::state::Restore>,
+    /// The date of the last command that changed a schedule or a row. It is not the greatest date, so that it
+    /// comes back from a time at which the clocks were ahead.
+    pub dated_at: Option<UnixMillis>,
 }
 
 impl Default for Totals {
@@ -175,6 +180,8 @@ impl Default for Totals {
             next_change: 0,
             zones: ZoneData::default(),
             restored_until: None,
+            restore: None,
+            dated_at: None,
         }
     }
 }

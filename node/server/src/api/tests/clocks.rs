@@ -206,3 +206,74 @@ async fn a_node_that_is_away_and_a_wrong_clock_need_somebody() {
         clocked.node.stop(Handover::Skip).await;
     }
 }
+
+/// CLOCK-2: the schedule is created before the leader has noticed the jump, or handed over.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_clock_is_behind_makes_no_row_before_a_schedule_existed() {
+    let nodes = three().await;
+    let first = &nodes[leader(&nodes, None).await];
+    let mut cluster = ClusterServiceClient::new(first.channel.clone());
+    let mut clocks_known = async || {
+        let status = cluster.get_cluster_status(pb::GetClusterStatusRequest {}).await.unwrap().into_inner();
+        status.nodes.iter().filter(|node| node.clock_ahead_ms.is_some()).count()
+    };
+    while clocks_known().await < 3 {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    first.clock.step_ms(-7_200_000);
+    let asked_at = SystemClock.now();
+    every_second(first).await;
+    rows(first, 1).await;
+    let oldest =
+        first.node.replica().read(|state| state.runs_from(RunId::default()).map(|run| run.nominal_at).min());
+    assert!(
+        oldest >= Some(asked_at.minus(Duration::from_secs(1))),
+        "a row of {oldest:?}, asked at {asked_at:?}"
+    );
+    for clocked in nodes {
+        clocked.node.stop(Handover::Skip).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clock_6_two_clocks_that_disagree_start_no_timing_until_the_third_is_back() {
+    const NAME: &str = "namespaces/team/schedules/ticks";
+    let nodes = three().await;
+    let first = &nodes[leader(&nodes, None).await];
+    first.node.upgraded().await;
+    let created_at = SystemClock.now();
+    every_hour(first).await;
+    let mut sites = Vec::new();
+    for Clocked { node, clock, channel, config, data } in nodes {
+        node.stop(Handover::Skip).await;
+        sites.push((clock, channel, config, data));
+    }
+    sites[0].0.step_ms(-7_200_000);
+    let start = async |(clock, channel, config, data): (Arc<ShiftedClock>, Channel, Config, TempDir)| {
+        let listeners = Listeners::bind(&config).await.unwrap();
+        let node = Node::start(&config, listeners, clock.clone()).await.unwrap();
+        Clocked { node, clock, channel, config, data }
+    };
+    let mut nodes = vec![start(sites.remove(0)).await, start(sites.remove(0)).await];
+    let leads = leader(&nodes, None).await;
+    let channel =
+        Endpoint::from_shared(format!("http://{}", nodes[leads].config.listen.api)).unwrap().connect_lazy();
+    let mut schedules = ScheduleServiceClient::new(channel);
+    let refused = schedules.create_schedule(creation("team", "new")).await.unwrap_err();
+    assert!(refused.message().contains("does not know the time"), "{refused:?}");
+    // A pause starts nothing, so it is taken. Its date is not before the log.
+    let pause = pb::PauseScheduleRequest { name: NAME.into(), reason: "clocks".into(), ..Default::default() };
+    schedules.pause_schedule(pause).await.unwrap();
+    let dated_at = nodes[leads].node.replica().read(State::dated_at);
+    assert!(dated_at >= Some(created_at), "{dated_at:?} after {created_at:?}");
+
+    nodes.push(start(sites.remove(0)).await);
+    let request = pb::CreateScheduleRequest { request_id: "once".into(), ..creation("team", "new") };
+    while let Err(refused) = schedules.create_schedule(request.clone()).await {
+        assert_eq!(refused.code(), Code::Unavailable);
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    for clocked in nodes {
+        clocked.node.stop(Handover::Skip).await;
+    }
+}
