@@ -34,6 +34,7 @@ pub mod random;
 pub mod remedies;
 pub mod selector;
 pub mod store;
+pub mod tasks;
 pub mod text_file;
 pub mod timings;
 pub mod traces;

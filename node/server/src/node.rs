@@ -4,6 +4,9 @@
 //!
 //! Stop: not ready → hand leadership over → end sessions and stop accepting → end
 //! consensus → close the stores.
+//!
+//! - NODE-1 a task of the node that ends before the node stops is a fault: the process ends and names the task. The
+//!   tasks of a reign and of `liveness` are started again instead.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -11,6 +14,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use belfry_core::{FEATURE_LEVEL, State};
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use tokio::net::TcpListener;
@@ -31,6 +35,7 @@ use crate::raft::{self, Addresses, Fault, Leadership, NodeId, RaftConfig, Replic
 use crate::store::{
     DataFolder, FolderError, Identity, Offload, SledCheckpoint, StoreError, WalLog, WalOptions,
 };
+use crate::tasks::Owner;
 use crate::timings::Timings;
 use crate::traces::{HeadersError, Traces};
 use crate::transport::{Accepted, Dialer, Incoming, Secured, nodes};
@@ -236,7 +241,8 @@ pub struct Node {
     serving: CancellationToken,
     /// Ends the service for peers, which is needed until leadership is handed over.
     peering: CancellationToken,
-    tasks: JoinSet<&'static str>,
+    tasks: JoinSet<()>,
+    owner: Owner,
     /// The threads of the API, as long as the node lives.
     _callers: Option<OwnRuntime>,
 }
@@ -270,10 +276,10 @@ impl Node {
             };
             let mut node = Self::assemble(&config, environment).await?;
             if let Some(address) = open_at {
-                node.tasks.spawn(named("reminder", remind_of_key(address, node.peering.clone())));
+                node.tasks.spawn(node.owner.task("reminder", remind_of_key(address, node.peering.clone())));
             }
             if let Some(file) = key_file {
-                node.tasks.spawn(named("key file", file.follow(node.peering.clone())));
+                node.tasks.spawn(node.owner.task("key file", file.follow(node.peering.clone())));
             }
             Ok(node)
         })
@@ -311,26 +317,27 @@ impl Node {
             totals: totals.clone(),
         };
         let guard = Guard::new(keyring.clone(), replica.clone(), clock.clone());
-        let ready = Arc::new(admin::Readiness::new(replica.clone()));
+        let ready = Arc::new(admin::Readiness::new(replica.clone(), leader.watchdog()));
         let (serving, peering) = (CancellationToken::new(), CancellationToken::new());
-        let mut tasks = JoinSet::new();
+        let (mut tasks, owner) = (JoinSet::new(), owner(replica.clone(), serving.clone()));
 
         let peers = nodes(peer, keyring.clone());
         let peers = peer_server(started.service, peers, peering.clone());
-        tasks.spawn(named("peer service", peers));
+        tasks.spawn(owner.task("peer service", peers));
         let alone = !config.joins() && config.members().len() == 1;
         let clock_guard = ClockGuard { replica: replica.clone(), clock: clock.clone(), alone };
         // The guard runs to the end: a node that stops needs a good clock until it
         // has handed leadership over.
-        tasks.spawn(named("clock guard", clock_guard.run(peering.clone())));
-        tasks.spawn(named(
-            "leader",
-            lead(leader.clone(), clock.clone(), replica.leadership(), serving.clone()),
-        ));
-        let live = liveness::run(live, webhooks, config.liveness.clone(), serving.clone());
-        tasks.spawn(named("liveness", live));
+        tasks.spawn(owner.task("clock guard", clock_guard.run(peering.clone())));
+        tasks.spawn(
+            owner.task("leader", lead(leader.clone(), clock.clone(), replica.leadership(), serving.clone())),
+        );
+        let (watchdog, watched) = (leader.watchdog(), replica.clone());
+        tasks.spawn(owner.task("watchdog", until(&serving, async move { watchdog.run(watched).await })));
+        let live = liveness::run(live, webhooks, config.liveness.clone(), Owner::restarting());
+        tasks.spawn(until(&serving, live));
         if let Some(exporter) = exporter {
-            tasks.spawn(named("traces", exporter.run(peering.clone())));
+            tasks.spawn(owner.task("traces", exporter.run(peering.clone())));
         }
         let parts = api::ApiParts {
             replica: replica.clone(),
@@ -363,10 +370,10 @@ impl Node {
             // A watch keeps its turn if another request stands behind it, so there is one for each connection.
             let max = web::CONNECTIONS_MAX;
             let incoming = Incoming::limited(listener, max, "the web listener", max);
-            tasks.spawn_on(named("web", web.run(incoming, serving.clone())), &runtime);
+            tasks.spawn_on(owner.task("web", web.run(incoming, serving.clone())), &runtime);
         }
         let served = server.run(api, runtimes, serving.clone());
-        tasks.spawn_on(named("client API", served), &runtime);
+        tasks.spawn_on(owner.task("client API", served), &runtime);
         if let Some(listener) = admin {
             let parts = admin::AdminParts {
                 ready: ready.clone(),
@@ -378,9 +385,9 @@ impl Node {
                 data: (&config.node.data).into(),
                 rows_max: config.retention.rows_max,
             };
-            tasks.spawn(named("admin HTTP", admin::serve(listener, parts, peering.clone())));
+            tasks.spawn(owner.task("admin HTTP", admin::serve(listener, parts, peering.clone())));
         }
-        Ok(Self { replica, ready, serving, peering, tasks, _callers: callers })
+        Ok(Self { replica, ready, serving, peering, tasks, owner, _callers: callers })
     }
 
     /// The node's replica.
@@ -524,10 +531,20 @@ async fn lead(
     }
 }
 
-async fn named(name: &'static str, task: impl Future<Output = ()>) -> &'static str {
-    task.await;
-    tracing::debug!(name, "ended");
-    name
+/// Ends the node when a task ends before the node stops (NODE-1).
+fn owner(replica: Replica, serving: CancellationToken) -> Owner {
+    Owner::new(move |ended| {
+        if !serving.is_cancelled() {
+            replica.fail(Fault::Task(ended));
+        }
+    })
+}
+
+fn until(
+    stop: &CancellationToken,
+    task: impl Future<Output = ()> + Send + 'static,
+) -> BoxFuture<'static, ()> {
+    stop.clone().run_until_cancelled_owned(task).map(drop).boxed()
 }
 
 fn server() -> tonic::transport::Server {

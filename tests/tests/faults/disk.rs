@@ -289,3 +289,30 @@ fn copy(from: &Path, to: &Path) {
     let status = std::process::Command::new("cp").arg("-a").args([from, to]).status().unwrap();
     assert!(status.success());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_that_comes_back_from_an_older_copy_ends_and_says_why() {
+    // Only the leader that got the acknowledgements can know, so no busy moment may replace it.
+    let mut cluster =
+        Cluster::start(3, "[raft]\nelection_min_ms = 20000\nelection_max_ms = 30000").await.unwrap();
+    let leader = cluster.wait_for_leader().await.unwrap();
+    let follower = leader % 3 + 1;
+    let (data, copy) = (cluster.data(follower), cluster.folder().join("copy"));
+    cluster.settled_digests().await.unwrap();
+    cluster.stop_node(follower).await.unwrap();
+    assert!(std::process::Command::new("cp").arg("-a").args([&data, &copy]).status().unwrap().success());
+    cluster.start_node(follower).unwrap();
+    // The write needs this follower's acknowledgement.
+    cluster.stop_node(follower % 3 + 1).await.unwrap();
+    cluster.wait_until_ready(follower).await.unwrap();
+    create(&cluster.client().unwrap(), "later", "true").await.unwrap();
+    cluster.stop_node(follower).await.unwrap();
+    std::fs::remove_dir_all(&data).unwrap();
+    std::fs::rename(&copy, &data).unwrap();
+
+    cluster.start_node(follower).unwrap();
+    assert_eq!(cluster.wait_for_exit(follower).await.unwrap().code(), Some(9));
+    for id in [follower, leader] {
+        cluster.wait_for_log(id, "its data folder is an older copy").await.unwrap();
+    }
+}

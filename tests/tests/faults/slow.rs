@@ -1,8 +1,8 @@
 //! A network between the nodes that is slow, through proxies of the harness: nothing to install.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use belfry_tests::cluster::Setup;
+use belfry_tests::cluster::{PATIENCE, Setup};
 use belfry_tests::proxy::Link;
 use belfry_tests::scenario::{Carrier, Scenario};
 
@@ -34,13 +34,23 @@ async fn a_slow_network_between_the_nodes_makes_runs_late_and_nothing_else() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_idle_cluster_answers_reads_over_a_long_way() {
-    // A heartbeat has 100 ms for its round trip, and a read waits for one.
-    let link = Link { delay: Duration::from_millis(35), ..Link::FAST };
-    let cluster = Setup::new(3).link(link).start().await.unwrap();
-    cluster.wait_for_leader().await.unwrap();
-    for _ in 0..10 {
-        tokio::time::sleep(Duration::from_millis(500)).await;
-        cluster.cli(&[1, 2, 3], &["schedule", "list", "--timeout", "1s"]).await.unwrap().ok().unwrap();
+async fn an_idle_cluster_keeps_its_leader_and_answers_reads_over_a_long_way() {
+    // The round trip of 120 ms is longer than the time between two heartbeats, and a read waits for one.
+    let link = Link { delay: Duration::from_millis(60), ..Link::FAST };
+    let cluster = Setup::new(3).link(link).secured().start().await.unwrap();
+    let term =
+        async || cluster.status(cluster.wait_for_leader().await.unwrap()).await.map_or(0, |it| it.term);
+    // A busy machine may cause an election. Without late heartbeats there is one each second.
+    let start = Instant::now();
+    loop {
+        let before = term().await;
+        for _ in 0..8 {
+            tokio::time::sleep(Duration::from_millis(500)).await;
+            cluster.cli(&[1, 2, 3], &["schedule", "list"]).await.unwrap().ok().unwrap();
+        }
+        if before != 0 && term().await == before {
+            break;
+        }
+        assert!(start.elapsed() < PATIENCE, "no leader lasts\n{}", cluster.logs());
     }
 }

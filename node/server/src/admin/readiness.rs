@@ -1,10 +1,12 @@
 //! Tells whether a node should get traffic.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use thiserror::Error;
 
-use crate::raft::{Fault, Leadership, Replica, Role};
+use crate::leader::Watchdog;
+use crate::raft::{Fault, Leadership, Replica, Role, Stuck};
 
 /// Most committed entries that a node may still have to apply when it counts as caught up. A storm
 /// writes some dozens per second. A follower that restarts with fewer has applied them before its
@@ -34,6 +36,12 @@ pub enum NotReady {
     /// There is no leader, or this node does not hear of it.
     #[error("no leader is known: most nodes of the cluster must be up and reach each other")]
     NoLeader,
+    /// The node leads, and does not do a leader's work.
+    #[error("this node leads but makes no rows: it tries to hand over, and its log says more")]
+    Stalled,
+    /// The node does not store or apply the log.
+    #[error(transparent)]
+    Stuck(Stuck),
     /// The state lags behind.
     #[error("{entries} committed entries are not applied yet")]
     Behind {
@@ -46,13 +54,14 @@ pub enum NotReady {
 #[derive(Debug)]
 pub struct Readiness {
     replica: Replica,
+    watchdog: Arc<Watchdog>,
     stopping: AtomicBool,
 }
 
 impl Readiness {
     /// The readiness of this replica's node.
-    pub fn new(replica: Replica) -> Self {
-        Self { replica, stopping: AtomicBool::new(false) }
+    pub fn new(replica: Replica, watchdog: Arc<Watchdog>) -> Self {
+        Self { replica, watchdog, stopping: AtomicBool::new(false) }
     }
 
     /// Marks the node as stopping. It is not ready from now on, so traffic goes elsewhere
@@ -70,7 +79,7 @@ impl Readiness {
             return Err(NotReady::Removed);
         }
         let status = self.replica.status();
-        if status.role == Role::Stopped {
+        if status.role == Role::Stopped || self.replica.fault().is_some() {
             return Err(NotReady::Ended);
         }
         if self.replica.standing_down().borrow().is_some() {
@@ -86,9 +95,12 @@ impl Readiness {
         if !self.replica.belongs() {
             return Err(NotReady::Joining);
         }
-        match status.committed_index.saturating_sub(status.applied_index) {
+        if self.watchdog.is_stalled() {
+            return Err(NotReady::Stalled);
+        }
+        match status.committed_index.saturating_sub(status.applied_index).max(self.replica.entries_behind()) {
             entries if entries > BEHIND_MAX => Err(NotReady::Behind { entries }),
-            _ => Ok(()),
+            _ => self.replica.stuck().map_or(Ok(()), |stuck| Err(NotReady::Stuck(stuck))),
         }
     }
 }

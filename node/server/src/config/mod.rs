@@ -204,8 +204,8 @@ section! {
 }
 
 section! {
-    /// Consensus and storage. With the defaults a new leader is elected about a second after a crash. A
-    /// planned hand-over takes some 20 ms with any values.
+    /// Consensus and storage. With the defaults a new leader is elected about a second after the leader
+    /// has fallen silent. After a planned hand-over, or a crash that closes its connections, there is no such wait.
     Raft {
         /// Time between two heartbeats of the leader, in milliseconds.
         heartbeat_ms: u64 = 100,

@@ -13,6 +13,8 @@
 //!   [`Reign`] is created after that barrier and dropped at the end. It holds nothing worth
 //!   keeping: the ledger is the truth.
 //! - REIGN-2: when a reign ends, every session ends with UNAVAILABLE, so that executors dial the next leader.
+//! - REIGN-3: when one of its tasks ends, the reign ends and a new one begins. The node stays up, so that a schedule
+//!   which breaks a task on every leader can still be changed.
 
 mod backfill;
 mod commit;
@@ -33,6 +35,7 @@ mod tails;
 mod tests;
 mod ticker;
 mod upgrade;
+mod watchdog;
 mod zones;
 
 use std::sync::{Arc, Mutex, PoisonError};
@@ -50,11 +53,13 @@ use tokio_util::sync::CancellationToken;
 use crate::clock::SharedClock;
 use crate::metrics::Metrics;
 use crate::raft::{Haste, Leadership, Replica};
+use crate::tasks::{Owner, RESTART_AFTER};
 use crate::timings::Timings;
 use crate::traces::Traces;
 
 pub use session::ExecutorSessions;
 pub(crate) use tails::{NotAsked, Question, Tails};
+pub use watchdog::Watchdog;
 
 /// Limits of the leader's work.
 #[derive(Clone, Debug)]
@@ -99,6 +104,8 @@ pub struct Leader {
     traces: Traces,
     limits: LeaderLimits,
     reign: watch::Sender<Option<Arc<Reign>>>,
+    owner: Owner,
+    watchdog: Arc<Watchdog>,
 }
 
 /// One term of leadership, as sessions see it.
@@ -172,7 +179,13 @@ impl Leader {
         traces: Traces,
         limits: LeaderLimits,
     ) -> Arc<Self> {
-        Arc::new(Self { replica, clock, timings, metrics, traces, limits, reign: watch::Sender::default() })
+        let (reign, owner, watchdog) = (watch::Sender::default(), Owner::restarting(), Arc::default());
+        Arc::new(Self { replica, clock, timings, metrics, traces, limits, reign, owner, watchdog })
+    }
+
+    /// The watchdog of this leader's work. The node runs it, so that it outlives a reign that hangs.
+    pub fn watchdog(&self) -> Arc<Watchdog> {
+        self.watchdog.clone()
     }
 
     /// Runs a reign whenever this node leads, until `stop`.
@@ -210,20 +223,22 @@ impl Leader {
         }
         let (reign, mut tasks) = self.begin_reign(term);
         self.reign.send_replace(Some(reign.clone()));
-        tokio::select! {
-            _ = leadership.wait_for(|now| !still(now)) => {}
-            () = stop.cancelled() => {}
-            ended = tasks.join_next() => {
-                // Tasks run until the reign ends. An earlier end is a bug: end the reign,
-                // and `run` starts all tasks again.
-                tracing::error!(?ended, "a task of the leader ended by itself");
-            }
-        }
+        let task_ended = tokio::select! {
+            biased;
+            _ = leadership.wait_for(|now| !still(now)) => false,
+            () = stop.cancelled() => false,
+            _ = tasks.join_next() => true,
+        };
         self.reign.send_replace(None);
         reign.ended.cancel();
         self.replica.effects().stop();
         tasks.shutdown().await;
         self.metrics.clear_leader_gauges();
+        if task_ended {
+            // REIGN-3.
+            self.watchdog.note_task_ended();
+            tokio::time::sleep(RESTART_AFTER).await;
+        }
     }
 
     fn begin_reign(&self, term: u64) -> (Arc<Reign>, JoinSet<()>) {
@@ -246,16 +261,18 @@ impl Leader {
         let mut tasks = JoinSet::new();
         // Collect effects before the dispatch loop scans the ready runs, so that no run falls in between.
         self.replica.effects().start();
-        tasks.spawn(dispatch_loop::run(shared.clone(), events_in, executors.clone()));
-        tasks.spawn(commit::run_begins(shared.clone(), begins_in, events.clone()));
-        tasks.spawn(commit::run_completions(shared.clone(), completions_in, events.clone()));
-        tasks.spawn(ticker::run(shared.clone()));
-        tasks.spawn(expiry::run(shared.clone()));
-        tasks.spawn(housekeeping::run(shared.clone()));
-        tasks.spawn(upgrade::run(shared.clone()));
-        tasks.spawn(members::run(shared.clone()));
-        tasks.spawn(backfill::run(shared.clone()));
-        tasks.spawn(zones::run(shared.clone()));
+        let owner = &self.owner;
+        tasks.spawn(owner.task("dispatch", dispatch_loop::run(shared.clone(), events_in, executors.clone())));
+        tasks.spawn(owner.task("begins", commit::run_begins(shared.clone(), begins_in, events.clone())));
+        let completed = commit::run_completions(shared.clone(), completions_in, events.clone());
+        tasks.spawn(owner.task("completions", completed));
+        tasks.spawn(owner.task("ticker", ticker::run(shared.clone(), self.watchdog.clone())));
+        tasks.spawn(owner.task("expiry", expiry::run(shared.clone())));
+        tasks.spawn(owner.task("housekeeping", housekeeping::run(shared.clone())));
+        tasks.spawn(owner.task("upgrade", upgrade::run(shared.clone())));
+        tasks.spawn(owner.task("members", members::run(shared.clone())));
+        tasks.spawn(owner.task("backfills", backfill::run(shared.clone())));
+        tasks.spawn(owner.task("zones", zones::run(shared.clone())));
         let ended = CancellationToken::new();
         (
             Arc::new(Reign {

@@ -4,6 +4,7 @@
 //! executor delays no other: when its outbox is full, its stream ends, and it dials again with
 //! a list of the runs that it holds.
 
+use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError};
@@ -15,7 +16,7 @@ use belfry_core::run::{AttemptResult, OutputFile, Report};
 use belfry_core::{AttemptNo, FencingToken, RunId, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::executor_service_server::ExecutorService;
-use futures_util::{Stream, StreamExt};
+use futures_util::{FutureExt as _, Stream, StreamExt};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
@@ -340,7 +341,8 @@ async fn serve(
         }
     };
     tokio::select! {
-        () = work => {}
+        // After a panic the session ends like any other, and the executor dials again.
+        _ = AssertUnwindSafe(work).catch_unwind() => {}
         () = cut_off => {}
         () = ended.cancelled() => {}
     }

@@ -11,7 +11,7 @@ use belfry_core::command::{Action, Command, Fire, FireGroup, Freeze, Outcome, Re
 use belfry_core::{Definition, DrawnId, Generation, Revision, ScheduleId, State, UnixMillis};
 use bytes::Bytes;
 
-use super::{Shared, pace};
+use super::{Shared, Watchdog, pace};
 use crate::names;
 use crate::timings::{Calendars, TimingFault, Timings, spread_for};
 
@@ -60,7 +60,7 @@ struct StaleSchedule {
 }
 
 /// Proposes fires until the reign ends.
-pub(super) async fn run(shared: Arc<Shared>) {
+pub(super) async fn run(shared: Arc<Shared>, watchdog: Arc<Watchdog>) {
     let mut applied = shared.replica.applied();
     // Each fault is logged once. The next leader tries these schedules again.
     let (mut faulty, mut told) = (Faulty::new(), 0);
@@ -78,8 +78,9 @@ pub(super) async fn run(shared: Arc<Shared>) {
         if !stale.is_empty() {
             let retimed = retime(timings, stale, now, &mut faulty);
             let command = Command { now, request: None, note: None, action: Action::Retime(retimed) };
-            if shared.propose("retime", &command).await.is_none() {
-                tokio::time::sleep(RETRY_AFTER).await;
+            match shared.propose("retime", &command).await {
+                Some(_) => watchdog.note_round(),
+                None => tokio::time::sleep(RETRY_AFTER).await,
             }
             continue;
         }
@@ -89,7 +90,9 @@ pub(super) async fn run(shared: Arc<Shared>) {
             let pace = pace::FIRES.begin();
             let size = due.len();
             let groups = compute(timings, due, now, batch_max, &mut faulty);
-            if !groups.is_empty() && !propose(&shared, now, groups).await {
+            if groups.is_empty() || propose(&shared, now, groups).await {
+                watchdog.note_round();
+            } else {
                 // Leadership is ending, or the disk is slow. The instants stay due.
                 tokio::time::sleep(RETRY_AFTER).await;
             }
@@ -102,6 +105,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
             }
             continue;
         }
+        watchdog.note_round();
         let sleep = next.map_or(SLEEP_MAX, |next| next.since(now).min(SLEEP_MAX));
         tokio::select! {
             () = tokio::time::sleep(sleep) => {}

@@ -31,12 +31,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
-use tokio_util::sync::CancellationToken;
 
 use self::board::Transition;
 use crate::clock::SharedClock;
 use crate::metrics::Metrics;
 use crate::raft::{Leadership, Replica};
+use crate::tasks::{Owner, RESTART_AFTER};
 
 /// Pause between two slices of a round. With 2048 schedules each, 100 000 schedules are judged in
 /// 2.5 seconds, and a million in 25.
@@ -78,19 +78,25 @@ impl Parts {
     }
 }
 
-/// Judges schedules, and sends events and pings, until `stop`.
-pub async fn run(parts: Parts, webhooks: Webhooks, config: crate::config::Liveness, stop: CancellationToken) {
-    let (told, transitions) = mpsc::channel(TRANSITIONS_MAX);
-    let parts = Arc::new(parts);
-    let work = async {
-        tokio::join!(
-            sweep(parts.clone(), told),
-            webhooks.run(parts.clone(), transitions),
-            ping::run(parts.clone(), config),
-        )
-    };
-    // Nothing needs saving: a new leader finds all of it out by itself.
-    stop.run_until_cancelled(Box::pin(work)).await;
+/// Judges schedules, and sends events and pings. After a panic it begins anew (LIVE-2).
+///
+/// It may be dropped at any time: a new leader finds everything out by itself.
+pub(crate) async fn run(parts: Parts, webhooks: Webhooks, config: crate::config::Liveness, owner: Owner) {
+    let (parts, webhooks) = (Arc::new(parts), Arc::new(webhooks));
+    loop {
+        let (parts, webhooks, config, of_deliveries) =
+            (parts.clone(), webhooks.clone(), config.clone(), owner.clone());
+        let work = async move {
+            let (told, transitions) = mpsc::channel(TRANSITIONS_MAX);
+            tokio::join!(
+                sweep(parts.clone(), told),
+                webhooks.run(parts.clone(), transitions, &of_deliveries),
+                ping::run(parts.clone(), config),
+            );
+        };
+        owner.task("liveness", work).await;
+        tokio::time::sleep(RESTART_AFTER).await;
+    }
 }
 
 async fn sweep(parts: Arc<Parts>, told: mpsc::Sender<Transition>) {

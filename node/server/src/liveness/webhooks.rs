@@ -22,6 +22,7 @@ use super::events::{self, Event};
 use crate::config;
 use crate::outbound;
 use crate::raft::{Change, ChangeCursor};
+use crate::tasks::{Owner, RESTART_AFTER};
 
 /// The time before its election from which a new leader repeats events.
 const LOOK_BACK: Duration = Duration::from_secs(600);
@@ -77,7 +78,12 @@ impl Webhooks {
     }
 
     /// Sends events whenever this node leads.
-    pub(super) async fn run(self, parts: Arc<Parts>, mut transitions: mpsc::Receiver<Transition>) {
+    pub(super) async fn run(
+        &self,
+        parts: Arc<Parts>,
+        mut transitions: mpsc::Receiver<Transition>,
+        owner: &Owner,
+    ) {
         let client = if self.endpoints.is_empty() { None } else { outbound::client(self.config.timeout.0) };
         let Some(client) = client else {
             // Without endpoints, empty the channel of the board: a full one would count dropped events.
@@ -91,7 +97,7 @@ impl Webhooks {
                 sleep(LOOK_EVERY).await;
                 continue;
             }
-            self.reign(&parts, &client, &mut transitions).await;
+            self.reign(&parts, &client, &mut transitions, owner).await;
         }
     }
 
@@ -102,6 +108,7 @@ impl Webhooks {
         parts: &Parts,
         client: &reqwest::Client,
         transitions: &mut mpsc::Receiver<Transition>,
+        owner: &Owner,
     ) {
         let mut queues = Vec::new();
         let mut deliveries = tokio::task::JoinSet::new();
@@ -115,7 +122,7 @@ impl Webhooks {
                 retry_for: self.config.retry_for.0,
                 metrics: parts.metrics.clone(),
             };
-            deliveries.spawn(delivery.run(arriving));
+            deliveries.spawn(owner.task("webhook delivery", delivery.run(arriving)));
             let places = Arc::new(Semaphore::new(self.config.queue_max));
             queues.push(Queue { endpoint, places, queue });
         }
@@ -138,6 +145,8 @@ impl Webhooks {
             tokio::select! {
                 Some(transition) = transitions.recv() => teller.tell(events::of_transition(&transition)),
                 () = sleep(rest) => {}
+                // Begin anew, as the next leader would.
+                Some(_) = deliveries.join_next() => return sleep(RESTART_AFTER).await,
             }
         }
         deliveries.shutdown().await;

@@ -79,7 +79,7 @@ pub enum ConfigError {
 }
 
 impl RaftConfig {
-    /// The defaults. A dead leader is replaced within about a second.
+    /// The defaults. A leader that falls silent is replaced within about a second.
     pub fn new(
         node_id: NodeId,
         initial_members: BTreeMap<NodeId, Addresses>,
@@ -145,7 +145,11 @@ impl RaftConfig {
         let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let config = openraft::Config {
             cluster_name: self.cluster_name.clone(),
-            heartbeat_interval: ms(self.heartbeat_interval),
+            // openraft gives a heartbeat up after this time, so it limits the round trip between nodes. The pulse sends
+            // heartbeats at their real interval (PULSE-1).
+            heartbeat_interval: ms(self.election_timeout_min)
+                .saturating_sub(1)
+                .max(ms(self.heartbeat_interval)),
             election_timeout_min: ms(self.election_timeout_min),
             election_timeout_max: ms(self.election_timeout_max),
             // This must cover sending, verifying and installing the last part of a snapshot.

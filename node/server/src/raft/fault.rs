@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
 
 use crate::store::LOST_DATA_ADVICE;
+use crate::tasks::Ended;
 
 /// The reason why this node cannot go on.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -20,6 +21,23 @@ pub enum Fault {
         "consensus stopped unexpectedly: {0}; this is a defect of the program, start the node again and report it"
     )]
     Consensus(String),
+    /// A task that the node needs has ended, which is a defect of the program.
+    #[error("{0}; this is a defect of the program, start the node again and report it")]
+    Task(Ended),
+    /// The folder is an older copy: acknowledged data was lost.
+    #[error(
+        "the log of node {node} ends at entry {last}, but it has acknowledged entry {acknowledged}: its data folder is \
+         an older copy, so it must not vote again under this id; empty the folder and replace the node, see \"A lost or \
+         damaged disk\" in docs/operations.md"
+    )]
+    Reverted {
+        /// This node.
+        node: u64,
+        /// The last index that it has acknowledged to the leader.
+        acknowledged: u64,
+        /// The last index that it has.
+        last: u64,
+    },
     /// The folder is new but the cluster remembers this node: acknowledged data was lost.
     #[error(
         "this node's data folder is new (incarnation {found}), but the cluster knows node {node} as incarnation \

@@ -4,7 +4,7 @@
 //!   and after everything committed before is applied here. So the leader's own work sees all
 //!   that came before, and can write.
 //! - LEAD-2 `Leader` is taken back when the term ends, when the node stops, and when no quorum has answered
-//!   for so long that another leader may exist.
+//!   for the time of a lease.
 //! - LEAD-3 a follower names a leader only while it hears from it (SILENCE-1). Otherwise it would forward
 //!   calls to a leader that is out of reach, and a node that is cut off would seem ready.
 
@@ -15,11 +15,12 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::Fatal;
-use openraft::{Instant as _, ReadPolicy, ServerState};
+use openraft::{Instant as _, ServerState};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::config::RaftConfig;
+use super::confirmations::Confirmations;
 use super::fault::{Fault, Faults};
 use super::joining::Belongs;
 use super::rivals::Rivals;
@@ -58,6 +59,7 @@ pub(super) struct LeadershipWatch {
     pub(super) faults: Faults,
     pub(super) heard: Heard,
     pub(super) answers: Answers,
+    pub(super) confirmations: Confirmations,
     pub(super) belongs: Belongs,
     pub(super) rivals: Rivals,
     pub(super) published: watch::Sender<Leadership>,
@@ -207,7 +209,7 @@ impl LeadershipWatch {
     }
 
     async fn barrier(&self) -> bool {
-        let barrier = self.raft.ensure_linearizable(ReadPolicy::ReadIndex);
+        let barrier = self.confirmations.barrier(&self.raft);
         matches!(tokio::time::timeout(self.config.election_timeout_max, barrier).await, Ok(Ok(_)))
     }
 
@@ -249,10 +251,9 @@ impl LeadershipWatch {
         say_who_is_back(&changes);
     }
 
-    /// The time until no quorum has answered for so long that another leader may exist. `None` if that is so now.
+    /// The time until no quorum has answered for the time of a lease. `None` if that is so now.
     fn lease_left(&self) -> Option<Duration> {
-        let acked = self.raft.data_metrics().borrow_watched().last_quorum_acked?;
-        self.config.election_timeout_max.checked_sub(acked.into_inner().elapsed())
+        self.config.election_timeout_max.checked_sub(self.confirmations.confirmed_at(&self.raft)?.elapsed())
     }
 }
 

@@ -37,6 +37,8 @@ pub(super) struct RaftLog {
     port: Arc<dyn LogPort>,
     sync_latency: Arc<LatencyHistogram>,
     appended_bytes: Arc<AtomicU64>,
+    appends: Arc<AtomicU64>,
+    durable_appends: Arc<AtomicU64>,
     sizes: Arc<Mutex<Sizes>>,
     gone: Gone,
     faults: Faults,
@@ -64,6 +66,8 @@ impl RaftLog {
             port,
             sync_latency: Arc::default(),
             appended_bytes: Arc::default(),
+            appends: Arc::default(),
+            durable_appends: Arc::default(),
             sizes: Arc::new(Mutex::new(sizes)),
             gone: Gone::default(),
             faults,
@@ -87,6 +91,16 @@ impl RaftLog {
     /// Bytes of all entries appended since the start.
     pub(super) fn appended_bytes(&self) -> u64 {
         self.appended_bytes.load(Ordering::Relaxed)
+    }
+
+    /// The number of appends since the start.
+    pub(super) fn appends(&self) -> u64 {
+        self.appends.load(Ordering::Relaxed)
+    }
+
+    /// The number of those that the disk has finished.
+    pub(super) fn durable_appends(&self) -> u64 {
+        self.durable_appends.load(Ordering::Relaxed)
     }
 
     /// The highest index whose purge leaves at least the last `keep_bytes` of entries.
@@ -195,8 +209,10 @@ impl RaftLogStorage<TypeConfig> for RaftLog {
             self.sizes().append(last.id.index, bytes);
         }
         let (latency, faults) = (self.sync_latency.clone(), self.faults.clone());
-        let asked_at = Instant::now();
+        let (asked_at, durable_appends) = (Instant::now(), self.durable_appends.clone());
+        self.appends.fetch_add(1, Ordering::Relaxed);
         let durable: Durable = Box::new(move |result| {
+            durable_appends.fetch_add(1, Ordering::Relaxed);
             latency.record(asked_at.elapsed());
             callback.io_completed(faults.watch(result));
         });

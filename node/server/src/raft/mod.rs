@@ -12,7 +12,8 @@
 //! (`checkpoint`), WRITE (`checkpointer`), SNAP (`snapshot`), BACKUP (`backup`), IDENT (`identity`), NET
 //! (`network`), BOOT (`bootstrap`), LEAD (`leadership`), MEMBER (`members`), JOIN (`joining`), REMOVAL
 //! (`removal`), PACK (`packer`), PROPOSE and GROUP (`proposer`), PULSE (`pulse`), SILENCE (`silence`), FAULT (`fault`),
-//! CHANGES (`changes`). Together with those of the store they give API-1: an acknowledged proposal survives
+//! CHANGES (`changes`), CONFIRM (`confirmations`), SUCCEED (`succession`), REVERT (`reversion`), PROGRESS
+//! (`progress`). Together with those of the store they give API-1: an acknowledged proposal survives
 //! any minority failure, `kill -9` and power loss.
 
 mod backup;
@@ -21,6 +22,7 @@ mod changes;
 mod checkpoint;
 mod checkpointer;
 mod config;
+mod confirmations;
 mod convert;
 mod effects;
 mod fault;
@@ -35,10 +37,12 @@ mod members;
 mod network;
 mod node;
 mod packer;
+mod progress;
 mod proposer;
 mod pulse;
 mod removal;
 mod replica;
+mod reversion;
 mod rivals;
 mod runtime;
 mod saving;
@@ -47,6 +51,7 @@ mod silence;
 mod snapshot;
 mod standing;
 mod status;
+mod succession;
 #[cfg(test)]
 mod tests;
 mod types;
@@ -63,6 +68,7 @@ pub use latency::{LATENCY_BOUNDS_US, LatencyCounts, LatencyHistogram};
 pub use leadership::Leadership;
 pub use members::{Candidate, Intent, MemberReport, MembershipError, Step};
 pub use node::{RaftNode, StartError, Stores, start};
+pub use progress::Stuck;
 pub use proposer::Haste;
 pub use replica::{Prepared, ProposeError, Replica, TOGETHER_MAX, TransferError};
 pub use rivals::Lineage;

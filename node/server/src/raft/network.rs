@@ -7,11 +7,12 @@
 //! - NET-4 a stream that reaches purged entries ends with an error (LOG-4), because
 //!   the peer needs a snapshot.
 //! - NET-5 a request that only tells how far the log is committed waits a moment for entries, which tell it too.
+//! - NET-6 each answer is recorded with the sending of its own request (CONFIRM-1).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io::Read as _;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -25,8 +26,8 @@ use openraft::network::{
     Backoff, NetBackoff, NetSnapshot, NetStreamAppend, NetTransferLeader, NetVote, RPCOption,
 };
 use openraft::raft::{
-    AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderError, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, StreamAppendError, StreamAppendResult, TransferLeaderError,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{AnyError, OptionalSend, RaftNetworkFactory};
 use tokio::time::{Instant, timeout_at};
@@ -35,9 +36,11 @@ use tonic::{Code, Request, Status};
 
 use super::Member;
 use super::config::RaftConfig;
+use super::confirmations::{Confirmations, Sent};
 use super::convert::{self, MalformedMessage};
 use super::identity::Identity;
 use super::log::Gone;
+use super::reversion::Acknowledged;
 use super::snapshot::{SnapshotData, SnapshotFile};
 use super::standing::Standing;
 use super::types::{RpcError, Snapshot, TypeConfig, Vote};
@@ -84,6 +87,7 @@ pub(super) struct Network {
     identity: Arc<Identity>,
     offload: Offload,
     gone: Gone,
+    pub(super) confirmations: Confirmations,
     /// A sorted map drops its connections in the same order each time, so that simulations repeat.
     channels: Arc<Mutex<BTreeMap<(Lane, String), Channel>>>,
     /// The last refusal of each member. It is logged once, not with every heartbeat.
@@ -97,7 +101,15 @@ impl Network {
         offload: Offload,
         gone: Gone,
     ) -> Self {
-        Self { config, identity, offload, gone, channels: Arc::default(), refusals: Arc::default() }
+        Self {
+            config,
+            identity,
+            offload,
+            gone,
+            confirmations: Confirmations::default(),
+            channels: Arc::default(),
+            refusals: Arc::default(),
+        }
     }
 
     fn connection(&self, lane: Lane, target: u64, member: &Member) -> Connection {
@@ -113,6 +125,8 @@ impl Network {
             offload: self.offload.clone(),
             // A heartbeat carries no entries.
             gone: if lane == Lane::Log { self.gone.clone() } else { Gone::default() },
+            confirmations: self.confirmations.clone(),
+            acknowledged: Arc::default(),
             refusals: self.refusals.clone(),
             client: channel.ok().map(client),
             lane,
@@ -210,6 +224,9 @@ pub(super) struct Connection {
     identity: Arc<Identity>,
     offload: Offload,
     gone: Gone,
+    confirmations: Confirmations,
+    /// The last index that the member has acknowledged on this lane.
+    acknowledged: Arc<AtomicU64>,
     refusals: Arc<Mutex<BTreeMap<u64, String>>>,
     /// `None` if the address of the member is not valid.
     client: Option<RaftServiceClient<Channel>>,
@@ -244,6 +261,10 @@ impl Connection {
         heartbeat: AppendEntriesRequest<TypeConfig>,
         setup: Duration,
     ) -> Result<StreamAppendResult<TypeConfig>, RpcError> {
+        let leader = heartbeat.vote.leader_id;
+        let sent = self.confirmations.sending(leader);
+        // A heartbeat begins where the member's log is known to match.
+        let acknowledged = Acknowledged { leader, index: heartbeat.prev_log_id.map_or(0, |id| id.index) };
         let heartbeat = convert::append_request_to_wire(heartbeat);
         let known = match self.standing.take() {
             Some(standing) => standing.ask(heartbeat.clone()).await.ok().flatten(),
@@ -252,7 +273,8 @@ impl Connection {
         let answered = match known {
             Some(answered) => answered,
             None => {
-                let (call, error_of) = (self.request(()), self.error_of());
+                let (mut call, error_of) = (self.request(()), self.error_of());
+                acknowledged.write(call.metadata_mut());
                 let standing = tokio::time::timeout(setup, Standing::open(self.client()?, call, heartbeat))
                     .await
                     .map_err(|_| not_accepted())?
@@ -263,7 +285,24 @@ impl Connection {
         };
         let (standing, answer) = answered;
         self.standing = Some(standing);
-        convert::append_result(answer).map_err(malformed)
+        let answer = convert::append_result(answer).map_err(malformed)?;
+        self.recorder()(sent, &answer);
+        Ok(answer)
+    }
+
+    /// Records what an answer shows (NET-6).
+    fn recorder(&self) -> impl Fn(Sent, &StreamAppendResult<TypeConfig>) + Send + 'static {
+        let (target, confirmations) = (self.target, self.confirmations.clone());
+        let acknowledged = self.acknowledged.clone();
+        move |sent, answer| match answer {
+            Ok(matched) => {
+                acknowledged.fetch_max(matched.map_or(0, |id| id.index), Ordering::Relaxed);
+                confirmations.note(target, sent);
+            }
+            // The member accepts the leader, and lacks the entry before the request.
+            Err(StreamAppendError::Conflict(_)) => confirmations.note(target, sent),
+            Err(StreamAppendError::HigherVote(_)) => {}
+        }
     }
 
     fn error_of(&self) -> impl Fn(Status) -> RpcError + Send + 'static {
@@ -326,18 +365,36 @@ impl NetStreamAppend<TypeConfig> for Connection {
                 let answer = self.beat(first, setup).await?;
                 return Ok(Box::pin(stream::iter([Ok(answer)])) as BoxStream<'s, _>);
             }
+            let leader = first.vote.leader_id;
             let purged = Arc::new(AtomicBool::new(false));
             let input = stream::iter([first]).chain(with_commits(input));
             let input = until_purged(input, self.gone.clone(), purged.clone());
-            let input = input.map(convert::append_request_to_wire);
-            let request = self.request(input);
-            let error_of = self.error_of();
+            // Flow control limits the requests that have no answer yet.
+            let unanswered = Arc::new(Mutex::new(VecDeque::new()));
+            let (sending, confirmations) = (unanswered.clone(), self.confirmations.clone());
+            let input = input.map(move |request| {
+                sending
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .push_back(confirmations.sending(leader));
+                convert::append_request_to_wire(request)
+            });
+            let mut request = self.request(input);
+            Acknowledged { leader, index: self.acknowledged.load(Ordering::Relaxed) }
+                .write(request.metadata_mut());
+            let (error_of, record) = (self.error_of(), self.recorder());
             let response = tokio::time::timeout(setup, self.client()?.append(request))
                 .await
                 .map_err(|_| not_accepted())?
                 .map_err(&error_of)?;
             let output = response.into_inner().map(move |item| {
-                item.map_err(&error_of).and_then(|item| convert::append_result(item).map_err(malformed))
+                let answer = convert::append_result(item.map_err(&error_of)?).map_err(malformed)?;
+                let sent = unanswered.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
+                record(
+                    sent.ok_or_else(|| network_error("the member answered more than it was asked"))?,
+                    &answer,
+                );
+                Ok(answer)
             });
             let target = self.target;
             let end = stream::once(async move {

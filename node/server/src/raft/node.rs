@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
+use futures_util::FutureExt as _;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -12,7 +13,7 @@ use super::checkpoint::Checkpoints;
 use super::checkpointer::Checkpointer;
 use super::config::{ConfigError, RaftConfig};
 use super::convert;
-use super::fault::Faults;
+use super::fault::{Fault, Faults};
 use super::identity::{Identity, IdentityPort};
 use super::joining::{self, Belongs, Joining};
 use super::leadership::{Leadership, LeadershipWatch};
@@ -20,15 +21,18 @@ use super::loading::NoThread;
 use super::log::RaftLog;
 use super::machine::{Machine, Shared};
 use super::network::Network;
+use super::progress::Progress;
 use super::pulse::Pulse;
 use super::removal::RemovalWatch;
 use super::replica::{BARRIERS_WAITING_MAX, Inner, Replica};
 use super::rivals::Rivals;
 use super::service::{Peer, PeerParts, PeerService};
 use super::silence::{Answers, Heard};
+use super::succession::Succession;
 use super::types::Raft;
 use super::{packer, proposer};
 use crate::store::{CheckpointPort, LOST_DATA_ADVICE, LogPort, Offload, StoreError};
+use crate::tasks::Owner;
 
 /// The durable data of a node.
 #[derive(Clone)]
@@ -85,7 +89,9 @@ pub enum StartError {
     #[error(transparent)]
     Mismatch(io::Error),
     /// The log cannot be replayed from the checkpoint on.
-    #[error("the log cannot be replayed: {0}")]
+    #[error(
+        "the log cannot be replayed: {0}; if the data folder is damaged or an older copy, see \"A lost or damaged disk\" in docs/operations.md"
+    )]
     Log(String),
 }
 
@@ -136,6 +142,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
         checkpoints: checkpoints.clone(),
         identity: identity.clone(),
         heard: heard.clone(),
+        faults: faults.clone(),
         asking,
         stopping: stopping.clone(),
     });
@@ -146,6 +153,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
     let answers = Answers::default();
     let belongs = Belongs::from_the_start(&config);
     let rivals = Rivals::new(identity.clone(), shared.clone());
+    let progress = Progress::new(log.clone(), shared.clone(), heard.clone());
     let inner = Arc::new(Inner {
         raft: raft.clone(),
         config: config.clone(),
@@ -156,6 +164,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
         network: network.clone(),
         leadership,
         answers: answers.clone(),
+        progress: progress.clone(),
         faults: faults.clone(),
         belongs: belongs.clone(),
         rivals: rivals.clone(),
@@ -185,41 +194,71 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
         belongs: belongs.clone(),
         rivals: rivals.clone(),
     };
+    let succession = Succession {
+        raft: raft.clone(),
+        config: config.clone(),
+        network: network.clone(),
+        heard: heard.clone(),
+    };
+    let confirmations = network.confirmations.clone();
     let bootstrap =
         Bootstrap { config: config.clone(), identity, raft: raft.clone(), network, faults: faults.clone() };
     let packer = packer::run(shared.clone());
     let checkpointer = Checkpointer { raft: raft.clone(), config: config.clone(), shared, checkpoints, log };
     let by_itself = !config.join.is_empty();
     let pulse = Pulse { raft: raft.clone(), config: config.clone(), heard: heard.clone() };
-    let watch = LeadershipWatch { raft, config, faults, heard, answers, belongs, rivals, published };
+    let owner = owner(faults.clone(), stopping.clone());
+    let watch =
+        LeadershipWatch { raft, config, faults, heard, answers, confirmations, belongs, rivals, published };
 
-    // Most tasks end when the node stops. The pulse and the watch end with the core, the watch to report why it ended.
-    let mut running = JoinSet::new();
-    if by_itself {
-        // JOIN-3: before this node belongs to the cluster, a membership without it is no removal.
-        let joining = async {
+    let replica = Replica { inner: inner.clone() };
+    let membership = async move {
+        if by_itself {
+            // JOIN-3: before this node belongs to the cluster, a membership without it is no removal.
             joining.run().await;
             removal.run().await;
-        };
-        running.spawn(until(stopping.clone(), Box::pin(joining)));
-    } else {
-        running.spawn(until(stopping.clone(), Box::pin(bootstrap.run())));
-        running.spawn(until(stopping.clone(), Box::pin(removal.run())));
+        } else {
+            tokio::join!(bootstrap.run(), removal.run());
+        }
+    };
+    // The queue of requests closes with the service for peers, whose owner notices that.
+    let admission = joining::serve(replica.clone(), asked_to_join).then(|()| std::future::pending());
+    let tasks = [
+        ("membership", membership.boxed()),
+        ("admission", admission.boxed()),
+        ("checkpointer", checkpointer.run().boxed()),
+        ("packer", packer.boxed()),
+        ("proposer", proposer::run(inner.raft.clone(), of_leader, of_callers).boxed()),
+        ("barriers", inner.clone().serve_barriers(asked).boxed()),
+        ("pulse", pulse.run().boxed()),
+        ("succession", succession.run().boxed()),
+        ("progress", progress.run().boxed()),
+    ];
+    let mut running = JoinSet::new();
+    for (name, task) in tasks {
+        let task = owner.task(name, unless_core_ended(inner.raft.clone(), task));
+        // The task is dropped at its next await. None of them holds data that a restart would miss.
+        running.spawn(stopping.clone().run_until_cancelled_owned(task).map(drop));
     }
-    let replica = Replica { inner: inner.clone() };
-    running.spawn(until(stopping.clone(), Box::pin(joining::serve(replica.clone(), asked_to_join))));
-    running.spawn(until(stopping.clone(), Box::pin(checkpointer.run())));
-    running.spawn(until(stopping.clone(), Box::pin(packer)));
-    running
-        .spawn(until(stopping.clone(), Box::pin(proposer::run(inner.raft.clone(), of_leader, of_callers))));
-    running.spawn(until(stopping, Box::pin(inner.clone().serve_barriers(asked))));
-    running.spawn(Box::pin(pulse.run()));
-    running.spawn(Box::pin(watch.run()));
+    // The watch ends with the core, and reports why that ended.
+    running.spawn(owner.task("leadership", watch.run()));
     *inner.running.lock().await = running;
     Ok(RaftNode { replica, service })
 }
 
-async fn until(stop: CancellationToken, run: impl Future<Output = ()> + Send) {
-    // The task is dropped at its next await. None of them holds data that a restart would miss.
-    stop.run_until_cancelled(run).await;
+/// Ends the node when a task ends before the node stops.
+fn owner(faults: Faults, stopping: CancellationToken) -> Owner {
+    Owner::new(move |ended| {
+        if !stopping.is_cancelled() {
+            faults.raise(Fault::Task(ended));
+        }
+    })
+}
+
+/// Runs a task. If it returns because openraft's core has ended, the watch of leadership reports the better cause.
+async fn unless_core_ended(raft: Raft, task: impl Future<Output = ()>) {
+    task.await;
+    if raft.with_raft_state(|_| ()).await.is_err() {
+        std::future::pending().await
+    }
 }

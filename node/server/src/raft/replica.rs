@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, ForwardToLeader, LinearizableReadError, RaftError};
-use openraft::{ReadPolicy, metrics::WaitError};
+use openraft::metrics::WaitError;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -25,9 +25,10 @@ use super::leadership::{Leadership, best_successor};
 use super::log::RaftLog;
 use super::machine::Shared;
 use super::network::Network;
+use super::progress::{Progress, Stuck};
 use super::proposer::{Haste, WAITING_MAX, Waiting};
 use super::rivals::{Lineage, Rivals};
-use super::silence::Answers;
+use super::silence::{self, Answers};
 use super::status::{self, RaftStatus};
 use super::types::{LogId, Raft, TypeConfig};
 use super::{Member, NodeId};
@@ -61,6 +62,7 @@ pub(super) struct Inner {
     pub(super) leadership: watch::Receiver<Leadership>,
     /// Answers of the other members to this node's questions.
     pub(super) answers: Answers,
+    pub(super) progress: Progress,
     pub(super) faults: Faults,
     pub(super) belongs: Belongs,
     pub(super) rivals: Rivals,
@@ -400,6 +402,14 @@ impl Replica {
             let answer = answer.filter(|answer| answer.node_id == node);
             let round_trip = asked_at.elapsed();
             inner.answers.note(node, answer.as_ref().map(|_| round_trip));
+            if inner.answers.has_become_slow(node, silence::round_trip_max(&inner.config)) {
+                tracing::warn!(
+                    node,
+                    ?round_trip,
+                    "a member answers too slowly for a leader to last: raise raft.election_min_ms above the round \
+                     trip, and raft.election_max_ms above twice the round trip"
+                );
+            }
             let answer = answer?;
             let uncertainty = round_trip / 2;
             let wall = UnixMillis(answer.clock_unix_ms);
@@ -432,6 +442,21 @@ impl Replica {
     /// The reason why this node stands down for a second cluster, and every change of it.
     pub fn standing_down(&self) -> watch::Receiver<Option<String>> {
         self.inner.rivals.reason()
+    }
+
+    /// The number of entries that are committed and not applied here, as far as this node has heard.
+    pub fn entries_behind(&self) -> u64 {
+        self.inner.progress.behind()
+    }
+
+    /// The way in which this node does not keep up with the log, if it does not.
+    pub fn stuck(&self) -> Option<Stuck> {
+        self.inner.progress.stuck()
+    }
+
+    /// Ends this node with a fault, unless it has one already.
+    pub fn fail(&self, fault: Fault) {
+        self.inner.faults.raise(fault);
     }
 
     /// The fault that ended this node's part in the cluster, if there was one.
@@ -547,8 +572,7 @@ impl Inner {
     }
 
     async fn barrier(&self) -> Result<(), ProposeError> {
-        // A lease would be cheaper, but is not safe across restarts and jumps of the clock.
-        let barrier = self.raft.ensure_linearizable(ReadPolicy::ReadIndex);
+        let barrier = self.network.confirmations.barrier(&self.raft);
         match tokio::time::timeout(self.config.propose_timeout, barrier).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {

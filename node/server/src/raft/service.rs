@@ -17,11 +17,13 @@ use tonic::{Request, Response, Status, Streaming};
 use super::checkpoint::Checkpoints;
 use super::config::RaftConfig;
 use super::convert::{self, MalformedMessage};
+use super::fault::{Fault, Faults};
 use super::identity::Identity;
 use super::joining::{self, Asking};
 use super::log::RaftLog;
 use super::machine::Shared;
 use super::network::MESSAGE_BYTES_MAX;
+use super::reversion::Acknowledged;
 use super::rivals::Lineage;
 use super::silence::Heard;
 use super::snapshot::{SnapshotData, SnapshotFile, TemporaryPath};
@@ -42,6 +44,7 @@ pub(super) struct PeerParts {
     pub(super) checkpoints: Arc<Checkpoints>,
     pub(super) identity: Arc<Identity>,
     pub(super) heard: Heard,
+    pub(super) faults: Faults,
     pub(super) asking: mpsc::Sender<Asking>,
     pub(super) stopping: CancellationToken,
 }
@@ -79,6 +82,21 @@ impl Peer {
             return Err(stopped(STOPPING));
         }
         Ok(request.into_inner())
+    }
+
+    /// Ends this node if it has lost entries that it acknowledged (REVERT-1).
+    fn check_log(&self, acknowledged: Acknowledged) -> Result<(), Status> {
+        // The installation of a snapshot removes entries before it has applied them.
+        let is_installing = self.receiving.available_permits() == 0;
+        let (log, applied) =
+            (self.parts.log.port().state(), self.parts.shared.watch_applied().borrow().index);
+        let Some(last) = acknowledged.lost_after(&log, applied).filter(|_| !is_installing) else {
+            return Ok(());
+        };
+        let fault =
+            Fault::Reverted { node: self.parts.identity.node, acknowledged: acknowledged.index, last };
+        self.parts.faults.raise(fault.clone());
+        Err(Status::failed_precondition(fault.to_string()))
     }
 
     /// Writes the file that follows the head of a stream, and verifies it (SNAP-2).
@@ -140,17 +158,23 @@ impl RaftService for Peer {
         &self,
         request: Request<Streaming<pb::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
+        let acknowledged = Acknowledged::read(request.metadata());
         // The first item that is not readable ends the stream, because skipping it would leave a gap.
         let input = self.admit(request).await?.map(readable);
-        let heard = self.parts.heard.clone();
+        acknowledged.map_or(Ok(()), |acknowledged| self.check_log(acknowledged))?;
+        let listening = self.parts.heard.listen();
         let stopping = self.parts.stopping.clone();
         let input = input.take_while(move |item| ready(item.is_some() && !stopping.is_cancelled()));
         let input = input.filter_map(ready);
         // Record the call before openraft sees the request. A task that learns of the leader from openraft
         // then finds that the leader was heard.
-        let input = input.inspect(move |request| heard.note(request.vote.leader_id.term));
+        let input = input.inspect(move |request| {
+            listening.note(request.vote.leader_id.term, request.leader_commit.map_or(0, |id| id.index));
+        });
         let output = self.parts.raft.stream_append(Box::pin(input));
         let output = output.map(|item| item.map(convert::append_result_to_wire).map_err(stopped));
+        // openraft logs an error for each answer that is still awaited when its core stops.
+        let output = output.take_until(self.parts.stopping.clone().cancelled_owned());
         let stopping = self.parts.stopping.clone();
         let cut_off = stream::iter([STOPPING]).filter(move |_| ready(stopping.is_cancelled()));
         Ok(Response::new(Box::pin(output.chain(cut_off.map(|why| Err(stopped(why)))))))

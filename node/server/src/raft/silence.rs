@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::config::RaftConfig;
@@ -23,17 +24,60 @@ pub(super) fn bound(config: &RaftConfig) -> Duration {
     config.election_timeout_max * ELECTION_TIMEOUTS
 }
 
-/// The time of the last call from a leader. Clones share it.
+/// The calls from a leader. Clones share them.
 #[derive(Clone, Default, Debug)]
-pub(super) struct Heard(Arc<Mutex<Option<(u64, Instant)>>>);
+pub(super) struct Heard {
+    last: Arc<Mutex<Option<Call>>>,
+    stream_ended: Arc<Notify>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Call {
+    term: u64,
+    at: Instant,
+    /// The highest index that a leader has called committed.
+    committed: u64,
+}
+
+/// A stream of calls from a leader. It ends when this is dropped.
+pub(super) struct Listening(Heard);
+
+impl Listening {
+    /// Records a call, as [`Heard::note`] does.
+    pub(super) fn note(&self, term: u64, committed: u64) {
+        self.0.note(term, committed);
+    }
+}
+
+impl Drop for Listening {
+    fn drop(&mut self) {
+        self.0.stream_ended.notify_one();
+    }
+}
 
 impl Heard {
+    /// Begins a stream of calls.
+    pub(super) fn listen(&self) -> Listening {
+        Listening(self.clone())
+    }
+
     /// Records a call from the leader of `term`. The leader of an older term leads no more and is ignored.
-    pub(super) fn note(&self, term: u64) {
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if last.is_none_or(|(newest, _)| newest <= term) {
-            *last = Some((term, Instant::now()));
+    pub(super) fn note(&self, term: u64, committed: u64) {
+        let mut last = self.lock();
+        if last.is_none_or(|newest| newest.term <= term) {
+            let committed = last.map_or(0, |newest| newest.committed).max(committed);
+            *last = Some(Call { term, at: Instant::now(), committed });
         }
+    }
+
+    /// The highest index that a leader has called committed.
+    pub(super) fn committed(&self) -> u64 {
+        self.lock().map_or(0, |last| last.committed)
+    }
+
+    /// Waits until a stream of a leader has ended since the last wait.
+    pub(super) async fn stream_ended(&self) {
+        self.stream_ended.notified().await;
     }
 
     /// True if the leader of `term` called within `bound` (SILENCE-1).
@@ -43,8 +87,11 @@ impl Heard {
 
     /// The time since the last call from the leader of `term`. `None` if there was none.
     pub(super) fn ago(&self, term: u64) -> Option<Duration> {
-        let (of, at) = (*self.0.lock().unwrap_or_else(PoisonError::into_inner))?;
-        (of == term).then(|| at.elapsed())
+        self.lock().filter(|last| last.term == term).map(|last| last.at.elapsed())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Call>> {
+        self.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -58,6 +105,17 @@ struct Answer {
     last: Option<Instant>,
     /// The time from the last question to its answer. `None` if there was none.
     round_trip: Option<Duration>,
+    /// Answers in a row that took too long for a leader to last.
+    slow: u32,
+}
+
+/// Slow answers in a row that show a long way rather than a busy moment.
+const SLOW_ANSWERS_MAX: u32 = 5;
+
+/// The longest round trip with which a leader lasts. A heartbeat must be answered before the shortest election timeout,
+/// and two in a row within the lease.
+pub(super) fn round_trip_max(config: &RaftConfig) -> Duration {
+    config.election_timeout_min.min(config.election_timeout_max / 2)
 }
 
 impl Answers {
@@ -69,11 +127,20 @@ impl Answers {
     pub(super) fn note(&self, node: u64, round_trip: Option<Duration>) {
         let now = Instant::now();
         let mut all = self.lock();
-        let answer = all.entry(node).or_insert(Answer { asked_since: now, last: None, round_trip });
+        let answer = all.entry(node).or_insert(Answer { asked_since: now, last: None, round_trip, slow: 0 });
         answer.round_trip = round_trip;
         if round_trip.is_some() {
             answer.last = Some(now);
         }
+    }
+
+    /// Counts the member's last answer if it took longer than `bound`. Returns true once for each series of such answers.
+    pub(super) fn has_become_slow(&self, node: u64, bound: Duration) -> bool {
+        let mut all = self.lock();
+        let Some(answer) = all.get_mut(&node) else { return false };
+        let Some(round_trip) = answer.round_trip else { return false };
+        answer.slow = if round_trip > bound { answer.slow.saturating_add(1) } else { 0 };
+        answer.slow == SLOW_ANSWERS_MAX
     }
 
     /// The time from the last question to the answer of the member. `None` if it did not answer.
@@ -157,10 +224,10 @@ mod tests {
     fn only_the_newest_leader_is_heard() {
         let heard = Heard::default();
         assert!(!heard.within(1, Duration::MAX));
-        heard.note(1);
+        heard.note(1, 0);
         assert!(heard.within(1, Duration::MAX));
-        heard.note(2);
-        heard.note(1);
+        heard.note(2, 0);
+        heard.note(1, 0);
         assert!(heard.within(2, Duration::MAX) && !heard.within(1, Duration::MAX));
     }
 
@@ -179,6 +246,16 @@ mod tests {
         assert_eq!(answers.answers(2), Some(true), "one answer is missing");
         later(2).await;
         assert_eq!(answers.answers(2), Some(false));
+    }
+
+    #[test]
+    fn a_long_way_is_said_once_and_a_busy_moment_never() {
+        let answers = Answers::default();
+        let said = [300, 300, 1, 300, 300, 300, 300, 300, 300].map(|millis| {
+            answers.note(2, Some(Duration::from_millis(millis)));
+            answers.has_become_slow(2, Duration::from_millis(250))
+        });
+        assert_eq!(said, [false, false, false, false, false, false, false, true, false]);
     }
 
     #[test]

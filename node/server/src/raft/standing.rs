@@ -4,7 +4,7 @@
 //! - STAND-1: a question takes the stream, and gives it back with the answer. So the late answer to a heartbeat that was
 //!   given up is never taken for that to a later one.
 //! - STAND-2: the first heartbeat of a stream takes one round trip, as each later one does. openraft gives a heartbeat up
-//!   after `heartbeat_interval`, and the stream with it.
+//!   after the shortest election timeout, and the stream with it.
 
 use belfry_proto::internal as pb;
 use belfry_proto::internal::raft_service_client::RaftServiceClient;

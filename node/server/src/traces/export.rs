@@ -111,7 +111,10 @@ impl Exporter {
     pub async fn run(self, stop: CancellationToken) {
         let Self { mut arriving, mut collector } = self;
         // Without a client the queue closes, and spans are dropped and counted.
-        let Some(client) = outbound::client(TIMEOUT) else { return };
+        let Some(client) = outbound::client(TIMEOUT) else {
+            drop(arriving);
+            return stop.cancelled().await;
+        };
         let mut waiting = Vec::new();
         let go_on = async {
             while gather(&mut arriving, &mut waiting).await {

@@ -9,8 +9,8 @@ use super::*;
 use crate::config::Member;
 
 /// A node that lives, and its clock.
-struct Clocked {
-    node: Node,
+pub(super) struct Clocked {
+    pub(super) node: Node,
     clock: Arc<ShiftedClock>,
     channel: Channel,
     /// With the addresses that it was given.
@@ -19,6 +19,11 @@ struct Clocked {
 }
 
 async fn three() -> Vec<Clocked> {
+    three_by(|| {}).await
+}
+
+/// Calls `started` after the start of each node.
+pub(super) async fn three_by(mut started: impl FnMut()) -> Vec<Clocked> {
     let any = || "127.0.0.1:0".to_owned();
     let mut sites = Vec::new();
     for id in 1..=3 {
@@ -46,13 +51,14 @@ async fn three() -> Vec<Clocked> {
         let clock = Arc::new(ShiftedClock::new(Arc::new(SystemClock)));
         let node = Node::start(&config, listeners, clock.clone()).await.unwrap();
         let channel = Endpoint::from_shared(format!("http://{}", member.api)).unwrap().connect_lazy();
+        started();
         nodes.push(Clocked { node, clock, channel, config, data });
     }
     nodes
 }
 
 /// Waits for a leader other than `not`.
-async fn leader(nodes: &[Clocked], not: Option<usize>) -> usize {
+pub(super) async fn leader(nodes: &[Clocked], not: Option<usize>) -> usize {
     let candidates = nodes.iter().enumerate().filter(|(index, _)| Some(*index) != not);
     let waits = candidates.map(|(index, clocked)| {
         Box::pin(async move {
@@ -65,14 +71,14 @@ async fn leader(nodes: &[Clocked], not: Option<usize>) -> usize {
 }
 
 /// Waits until a node has made `count` rows of the schedule `ticks`.
-async fn rows(clocked: &Clocked, count: usize) {
+pub(super) async fn rows(clocked: &Clocked, count: usize) {
     let mut applied = clocked.node.replica().applied();
     while clocked.node.replica().read(State::run_count) < count {
         applied.changed().await.unwrap();
     }
 }
 
-async fn every_second(clocked: &Clocked) {
+pub(super) async fn every_second(clocked: &Clocked) {
     every(clocked, 1).await;
 }
 

@@ -21,6 +21,7 @@ mod resources;
 mod runs;
 mod schedules;
 mod tail;
+mod tasks;
 mod traces;
 mod watch;
 mod whole;

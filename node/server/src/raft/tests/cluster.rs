@@ -6,6 +6,7 @@ use std::sync::Arc;
 use belfry_core::{Command, LogPosition};
 
 use super::super::{Addresses, Leadership, NodeId, RaftConfig, Replica};
+use super::links::Links;
 use super::site::{Disk, Site};
 use super::{eventually, key, look_again_soon};
 use crate::store::MemoryCheckpoint;
@@ -14,6 +15,7 @@ pub(super) struct Cluster {
     pub(super) sites: BTreeMap<u64, Site>,
     members: BTreeMap<NodeId, Addresses>,
     tune: fn(&mut RaftConfig),
+    links: Option<Links>,
 }
 
 impl Cluster {
@@ -26,6 +28,26 @@ impl Cluster {
         disks: impl IntoIterator<Item = Disk>,
         tune: fn(&mut RaftConfig),
     ) -> Self {
+        Self::start_on(disks, tune, None).await
+    }
+
+    /// Starts nodes that reach each other through [`Links`].
+    pub(super) async fn start_linked(
+        disks: impl IntoIterator<Item = Disk>,
+        tune: fn(&mut RaftConfig),
+    ) -> Self {
+        Self::start_on(disks, tune, Some(Links::default())).await
+    }
+
+    pub(super) fn links(&self) -> &Links {
+        self.links.as_ref().expect("the cluster was started with links")
+    }
+
+    async fn start_on(
+        disks: impl IntoIterator<Item = Disk>,
+        tune: fn(&mut RaftConfig),
+        links: Option<Links>,
+    ) -> Self {
         let mut sites = BTreeMap::new();
         for (id, disk) in (1..).zip(disks) {
             sites.insert(id, Site::new(id, disk).await);
@@ -33,7 +55,7 @@ impl Cluster {
         let addresses =
             |site: &Site| Addresses { api: format!("api-{}", site.id), peer: site.address.clone() };
         let members = sites.values().map(|site| (NodeId(site.id), addresses(site))).collect();
-        let mut cluster = Self { sites, members, tune };
+        let mut cluster = Self { sites, members, tune, links };
         for id in cluster.sites.keys().copied().collect::<Vec<_>>() {
             cluster.begin(id).await;
         }
@@ -42,6 +64,10 @@ impl Cluster {
 
     pub(super) fn config(&self, id: u64) -> RaftConfig {
         let mut config = self.sites[&id].config(&self.members);
+        if let Some(links) = &self.links {
+            config.dialer =
+                links.dialer(id, self.sites.values().map(|site| (site.address.clone(), site.id)).collect());
+        }
         (self.tune)(&mut config);
         config
     }

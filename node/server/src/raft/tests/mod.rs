@@ -1,7 +1,9 @@
 //! Tests of consensus as a whole: openraft's own suite on both stores, and clusters over loopback gRPC.
 
 mod cluster;
+mod elections;
 mod faults;
+mod links;
 mod membership;
 mod packing;
 mod replication;
