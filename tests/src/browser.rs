@@ -59,6 +59,9 @@ impl Browser {
             .call("POST", "/session", &capabilities(&programs.chromium, browser._profile.path()))
             .await?;
         browser.session = answer["sessionId"].as_str().context("chromedriver names no session")?.to_owned();
+        // Chromium's start tab logs errors of its own on a machine without a network. Leave it, and drop its lines.
+        browser.ask("POST", "/url", &json!({ "url": "about:blank" })).await?;
+        browser.complaints().await?;
         Ok(browser)
     }
 

@@ -1,11 +1,9 @@
 //! `belfry apply`, `diff` and `export` against a stand-in node.
 
-mod stand_in;
-
 use std::fs;
 use std::path::Path;
 
-use stand_in::{StandIn, ok, run};
+use crate::stand_in::{StandIn, ok, run};
 use tempfile::TempDir;
 
 fn document(name: &str, more: &str) -> String {

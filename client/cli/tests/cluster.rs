@@ -1,9 +1,7 @@
 //! Tests of the built command against a stand-in node that keeps schedules in a map. They check the calls of
 //! the command and its output.
 
-mod stand_in;
-
-use stand_in::{StandIn, ok, run};
+use crate::stand_in::{StandIn, ok, run};
 
 fn create(node: &StandIn, name: &str) {
     ok(

@@ -2,12 +2,10 @@
 //!
 //! `BLESS=1` writes the expected texts anew; then read the difference.
 
-mod stand_in;
-
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use stand_in::StandIn;
+use crate::stand_in::{self, StandIn};
 
 /// The start of all comparisons, so that both clock changes of the year lie within them.
 const FROM: [&str; 2] = ["--from", "2026-11-25T12:00:00Z"];

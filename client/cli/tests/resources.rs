@@ -1,9 +1,7 @@
 //! Tests of calendars, pools, namespaces, backfills and executors: the calls of the command, and its output.
 
-mod stand_in;
-
 use belfry_sdk::pb;
-use stand_in::{StandIn, ok, run};
+use crate::stand_in::{StandIn, ok, run};
 
 #[test]
 fn a_pool_is_declared_changed_paused_and_forgotten() {

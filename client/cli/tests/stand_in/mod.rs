@@ -1,7 +1,5 @@
 //! A node that keeps schedules in a map and fires nothing.
 
-#![allow(dead_code, reason = "each test binary uses its own part of it")]
-
 mod resources;
 
 use std::collections::BTreeMap;

@@ -1,0 +1,19 @@
+//! Whole systems. All files are one program: it is linked once, and its tests run side by side.
+
+mod access;
+mod backlog;
+mod comments;
+mod crash;
+mod docs;
+mod executor_access;
+mod failover;
+mod faults;
+mod jobs;
+mod membership;
+mod page;
+mod recovery;
+mod service;
+mod slow_link;
+mod strangers;
+mod traces;
+mod watchers;
