@@ -1,7 +1,7 @@
 //! Tests of calendars, pools, namespaces, backfills and executors: the calls of the command, and its output.
 
-use belfry_sdk::pb;
 use crate::stand_in::{StandIn, ok, run};
+use belfry_sdk::pb;
 
 #[test]
 fn a_pool_is_declared_changed_paused_and_forgotten() {

@@ -146,7 +146,7 @@ impl RaftConfig {
         let config = openraft::Config {
             cluster_name: self.cluster_name.clone(),
             // openraft gives a heartbeat up after this time, so it limits the round trip between nodes. The pulse sends
-            // heartbeats at their real interval (PULSE-1).
+            // heartbeats at their real interval (PULSE-1). openraft looks for a due election five times in this time.
             heartbeat_interval: ms(self.election_timeout_min)
                 .saturating_sub(1)
                 .max(ms(self.heartbeat_interval)),

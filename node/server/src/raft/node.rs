@@ -236,7 +236,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
     ];
     let mut running = JoinSet::new();
     for (name, task) in tasks {
-        let task = owner.task(name, unless_core_ended(inner.raft.clone(), task));
+        let task = owner.task(name, unless_core_ended(inner.raft.clone(), stopping.clone(), task));
         // The task is dropped at its next await. None of them holds data that a restart would miss.
         running.spawn(stopping.clone().run_until_cancelled_owned(task).map(drop));
     }
@@ -256,9 +256,10 @@ fn owner(faults: Faults, stopping: CancellationToken) -> Owner {
 }
 
 /// Runs a task. If it returns because openraft's core has ended, the watch of leadership reports the better cause.
-async fn unless_core_ended(raft: Raft, task: impl Future<Output = ()>) {
+async fn unless_core_ended(raft: Raft, stopping: CancellationToken, task: impl Future<Output = ()>) {
     task.await;
-    if raft.with_raft_state(|_| ()).await.is_err() {
+    // openraft logs an error for a question to a core that has stopped.
+    if !stopping.is_cancelled() && raft.with_raft_state(|_| ()).await.is_err() {
         std::future::pending().await
     }
 }

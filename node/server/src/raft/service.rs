@@ -148,7 +148,10 @@ impl RaftService for Peer {
         request: Request<pb::VoteRequest>,
     ) -> Result<Response<pb::VoteResponse>, Status> {
         let request = convert::vote_request(self.admit(request).await?).map_err(malformed)?;
-        let response = self.parts.raft.pre_vote(request).await.map_err(stopped)?;
+        let mut response = self.parts.raft.pre_vote(request).await.map_err(stopped)?;
+        // SUCCEED-1.
+        response.vote_granted &=
+            !self.parts.heard.was_suspected_wrongly(self.parts.config.election_timeout_max);
         Ok(Response::new(convert::vote_response_to_wire(&response)))
     }
 

@@ -37,6 +37,16 @@ struct Call {
     at: Instant,
     /// The highest index that a leader has called committed.
     committed: u64,
+    suspicion: Suspicion,
+}
+
+/// This node's belief that the leader of a term has crashed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Suspicion {
+    None,
+    Standing,
+    /// The leader has called again.
+    Refuted,
 }
 
 /// A stream of calls from a leader. It ends when this is dropped.
@@ -66,8 +76,22 @@ impl Heard {
         let mut last = self.lock();
         if last.is_none_or(|newest| newest.term <= term) {
             let committed = last.map_or(0, |newest| newest.committed).max(committed);
-            *last = Some(Call { term, at: Instant::now(), committed });
+            let was_suspected = last.is_some_and(|it| it.term == term && it.suspicion != Suspicion::None);
+            let suspicion = if was_suspected { Suspicion::Refuted } else { Suspicion::None };
+            *last = Some(Call { term, at: Instant::now(), committed, suspicion });
         }
+    }
+
+    /// Records that the leader of `term` seems to have crashed.
+    pub(super) fn suspect(&self, term: u64) {
+        if let Some(last) = self.lock().as_mut().filter(|last| last.term == term) {
+            last.suspicion = Suspicion::Standing;
+        }
+    }
+
+    /// True if the last leader was suspected, and has called since then and within `lease`.
+    pub(super) fn was_suspected_wrongly(&self, lease: Duration) -> bool {
+        self.lock().is_some_and(|last| last.suspicion == Suspicion::Refuted && last.at.elapsed() <= lease)
     }
 
     /// The highest index that a leader has called committed.

@@ -5,6 +5,8 @@
 //! ```
 //! - SUCCEED-1 a node ends the lease only by what it has seen itself, and asks for pre-votes first. So a leader that
 //!   still reaches a quorum stays.
+//!   openraft does not renew an ended lease within the term, so a node that hears the leader again refuses pre-votes
+//!   by itself.
 //! - SUCCEED-2 a wrong suspicion costs an election and nothing else, because no read relies on a lease (CONFIRM-1).
 //!
 //! A machine that stands still or is cut off closes no connection. The election timeout covers it.
@@ -78,11 +80,14 @@ impl Succession {
     async fn replace(&self, Followed { vote, successors, .. }: Followed) -> Result<(), Fatal<TypeConfig>> {
         let leader = vote.leader_id.node_id;
         tracing::info!(leader, "the leader has closed its connections and accepts no new ones");
+        self.heard.suspect(vote.leader_id.term);
         // A hand-over to another node is openraft's way to end a lease. It is ignored if the vote has changed.
         _ = self.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, leader, None)).await?;
-        let until = Instant::now() + self.config.election_timeout_max;
+        let lease = self.config.election_timeout_max;
+        let until = Instant::now() + lease;
         for successor in successors.iter().cycle() {
-            if self.raft.server_metrics().borrow_watched().vote != vote || Instant::now() > until {
+            let has_voted = self.raft.server_metrics().borrow_watched().vote != vote;
+            if has_voted || self.heard.was_suspected_wrongly(lease) || Instant::now() > until {
                 break;
             }
             if *successor == self.config.node_id.0 {

@@ -42,12 +42,19 @@ async fn a_leader_that_crashes_is_replaced_without_a_timeout() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn succeed_1_a_leader_stays_if_it_refuses_a_minority() {
-    let (cluster, leader, [cut_off, _]) = three(without_timeouts).await;
+    let (cluster, leader, followers) = three(without_timeouts).await;
     let term = cluster.replica(leader).status().term;
-    cluster.links().set(cut_off, leader, Link::Cut);
-    cluster.links().set(leader, cut_off, Link::Cut);
-    // Ten turns of the node that is cut off. Nothing is written, so its log is as long as any.
-    tokio::time::sleep(Duration::from_millis(400)).await;
+    // The first suspicion must not count towards the second.
+    for follower in followers {
+        let set = |link| {
+            [(follower, leader), (leader, follower)].map(|(from, to)| cluster.links().set(from, to, link))
+        };
+        set(Link::Cut);
+        // Ten turns of the node that is cut off. Nothing is written, so its log is as long as any.
+        tokio::time::sleep(Duration::from_millis(400)).await;
+        set(Link::Open);
+        cluster.agree(cluster.write(&create(&format!("heard-by-{follower}"))).await).await;
+    }
     cluster.write(&create("second")).await;
     assert_eq!([1, 2, 3].map(|id| cluster.replica(id).status().term), [term; 3]);
 }
