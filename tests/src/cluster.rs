@@ -621,10 +621,10 @@ impl Cluster {
             }
             // Ask all nodes at once. Whole digests take their time, and paused schedules go on writing rows,
             // so the last of several calls would see a later state each time.
-            if let (1, Some(Some(settled))) = (indexes.len(), indexes.first()) {
+            if let (1, Some(Some(_))) = (indexes.len(), indexes.first()) {
                 let asked = self.nodes.keys().map(|id| self.whole_digest(*id));
                 let digests = futures_util::future::try_join_all(asked).await?;
-                if digests.iter().all(|(index, _)| index == settled) {
+                if digests.iter().all(|(index, _)| *index == digests[0].0) {
                     let digests = digests.into_iter().map(|(_, digest)| digest);
                     return Ok(self.nodes.keys().copied().zip(digests).collect());
                 }

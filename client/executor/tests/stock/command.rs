@@ -1,7 +1,6 @@
 //! The handler `command`.
 
 use std::io::{BufRead as _, BufReader, Read as _};
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -87,9 +86,7 @@ async fn what_cannot_be_started_fails_as_in_a_shell() {
 #[tokio::test]
 async fn a_program_is_looked_for_in_the_working_folder() {
     let folder = tempfile::tempdir().unwrap();
-    let script = folder.path().join("run.sh");
-    std::fs::write(&script, "#!/opt/python9\n").unwrap();
-    std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o755)).unwrap();
+    crate::install(&folder.path().join("run.sh"), "#!/opt/python9\n");
     let target = pb::CommandTarget {
         argv: vec!["./run.sh".to_owned()],
         working_directory: folder.path().to_str().unwrap().to_owned(),

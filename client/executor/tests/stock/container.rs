@@ -1,6 +1,5 @@
 //! The handler `container`, with a small program in place of docker.
 
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -18,9 +17,7 @@ struct Docker(TempDir);
 impl Docker {
     fn install() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let program = folder.path().join("docker");
-        std::fs::write(&program, include_str!("docker.sh")).unwrap();
-        std::fs::set_permissions(program, std::fs::Permissions::from_mode(0o755)).unwrap();
+        crate::install(&folder.path().join("docker"), include_str!("docker.sh"));
         Self(folder)
     }
 

@@ -19,3 +19,11 @@ fn run(target: &impl prost::Message) -> RunContext {
 fn shell(text: &str) -> pb::CommandTarget {
     pb::CommandTarget { shell: text.to_owned(), ..Default::default() }
 }
+
+/// Writes a program, in another process. A file that this process has open for writing is inherited by the children of
+/// other tests for a moment, and cannot be executed meanwhile (ETXTBSY).
+fn install(path: &std::path::Path, text: &str) {
+    let mut shell = std::process::Command::new("sh");
+    shell.args(["-c", r#"printf %s "$1" > "$0" && chmod 755 "$0""#]).arg(path).arg(text);
+    assert!(shell.status().unwrap().success());
+}

@@ -14,7 +14,12 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Triggers a schedule `count` times, with runs that may overlap.
 async fn trigger_beside(alone: &Alone, id: &str, count: usize) -> Vec<String> {
-    let schedule = alone.create("team", id).await;
+    // The lease outlasts the test, although its executor says nothing.
+    let lease_duration = Some(prost_types::Duration { seconds: 3600, nanos: 0 });
+    let policies = Some(pb::Policies { lease_duration, ..Default::default() });
+    let schedule = Some(pb::Schedule { policies, ..schedule() });
+    let request = pb::CreateScheduleRequest { schedule, ..creation("team", id) };
+    let schedule = alone.schedules().create_schedule(request).await.unwrap().into_inner();
     let mut runs = Vec::new();
     for _ in 0..count {
         let request = pb::TriggerScheduleRequest {
