@@ -134,6 +134,14 @@ pub async fn deploy(program: &Path, deploy: Deploy) -> anyhow::Result<Report> {
     ensure!(problems.is_empty(), "{problems:#?}");
     ensure!(record.failures.is_empty(), "calls failed: {:#?}\n{}", record.failures, scenario.cluster.logs());
     let levels = (level, level_in_force(&scenario.cluster).await?);
+    if let Some(former) = &deploy.from {
+        // The host that takes the backups may be upgraded last.
+        let file = scenario.cluster.folder().join("backup");
+        let mut save = tokio::process::Command::new(former);
+        let saved =
+            save.args(["--endpoint", &endpoints, "cluster", "snapshot", "save"]).arg(file).output().await?;
+        ensure!(saved.status.success(), "the former CLI saves no snapshot: {saved:?}");
+    }
     let (_, verdict) = scenario.finish("a rolling deploy").await?;
     let first_after = |stopped_at: &i64| {
         // The first instant after the stop is the first one that the next leader fires.

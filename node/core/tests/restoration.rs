@@ -9,7 +9,7 @@ use belfry_core::backfill::{BackfillMode, BackfillRequest, BackfillState};
 use belfry_core::command::{Action, Begin, BeginGroup, Command, Fire, FireGroup, Outcome, TriggerOverlap};
 use belfry_core::definition::{Declaration, Definition, Target, Timing};
 use belfry_core::run::Reason;
-use belfry_core::state::{COUNTER_GAP, Restoration, Restore, counter_after_restore};
+use belfry_core::state::{COUNTER_GAP, Record, Restoration, Restore, Totals, counter_after_restore};
 use belfry_core::{AttemptNo, LogPosition, RunId, RunState, ScheduleId, ScheduleKey, State, UnixMillis};
 
 struct World {
@@ -227,4 +227,11 @@ fn restore_6_a_line_of_restores_has_one_origin_and_rising_times() {
     assert_eq!(first.restored(60, None).state.last_restore().cloned(), restore(at(60)));
     let by_a_slow_clock = first.restored(40, None);
     assert_eq!(by_a_slow_clock.state.last_restore().cloned(), restore(UnixMillis(50_001)));
+}
+
+#[test]
+fn the_cli_of_level_6_computes_the_digest_of_totals_of_level_7() {
+    let restore = Some(Restore { origin: "first".into(), at: at(50) });
+    let newer = Totals { restore, dated_at: Some(at(60)), ..Totals::default() };
+    assert_eq!(Record::Totals(Box::new(newer)).digest(), Record::Totals(Box::default()).digest());
 }

@@ -51,6 +51,8 @@ impl Record {
 
     fn write(&self, out: Canonical, definitions: &mut WrittenDefinitions) -> Canonical {
         match self {
+            // `restore` and `dated_at` are left out. The CLI of feature level 6 computes the digest of each snapshot that it
+            // saves, and does not know them.
             Record::Totals(totals) => out
                 .number(totals.feature_level.into())
                 .number(totals.next_schedule)
@@ -65,11 +67,7 @@ impl Record {
                 .unless_default(4, totals.restored_until, |out, until| {
                     out.option(until, |out, until| out.signed(until.0))
                 })
-                .unless_default(5, totals.next_change, Canonical::number)
-                .unless_default(6, totals.restore.as_ref(), |out, restore| {
-                    out.option(restore, |out, restore| out.text(&restore.origin).signed(restore.at.0))
-                })
-                .unless_default(7, totals.dated_at, |out, at| out.option(at, |out, at| out.signed(at.0))),
+                .unless_default(5, totals.next_change, Canonical::number),
             Record::Schedule(schedule) => write_schedule(out, schedule, definitions),
             Record::Run(run) => write_run(out, run),
             Record::Report(id, report) => out
