@@ -13,7 +13,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use belfry_core::UnixMillis;
-use belfry_core::state::COUNTER_GAP;
 use belfry_proto::internal as pb;
 use tokio::sync::watch;
 
@@ -29,8 +28,6 @@ pub struct Lineage {
     pub origin: String,
     /// The time of the restore that made it.
     pub restored_at: Option<UnixMillis>,
-    /// True if its log begins as that of a restored cluster does. Older releases left no other sign of a restore.
-    has_jumped: bool,
 }
 
 impl Lineage {
@@ -42,28 +39,22 @@ impl Lineage {
             origin: restore.as_ref().map_or_else(|| cluster.clone(), |restore| restore.origin.to_string()),
             cluster,
             restored_at: restore.map(|restore| restore.at),
-            has_jumped: shared.applied().is_some_and(|id| id.index >= COUNTER_GAP),
         }
     }
 
     /// The lineage of the cluster that a node answers for.
     pub(super) fn of(answer: &pb::IdentifyResponse) -> Self {
         let origin = Some(&answer.origin_cluster_id).filter(|origin| !origin.is_empty());
-        let members_at = answer.applied_membership.as_ref().and_then(|members| members.log_id);
         Self {
             cluster: answer.cluster_id.clone(),
             origin: origin.unwrap_or(&answer.cluster_id).clone(),
             restored_at: answer.restored_unix_ms.map(UnixMillis),
-            has_jumped: members_at.is_some_and(|id| id.index >= COUNTER_GAP),
         }
     }
 
     /// True if a restore put this cluster in the place of `other`.
     pub(super) fn replaces(&self, other: &Self) -> bool {
-        let is_later = match self.restored_at {
-            Some(_) => self.origin == other.origin && self.restored_at > other.restored_at,
-            None => self.has_jumped && !other.has_jumped,
-        };
+        let is_later = self.origin == other.origin && self.restored_at > other.restored_at;
         is_later && self.cluster != other.cluster && !other.cluster.is_empty()
     }
 }
@@ -156,7 +147,7 @@ pub(super) mod tests {
     }
 
     fn lineage(cluster: &str, restored: Option<(&str, i64)>) -> Lineage {
-        Lineage { has_jumped: restored.is_some(), ..Lineage::of(&answer(cluster, restored)) }
+        Lineage::of(&answer(cluster, restored))
     }
 
     #[test]
@@ -169,8 +160,6 @@ pub(super) mod tests {
             }
             assert!(strangers.iter().all(|other| !one.replaces(other) && !other.replaces(one)), "RIVAL-3");
         }
-        let by_an_older_release = Lineage { has_jumped: true, ..lineage("old", None) };
-        assert_eq!(line.map(|one| by_an_older_release.replaces(&one)), [true, false, false]);
     }
 
     #[test]
