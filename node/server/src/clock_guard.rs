@@ -83,7 +83,8 @@ impl ClockGuard {
     }
 
     fn is_alone(&self) -> bool {
-        self.alone && !self.replica.has_others()
+        // A node that joins learns only from the membership that it is the only one.
+        !self.replica.has_others() && (self.alone || self.replica.status().members.len() == 1)
     }
 
     fn leads(&self) -> bool {

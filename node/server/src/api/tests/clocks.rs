@@ -283,3 +283,25 @@ async fn clock_6_two_clocks_that_disagree_start_no_timing_until_the_third_is_bac
         clocked.node.stop(Handover::Skip).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clock_6_a_lone_node_that_joins_starts_no_timing_while_its_clock_is_set_back() {
+    let (data, any) = (tempfile::tempdir().unwrap(), || "127.0.0.1:0".to_owned());
+    let listen = Listen { api: any(), peer: any(), admin: any(), web: String::new() };
+    let mut config = Config { listen, ..Config::default() };
+    let listeners = Listeners::bind(&config).await.unwrap();
+    let [api, peer, _] = listeners.addresses().unwrap().map(|address| address.to_string());
+    (config.node.data, config.node.host) = (data.path().display().to_string(), "127.0.0.1".into());
+    (config.cluster.bootstrap, config.cluster.join) = (true, vec![peer.clone()]);
+    (config.listen.api, config.listen.peer) = (api.clone(), peer);
+    let clock = Arc::new(ShiftedClock::new(Arc::new(SystemClock)));
+    let node = Node::start(&config, listeners, clock.clone()).await.unwrap();
+    node.upgraded().await;
+
+    clock.step_ms(-7_200_000);
+    let channel = Endpoint::from_shared(format!("http://{api}")).unwrap().connect_lazy();
+    let refused =
+        ScheduleServiceClient::new(channel).create_schedule(creation("team", "new")).await.unwrap_err();
+    assert!(refused.message().contains("does not know the time"), "{refused:?}");
+    node.stop(Handover::Skip).await;
+}
