@@ -141,7 +141,10 @@ impl Timing {
         let rule =
             intern::rule(canonical, |canonical| Rule { canonical, kind: Kind::Composed(Box::new(composed)) });
         let of_rules = composition.include.iter().flat_map(|timing| timing.warnings());
-        let mut warnings: Vec<Warning> = of_rules.cloned().collect();
+        // The other warnings are about fires, which an exclusion does not have.
+        let of_exclusions = composition.exclude.iter().flat_map(|timing| timing.warnings());
+        let misread = of_exclusions.filter(|warning| matches!(warning, Warning::LooksLikeQuartz { .. }));
+        let mut warnings: Vec<Warning> = of_rules.chain(misread).cloned().collect();
         if rule.next(i64::MIN).is_none() {
             match never {
                 NeverFiring::Refuse => return Err(CompositionError::NeverFires),

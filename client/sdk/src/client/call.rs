@@ -366,7 +366,11 @@ impl Progress {
 
     fn record(&mut self, fault: Fault) {
         self.may_be_done |= fault.may_be_done();
-        self.last = Some(fault);
+        // The answer of a node says more than the absence of another one.
+        let was_answered = matches!(&self.last, Some(Fault::NotDone(refusal)) if refusal.is_leaderless());
+        if !(was_answered && matches!(fault, Fault::NotConnected(_))) {
+            self.last = Some(fault);
+        }
     }
 
     fn cause(&self) -> String {

@@ -191,6 +191,18 @@ async fn says_that_there_is_no_leader() {
 }
 
 #[tokio::test]
+async fn reports_the_answer_of_a_node_rather_than_the_absence_of_others() {
+    let node = FakeNode::start([Play::Refuse(status(Code::Unavailable, "NO_LEADER", &[]))]).await;
+    // These sockets have their ports and do not listen, so they refuse connections.
+    let away = [(); 8].map(|()| tokio::net::TcpSocket::new_v4().unwrap());
+    away.iter().for_each(|socket| socket.bind(([127, 0, 0, 1], 0).into()).unwrap());
+    let away = away.each_ref().map(|socket| socket.local_addr().unwrap().to_string());
+    let endpoints: Vec<_> = [&node.endpoint].into_iter().chain(&away).map(String::as_str).collect();
+    let error = pause(&hasty(&endpoints)).await.unwrap_err();
+    assert!(matches!(error, ClientError::NoLeader(_)) || node.calls().is_empty(), "{error}");
+}
+
+#[tokio::test]
 async fn leaves_a_node_that_hangs() {
     let hanging = FakeNode::start([Play::Hang]).await;
     let working = FakeNode::start([]).await;

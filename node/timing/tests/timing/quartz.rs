@@ -180,6 +180,11 @@ fn our_grammar_warns_of_weekdays_that_quartz_reads_otherwise() {
             "column 11: `2-6` means Tuesday to Saturday here, but Monday to Friday in Quartz, where Sunday is 1: write the days as names, or give the expression as --quartz"
         ]
     );
+    let exclude = vec![cron("* * * ? * 1,7")];
+    let without_weekends = Composition { exclude, ..Composition::of(vec![cron("0 9 * * *")], berlin()) };
+    assert!(
+        warnings(&Timing::compose(&without_weekends, NeverFiring::Refuse).unwrap())[0].contains("Quartz")
+    );
     let last = &warnings(&cron("0 15 10 ? * 6L"))[0];
     assert!(
         last.contains("the last Saturday of the month here, but the last Friday of the month in"),
