@@ -44,6 +44,7 @@ impl std::fmt::Debug for Engine {
 
 impl Engine {
     pub(super) fn open(folder: &Path) -> Result<Engine, StoreError> {
+        remove_unfinished(folder).map_err(StoreError::io("tidy up", folder))?;
         let config = sled::Config::new().path(folder).segment_size(SEGMENT_BYTES);
         let config = config.cache_capacity(CACHE_BYTES).flush_every_ms(None);
         let db = config.open().map_err(|error| engine_error("open", folder, error))?;
@@ -144,6 +145,18 @@ impl Engine {
     fn error(&self, action: &'static str, error: sled::Error) -> StoreError {
         engine_error(action, &self.folder, error)
     }
+}
+
+/// Removes the index that a former start did not finish (CHECK-7). sled keeps the one before it until the new one is
+/// complete and renamed.
+fn remove_unfinished(folder: &Path) -> std::io::Result<()> {
+    for entry in std::fs::read_dir(folder)? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|extension| extension == "generating") {
+            std::fs::remove_file(path)?;
+        }
+    }
+    Ok(())
 }
 
 /// Frees the memory that sled has replaced, by calls from this thread (CHECK-6). After a large checkpoint its

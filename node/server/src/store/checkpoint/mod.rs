@@ -18,6 +18,8 @@
 //!   longer, and `close` waits for them.
 //! - CHECK-6 a commit frees the memory that it has replaced, unless a reader still needs it. `sled` frees
 //!   memory by epochs, which pass only while it is called.
+//! - CHECK-7 a start that is killed, or finds the disk full, leaves a store that opens. `sled` writes an index at each
+//!   start, and would take its own half-written file for damage at every later one.
 //!
 //! `sled` may silently go back to an older checkpoint when its file is damaged. This module cannot notice
 //! that. Its caller compares the head with the log ([`DataFolder::verify`](super::DataFolder::verify)), and

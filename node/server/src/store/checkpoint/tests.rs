@@ -43,6 +43,19 @@ fn large_blocks_are_kept_and_never_become_blob_files() {
 }
 
 #[test]
+fn check_7_a_start_that_was_cut_off_leaves_a_store_that_opens() {
+    let (folder, mut store) = store();
+    for (number, written) in [(1, 0), (2, 100)] {
+        commit(&store, number, 100);
+        let expected = content(&store);
+        store.close().unwrap();
+        fs::write(folder.path().join("snap.0000000000FFFFFF.generating"), vec![7; written]).unwrap();
+        store = SledCheckpoint::open(folder.path()).unwrap();
+        assert_eq!(content(&store), expected);
+    }
+}
+
+#[test]
 fn a_block_that_shrinks_leaves_no_chunks_behind() {
     let (_folder, store) = store();
     let put = |block: Option<Vec<u8>>| {
