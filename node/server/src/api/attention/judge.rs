@@ -245,6 +245,7 @@ fn concern(why: &Why, affected: &Affected) -> pb::Concern {
         schedules: affected.named().map(str::to_owned).collect(),
         runs: affected.runs.iter().map(|Reverse((_, name))| name.clone()).collect(),
         can_wait: matches!(cause, Cause::NodeAway | Cause::ClockOff | Cause::LongPause),
+        steps: Vec::new(),
     }
 }
 

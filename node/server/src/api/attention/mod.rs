@@ -136,6 +136,7 @@ impl Api {
             schedule_count,
             next_time: next_at.map(encode::timestamp),
             next_schedule: next_schedule.unwrap_or_default(),
+            ..Default::default()
         })
     }
 

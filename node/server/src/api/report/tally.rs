@@ -270,6 +270,7 @@ fn discrepancy(
         reason: standing.reason().map_or(pb::run::Reason::Unspecified, names::reason).into(),
         message: message.chars().take(MESSAGE_CHARS_MAX).collect(),
         lateness: late.map(encode::duration),
+        ..Default::default()
     }
 }
 
