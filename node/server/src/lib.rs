@@ -24,7 +24,6 @@ mod layers;
 pub mod leader;
 pub mod liveness;
 pub mod metrics;
-pub mod names;
 pub mod node;
 pub mod offline;
 mod outbound;
@@ -40,3 +39,5 @@ pub mod timings;
 pub mod traces;
 pub mod transport;
 mod web;
+
+pub use belfry_diagnosis::names;

@@ -19,11 +19,12 @@ pub(crate) mod target;
 pub(crate) mod timing;
 
 pub(crate) use backfill::BackfillView;
+pub(crate) use belfry_diagnosis::words::reason_in_words;
 pub(crate) use calendar::{CalendarView, Span};
 pub(crate) use cluster::ClusterView;
 pub(crate) use member::MemberView;
 pub(crate) use report::{DiscrepancyView, OutcomesView, ScheduleReportView, WaitView};
-pub(crate) use run::{RunView, reason_in_words};
+pub(crate) use run::RunView;
 
 use std::ops::Deref;
 

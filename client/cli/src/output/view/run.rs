@@ -3,6 +3,7 @@
 use std::ops::Deref;
 use std::time::Duration;
 
+use belfry_diagnosis::words::reason_in_words;
 use belfry_sdk::pb;
 use pb::run::{Reason, State, Trigger};
 use serde::{Serialize, Serializer};
@@ -297,39 +298,6 @@ fn state_tone(state: i32) -> Tone {
         Ok(State::Failed | State::TimedOut | State::Unknown | State::Expired) => Tone::Bad,
         Ok(State::Skipped | State::Merged | State::Cancelled) => Tone::Faint,
         Ok(State::Unspecified) | Err(_) => Tone::Plain,
-    }
-}
-
-/// A reason as a sentence, or `None` if there is nothing to explain.
-pub(crate) fn reason_in_words(reason: i32) -> Option<&'static str> {
-    match Reason::try_from(reason) {
-        Ok(Reason::Unspecified) => None,
-        Ok(Reason::Overlap) => Some("the previous run was still running"),
-        Ok(Reason::Paused) => Some("the schedule was paused"),
-        Ok(Reason::CatchUp) => Some("Belfry was away at its instant and caught up afterwards"),
-        Ok(Reason::NoExecutor) => Some("no executor took it in time"),
-        Ok(Reason::LeaseLost) => {
-            Some("its executor fell silent for longer than the lease: it may or may not have finished")
-        }
-        Ok(Reason::AttemptTimeout) => Some("its executor did not end it within the attempt timeout"),
-        Ok(Reason::StartDeadline) => Some("its start deadline passed before an executor began it"),
-        Ok(Reason::ScheduleDeleted) => Some("the schedule was deleted"),
-        Ok(Reason::Blackout) => Some("a freeze calendar covered its instant"),
-        Ok(Reason::Misfire) => Some("it was missed, and its misfire policy does not make up for it"),
-        Ok(Reason::BufferFull) => Some("as many runs waited already as BUFFER_ALL keeps"),
-        Ok(Reason::CancelRequested) => Some("somebody cancelled it"),
-        Ok(Reason::Replaced) => Some("a newer instant took its place (CANCEL_RUNNING)"),
-        Ok(Reason::RetryBackoff) => Some("the attempt before failed, and this one waited for its back-off"),
-        Ok(Reason::MaxRuns) => Some("the schedule had begun as many runs as max_runs allows"),
-        Ok(Reason::Resolved) => Some("an operator said what became of it"),
-        Ok(Reason::BackfillCancelled) => Some("its backfill was cancelled"),
-        Ok(Reason::Restored) => {
-            Some("the cluster was restored from a snapshot, and the former one may have run it")
-        }
-        Ok(Reason::PoolFull) => Some("its pool had no free slot"),
-        Ok(Reason::PoolPaused) => Some("its pool was paused"),
-        Ok(Reason::NamespaceFull) => Some("its namespace had as many runs running as it may"),
-        Err(_) => Some("a reason that this release of belfry does not know: use the release of the cluster"),
     }
 }
 

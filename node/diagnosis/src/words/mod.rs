@@ -1,0 +1,35 @@
+//! Messages of the contract as sentences.
+
+use belfry_proto::v1 as pb;
+use pb::run::Reason;
+
+/// The reason of a run as a clause, or `None` if there is nothing to explain.
+pub fn reason_in_words(reason: i32) -> Option<&'static str> {
+    let Ok(reason) = Reason::try_from(reason) else {
+        return Some("a reason that this release of belfry does not know: use the release of the cluster");
+    };
+    Some(match reason {
+        Reason::Unspecified => return None,
+        Reason::Overlap => "the previous run was still running",
+        Reason::Paused => "the schedule was paused",
+        Reason::CatchUp => "Belfry was down at its instant and caught up afterwards",
+        Reason::NoExecutor => "no executor took it in time",
+        Reason::LeaseLost => "its executor was silent for longer than the lease, so its result is unknown",
+        Reason::AttemptTimeout => "its executor did not end it within the attempt timeout",
+        Reason::StartDeadline => "its start deadline passed before an executor began it",
+        Reason::ScheduleDeleted => "the schedule was deleted",
+        Reason::Blackout => "a freeze calendar covered its instant",
+        Reason::Misfire => "it was missed, and its misfire policy does not make up for it",
+        Reason::BufferFull => "the buffer of waiting runs was full",
+        Reason::CancelRequested => "a user cancelled it",
+        Reason::Replaced => "a newer instant took its place (CANCEL_RUNNING)",
+        Reason::RetryBackoff => "the previous attempt failed, and this one waited for its back-off",
+        Reason::MaxRuns => "the schedule had reached its limit of runs (max_runs)",
+        Reason::Resolved => "an operator set its result",
+        Reason::BackfillCancelled => "its backfill was cancelled",
+        Reason::Restored => "the cluster was restored from a snapshot, and the former one may have run it",
+        Reason::PoolFull => "its pool had no free slot",
+        Reason::PoolPaused => "its pool was paused",
+        Reason::NamespaceFull => "its namespace had reached its limit of running runs",
+    })
+}
