@@ -29,6 +29,7 @@ mod target;
 mod time;
 mod timing;
 mod violations;
+pub mod words;
 
 pub use compile::{
     CalendarProblem, calendar, calendar_rule, compile, compile_as_written, parse_calendar_rule,

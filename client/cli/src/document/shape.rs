@@ -25,7 +25,7 @@ const SHAPES: [(&str, &str); 25] = [
         "ScheduleStatus",
         "next_times ledger_complete_time due_count running_count succeeded_count unsuccessful_count \
          not_started_count begun_count consecutive_failures last_success_time last_failure_time warnings \
-         freeze",
+         freeze words?",
     ),
     ("Timing", "include time_zone exclude? calendars?"),
     ("Cron", "expression allow_never resolved_expression?-"),
@@ -56,7 +56,8 @@ const SHAPES: [(&str, &str); 25] = [
         "name schedule_uid schedule_generation state reason? trigger nominal_time scheduled_time \
          create_time begin_time end_time lateness window_start_time merged_count merged_into? attempt \
          executor? executor_name? fencing_token exit_code message? output_tail output_dropped? \
-         output_file? idempotency_key actor? cancel resolution next_attempt_time backfill? progress?",
+         output_file? idempotency_key actor? cancel resolution next_attempt_time backfill? progress? \
+         reason_text? output_note?",
     ),
     (
         "Backfill",

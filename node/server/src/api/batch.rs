@@ -20,7 +20,7 @@ use prost::Message as _;
 use tonic::Status;
 use tonic_types::pb as rpc;
 
-use super::encode::NEXT_TIMES_IN_LIST;
+use super::encode::{NEXT_TIMES_IN_LIST, with_words};
 use super::lists::recent_count;
 use super::pages::PAGE_BYTES_MAX;
 use super::{Api, Freshness, PROPOSALS_MAX};
@@ -72,7 +72,7 @@ impl Api {
         let (mut results, mut bytes) = (Vec::with_capacity(request.names.len()), 0);
         for name in request.names {
             let read = self.get_with_recent(caller, &name, Freshness::Stale, recent).await;
-            let result = item(read.map(Item::Schedule));
+            let result = item(read.map(|schedule| Item::Schedule(with_words(schedule, request.with_words))));
             bytes += result.encoded_len();
             if bytes > PAGE_BYTES_MAX && !results.is_empty() {
                 break;

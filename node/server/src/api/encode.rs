@@ -124,6 +124,13 @@ pub(super) fn schedule(view: &ScheduleView, now: UnixMillis, next_times: usize) 
     }
 }
 
+/// Fills in `status.words`, if they are wanted.
+pub(super) fn with_words(mut schedule: pb::Schedule, is_wanted: bool) -> pb::Schedule {
+    let words = is_wanted.then(|| Box::new(belfry_schedule::words::of(&schedule)));
+    schedule.status.get_or_insert_default().words = words;
+    schedule
+}
+
 pub(super) fn schedule_state(schedule: &Schedule) -> pb::schedule::State {
     if schedule.pause.is_some() {
         pb::schedule::State::Paused
@@ -165,6 +172,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         begun_count: counters.begun,
         freeze: freeze.and_then(|(timing, next)| Freeze::around(timing, next)).map(Freeze::encoded),
         recent: recent.clone(),
+        words: None,
     }
 }
 
@@ -183,12 +191,14 @@ pub(super) fn run(view: RunView, output: Output) -> pb::Run {
     let RunView { run, schedule, merged_into, repeated_by, report } = view;
     let lease = run.state.lease();
     let report = report.unwrap_or_default();
-    pb::Run {
+    let reason = run.reason().map_or(pb::run::Reason::Unspecified, names::reason).into();
+    let mut encoded = pb::Run {
         name: names::run_name(&schedule.key, &run),
         schedule_uid: schedule.uid.to_string(),
         schedule_generation: run.generation.0,
         state: run_state(&run.state).into(),
-        reason: run.reason().map_or(pb::run::Reason::Unspecified, names::reason).into(),
+        reason,
+        reason_text: belfry_diagnosis::words::reason_in_words(reason).unwrap_or_default().to_owned(),
         trigger: trigger(run.trigger).into(),
         nominal_time: Some(timestamp(run.nominal_at)),
         scheduled_time: Some(timestamp(run.scheduled_at)),
@@ -223,6 +233,7 @@ pub(super) fn run(view: RunView, output: Output) -> pb::Run {
         },
         progress: String::new(),
         executor_name: lease.map_or_else(String::new, |lease| lease.executor_name.to_string()),
+        output_note: String::new(),
         output_dropped: report.output_dropped,
         output_bytes: report.output_bytes,
         output_file: report.output_file.map(|file| {
@@ -232,7 +243,11 @@ pub(super) fn run(view: RunView, output: Output) -> pb::Run {
         repeats: names::repeated_name(&schedule.key, &run).unwrap_or_default(),
         repeat_reason: run.repeats.as_ref().map_or_else(String::new, |run| run.reason.to_string()),
         repeated_by: repeated_by.unwrap_or_default(),
+    };
+    if output == Output::Included {
+        encoded.output_note = belfry_diagnosis::output::note(&encoded).unwrap_or_default().to_owned();
     }
+    encoded
 }
 
 pub(super) fn verdict(verdict: &Verdict) -> pb::Verdict {

@@ -81,6 +81,7 @@ impl Api {
             next = slice.next;
             for view in slice.views {
                 let schedule = encode::schedule(&view, now, NEXT_TIMES_IN_LIST);
+                let schedule = encode::with_words(schedule, request.with_words);
                 bytes += schedule.encoded_len();
                 if bytes > pages::PAGE_BYTES_MAX && !schedules.is_empty() {
                     next = Some(view.schedule.key);

@@ -42,14 +42,15 @@ pub(super) async fn logs(context: &Context, args: &LogsArgs) -> Result<(), Failu
         screen.write(&output.data)?;
         if output.state() != State::Unspecified {
             screen.end_line()?;
-            if is_empty {
-                prose(&format!("{} has no output", names::shown(&name)));
+            // The output is complete, so a failure here must not become that of the command.
+            let run = context.client()?.get_run(pb::GetRunRequest { name: name.clone() }).await.ok();
+            match run.as_ref().and_then(belfry_diagnosis::output::note) {
+                Some(note) if is_empty => prose(note),
+                None if is_empty && run.is_some() => prose(&format!("{} has no output", names::shown(&name))),
+                Some(_) | None => {}
             }
             prose(&format!("{} is {}", names::shown(&name), enum_name(output.state, State::as_str_name)));
-            // The output is complete, so a failure here must not become that of the command.
-            if let Ok(run) = context.client()?.get_run(pb::GetRunRequest { name }).await
-                && let Some(place) = RunView::from(run).output_file_in_words()
-            {
+            if let Some(place) = run.and_then(|run| RunView::from(run).output_file_in_words()) {
                 prose(&format!("its whole output: {place}"));
             }
             return Ok(());

@@ -1,5 +1,6 @@
 //! `belfry schedule describe`: one screen for an engineer on call at 3 a.m.
 
+use belfry_schedule::words;
 use belfry_sdk::{Client, pb};
 use serde::Serialize;
 
@@ -11,8 +12,7 @@ use crate::commands::{Context, advice, executor, report};
 use crate::exit::Failure;
 use crate::names;
 use crate::output::view::{
-    ClusterView, DiscrepancyView, Instant, RunView, ScheduleReportView, ScheduleView, policies, target,
-    timing,
+    ClusterView, DiscrepancyView, Instant, RunView, ScheduleReportView, ScheduleView, target, timing,
 };
 use crate::output::{Cell, Printer, Row as _, Table, Tone};
 use crate::text;
@@ -144,7 +144,7 @@ impl Description {
     }
 
     fn definition(&self, now: i64) -> Vec<Vec<Cell>> {
-        let (schedule, own) = (&self.schedule, self.schedule.policies());
+        let schedule = &self.schedule;
         let mut facts = vec![fact("When", timing::short(schedule.timing()))];
         facts.extend(meaning(&self.words));
         facts.extend(
@@ -155,19 +155,8 @@ impl Description {
                 .map(|warning| vec![Cell::new("Warning", Tone::Faint), Cell::new(warning, Tone::Open)]),
         );
         facts.extend(self.fires(now));
-        facts.extend([
-            fact("Runs", self.target()),
-            setting("Where", schedule.placement()),
-            setting("Overlap", policies::overlap(own)),
-            setting("Missed", policies::misfire(own)),
-            setting("Failed", policies::failure(own)),
-            setting("Unknown", policies::unknown_outcome(own)),
-            setting("Limits", policies::limits(own)),
-            setting("Window", policies::window(own)),
-            setting("Life", schedule.life()),
-            setting("History", schedule.history_in_words()),
-            setting("Liveness", schedule.liveness_in_words()),
-        ]);
+        facts.push(fact("Runs", self.target()));
+        facts.extend(words::settings(schedule).into_iter().map(|(label, text)| setting(label, text)));
         if !schedule.labels.is_empty() {
             facts.push(fact("Labels", schedule.labels_in_a_line()));
         }

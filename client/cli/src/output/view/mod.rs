@@ -10,16 +10,14 @@ mod cluster;
 mod executor;
 mod member;
 mod namespace;
-pub(crate) mod policies;
 mod pool;
 mod report;
 mod run;
 mod schedule;
-pub(crate) mod target;
-pub(crate) mod timing;
 
 pub(crate) use backfill::BackfillView;
 pub(crate) use belfry_diagnosis::words::reason_in_words;
+pub(crate) use belfry_schedule::words::{policies, target, timing};
 pub(crate) use calendar::{CalendarView, Span};
 pub(crate) use cluster::ClusterView;
 pub(crate) use member::MemberView;

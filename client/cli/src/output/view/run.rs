@@ -247,8 +247,8 @@ impl RunView {
             let lines = output.replace("\r\n", "\n");
             let lines = lines.trim_end_matches('\n').split(['\n', '\r']);
             text.extend(lines.map(|line| format!("  {}\n", text::printable(line))));
-        } else if self.output_dropped {
-            text.push_str("\nIts output was dropped to make room for that of newer runs (retention.reports_bytes_max).\n");
+        } else if let Some(note) = belfry_diagnosis::output::note(self) {
+            text.push_str(&format!("\n{note}\n"));
         }
         text
     }

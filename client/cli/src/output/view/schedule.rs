@@ -1,20 +1,44 @@
 //! Schedules for people.
 
-use std::collections::BTreeMap;
-
 use belfry_schedule::defaults;
+use belfry_schedule::words::pairs;
 use belfry_sdk::pb;
+use pb::rule::Rule;
 use pb::schedule::State;
 use pb::schedule_status::Freeze;
 use pb::target::Target;
 
-use super::policies::{self, MARK};
 use super::{Instant, ScheduleView, Shown, enum_name, target, timing};
 use crate::output::{Cell, Row, Tone};
 use crate::text;
 
 /// The reason why a view of a schedule has all its parts.
 const COMPLETE: &str = "completed when the view was made";
+
+impl Shown for pb::Timing {
+    fn complete(&mut self) {
+        if self.time_zone.is_empty() {
+            self.time_zone = text::zone_or_utc("").to_owned();
+        }
+        for rule in self.include.iter_mut().chain(&mut self.exclude) {
+            match &mut rule.rule {
+                Some(Rule::Interval(interval)) => {
+                    interval.every.get_or_insert_default();
+                    interval.phase.get_or_insert_default();
+                }
+                Some(Rule::FixedDelay(fixed)) => drop(fixed.delay.get_or_insert_default()),
+                Some(
+                    Rule::Cron(_)
+                    | Rule::Quartz(_)
+                    | Rule::AtTime(_)
+                    | Rule::AtLocalTime(_)
+                    | Rule::Calendar(_),
+                )
+                | None => {}
+            }
+        }
+    }
+}
 
 impl Shown for pb::Schedule {
     /// Events of deleted schedules have names and labels alone.
@@ -43,20 +67,8 @@ impl ScheduleView {
         self.timing.as_ref().expect(COMPLETE)
     }
 
-    pub(crate) fn policies(&self) -> &pb::Policies {
-        self.policies.as_ref().expect(COMPLETE)
-    }
-
     pub(crate) fn status(&self) -> &pb::ScheduleStatus {
         self.status.as_ref().expect(COMPLETE)
-    }
-
-    pub(crate) fn history_in_words(&self) -> String {
-        policies::history(self.history.as_ref().expect(COMPLETE))
-    }
-
-    pub(crate) fn liveness_in_words(&self) -> String {
-        policies::liveness(self.liveness.as_ref().expect(COMPLETE))
     }
 
     /// The next instants that can start something.
@@ -75,29 +87,6 @@ impl ScheduleView {
     /// Returns true once it has begun as many runs as it may.
     pub(crate) fn is_exhausted(&self) -> bool {
         self.max_runs > 0 && self.status().begun_count >= self.max_runs
-    }
-
-    /// Its pool, the labels of its executors and its priority.
-    pub(crate) fn placement(&self) -> String {
-        let marked = |text: String, is_default: bool| if is_default { text + MARK } else { text };
-        let mut parts = vec![format!("pool {}", self.pool)];
-        if !self.executor_labels.is_empty() {
-            parts.push(format!("executors with {}", pairs(&self.executor_labels)));
-        }
-        parts.push(marked(format!("priority {}", self.priority), self.priority == defaults::PRIORITY));
-        parts.join(", ")
-    }
-
-    /// The number of its runs, and what follows the last one.
-    pub(crate) fn life(&self) -> String {
-        let begun = self.status().begun_count;
-        let runs = match self.max_runs {
-            0 => format!("any number of runs{MARK}"),
-            max => format!("at most {max} runs, {begun} begun"),
-        };
-        let deleted = self.completion_action() == pb::CompletionAction::Delete;
-        let end = if deleted { "deleted".to_owned() } else { format!("kept{MARK}") };
-        format!("{runs}; then {end}")
     }
 
     /// Its labels, as flags write them.
@@ -124,10 +113,6 @@ impl ScheduleView {
         };
         Cell::new(enum_name(self.state, State::as_str_name), tone)
     }
-}
-
-fn pairs(map: &BTreeMap<String, String>) -> String {
-    map.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",")
 }
 
 impl Row for ScheduleView {

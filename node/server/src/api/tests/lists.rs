@@ -73,13 +73,35 @@ async fn recent_runs_are_letters_with_the_newest_last() {
         let listed = list(&alone, request).await.unwrap().schedules;
         assert_eq!(listed[0].status.as_ref().unwrap().recent, expected, "{recent_count}");
         let names = vec![listed[0].name.clone()];
-        let request = pb::BatchGetSchedulesRequest { names, recent_count };
+        let request = pb::BatchGetSchedulesRequest { names, recent_count, ..Default::default() };
         let read = alone.schedules().batch_get_schedules(request).await.unwrap().into_inner();
         let Some(pb::batch_schedules_response::result::Result::Schedule(read)) = &read.results[0].result
         else {
             panic!("{read:?}")
         };
         assert_eq!(read.status.as_ref().unwrap().recent, expected, "{recent_count}");
+    }
+    alone.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn words_come_only_on_request() {
+    let alone = start().await;
+    let made = minutely(&alone, "shop", "backup", &[]).await;
+    assert_eq!(made.status.as_ref().unwrap().words, None);
+    for with_words in [false, true] {
+        let expected = with_words.then(|| Box::new(belfry_schedule::words::of(&made)));
+        let request = pb::ListSchedulesRequest { with_words, ..of("namespaces/shop", "") };
+        let listed = list(&alone, request).await.unwrap().schedules.remove(0);
+        assert_eq!(listed.status.unwrap().words, expected);
+        let request = pb::BatchGetSchedulesRequest { names: vec![listed.name], with_words, recent_count: 0 };
+        let mut read = alone.schedules().batch_get_schedules(request).await.unwrap().into_inner();
+        let Some(pb::batch_schedules_response::result::Result::Schedule(read)) =
+            read.results.remove(0).result
+        else {
+            panic!("{read:?}")
+        };
+        assert_eq!(read.status.unwrap().words, expected);
     }
     alone.stop().await;
 }

@@ -1,10 +1,12 @@
 //! Targets in a line.
 
-use belfry_sdk::pb;
+use std::collections::BTreeMap;
+
+use belfry_proto::v1 as pb;
 use pb::target::Target;
 
 /// The work of a schedule in one line.
-pub(crate) fn short(target: Option<&pb::Target>) -> String {
+pub fn short(target: Option<&pb::Target>) -> String {
     match target.and_then(|target| target.target.as_ref()) {
         Some(Target::Command(command)) => command_in_short(command),
         Some(Target::Container(pb::ContainerTarget { image, command })) => {
@@ -26,12 +28,13 @@ fn command_in_short(command: &pb::CommandTarget) -> String {
     }
 }
 
-/// The folder, user and variables of a command, where they are not the default.
-pub(crate) fn circumstances(target: Option<&pb::Target>) -> Vec<String> {
+/// The folder, user and variables of a command, where they are not the default, and the secrets of a target.
+pub fn circumstances(target: Option<&pb::Target>) -> Vec<String> {
     let command = match target.and_then(|target| target.target.as_ref()) {
         Some(Target::Command(command)) => Some(command),
         Some(Target::Container(container)) => container.command.as_ref(),
-        Some(Target::Http(_) | Target::Handler(_)) | None => None,
+        Some(Target::Http(http)) => return secrets(&http.secret_headers).collect(),
+        Some(Target::Handler(_)) | None => None,
     };
     let Some(command) = command else { return Vec::new() };
     let named = [("in", &command.working_directory), ("as user", &command.user)];
@@ -41,7 +44,10 @@ pub(crate) fn circumstances(target: Option<&pb::Target>) -> Vec<String> {
         let names: Vec<&str> = command.environment.keys().map(String::as_str).collect();
         parts.push(format!("with {}", names.join(", ")));
     }
-    let secrets = command.secrets.iter().map(|(name, secret)| format!("{name} from secret {secret}"));
-    parts.extend(secrets);
+    parts.extend(secrets(&command.secrets));
     parts
+}
+
+fn secrets(secrets: &BTreeMap<String, String>) -> impl Iterator<Item = String> {
+    secrets.iter().map(|(name, secret)| format!("{name} from secret {secret}"))
 }

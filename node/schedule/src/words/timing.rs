@@ -1,39 +1,14 @@
 //! Timings in few characters, and the parts of them that only the cluster applies.
 
-use belfry_sdk::pb;
+use belfry_proto::v1 as pb;
+use belfry_timing::format_time;
 use pb::calendar_use::Mode;
 use pb::rule::Rule;
 
-use super::{Instant, Shown};
-use crate::text;
-
-impl Shown for pb::Timing {
-    fn complete(&mut self) {
-        if self.time_zone.is_empty() {
-            self.time_zone = text::zone_or_utc("").to_owned();
-        }
-        for rule in self.include.iter_mut().chain(&mut self.exclude) {
-            match &mut rule.rule {
-                Some(Rule::Interval(interval)) => {
-                    interval.every.get_or_insert_default();
-                    interval.phase.get_or_insert_default();
-                }
-                Some(Rule::FixedDelay(fixed)) => drop(fixed.delay.get_or_insert_default()),
-                Some(
-                    Rule::Cron(_)
-                    | Rule::Quartz(_)
-                    | Rule::AtTime(_)
-                    | Rule::AtLocalTime(_)
-                    | Rule::Calendar(_),
-                )
-                | None => {}
-            }
-        }
-    }
-}
+use super::duration;
 
 /// The rules in few characters: `0 3 * * *`, `every 1h + at 2026-…`.
-pub(crate) fn short(timing: &pb::Timing) -> String {
+pub fn short(timing: &pb::Timing) -> String {
     let mut text = timing.include.iter().map(rule_in_short).collect::<Vec<_>>().join(" + ");
     for excluded in timing.exclude.iter().map(rule_in_short) {
         text.push_str(&format!(" − {excluded}"));
@@ -42,7 +17,7 @@ pub(crate) fn short(timing: &pb::Timing) -> String {
 }
 
 /// The calendars and the spread in words. Only the cluster applies them.
-pub(crate) fn beside(timing: &pb::Timing) -> Vec<String> {
+pub fn beside(timing: &pb::Timing) -> Vec<String> {
     let in_words = |used: &pb::CalendarUse| match Mode::try_from(used.mode) {
         Ok(Mode::Include) => format!("Only inside calendar {}", used.calendar),
         Ok(Mode::Exclude) => format!("Not inside calendar {}", used.calendar),
@@ -51,13 +26,13 @@ pub(crate) fn beside(timing: &pb::Timing) -> Vec<String> {
         }
         Ok(Mode::Unspecified) | Err(_) => format!("{} calendar {}", used.mode, used.calendar),
     };
-    let spread = timing.spread.as_ref().map(text::duration);
+    let spread = timing.spread.as_ref().map(duration);
     let spread = spread.map(|spread| format!("Each begins up to {spread} later, by an offset of its own"));
     timing.calendars.iter().map(in_words).chain(spread).collect()
 }
 
 fn rule_in_short(rule: &pb::Rule) -> String {
-    let duration = |part: &Option<_>| part.as_ref().map_or("0s".to_owned(), text::duration);
+    let duration = |part: &Option<_>| duration(&part.unwrap_or_default());
     match &rule.rule {
         Some(Rule::Cron(cron)) => cron.expression.clone(),
         Some(Rule::Quartz(quartz)) => format!("quartz {}", quartz.expression),
@@ -65,7 +40,7 @@ fn rule_in_short(rule: &pb::Rule) -> String {
             "0s" => format!("every {}", duration(&interval.every)),
             phase => format!("every {} + {phase}", duration(&interval.every)),
         },
-        Some(Rule::AtTime(at)) => format!("at {}", Instant(text::millis(at))),
+        Some(Rule::AtTime(at)) => format!("at {}", format_time(crate::instant(at).unwrap_or_default())),
         Some(Rule::AtLocalTime(at)) => format!("at {at}"),
         Some(Rule::Calendar(rule)) => calendar_rule_in_short(rule),
         Some(Rule::FixedDelay(fixed)) => format!("{} after the last run", duration(&fixed.delay)),
@@ -116,7 +91,7 @@ mod tests {
         for (rule, expected) in [
             (cron("@daily"), "@daily"),
             (Rule::Interval(pb::Interval { every: minute, phase: None }), "every 1m"),
-            (Rule::AtTime(text::timestamp(0)), "at 1970-01-01T00:00:00Z"),
+            (Rule::AtTime(crate::timestamp(0)), "at 1970-01-01T00:00:00Z"),
             (Rule::AtLocalTime("2026-12-24T18:00".into()), "at 2026-12-24T18:00"),
             (Rule::Calendar(rule), "months=1,7 days=-1 weekdays=MON#1,FRI times=09:00"),
             (Rule::FixedDelay(pb::FixedDelay { delay: minute }), "1m after the last run"),

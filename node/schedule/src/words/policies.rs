@@ -1,18 +1,15 @@
 //! The policies of a schedule in words.
 //!
-//! - DEFAULT-1: the defaults are those of `belfry_schedule::defaults`. A value equal to its default is marked,
+//! - DEFAULT-1: the defaults are those of [`defaults`]. A value equal to its default is marked,
 //!   even if a user wrote it: the cluster does not keep the difference.
 
-use belfry_schedule::defaults::{self, POLICIES, RETRY};
-use belfry_sdk::pb;
+use belfry_proto::v1 as pb;
 
-use crate::text;
-
-/// The mark of a default.
-pub(super) const MARK: &str = " (default)";
+use super::{MARK, duration};
+use crate::defaults::{self, POLICIES, RETRY};
 
 /// The treatment of an instant that comes while a run is running.
-pub(crate) fn overlap(policies: &pb::Policies) -> String {
+pub fn overlap(policies: &pb::Policies) -> String {
     let limit = || count_or(policies.overlap_limit, defaults::overlap_limit(policies.overlap_policy()));
     match pb::OverlapPolicy::try_from(policies.overlap_policy) {
         Ok(pb::OverlapPolicy::Unspecified | pb::OverlapPolicy::HoldOne) => {
@@ -27,9 +24,9 @@ pub(crate) fn overlap(policies: &pb::Policies) -> String {
 }
 
 /// The treatment of instants that Belfry missed.
-pub(crate) fn misfire(policies: &pb::Policies) -> String {
+pub fn misfire(policies: &pb::Policies) -> String {
     let policy = policies.misfire_policy();
-    let default = defaults::misfire_window(policy).map(belfry_schedule::duration);
+    let default = defaults::misfire_window(policy).map(crate::duration);
     let window = || duration_or(policies.misfire_window, default);
     match pb::MisfirePolicy::try_from(policies.misfire_policy) {
         Ok(pb::MisfirePolicy::Unspecified | pb::MisfirePolicy::Coalesce) => {
@@ -45,7 +42,7 @@ pub(crate) fn misfire(policies: &pb::Policies) -> String {
 }
 
 /// The treatment of a run whose executor vanished.
-pub(crate) fn unknown_outcome(policies: &pb::Policies) -> String {
+pub fn unknown_outcome(policies: &pb::Policies) -> String {
     match pb::UnknownOutcomePolicy::try_from(policies.unknown_outcome_policy) {
         Ok(pb::UnknownOutcomePolicy::Unspecified | pb::UnknownOutcomePolicy::Hold) => {
             format!("stays UNKNOWN, never started again{MARK}")
@@ -58,7 +55,7 @@ pub(crate) fn unknown_outcome(policies: &pb::Policies) -> String {
 }
 
 /// The window of a run.
-pub(crate) fn window(policies: &pb::Policies) -> String {
+pub fn window(policies: &pb::Policies) -> String {
     match pb::WindowPolicy::try_from(policies.window_policy) {
         Ok(pb::WindowPolicy::Unspecified | pb::WindowPolicy::SinceInstant) => {
             format!("a run stands for the time since the instant before it{MARK}")
@@ -71,9 +68,9 @@ pub(crate) fn window(policies: &pb::Policies) -> String {
 }
 
 /// The time limits of a run.
-pub(crate) fn limits(policies: &pb::Policies) -> String {
+pub fn limits(policies: &pb::Policies) -> String {
     let begin = match &policies.start_deadline {
-        Some(deadline) => format!("begins within {} or expires", text::duration(deadline)),
+        Some(deadline) => format!("begins within {} or expires", duration(deadline)),
         None => format!("begins however late{MARK}"),
     };
     format!(
@@ -85,12 +82,12 @@ pub(crate) fn limits(policies: &pb::Policies) -> String {
 }
 
 /// The number of attempts that a run may have.
-pub(crate) fn attempts(policies: &pb::Policies) -> u32 {
+pub fn attempts(policies: &pb::Policies) -> u32 {
     policies.retry.as_ref().map_or(1, |retry| retry.max_attempts.max(1))
 }
 
 /// The consequences of a failure.
-pub(crate) fn failure(policies: &pb::Policies) -> String {
+pub fn failure(policies: &pb::Policies) -> String {
     let pause = match policies.pause_after_failures {
         0 => format!("never paused for failures{MARK}"),
         count => format!("paused after {count} failures in a row"),
@@ -112,8 +109,8 @@ pub(crate) fn failure(policies: &pb::Policies) -> String {
 }
 
 /// The rows that the ledger keeps.
-pub(crate) fn history(history: &pb::History) -> String {
-    let time = history.keep_for.as_ref().map(text::duration);
+pub fn history(history: &pb::History) -> String {
+    let time = history.keep_for.as_ref().map(duration);
     let time = time.unwrap_or_else(|| format!("as long as the cluster does{MARK}"));
     let count = match history.keep_count {
         0 => format!("as many as the cluster does{MARK}"),
@@ -123,13 +120,12 @@ pub(crate) fn history(history: &pb::History) -> String {
 }
 
 /// The times after which a schedule counts as overdue.
-pub(crate) fn liveness(liveness: &pb::Liveness) -> String {
+pub fn liveness(liveness: &pb::Liveness) -> String {
     if liveness.disabled {
         return "nobody is told when it does not run".to_owned();
     }
-    let success = liveness.success_within.as_ref().map(text::duration);
-    let slow =
-        liveness.warn_after.as_ref().map(|after| format!("; a run is slow after {}", text::duration(after)));
+    let success = liveness.success_within.as_ref().map(duration);
+    let slow = liveness.warn_after.as_ref().map(|after| format!("; a run is slow after {}", duration(after)));
     format!(
         "overdue {} after its time; a success is expected every {}{}",
         duration_or(liveness.start_grace, defaults::START_GRACE),
@@ -146,7 +142,7 @@ fn count_or(count: u32, of_policy: Option<defaults::Count>) -> String {
 
 /// A duration, or its default.
 fn duration_or(given: Option<prost_types::Duration>, default: Option<prost_types::Duration>) -> String {
-    let text = text::duration(&given.or(default).unwrap_or_default());
+    let text = duration(&given.or(default).unwrap_or_default());
     if given.is_none() || given == default { format!("{text}{MARK}") } else { text }
 }
 

@@ -1,0 +1,77 @@
+//! A schedule in words. The command line prints them, and a node sends them to the dashboard.
+//!
+//! - WORDS-1: a setting is written exactly. Nothing is rounded or left out, so two timings that differ read differently.
+
+pub mod policies;
+pub mod target;
+pub mod timing;
+
+use std::collections::BTreeMap;
+
+use belfry_proto::v1 as pb;
+
+use crate::defaults;
+
+/// The mark of a default.
+const MARK: &str = " (default)";
+
+/// All words of a schedule, as `ScheduleStatus.words` has them.
+pub fn of(schedule: &pb::Schedule) -> pb::ScheduleWords {
+    let setting = |(label, text): (&str, _)| pb::schedule_words::Setting { label: label.to_owned(), text };
+    pb::ScheduleWords {
+        timing: schedule.timing.as_ref().map(timing::short).unwrap_or_default(),
+        target: target::short(schedule.target.as_ref()),
+        circumstances: target::circumstances(schedule.target.as_ref()),
+        settings: settings(schedule).into_iter().map(setting).collect(),
+    }
+}
+
+/// The settings beside timing and target, each with its label.
+pub fn settings(schedule: &pb::Schedule) -> Vec<(&'static str, String)> {
+    let own = schedule.policies.clone().unwrap_or_default();
+    vec![
+        ("Where", placement(schedule)),
+        ("Overlap", policies::overlap(&own)),
+        ("Missed", policies::misfire(&own)),
+        ("Failed", policies::failure(&own)),
+        ("Unknown", policies::unknown_outcome(&own)),
+        ("Limits", policies::limits(&own)),
+        ("Window", policies::window(&own)),
+        ("Life", life(schedule)),
+        ("History", policies::history(&schedule.history.unwrap_or_default())),
+        ("Liveness", policies::liveness(&schedule.liveness.unwrap_or_default())),
+    ]
+}
+
+/// Labels as flags write them: `team=billing,tier=1`.
+pub fn pairs(map: &BTreeMap<String, String>) -> String {
+    map.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",")
+}
+
+/// The pool, the labels of the executors and the priority.
+fn placement(schedule: &pb::Schedule) -> String {
+    let mut parts = vec![format!("pool {}", schedule.pool)];
+    if !schedule.executor_labels.is_empty() {
+        parts.push(format!("executors with {}", pairs(&schedule.executor_labels)));
+    }
+    let mark = if schedule.priority == defaults::PRIORITY { MARK } else { "" };
+    parts.push(format!("priority {}{mark}", schedule.priority));
+    parts.join(", ")
+}
+
+/// The number of runs, and what follows the last one.
+fn life(schedule: &pb::Schedule) -> String {
+    let begun = schedule.status.as_ref().map_or(0, |status| status.begun_count);
+    let runs = match schedule.max_runs {
+        0 => format!("any number of runs{MARK}"),
+        max => format!("at most {max} runs, {begun} begun"),
+    };
+    let deleted = schedule.completion_action() == pb::CompletionAction::Delete;
+    let end = if deleted { "deleted".to_owned() } else { format!("kept{MARK}") };
+    format!("{runs}; then {end}")
+}
+
+/// `1h30m`.
+fn duration(duration: &prost_types::Duration) -> String {
+    belfry_timing::format_duration(crate::span(*duration))
+}
