@@ -3,6 +3,8 @@
 //! Triggers go first and pass a pause, because a person asked for them. Then come rows of the timing. Runs
 //! that make up for missed instants go last, and one at a time. `tables/slot.rs` draws the lanes.
 //!
+//! A backfill takes turns with a timing whose runs follow each other without a gap. It would never begin otherwise.
+//!
 //! A trigger of a former definition may need executors that are gone. Rows of the timing do not wait for it.
 
 use std::collections::BTreeSet;
@@ -142,10 +144,16 @@ impl State {
                 free = free.saturating_sub(1);
             }
         }
+        let turn =
+            lanes.backfill.filter(|id| free > 0 && lanes.recovering.is_none() && self.has_turn(slot, *id));
+        if let Some(id) = turn {
+            ready.push(id);
+            free -= 1;
+        }
         let held = held_back(slot, free);
         let begin = if held.is_none() { free.min(lanes.waiting.len()) } else { 0 };
         lanes.waiting.iter().take(begin).for_each(|id| ready.push(*id));
-        if begin < free && lanes.recovering.is_none() {
+        if begin < free && lanes.recovering.is_none() && turn.is_none() {
             let backlog = lanes.backlog.first().filter(|_| held.is_none());
             backlog.or(lanes.backfill.as_ref()).into_iter().for_each(|id| ready.push(*id));
         }
@@ -153,6 +161,18 @@ impl State {
         let missed = held.and(lanes.backlog.first().copied());
         let behind = [behind.next().copied(), behind.next_back().copied(), missed];
         Turn { ready, behind, held: held.unwrap_or(Reason::Overlap) }
+    }
+
+    /// Reports whether the row of a backfill goes before the rows of the timing: it has waited for a run to end, and no
+    /// instant has come since that end. So a backfill that finds no executor delays the timing by one instant at most.
+    fn has_turn(&self, slot: &Slot, backfill: RunId) -> bool {
+        let counters = &slot.schedule.counters;
+        let mut ends =
+            [counters.last_success, counters.last_failure].into_iter().filter_map(|last| last.get());
+        let is_turn = |(_, ended_at): (RunId, UnixMillis)| {
+            ended_at > self.runs[&backfill].created_at && ended_at >= slot.schedule.watermark
+        };
+        self.knows_level_7() && ends.any(is_turn)
     }
 
     /// Reports whether a run needs other executors than its schedule has now.
