@@ -142,9 +142,10 @@ impl AsOf {
     /// The change that ended this definition, of those that ended one, the newest first.
     fn find(self, ends: &[pb::Change]) -> Option<&pb::Change> {
         match self {
-            Self::Generation(wanted) => ends
-                .iter()
-                .find(|change| change.former.as_ref().is_some_and(|former| former.generation == wanted)),
+            // Edits of labels or retention keep the number. A generation means the definition that it began with.
+            Self::Generation(wanted) => of_last_schedule(ends)
+                .filter(|change| change.former.as_ref().is_some_and(|former| former.generation == wanted))
+                .last(),
             Self::Time(at) => {
                 let is_later =
                     |change: &&pb::Change| change.change_time.as_ref().map_or(0, text::millis) > at;
@@ -152,6 +153,11 @@ impl AsOf {
             }
         }
     }
+}
+
+/// The changes since the name was last created. Each schedule of a name counts its generations from 1.
+fn of_last_schedule(ends: &[pb::Change]) -> impl Iterator<Item = &pb::Change> {
+    ends.iter().take_while(|change| change.former.is_some())
 }
 
 /// The schedule as it was declared then.
@@ -172,8 +178,10 @@ pub(super) async fn as_of(client: &Client, name: &str, as_of: AsOf) -> Result<pb
             Err(Failure::new(Exit::Failed, "this is the definition in force: there is nothing to change"))
         }
         _unknown => {
-            let kept = ends.iter().filter_map(|change| Some(change.former.as_ref()?.generation.to_string()));
-            let kept = kept.collect::<Vec<_>>().join(", ");
+            let kept = of_last_schedule(&ends).filter_map(|change| change.former.as_ref());
+            let mut kept: Vec<_> = kept.map(|former| former.generation.to_string()).collect();
+            kept.dedup();
+            let kept = kept.join(", ");
             let kept = if kept.is_empty() { "none".to_owned() } else { kept };
             let why =
                 format!("no such definition of this schedule is kept; the former generations are: {kept}");
@@ -239,8 +247,10 @@ mod tests {
             as_of.find(&ends).map(|change| change.former.as_ref().map(|it| it.description.clone()))
         };
         assert_eq!(found(AsOf::Generation(1)), Some(Some("b".into())));
-        assert_eq!(found(AsOf::Generation(2)), Some(Some("a".into())));
-        assert_eq!(found(AsOf::Generation(3)), None);
+        assert_eq!(found(AsOf::Generation(2)), None, "that one belonged to a deleted schedule");
+        assert_eq!(AsOf::Generation(1).find(&ends[1..]), None, "the new schedule was never edited");
+        let relabelled = [at(20, Some(schedule(1, "second"))), at(10, Some(schedule(1, "first")))];
+        assert_eq!(AsOf::Generation(1).find(&relabelled), relabelled.last());
         for (seconds, expected) in
             [(5, Some(Some(""))), (15, Some(Some("a"))), (25, Some(None)), (35, Some(Some("b"))), (40, None)]
         {
