@@ -125,6 +125,8 @@ pub struct Timing {
     pub declared: Bytes,
     /// Names of the calendars that restrict it.
     pub calendars: Vec<String>,
+    /// One of the calendars is a freeze calendar.
+    pub can_freeze: bool,
     /// IANA name; `UTC` when the user gave none.
     pub time_zone: String,
     /// The earliest instant.
@@ -144,6 +146,7 @@ impl Timing {
         Self {
             declared: declared.into(),
             calendars: Vec::new(),
+            can_freeze: false,
             time_zone: "UTC".to_owned(),
             start_at: None,
             end_at: None,

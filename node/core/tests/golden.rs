@@ -533,6 +533,7 @@ fn definition(words: &Words<'_>) -> Definition {
     let timing = Timing {
         end_at: instant(words.options.get("end")),
         calendars: words.options.get("freeze").iter().map(ToString::to_string).collect(),
+        can_freeze: words.options.contains_key("freeze"),
         fixed_delay: words.seconds("delay"),
         ..Timing::of(words.options.get("every").copied().unwrap_or("10").to_owned())
     };

@@ -17,6 +17,7 @@ pub mod codec;
 pub mod config;
 pub mod errors;
 pub mod filter;
+mod freeze;
 pub mod issuers;
 pub mod keyring;
 #[cfg(test)]

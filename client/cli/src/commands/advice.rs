@@ -173,7 +173,13 @@ pub(crate) fn on_waiting(schedule: &str, facts: &[pb::Fact]) -> Vec<String> {
             ));
         }
         Wait::ExecutorSlot => advice.push(format!("`belfry executor list` shows the slots; {start}")),
-        Wait::Answer | Wait::BackOff | Wait::CatchUpBudget | Wait::PoolRate | Wait::Run | Wait::Rows => {}
+        Wait::Answer
+        | Wait::BackOff
+        | Wait::CatchUpBudget
+        | Wait::PoolRate
+        | Wait::EndOfFreeze
+        | Wait::Run
+        | Wait::Rows => {}
         // An older node does not name the reason.
         Wait::Unspecified => advice.push(
             "`belfry executor list` shows the executors, `belfry pool list` what the pools let through"

@@ -4,9 +4,9 @@ use belfry_core::run::{Ending, OutputFile, Report, RunState, Trigger, Verdict};
 use belfry_core::{Run, Schedule, ScheduleId, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
-use super::freeze::{self, Freeze};
 use crate::codec::definition;
 pub(super) use crate::codec::normal::{duration, timestamp};
+use crate::freeze::{self, Freeze};
 use crate::names;
 use crate::timings::{Assumed, CompiledTiming, Timings};
 

@@ -25,7 +25,6 @@ mod explain;
 mod failures;
 mod forecast;
 mod forward;
-mod freeze;
 mod health;
 mod lists;
 mod members;

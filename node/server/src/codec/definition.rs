@@ -166,6 +166,7 @@ fn timing_of(timing: pb::Timing, declared: Bytes) -> Timing {
     };
     Timing {
         declared,
+        can_freeze: timing.calendars.iter().any(|used| used.mode() == pb::calendar_use::Mode::Freeze),
         calendars: timing.calendars.into_iter().map(|used| used.calendar).collect(),
         time_zone: timing.time_zone,
         start_at: timing.start_time.as_ref().and_then(instant),

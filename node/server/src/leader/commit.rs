@@ -15,7 +15,7 @@ use arcstr::ArcStr;
 use belfry_core::command::{
     Action, Begin, BeginGroup, BeginResult, Command, Completion, CompletionResult, Outcome,
 };
-use belfry_core::{State, UnixMillis};
+use belfry_core::{AttemptNo, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use tokio::sync::mpsc;
 
@@ -23,6 +23,7 @@ use super::dispatch::SessionId;
 use super::dispatch_loop::Event;
 use super::endings::{self, Ended, RunNames};
 use super::inbox::Inbox;
+use super::ledger::freeze_of;
 use super::session::Outbox;
 use super::{Shared, pace};
 use crate::raft::Haste;
@@ -95,7 +96,7 @@ fn joined(batches: Vec<BeginBatch>) -> Vec<BeginBatch> {
 
 async fn commit_begins(shared: &Shared, batch: Vec<BeginBatch>, events: &mpsc::Sender<Event>) {
     let is_named = shared.replica.read(State::knows_level_6);
-    let groups = batch
+    let mut groups: Vec<_> = batch
         .iter()
         .map(|batch| BeginGroup {
             executor: batch.executor.clone(),
@@ -103,8 +104,9 @@ async fn commit_begins(shared: &Shared, batch: Vec<BeginBatch>, events: &mpsc::S
             begins: batch.begins.clone(),
         })
         .collect();
-    let command =
-        Command { now: shared.clock.now(), request: None, note: None, action: Action::Begin(groups) };
+    let now = shared.clock.now();
+    shared.replica.read(|state| void_frozen(state, shared, &mut groups, now));
+    let command = Command { now, request: None, note: None, action: Action::Begin(groups) };
     let Some(Outcome::Begun(results)) = shared.propose("begin", &command).await else {
         // Do not answer: this node does not know whether the begins were committed. The
         // executor dials again and repeats its request. If it does not return, and nothing was
@@ -147,6 +149,19 @@ async fn commit_begins(shared: &Shared, batch: Vec<BeginBatch>, events: &mpsc::S
             if events.send(event).await.is_err() {
                 return;
             }
+        }
+    }
+}
+
+/// Voids the begins of runs that were offered before their freeze began (FREEZE-2). Attempts count from 1, so the state
+/// machine refuses them, and the executor gets the same answer as for any other refusal.
+fn void_frozen(state: &State, shared: &Shared, groups: &mut [BeginGroup], now: UnixMillis) {
+    if !state.uses_calendars() {
+        return;
+    }
+    for begin in groups.iter_mut().flat_map(|group| &mut group.begins) {
+        if freeze_of(state, &shared.timings, begin.run, now).is_some() {
+            begin.attempt = AttemptNo(0);
         }
     }
 }

@@ -12,7 +12,10 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::dispatch::{Dispatch, Executor, Rate, ReadyRun, SessionId, Told};
-use super::ledger::{Ledgered, Needs, all_limits, namespace_limits, pool_limits, ready_run, recent_starts};
+use super::frozen::Frozen;
+use super::ledger::{
+    Ledgered, Needs, all_limits, freeze_of, namespace_limits, pool_limits, ready_run, recent_starts,
+};
 use super::reconcile::{self, Reconcile};
 use super::session::Outbox;
 use super::{EVENTS_MAX, Shared};
@@ -62,6 +65,7 @@ struct DispatchLoop {
     sessions: BTreeMap<ArcStr, SessionId>,
     needs: Needs,
     reconcile: Reconcile,
+    frozen: Frozen,
 }
 
 /// Offers runs to executors until the reign ends.
@@ -80,6 +84,7 @@ pub(super) async fn run(
         sessions: BTreeMap::new(),
         needs: Needs::default(),
         reconcile,
+        frozen: Frozen::default(),
     };
     let limits = dispatching.shared.replica.read(all_limits);
     dispatching.carry_out(limits);
@@ -108,6 +113,7 @@ pub(super) async fn run(
                 dispatching.dispatch.wake(now);
             }
             _ = reporting.tick() => {
+                dispatching.thaw();
                 dispatching.forget_dead();
                 dispatching.find_lost();
                 dispatching.report(&report);
@@ -214,9 +220,20 @@ impl DispatchLoop {
     }
 
     fn why_waiting(&mut self, run: RunId) -> Option<Told> {
-        let now = Instant::now();
-        let waiting =
-            self.shared.replica.read(|state| self.dispatch.why_waiting(run, now, &Ledgered::new(state)))?;
+        let (now, clock, timings) = (Instant::now(), self.shared.clock.now(), &self.shared.timings);
+        let frozen = self.shared.replica.read(|state| {
+            Some((
+                freeze_of(state, timings, run, clock)?,
+                ready_run(state, clock, run, &mut self.needs)?.need,
+            ))
+        });
+        if let Some((freeze, need)) = frozen {
+            let (calendar, end) = (freeze.calendar, belfry_timing::format_time(freeze.ends_at.0));
+            let text = format!("waits until {end}, when the freeze by calendar {calendar} ends");
+            return Some(Told { text, wait: pb::fact::Wait::EndOfFreeze, need });
+        }
+        let why = |state: &State| self.dispatch.why_waiting(run, now, &Ledgered::new(state, timings, clock));
+        let waiting = self.shared.replica.read(why)?;
         let need = self.dispatch.need_of(run)?;
         let name = |session: SessionId| {
             let of_session = |(id, _): &(SessionId, &Executor)| *id == session;
@@ -295,10 +312,11 @@ impl DispatchLoop {
     fn send_some(&mut self) -> bool {
         let outboxes = &self.outboxes;
         let room = |session: SessionId| outboxes.get(&session).map_or(0, Outbox::room);
-        let messages = self
-            .shared
-            .replica
-            .read(|state| self.dispatch.assign(Instant::now(), SLICE, &Ledgered::new(state), room));
+        let (messages, frozen) = self.shared.replica.read(|state| {
+            let ledger = Ledgered::new(state, &self.shared.timings, self.shared.clock.now());
+            (self.dispatch.assign(Instant::now(), SLICE, &ledger, room), ledger.into_frozen())
+        });
+        self.frozen.extend(frozen);
         let sent = !messages.is_empty();
         for (session, mut grants) in messages {
             for grant in &mut grants {
@@ -311,10 +329,25 @@ impl DispatchLoop {
         sent
     }
 
+    /// Queues the runs whose freeze is over. It goes on while slices have such runs, so that the runs of one freeze
+    /// begin together.
+    fn thaw(&mut self) {
+        while self.frozen.len() > 0 {
+            let (timings, now) = (&self.shared.timings, self.shared.clock.now());
+            let thaw = |state: &State| self.frozen.thaw(|run| freeze_of(state, timings, run, now).is_some());
+            let thawed = self.shared.replica.read(thaw);
+            if thawed.is_empty() {
+                return;
+            }
+            self.offer(&thawed);
+        }
+    }
+
     /// Forgets queued runs that are over.
     fn forget_dead(&mut self) {
         let replica = &self.shared.replica;
-        let suspects = self.dispatch.suspects(replica.read(|state| state.ready().len()), Instant::now());
+        let ready = replica.read(|state| state.ready().len()).saturating_sub(self.frozen.len());
+        let suspects = self.dispatch.suspects(ready, Instant::now());
         let mut dead = BTreeSet::new();
         for slice in suspects.chunks(SLICE) {
             replica.read(|state| dead.extend(slice.iter().filter(|id| !state.ready().contains(id))));
@@ -330,8 +363,8 @@ impl DispatchLoop {
         let Some(from) = self.reconcile.cursor(now) else { return };
         let ready: Vec<_> =
             self.shared.replica.read(|state| state.ready().range(from..).take(reconcile::SLICE).collect());
-        let apart = self.shared.limits.offer_timeout;
-        let lost = self.reconcile.look(&ready, |id| self.dispatch.knows(id), now, apart);
+        let knows = |id| self.dispatch.knows(id) || self.frozen.contains(id);
+        let lost = self.reconcile.look(&ready, knows, now, self.shared.limits.offer_timeout);
         if !lost.is_empty() {
             tracing::warn!(count = lost.len(), "runs were offered to nobody: offering them again");
             self.offer(&lost);

@@ -15,7 +15,9 @@ use belfry_proto::v1 as pb;
 use tokio::time::Instant;
 
 use super::dispatch::{Class, Ledger, NamespaceLimits, Need, PoolLimits, Priority, Rate, ReadyRun};
+use crate::freeze::Freeze;
 use crate::names::RunIds;
+use crate::timings::Timings;
 
 /// A row made this long after its instant is recovery work. It goes after runs that are on time
 /// and counts against the catch-up budget. Shorter delays come from a change of leader or a
@@ -79,11 +81,20 @@ pub(super) struct Ledgered<'a> {
     state: &'a State,
     /// Runs of one instant share their id: its text is written once.
     ids: RefCell<RunIds>,
+    timings: &'a Timings,
+    now: UnixMillis,
+    /// The runs that got no grant because a freeze holds them.
+    frozen: RefCell<Vec<RunId>>,
 }
 
 impl<'a> Ledgered<'a> {
-    pub(super) fn new(state: &'a State) -> Self {
-        Self { state, ids: RefCell::default() }
+    pub(super) fn new(state: &'a State, timings: &'a Timings, now: UnixMillis) -> Self {
+        Self { state, ids: RefCell::default(), timings, now, frozen: RefCell::default() }
+    }
+
+    /// The runs that the dispatcher dropped because a freeze holds them.
+    pub(super) fn into_frozen(self) -> Vec<RunId> {
+        self.frozen.into_inner()
     }
 }
 
@@ -99,7 +110,14 @@ impl Ledger for Ledgered<'_> {
             return None;
         }
         let run = self.state.run(id)?;
-        let grant = grant(self.state, self.state.schedule(run.schedule)?, run, &mut self.ids.borrow_mut());
+        let schedule = self.state.schedule(run.schedule)?;
+        if schedule.definition.timing.can_freeze
+            && freeze_of(self.state, self.timings, id, self.now).is_some()
+        {
+            self.frozen.borrow_mut().push(id);
+            return None;
+        }
+        let grant = grant(self.state, schedule, run, &mut self.ids.borrow_mut());
         let bytes = grant.payload.len() + grant.handler.len() + GRANT_BYTES;
         Some((grant, bytes))
     }
@@ -111,6 +129,12 @@ impl Ledger for Ledgered<'_> {
     fn running_in_namespace(&self, namespace: &str) -> u32 {
         self.state.running_in_namespace(namespace)
     }
+}
+
+/// The freeze that holds a run which could begin otherwise (FREEZE-2).
+pub(super) fn freeze_of(state: &State, timings: &Timings, id: RunId, now: UnixMillis) -> Option<Freeze> {
+    let run = state.run(id).filter(|_| state.ready().contains(&id))?;
+    Freeze::holding(state, timings, run, now)
 }
 
 /// The effects that tell a new dispatcher of all declared pools and namespaces.

@@ -22,6 +22,7 @@ mod dispatch;
 mod dispatch_loop;
 mod endings;
 mod expiry;
+mod frozen;
 mod housekeeping;
 mod inbox;
 mod latest_notes;

@@ -9,7 +9,7 @@ use crate::command::{Effect, Outcome, Rejection, Retimed};
 use crate::definition::Definition;
 use crate::ids::{Generation, Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::object::{Calendar, Closed, Declared, Namespace, Object, ObjectKind, ObjectName, Pool};
-use crate::run::{Reason, Run};
+use crate::run::{Ending, Reason, Run, Series};
 use crate::state::step::Step;
 use crate::state::{BlockId, State};
 
@@ -239,10 +239,28 @@ impl State {
         self.no_room(namespace, pool)
             .or_else(|| was_closed(ObjectName::Pool(pool.as_str().into())))
             .or_else(|| was_closed(ObjectName::Namespace(namespace.clone())))
+            .or_else(|| self.waited_in_freeze(run).then_some(Reason::Blackout))
             .unwrap_or(Reason::NoExecutor)
     }
 
+    /// Reports whether the instant after that of a waiting run was frozen. The state knows of a freeze by such rows
+    /// alone.
+    fn waited_in_freeze(&self, run: &Run) -> bool {
+        let can_freeze = self.slots[&run.schedule].schedule.definition.timing.can_freeze;
+        if !can_freeze || !self.knows_level_7() || run.series() != Series::Timing {
+            return false;
+        }
+        let next =
+            self.rows_from(run.schedule, run.nominal_at.next()).find(|row| row.series() == Series::Timing);
+        next.is_some_and(|next| next.state.ending() == Some(Ending::Skipped(Reason::Blackout)))
+    }
+
     // ---- readers
+
+    /// Reports whether any schedule uses a calendar.
+    pub fn uses_calendars(&self) -> bool {
+        !self.calendar_users.is_empty()
+    }
 
     /// The object of a name.
     pub fn object(&self, name: &ObjectName) -> Option<&Object> {

@@ -34,6 +34,7 @@ pub(super) fn of(state: &State, caller: &Caller, run: &Run, wait: Wait) -> Vec<p
             | Wait::PoolRate
             | Wait::ExecutorWithHandler
             | Wait::ExecutorWithLabels
+            | Wait::EndOfFreeze
             | Wait::Run
             | Wait::Rows => false,
         }

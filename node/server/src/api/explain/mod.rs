@@ -18,10 +18,10 @@ use pb::run_explanation::Finding;
 pub(super) use self::facts::is_of_retry;
 use self::facts::{at, fact};
 use super::encode::{self, Output, RunView};
-use super::freeze::{self, Freeze};
 use super::{Api, Freshness, runs};
 use crate::access::Caller;
 use crate::errors::ApiError;
+use crate::freeze::{self, Freeze};
 use crate::names::{self, RunKey};
 use crate::timings::{CompiledTiming, Timings};
 

@@ -18,7 +18,7 @@ async fn why(alone: &Alone, name: &str, at: &str) -> Result<pb::RunExplanation, 
 }
 
 /// Waits until the dispatcher knows a run and its pool. It learns of them shortly after the ledger.
-async fn until_it_waits(alone: &Alone, run: &str, wait: Wait) -> pb::RunExplanation {
+pub(super) async fn until_it_waits(alone: &Alone, run: &str, wait: Wait) -> pb::RunExplanation {
     let told = async {
         loop {
             let explained = why(alone, run, "").await.unwrap();

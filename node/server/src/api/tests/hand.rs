@@ -125,15 +125,24 @@ impl Hand {
 
     /// Begins runs in order.
     pub(super) async fn begin(&mut self, grants: &[pb::Grant]) -> Vec<Lease> {
+        let leases = self.ask_to_begin(grants).await;
+        assert!(leases.iter().all(|lease| lease.fencing_token != 0), "a run was refused: {leases:?}");
+        leases
+    }
+
+    /// Asks to begin runs. A refused one has the token 0.
+    pub(super) async fn ask_to_begin(&mut self, grants: &[pb::Grant]) -> Vec<Lease> {
         let begin = |grant: &pb::Grant| pb::Begin { run_id: grant.run_id, attempt: grant.attempt };
         self.say(Message::Begins(pb::Begins { begins: grants.iter().map(begin).collect() })).await;
         let mut leases = Vec::new();
         while leases.len() < grants.len() {
             let Reply::BeginReplies(answers) = self.hear_answer().await else { panic!("no begin reply") };
-            leases.extend(answers.replies.into_iter().map(|answer| {
-                assert_ne!(answer.fencing_token, 0, "run {} was refused", answer.run_id);
-                Lease { run_id: answer.run_id, fencing_token: answer.fencing_token }
-            }));
+            leases.extend(
+                answers
+                    .replies
+                    .into_iter()
+                    .map(|answer| Lease { run_id: answer.run_id, fencing_token: answer.fencing_token }),
+            );
         }
         leases
     }

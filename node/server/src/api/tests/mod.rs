@@ -9,6 +9,7 @@ mod edge;
 mod executors;
 mod explain;
 mod flood;
+mod freezes;
 mod hand;
 mod levels;
 mod lists;

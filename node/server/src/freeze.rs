@@ -1,41 +1,55 @@
 //! Freezes: their instants get rows but start no runs.
+//!
+//! - FREEZE-2: no run of the timing begins inside a freeze, whenever its instant was. The state machine cannot evaluate
+//!   calendars, so such a run stays ready there. The leader neither offers it nor proposes its begin.
 
-use belfry_core::UnixMillis;
+use belfry_core::run::Series;
+use belfry_core::{Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
-use super::encode;
-use crate::timings::CompiledTiming;
+use crate::codec::normal::timestamp;
+use crate::timings::{CompiledTiming, Timings};
 
 /// Limit on freezes that follow each other without a gap.
 const FOLLOWED_MAX: usize = 1000;
 
 /// A period in which a schedule starts no runs.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Freeze {
+pub(crate) struct Freeze {
     /// The calendar that freezes it. Of several, the one that ends last.
-    pub(super) calendar: String,
-    pub(super) ends_at: UnixMillis,
+    pub(crate) calendar: String,
+    pub(crate) ends_at: UnixMillis,
 }
 
 impl Freeze {
     /// Returns the freeze around an instant.
-    pub(super) fn around(timing: &CompiledTiming, at: UnixMillis) -> Option<Self> {
+    pub(crate) fn around(timing: &CompiledTiming, at: UnixMillis) -> Option<Self> {
         let after = |former: &(&str, i64)| timing.freeze_at(former.1);
         let calendars = std::iter::successors(timing.freeze_at(at.0), after);
         let (calendar, end) = calendars.take(FOLLOWED_MAX).last()?;
         Some(Self { calendar: calendar.to_owned(), ends_at: UnixMillis(end) })
     }
 
-    pub(super) fn encoded(self) -> pb::schedule_status::Freeze {
-        pb::schedule_status::Freeze {
-            calendar: self.calendar,
-            end_time: Some(encode::timestamp(self.ends_at)),
-        }
+    /// Returns the freeze that keeps a waiting run from beginning at `now` (FREEZE-2).
+    pub(crate) fn holding(state: &State, timings: &Timings, run: &Run, now: UnixMillis) -> Option<Self> {
+        let schedule = state.schedule(run.schedule).filter(|_| run.series() == Series::Timing)?;
+        Self::of(state, timings, schedule, now)
+    }
+
+    /// Returns the freeze of a schedule around an instant, by its present definition and calendars.
+    pub(crate) fn of(state: &State, timings: &Timings, schedule: &Schedule, at: UnixMillis) -> Option<Self> {
+        let timing = Some(&schedule.definition.timing).filter(|timing| timing.can_freeze)?;
+        let calendars = timings.calendars(state, &schedule.key.namespace, timing).ok()?;
+        Self::around(&timings.compile(timing, &calendars).ok()?, at)
+    }
+
+    pub(crate) fn encoded(self) -> pb::schedule_status::Freeze {
+        pb::schedule_status::Freeze { calendar: self.calendar, end_time: Some(timestamp(self.ends_at)) }
     }
 }
 
 /// Returns the first instant from `at` on that no calendar freezes. `at` must be an instant of the timing.
-pub(super) fn first_open(timing: &CompiledTiming, at: UnixMillis) -> Option<UnixMillis> {
+pub(crate) fn first_open(timing: &CompiledTiming, at: UnixMillis) -> Option<UnixMillis> {
     let mut next = at;
     for _ in 0..FOLLOWED_MAX {
         let Some(freeze) = Freeze::around(timing, next) else { return Some(next) };

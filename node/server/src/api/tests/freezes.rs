@@ -1,0 +1,111 @@
+//! FREEZE-2: no run of the timing begins inside a freeze.
+
+use std::time::Duration;
+
+use belfry_proto::v1::calendar_service_client::CalendarServiceClient;
+use pb::fact::Wait;
+
+use super::explain::until_it_waits;
+use super::hand::Hand;
+use super::report::{pass, start};
+use super::*;
+
+const NAME: &str = "namespaces/team/schedules/invoices";
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// Stores the freeze calendar with one period, in seconds from now.
+async fn freeze(alone: &Alone, from: i64, until: i64) {
+    let at = |seconds: i64| belfry_timing::format_time((alone.clock.now().0 / 1000 + seconds) * 1000);
+    let periods = vec![pb::calendar::Period { start: at(from), end: at(until) }];
+    let name = "namespaces/team/calendars/release".into();
+    let calendar = Some(pb::Calendar { name, periods, ..Default::default() });
+    let request = pb::PutCalendarRequest { calendar, ..Default::default() };
+    CalendarServiceClient::new(alone.channel.clone()).put_calendar(request).await.unwrap();
+}
+
+/// A node on which a run of the timing waits. Its schedule has a freeze calendar that covers nothing to come.
+async fn waiting() -> (Alone, String) {
+    let alone = start().await;
+    freeze(&alone, -20, -10).await;
+    let at = pb::rule::Rule::AtTime(crate::codec::normal::timestamp(alone.clock.now().plus(MINUTE)));
+    let used = pb::CalendarUse { calendar: "release".into(), mode: pb::calendar_use::Mode::Freeze.into() };
+    let include = vec![pb::Rule { rule: Some(at) }];
+    let timing = Some(pb::Timing { include, calendars: vec![used], ..Default::default() });
+    let retry = Some(pb::Retry { max_attempts: 2, ..Default::default() });
+    let policies = Some(pb::Policies { retry, ..Default::default() });
+    let schedule = Some(pb::Schedule { timing, policies, ..schedule() });
+    let request = pb::CreateScheduleRequest { schedule, ..creation("team", "invoices") };
+    alone.schedules().create_schedule(request).await.unwrap();
+    pass(&alone, MINUTE).await;
+    let list = pb::ListRunsRequest { parent: NAME.into(), ..Default::default() };
+    let run = alone.runs().list_runs(list).await.unwrap().into_inner().runs.remove(0);
+    (alone, run.name)
+}
+
+/// Gives credit for one run, and checks that a trigger of another schedule gets it although it is younger.
+async fn check_passed_over(alone: &Alone, hand: &mut Hand) {
+    let other = alone.create("team", "other").await.name;
+    let triggered = alone.trigger(&other).await;
+    let grants = hand.take(1).await;
+    assert_eq!(grants[0].run, triggered.name);
+    hand.begin(&grants).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_queued_run_waits_for_the_end_of_a_freeze_that_a_trigger_passes() {
+    let (alone, run) = waiting().await;
+    freeze(&alone, 0, 3600).await;
+    let alone = alone.be_away_for(1000).await;
+    let mut hand = Hand::dial(&alone, "bill", 4).await;
+    check_passed_over(&alone, &mut hand).await;
+    let facts = until_it_waits(&alone, &run, Wait::EndOfFreeze).await.facts;
+    assert!(facts.iter().any(|fact| fact.text.contains("the freeze by calendar release")), "{facts:?}");
+
+    let triggered = alone.trigger(NAME).await;
+    let grants = hand.take(1).await;
+    assert_eq!(grants[0].run, triggered.name);
+    let leases = hand.begin(&grants).await;
+    hand.succeed(&leases).await;
+
+    pass(&alone, 60 * MINUTE).await;
+    let grants = hand.take(1).await;
+    assert_eq!(grants[0].run, run);
+    hand.begin(&grants).await;
+    alone.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_offered_run_is_refused_until_its_freeze_is_lifted() {
+    let (alone, run) = waiting().await;
+    let mut hand = Hand::dial(&alone, "bill", 4).await;
+    let offered = hand.take(1).await;
+    freeze(&alone, 0, 3600).await;
+    assert_eq!(hand.ask_to_begin(&offered).await[0].fencing_token, 0);
+    freeze(&alone, -20, -10).await;
+    let grants = hand.take(1).await;
+    assert_eq!((&grants[0].run, grants[0].attempt), (&run, 1));
+    let leases = hand.begin(&grants).await;
+    // An executor that missed the answer asks again. Its run has begun, whatever the calendar says by now.
+    freeze(&alone, 0, 3600).await;
+    assert_eq!(hand.begin(&grants).await, leases);
+    alone.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_retry_waits_for_the_end_of_a_freeze() {
+    let (alone, run) = waiting().await;
+    let mut hand = Hand::dial(&alone, "bill", 4).await;
+    let grants = hand.take(1).await;
+    let leases = hand.begin(&grants).await;
+    freeze(&alone, 0, 3600).await;
+    hand.fail(&leases, "away").await;
+    // The next leader finds the back-off over.
+    drop(hand);
+    let alone = alone.be_away_for(600_000).await;
+    let mut hand = Hand::dial(&alone, "bill", 4).await;
+    check_passed_over(&alone, &mut hand).await;
+    freeze(&alone, -20, -10).await;
+    let grants = hand.take(1).await;
+    assert_eq!((&grants[0].run, grants[0].attempt), (&run, 2));
+    alone.stop().await;
+}
