@@ -50,7 +50,7 @@ pub(crate) struct ListArgs {
     /// List only runs of schedules with these labels: `team=billing,tier!=test,owned,!legacy`.
     #[arg(short = 'l', long, value_name = "SELECTOR", default_value = "", hide_default_value = true)]
     selector: String,
-    /// List only runs of the last hours or days: `12h`.
+    /// List only runs that were due or ended in the last hours or days: `12h`.
     #[arg(long, value_name = "DURATION", value_parser = belfry_timing::parse_duration, conflicts_with = "from")]
     since: Option<Duration>,
     /// Instants from this one on: `2026-11-23T02:00:00Z`, or by the clocks of --tz: `2026-11-23T03:00`.
@@ -188,6 +188,7 @@ async fn list(context: &Context, args: &ListArgs) -> Result<(), Failure> {
         selector: selector.clone(),
         from_time: from.map(text::timestamp),
         to_time: to.map(text::timestamp),
+        include_ended: args.since.is_some(),
         ..Default::default()
     };
     let client = context.client()?;

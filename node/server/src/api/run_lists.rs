@@ -2,6 +2,7 @@
 //!
 //! Runs of one schedule are read in order of instant, by an index. Runs of many schedules are read in order of
 //! creation. No run is made before its instant, so such a list ends soon after the begin of its range.
+//! A list that goes by the ends of runs, too, reads on to the oldest row: any run may have ended late.
 
 use std::time::Duration;
 
@@ -41,17 +42,25 @@ struct Question {
     from: UnixMillis,
     /// Instants before this one; `None`: all later ones.
     to: Option<UnixMillis>,
+    /// Also runs of earlier instants that ended in the range.
+    include_ended: bool,
 }
 
 impl Question {
+    /// The earliest instant that a wanted run can have.
+    fn earliest(&self) -> UnixMillis {
+        if self.include_ended { UnixMillis(i64::MIN) } else { self.from }
+    }
+
     fn wants(&self, state: &State, run: &Run) -> bool {
         let fits = || {
             let schedule = state.schedule(run.schedule);
             schedule.is_some_and(|schedule| self.selector.fits(&schedule.definition.labels))
         };
+        let is_within = |at: UnixMillis| at >= self.from && self.to.is_none_or(|to| at < to);
         self.states.has(&run.state)
-            && run.nominal_at >= self.from
-            && self.to.is_none_or(|to| run.nominal_at < to)
+            && (is_within(run.nominal_at)
+                || (self.include_ended && run.state.ended_at().is_some_and(is_within)))
             && self.scope.has(state, run)
             && (self.selector.is_empty() || fits())
     }
@@ -95,7 +104,8 @@ impl Api {
             true => StateSet::ALL,
             false => StateSet::named(names.map(|state| state.as_str_name())),
         };
-        let question = Question { scope: Scope::of(namespace, name), selector, states, from, to };
+        let (scope, include_ended) = (Scope::of(namespace, name), request.include_ended);
+        let question = Question { scope, selector, states, from, to, include_ended };
         self.barrier(&permit, freshness).await?;
         // A caller can make up a token. Its place must lie within the list.
         if let (Some(Place::Row(schedule, ..)), Scope::Schedule(key)) = (&place, &question.scope)
@@ -145,7 +155,8 @@ fn read_slice(state: &State, question: &Question, place: Option<Place>, room: us
                 )
                 | None => (listed(state, key)?, end),
             };
-            let rows = state.rows_before(schedule, before).take_while(|run| run.nominal_at >= question.from);
+            let rows =
+                state.rows_before(schedule, before).take_while(|run| run.nominal_at >= question.earliest());
             let place = |run: &Run| Place::Row(schedule, run.nominal_at, run.series());
             Some(fill(state, question, rows, room, place))
         }
@@ -168,7 +179,7 @@ fn read_slice(state: &State, question: &Question, place: Option<Place>, room: us
 
 /// Reads one slice of the rows of all schedules, from before a handle on.
 fn read_by_creation(state: &State, question: &Question, before: RunId, room: usize) -> Slice {
-    let earliest = question.from.minus(CLOCKS_APART_MAX);
+    let earliest = question.earliest().minus(CLOCKS_APART_MAX);
     let is_early = |run: &Run| run.created_at < earliest;
     // Begin with a row that exists: there may be many handles without one.
     let Some(newest) = state.runs_before(before).next().filter(|run| !is_early(run)) else {
@@ -226,8 +237,14 @@ mod tests {
     fn read(states: StateSet, from: i64) -> (usize, usize) {
         let state = frozen(SCHEDULES, MINUTES);
         let from = UnixMillis(from * 60_000);
-        let question =
-            Question { scope: Scope::Everything, selector: Selector::default(), states, from, to: None };
+        let question = Question {
+            scope: Scope::Everything,
+            selector: Selector::default(),
+            states,
+            from,
+            to: None,
+            include_ended: false,
+        };
         let (mut place, mut slices, mut found) = (None, 0, 0);
         loop {
             let slice = read_slice(&state, &question, place, usize::MAX).unwrap();

@@ -3,6 +3,7 @@
 use arcstr::ArcStr;
 use belfry_core::object::{Declared, Object, ObjectKind, ObjectName, Pool, Rate};
 use belfry_core::run::Verdict;
+use belfry_core::{Rejection, Revision, State};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::pool_service_server::PoolService;
 use belfry_schedule::{Violations, span};
@@ -16,6 +17,9 @@ use crate::api::{Api, Freshness};
 use crate::errors::ApiError;
 use crate::names;
 
+/// Limit on repetitions after concurrent changes.
+const RACES_MAX: u32 = 10;
+
 #[tonic::async_trait]
 impl PoolService for Api {
     async fn put_pool(&self, request: Request<pb::PutPoolRequest>) -> Result<Response<pb::Pool>, Status> {
@@ -27,11 +31,25 @@ impl PoolService for Api {
         let given = request.pool.unwrap_or_default();
         let expected = revision("pool.etag", &given.etag, &mut found);
         let declared = self.read_pool(&caller, given, &mut found);
-        let declared = Declared::Pool(found.or(declared).map_err(ApiError::from)?);
+        let given = found.or(declared).map_err(ApiError::from)?;
         let permit = caller.administers().map_err(ApiError::from)?;
-        let putting = Putting { permit, declared, expected, request: request_key, validate_only };
-        let object = self.put(putting).await?;
-        Ok(Response::new(self.encode_pool(&object)?))
+        let is_blind = expected.is_none() && given.paused.is_none();
+        let mut races = 0;
+        loop {
+            let (pool, expected) = if is_blind {
+                self.barrier(&permit, Freshness::Linearizable).await?;
+                self.0.replica.read(|state| keeping_pause(state, given.clone()))
+            } else {
+                (given.clone(), expected)
+            };
+            let (permit, declared, request) = (permit.clone(), Declared::Pool(pool), request_key.clone());
+            match self.put(Putting { permit, declared, expected, request, validate_only }).await {
+                Err(ApiError::Rejected(
+                    Rejection::ObjectRevisionMismatch { .. } | Rejection::ObjectNotFound { .. },
+                )) if is_blind && races < RACES_MAX => races += 1,
+                put => return Ok(Response::new(self.encode_pool(&put?)?)),
+            }
+        }
     }
 
     async fn get_pool(&self, request: Request<pb::GetPoolRequest>) -> Result<Response<pb::Pool>, Status> {
@@ -73,6 +91,17 @@ impl PoolService for Api {
         self.delete_object(&caller, deletion, found).await?;
         Ok(Response::new(()))
     }
+}
+
+/// Adds the stored pause to a pool that came without a pause and without an etag, and returns the revision that it read.
+///
+/// Such a caller may not know of the pause. But a request that differs from the stored pool in the pause alone has no
+/// other purpose than to resume it, and programs do resume that way.
+fn keeping_pause(state: &State, given: Pool) -> (Pool, Option<Revision>) {
+    let revision = state.object(&ObjectName::Pool(given.name.clone())).map(|object| object.revision);
+    let stored = state.pool(&given.name);
+    let kept = Pool { paused: stored.and_then(|stored| stored.paused.clone()), ..given.clone() };
+    (if stored == Some(&kept) { given } else { kept }, revision)
 }
 
 impl Api {

@@ -167,6 +167,49 @@ async fn a_calendar_freezes_and_cannot_go_while_it_is_used() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_limit_does_not_end_the_pause_of_a_pool() {
+    let alone = Alone::start().await;
+    let put = async |slots, is_paused: bool, etag: &str| {
+        let pause = is_paused.then(|| pb::Verdict { reason: "hot".into(), ..Default::default() });
+        let pool =
+            pb::Pool { name: "pools/gpu".into(), slots, pause, etag: etag.into(), ..Default::default() };
+        let request = pb::PutPoolRequest { pool: Some(pool), ..Default::default() };
+        alone.pools().put_pool(request).await.unwrap().into_inner()
+    };
+    let paused = put(3, true, "").await;
+    let wider = put(5, false, "").await;
+    assert_eq!((wider.slots, wider.pause), (5, paused.pause));
+    assert_eq!(put(6, false, &wider.etag).await.pause, None, "this caller has read the pause");
+    put(6, true, "").await;
+    assert_eq!(put(6, false, "").await.pause, None, "this request has no other effect");
+    alone.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_list_finds_runs_of_old_instants_by_their_end() {
+    let alone = Alone::start().await;
+    alone.create("team", "invoices").await;
+    let run = alone.trigger(NAME).await.name;
+    alone.clock.step_ms(3 * HOUR_MS);
+    let cancel = pb::CancelRunRequest { name: run, reason: "too late".into(), ..Default::default() };
+    alone.runs().cancel_run(cancel).await.unwrap();
+    let hours =
+        |count: i64| Some(crate::codec::normal::timestamp(UnixMillis(alone.clock.now().0 + count * HOUR_MS)));
+    for parent in [NAME, "namespaces/team/schedules/-"] {
+        for (from, to, include_ended, count) in
+            [(-1, 1, true, 1), (-1, 1, false, 0), (-2, -1, true, 0), (-4, -1, true, 1)]
+        {
+            let (parent, from_time, to_time) = (parent.into(), hours(from), hours(to));
+            let request =
+                pb::ListRunsRequest { parent, from_time, to_time, include_ended, ..Default::default() };
+            let runs = alone.runs().list_runs(request.clone()).await.unwrap().into_inner().runs;
+            assert_eq!(runs.len(), count, "{request:?}");
+        }
+    }
+    alone.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pools_and_namespaces_are_declared_listed_and_forgotten() {
     let alone = Alone::start().await;
     let pool = pb::Pool {
