@@ -7,6 +7,8 @@
 
 use std::sync::LazyLock;
 
+use belfry_sdk::pb;
+
 use crate::login::Login;
 
 /// Kinds of objects that have names.
@@ -105,6 +107,12 @@ static USUAL_NAMESPACE: LazyLock<String> = LazyLock::new(|| {
 /// another namespace (NAME-1).
 pub(crate) fn shown(name: &str) -> String {
     shown_from(&USUAL_NAMESPACE, name)
+}
+
+/// A step of the judge as one line. Its command leaves out the namespace that commands look in anyway (NAME-1).
+pub(crate) fn step(step: &pb::Step) -> String {
+    let command = step.command.replacen(&format!(" {}/", *USUAL_NAMESPACE), " ", 1);
+    belfry_diagnosis::words::step(&pb::Step { command, ..step.clone() })
 }
 
 /// A resource name as pages and reports write it, always with its namespace.

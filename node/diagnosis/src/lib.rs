@@ -1,5 +1,23 @@
-//! Says what is wrong and what to do about it. Everything here is a pure function: no clock, no I/O, no Raft.
+//! Says what is wrong and what to do about it. The node calls it, and its clients only show the answers.
+//!
+//! ```text
+//!                     ┌──► now     causes, and the all-clear       GetAttention
+//!   ledger, account ──┼──► run     the story of one run            ExplainRun      ──► words, steps
+//!                     └──► range   expected against actual         ReportRuns
+//! ```
+//! Everything here is a pure function: no clock, no I/O, no Raft. [`run::complete`] and [`range::complete`] need only
+//! messages of the contract, so the command line can word the answers of an older node.
 
+mod account;
+mod causes;
 pub mod names;
+pub mod now;
 pub mod output;
+pub mod range;
+pub mod run;
+pub mod schedule;
+mod steps;
+mod wire;
 pub mod words;
+
+use account::{Owing, Unserved};

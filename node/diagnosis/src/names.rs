@@ -10,7 +10,7 @@
 use std::fmt;
 
 use belfry_core::liveness::Fault;
-use belfry_core::run::{Reason, Series};
+use belfry_core::run::{Ending, Reason, RunState, Series};
 use belfry_core::{BackfillId, Run, RunId, Schedule, ScheduleKey, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_schedule::names::{SegmentError, WILDCARD, check_segment};
@@ -176,6 +176,21 @@ pub fn repeated_name(key: &ScheduleKey, run: &Run) -> Option<String> {
     Some(format!("{}/runs/{id}", schedule_name(key)))
 }
 
+/// A resource name as commands take it: `billing/backup/20261123T020000Z`.
+pub fn short(name: &str) -> String {
+    name.split('/').skip(1).step_by(2).collect::<Vec<_>>().join("/")
+}
+
+/// The namespace in a resource name.
+pub(crate) fn namespace_of(name: &str) -> &str {
+    name.split('/').nth(1).unwrap_or_default()
+}
+
+/// The id of a resource within its parent.
+pub(crate) fn last_segment(name: &str) -> &str {
+    name.rsplit('/').next().unwrap_or(name)
+}
+
 /// Returns the idempotency key of a run. All attempts of a run share it, and no other run has it.
 pub fn idempotency_key(schedule: &Schedule, run: &Run) -> String {
     RunIds::default().idempotency_key(schedule, run)
@@ -205,6 +220,24 @@ pub fn reason(reason: Reason) -> pb::run::Reason {
         Reason::PoolFull => pb::run::Reason::PoolFull,
         Reason::PoolPaused => pb::run::Reason::PoolPaused,
         Reason::NamespaceFull => pb::run::Reason::NamespaceFull,
+    }
+}
+
+/// Converts the state of a run to the contract.
+pub fn run_state(state: &RunState) -> pb::run::State {
+    match state {
+        RunState::Due { .. } => pb::run::State::Due,
+        RunState::Running(_) => pb::run::State::Running,
+        RunState::Ended { ending, .. } => match ending {
+            Ending::Succeeded => pb::run::State::Succeeded,
+            Ending::Failed(_) => pb::run::State::Failed,
+            Ending::TimedOut => pb::run::State::TimedOut,
+            Ending::Unknown(_) => pb::run::State::Unknown,
+            Ending::Skipped(_) => pb::run::State::Skipped,
+            Ending::Merged { .. } => pb::run::State::Merged,
+            Ending::Expired => pb::run::State::Expired,
+            Ending::Cancelled(_) => pb::run::State::Cancelled,
+        },
     }
 }
 

@@ -31,7 +31,6 @@ mod outbound;
 pub mod process;
 pub mod raft;
 pub mod random;
-pub mod remedies;
 pub mod selector;
 pub mod store;
 pub mod tasks;

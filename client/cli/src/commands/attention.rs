@@ -1,7 +1,5 @@
 //! Causes for which a person is needed now: the first part of `belfry report`.
 
-use std::collections::BTreeSet;
-
 use belfry_sdk::{Client, ClientError, pb};
 
 use crate::exit::Failure;
@@ -13,15 +11,15 @@ use crate::text;
 /// Concerns on the screen: more than somebody can act on at once. Documents have all of them.
 const SHOWN_MAX: usize = 20;
 
-/// Asks the leader what needs somebody. A node of an older release cannot tell, and a deleted schedule needs nobody.
+/// Asks the leader for the concerns. `None` from a node of an older release. A deleted schedule has none.
 pub(super) async fn read(
     client: &Client,
     request: pb::GetAttentionRequest,
-) -> Result<Vec<ConcernView>, Failure> {
+) -> Result<Option<Vec<ConcernView>>, Failure> {
     match client.get_attention(request).await {
-        Ok(attention) => Ok(attention.concerns.into_iter().map(ConcernView::from).collect()),
-        Err(ClientError::NotFound(_)) => Ok(Vec::new()),
-        Err(error) if error.is_unknown_call() => Ok(Vec::new()),
+        Ok(attention) => Ok(Some(attention.concerns.into_iter().map(ConcernView::from).collect())),
+        Err(ClientError::NotFound(_)) => Ok(Some(Vec::new())),
+        Err(error) if error.is_unknown_call() => Ok(None),
         Err(error) => Err(error.into()),
     }
 }
@@ -29,11 +27,6 @@ pub(super) async fn read(
 /// Reports whether nothing needs somebody before the morning.
 pub(super) fn is_calm(concerns: &[ConcernView]) -> bool {
     concerns.iter().all(|concern| concern.can_wait)
-}
-
-/// The schedules that the concerns name.
-pub(super) fn named(concerns: &[ConcernView]) -> BTreeSet<&str> {
-    concerns.iter().flat_map(|concern| &concern.schedules).map(String::as_str).collect()
 }
 
 /// The concerns as a list; empty if there are none.
@@ -46,10 +39,11 @@ pub(super) fn screen(printer: &Printer, concerns: &[ConcernView], now: i64) -> S
         0 => String::new(),
         more => format!("  - and {more} more\n"),
     };
-    format!("Needs somebody now\n{}{more}\n", printer.items(&items))
+    format!("Needs attention\n{}{more}\n", printer.items(&items))
 }
 
-fn item(concern: &ConcernView, now: i64) -> String {
+/// A concern with its age, its schedules and its remedy.
+pub(super) fn item(concern: &ConcernView, now: i64) -> String {
     let since = Instant::of(concern.since.as_ref()).map(|since| text::relative(since.0, now));
     // The text names one schedule, and not several.
     let is_told = |name: &String| concern.text.starts_with(&format!("{} ", names::with_namespace(name)));
@@ -98,7 +92,7 @@ mod tests {
         let printer = Printer::new(Format::Table, true);
         let concerns = [pool, schedule, node.clone()].map(ConcernView::from);
         let expected = "\
-Needs somebody now
+Needs attention
   - 7 schedules wait for an executor: none takes runs of pool mainframe (23m ago: ops/a, ops/b, ops/c, ops/d, ops/e and 2 more). Start one with `belfry executor --pool mainframe`
   - ops/x FAILED: exit code 1. `belfry run get ops/x/r` shows its output
   - Node 3 does not answer. Start it

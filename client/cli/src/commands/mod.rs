@@ -1,7 +1,6 @@
 //! The commands: each turns its arguments into calls and their answers into output.
 
 pub(crate) mod account;
-mod advice;
 pub(crate) mod apply;
 mod attention;
 pub(crate) mod audit;

@@ -3,16 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use belfry_sdk::{Client, pb};
+use belfry_diagnosis::words::{counted, discrepancy};
+use belfry_sdk::pb;
 use clap::Args;
 use serde::Serialize;
 
-use super::{Context, advice, attention, common, converse};
+use super::{Context, attention, common, converse};
 use crate::exit::{Exit, Failure};
-use crate::names;
-use crate::output::view::{
-    ConcernView, DiscrepancyView, Instant, OutcomesView, ScheduleReportView, WaitView,
-};
+use crate::output::view::{ConcernView, DiscrepancyView, Instant, OutcomesView, ScheduleReportView};
 use crate::output::{Cell, Printer, Table, Tone, warning};
 use crate::text;
 
@@ -158,11 +156,8 @@ async fn report(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
     };
     let mut report = read(context, args, request).await?;
     if args.to.is_none() {
-        report.attention = attention::read(&context.client()?, now).await?;
+        report.attention = attention::read(&context.client()?, now).await?.unwrap_or_default();
         report.clean &= attention::is_calm(&report.attention);
-    }
-    if !context.printer.is_document() {
-        report.ask_for_waits(&context.client()?).await;
     }
     let names: Vec<_> =
         report.schedules.iter().filter(|one| !one.is_clean()).map(|one| one.schedule.as_str()).collect();
@@ -258,29 +253,7 @@ async fn read(
     Ok(report)
 }
 
-/// The reason that the leader gives for a run that has not begun.
-fn wait_of(schedule: &str, facts: &[pb::Fact]) -> Option<WaitView> {
-    let wait = advice::wait(facts)?;
-    Some(WaitView { cause: format!("it {}", wait.text), advice: advice::on_waiting(schedule, facts) })
-}
-
 impl Report {
-    /// Asks the leader why overdue runs wait, for as many schedules as get advice. Without an answer the
-    /// advice names `belfry why`.
-    async fn ask_for_waits(&mut self, client: &Client) {
-        let is_overdue =
-            |one: &&mut DiscrepancyView| one.kind() == pb::discrepancy::Kind::Overdue && !one.run.is_empty();
-        let overdue = self.schedules.iter_mut().filter_map(|one| {
-            let schedule = one.schedule.clone();
-            Some((schedule, one.discrepancies.iter_mut().find(is_overdue)?))
-        });
-        for (schedule, overdue) in overdue.take(ADVISED_MAX) {
-            let request = pb::ExplainRunRequest { name: overdue.run.clone(), at: String::new() };
-            let answer = client.explain_run(request).await;
-            overdue.wait = answer.ok().and_then(|answer| wait_of(&schedule, &answer.facts));
-        }
-    }
-
     fn take(&mut self, one: Option<ScheduleReportView>, args: &ReportArgs) {
         let Some(one) = one else { return };
         self.summary.add(&one);
@@ -306,20 +279,19 @@ fn screen(printer: &Printer, report: &Report, args: &ReportArgs) -> String {
     }
     let mut unclean: Vec<_> = report.schedules.iter().filter(|one| !one.is_clean()).collect();
     // Show unknown outcomes first, so that the limit does not cut them off.
-    unclean.sort_by_key(|one| !one.most_urgent().is_some_and(DiscrepancyView::is_unknown));
+    unclean
+        .sort_by_key(|one| one.most_urgent().is_none_or(|urgent| urgent.state() != pb::run::State::Unknown));
     if !unclean.is_empty() {
         let rows: Vec<_> = unclean.iter().flat_map(|one| findings(one, printer.is_wide())).collect();
         let headers = vec!["NOT CLEAN", "COUNT", "WHAT", "NEWEST", "WHY"];
         text.push_str(&printer.lay_out(&mut Table::new(headers), &rows));
         text.push('\n');
-        // The remedy for a present cause stands above.
-        let told = attention::named(&report.attention);
-        unclean.retain(|one| !(told.contains(one.schedule.as_str()) && is_of_now(one)));
+        unclean.retain(|one| !one.advice().is_empty() && !is_told(one, &report.attention));
         if !unclean.is_empty() {
             text.push_str("What to do\n");
         }
         for one in unclean.iter().take(ADVISED_MAX) {
-            text.push_str(&printer.items(&[format!("{}: {}", one.shown(), advice_on(one))]));
+            text.push_str(&printer.items(&[format!("{}: {}", one.shown(), one.advice())]));
         }
         if unclean.len() > ADVISED_MAX {
             text.push_str(&format!("  - and so on, for {} more\n", unclean.len() - ADVISED_MAX));
@@ -335,11 +307,13 @@ fn screen(printer: &Printer, report: &Report, args: &ReportArgs) -> String {
     text
 }
 
-/// Reports whether the most urgent discrepancy of a schedule is a present state, and not the end of a run.
-fn is_of_now(report: &ScheduleReportView) -> bool {
-    use pb::discrepancy::Kind;
-    let kind = report.most_urgent().map(|urgent| urgent.kind());
-    kind.is_some_and(|kind| matches!(kind, Kind::Overdue | Kind::NoRow | Kind::Open | Kind::SuccessMissed))
+/// Reports whether the remedy for the most urgent discrepancy of a schedule stands among the concerns already.
+fn is_told(report: &ScheduleReportView, concerns: &[ConcernView]) -> bool {
+    let step = report.most_urgent().and_then(|urgent| urgent.steps.first());
+    let has_it = |concern: &ConcernView| {
+        step.is_some_and(|step| concern.remedy.contains(&belfry_diagnosis::words::step(step)))
+    };
+    concerns.iter().any(|concern| concern.schedules.contains(&report.schedule) && has_it(concern))
 }
 
 /// The table of counts: a row for each schedule, or for each group of them.
@@ -383,9 +357,10 @@ fn named(label: &str, names: &[String]) -> String {
 
 /// The kinds of discrepancies of a schedule, each with its count and its newest instant.
 fn ways(report: &ScheduleReportView) -> Vec<(usize, &DiscrepancyView)> {
+    let way = |one: &DiscrepancyView| (one.kind, one.state, one.reason);
     let mut ways: Vec<(usize, &DiscrepancyView)> = Vec::new();
     for discrepancy in &report.discrepancies {
-        match ways.iter_mut().find(|(_, first)| first.is_like(discrepancy)) {
+        match ways.iter_mut().find(|(_, first)| way(first) == way(discrepancy)) {
             Some((count, _)) => *count += 1,
             None => ways.push((1, discrepancy)),
         }
@@ -404,9 +379,11 @@ fn findings(report: &ScheduleReportView, is_wide: bool) -> Vec<Vec<Cell>> {
         rows.push(vec![
             if rows.is_empty() { shown.as_str().into() } else { "".into() },
             count.to_string().into(),
-            Cell::new(newest.what(), Tone::Bad),
-            newest.nominal().map_or_else(|| "-".to_owned(), |at| at.to_string()).into(),
-            text::shortened(&newest.why(), if is_wide { 200 } else { 70 }).into(),
+            Cell::new(discrepancy::what(newest), Tone::Bad),
+            Instant::of(newest.nominal_time.as_ref())
+                .map_or_else(|| "-".to_owned(), |at| at.to_string())
+                .into(),
+            text::shortened(&discrepancy::why(newest), if is_wide { 200 } else { 70 }).into(),
         ]);
     }
     if hidden > 0 {
@@ -421,81 +398,20 @@ fn findings(report: &ScheduleReportView, is_wide: bool) -> Vec<Vec<Cell>> {
     rows
 }
 
-/// Advice on a schedule that is not clean.
-pub(super) fn advice_on(report: &ScheduleReportView) -> String {
-    let is_deleted = report.delete_time.is_some();
-    let advice = match report.most_urgent() {
-        Some(urgent) => on_discrepancy(urgent, report, is_deleted),
-        None => format!("`belfry schedule describe {}` says more", names::shown(&report.schedule)),
-    };
-    if report.paused && !is_deleted {
-        return format!("{advice}; {}", advice::on_paused(&report.schedule));
-    }
-    advice
-}
-
-/// Advice on an instant that went wrong. A deleted schedule cannot be triggered.
-fn on_discrepancy(urgent: &DiscrepancyView, report: &ScheduleReportView, is_deleted: bool) -> String {
-    use pb::discrepancy::Kind;
-    use pb::run::State;
-    let schedule = &report.schedule;
-    let (name, run) = (names::shown(schedule), names::shown(&urgent.run));
-    let get = format!("`belfry run get {run}` shows its output");
-    let again = advice::to_run_again(schedule, &urgent.run);
-    let or_again = |advice: String, when: &str| {
-        if is_deleted { advice } else { format!("{advice}; {when}: {again}") }
-    };
-    let why = match urgent.nominal() {
-        Some(at) => format!("`belfry why {name}@{at}` says why"),
-        None => format!("`belfry schedule describe {name}` says more"),
-    };
-    match (urgent.kind(), urgent.state(), urgent.nominal()) {
-        (Kind::Ahead, _, _) if !is_deleted => advice::on_ahead(schedule),
-        (Kind::NoRow, _, _) => format!("{why}; `belfry cluster status` shows who leads"),
-        (Kind::SuccessMissed, _, _) => {
-            format!(
-                "`belfry run list {name}` shows its last runs, `belfry why {name}` why the newest is where it is"
-            )
-        }
-        (Kind::Overdue | Kind::Open, _, _) => match &urgent.wait {
-            Some(WaitView { advice, .. }) if !advice.is_empty() => advice.join("; "),
-            Some(_) | None => why,
-        },
-        (_, state, Some(at)) if urgent.is_restored() && !is_deleted => {
-            let alike = report.discrepancies.iter().filter(|one| one.is_restored() && one.state() == state);
-            let first = alike.filter_map(DiscrepancyView::nominal).next_back().unwrap_or(at);
-            let advice = advice::on_restored(schedule, (first, at), state);
-            // A report lists only the newest discrepancies.
-            let is_cut = report.discrepancy_count > report.discrepancies.len() as u64
-                && report.discrepancies.last().is_some_and(DiscrepancyView::is_restored);
-            if is_cut {
-                format!("{advice}; older instants may be RESTORED, too: `belfry run list {name}` shows them")
-            } else {
-                advice
-            }
-        }
-        (_, State::Failed | State::TimedOut, _) => {
-            or_again(get, "mend the cause, and if it cannot wait for the next instant")
-        }
-        (_, State::Unknown, _) => or_again(advice::on_unknown(&urgent.run, ""), "if it is not done"),
-        (_, State::Expired | State::Skipped | State::Cancelled, _) => or_again(why, "if it is still wanted"),
-        (_, _, _) => why,
-    }
-}
-
 fn summary(report: &Report) -> String {
     let sum = &report.summary;
+    let unclean = counted(sum.unclean_schedules, "schedule", "schedules");
     let verdict = match (report.clean, sum.expected) {
         (true, 0) if sum.schedules == 0 => "Nothing to report on".to_owned(),
         (true, 0) => "Clean: no instant was expected".to_owned(),
         (true, _) => "Clean".to_owned(),
         (false, _) if sum.outcomes.bad > 0 => {
-            format!("NOT CLEAN: {} instants of {} schedules", sum.outcomes.bad, sum.unclean_schedules)
+            format!("NOT CLEAN: {} in {unclean}", counted(sum.outcomes.bad, "instant", "instants"))
         }
         (false, _) if sum.unclean_schedules > 0 => {
-            format!("NOT CLEAN: {} schedules", sum.unclean_schedules)
+            format!("NOT CLEAN: {unclean}")
         }
-        (false, _) => "NOT CLEAN: somebody is needed now".to_owned(),
+        (false, _) => "NOT CLEAN: something needs attention now".to_owned(),
     };
     let range = match (report.from_time, report.to_time) {
         (Some(from), Some(to)) => format!("{from} to {to}"),
@@ -507,9 +423,10 @@ fn summary(report: &Report) -> String {
     };
     let OutcomesView { succeeded, merged, skipped, open, bad: _ } = sum.outcomes;
     format!(
-        "{verdict}. {range}: {} schedules, {} instants expected, {succeeded} succeeded, {merged} merged, {skipped} skipped, {open} open, \
+        "{verdict}. {range}: {}, {} expected, {succeeded} succeeded, {merged} merged, {skipped} skipped, {open} open, \
          {late}.\n",
-        sum.schedules, sum.expected
+        counted(sum.schedules, "schedule", "schedules"),
+        counted(sum.expected, "instant", "instants")
     )
 }
 
@@ -547,23 +464,6 @@ mod tests {
             ..Default::default()
         }
         .into()
-    }
-
-    #[test]
-    fn the_backfill_after_a_restore_covers_all_restored_instants() {
-        let reason = pb::run::Reason::Restored.into();
-        let restored = |at| pb::Discrepancy { reason, ..discrepancy(at, State::Skipped) };
-        let advice = |discrepancy_count| {
-            let discrepancies = [9000, 6000, 3000].map(restored).to_vec();
-            let schedule = "namespaces/default/schedules/backup".into();
-            advice_on(
-                &pb::ScheduleReport { schedule, discrepancy_count, discrepancies, ..Default::default() }
-                    .into(),
-            )
-        };
-        let range = "backup --from 1970-01-01T00:00:03Z --to 1970-01-01T00:00:10Z --reason …`";
-        assert!(advice(3).ends_with(range), "{}", advice(3));
-        assert!(advice(50).contains(range) && advice(50).contains("older instants"), "{}", advice(50));
     }
 
     fn args(by: Grouping) -> ReportArgs {
@@ -610,9 +510,9 @@ backup     2      FAILED      1970-01-01T02:00:00Z  no space left
            2      older ones
 
 What to do
-  - backup: `belfry run get backup/r` shows its output; mend the cause, and if it cannot wait for the next instant: `belfry run repeat backup/r --reason …` runs it again for the same instant
+  - backup: Look at its output: `belfry run get backup/r`. Fix the cause, then run it again: `belfry run repeat backup/r --reason …`
 
-NOT CLEAN: 5 instants of 1 schedules. 1970-01-01T00:00:00Z to 1970-01-02T00:00:00Z: 2 schedules, 24 instants expected, 19 succeeded, 0 merged, 0 skipped, 0 open, 1 late (by up to 4m3s).
+NOT CLEAN: 5 instants in 1 schedule. 1970-01-01T00:00:00Z to 1970-01-02T00:00:00Z: 2 schedules, 24 instants expected, 19 succeeded, 0 merged, 0 skipped, 0 open, 1 late (by up to 4m3s).
 ";
         assert_eq!(reported(Grouping::Schedule), expected);
     }
@@ -628,9 +528,12 @@ NOT CLEAN: 5 instants of 1 schedules. 1970-01-01T00:00:00Z to 1970-01-02T00:00:0
         };
         gone.discrepancies[0].run = "namespaces/ops/schedules/gone/runs/r".into();
         assert_eq!(ScheduleReportView::from(gone.clone()).shown(), "ops/gone (deleted)");
-        assert_eq!(advice_on(&gone.clone().into()), "`belfry run get ops/gone/r` shows its output");
+        assert_eq!(
+            ScheduleReportView::from(gone.clone()).advice(),
+            "Look at its output: `belfry run get ops/gone/r`"
+        );
         gone.discrepancies[0].state = State::Unknown.into();
-        let unknown = advice_on(&gone.into());
+        let unknown = ScheduleReportView::from(gone).advice();
         assert!(unknown.contains("run resolve ops/gone/r") && !unknown.contains("trigger"), "{unknown}");
     }
 
@@ -661,51 +564,9 @@ NOT CLEAN: 5 instants of 1 schedules. 1970-01-01T00:00:00Z to 1970-01-02T00:00:0
         report.take(Some(pb::ScheduleReport { paused: true, ..of("clean", &[]) }.into()), &args);
         let text = screen(&Printer::new(Format::Table, true), &report, &args);
         let (_, to_do) = text.split_once("What to do\n").unwrap();
-        assert!(to_do.starts_with("  - lost: it may or may not have done its work"), "{text}");
+        assert!(to_do.starts_with("  - lost: Check whether the work was done"), "{text}");
         assert!(to_do.lines().next().unwrap().contains("`belfry schedule resume lost`"), "{text}");
         assert!(to_do.contains("\nPaused: lost, clean\n"), "{text}");
-    }
-
-    #[test]
-    fn what_the_former_cluster_may_have_run_is_backfilled() {
-        let mut restored = discrepancy(3_600_000, State::Skipped);
-        restored.reason = pb::run::Reason::Restored.into();
-        let report = pb::ScheduleReport {
-            schedule: "namespaces/default/schedules/backup".into(),
-            discrepancy_count: 1,
-            discrepancies: vec![restored],
-            ..Default::default()
-        };
-        let advice = advice_on(&report.clone().into());
-        let backfill = "`belfry backfill create backup --from 1970-01-01T01:00:00Z --to 1970-01-01T01:00:01Z --reason …`";
-        assert!(advice.contains(backfill) && !advice.contains("trigger"), "{advice}");
-        // A backfill of missing instants leaves out cancelled runs.
-        let mut cancelled = report;
-        cancelled.discrepancies[0].state = State::Cancelled.into();
-        assert!(advice_on(&cancelled.into()).contains("--to 1970-01-01T01:00:01Z --reprocess --reason …`"));
-    }
-
-    #[test]
-    fn an_overdue_run_says_what_it_waits_for() {
-        let mut overdue = discrepancy(0, State::Due);
-        (overdue.kind, overdue.message) = (pb::discrepancy::Kind::Overdue.into(), String::new());
-        let mut report = ScheduleReportView::from(pb::ScheduleReport {
-            schedule: "namespaces/default/schedules/backup".into(),
-            discrepancy_count: 1,
-            discrepancies: vec![overdue],
-            ..Default::default()
-        });
-        assert!(advice_on(&report).starts_with("`belfry why backup@1970-01-01T00:00:00Z`"));
-        let waits = pb::Fact {
-            kind: pb::fact::Kind::WaitsFor.into(),
-            wait: pb::fact::Wait::PoolSlot.into(),
-            text: "waits for a slot of its pool db".into(),
-            pool: "db".into(),
-            ..Default::default()
-        };
-        report.discrepancies[0].wait = wait_of(&report.schedule, &[waits]);
-        assert_eq!(report.discrepancies[0].why(), "it waits for a slot of its pool db");
-        assert!(advice_on(&report).starts_with("`belfry pool get db` shows the pool"));
     }
 
     #[test]

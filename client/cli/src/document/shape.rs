@@ -13,7 +13,7 @@ use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 /// - `*` puts the fields of the message in its place.
 ///
 /// Names that the contract does not have are values that the command line computes.
-const SHAPES: [(&str, &str); 25] = [
+const SHAPES: [(&str, &str); 26] = [
     (
         "Schedule",
         "name uid- etag- generation- labels description? timing target policies pool priority \
@@ -77,6 +77,7 @@ const SHAPES: [(&str, &str); 25] = [
          open_count outcomes",
     ),
     ("Discrepancy", "kind nominal_time run? state? reason? message?"),
+    ("Step", "text action? subject? first_time time command?"),
     ("Member", "node_id role api_address peer_address incarnation lag silent_ms feature_level answers"),
 ];
 
@@ -98,7 +99,7 @@ macro_rules! documented {
 }
 
 documented!(Account Backfill Calendar Change ClusterStatus Concern Discrepancy ExecutorStatus Member Namespace);
-documented!(NodeStatus Pool Run Schedule ScheduleReport Timing);
+documented!(NodeStatus Pool Run Schedule ScheduleReport Step Timing);
 
 /// The fields of a message, in the order of its documents.
 #[derive(Debug)]

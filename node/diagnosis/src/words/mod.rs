@@ -1,7 +1,48 @@
 //! Messages of the contract as sentences.
 
+pub mod discrepancy;
+pub(crate) mod fact;
+
+use belfry_core::UnixMillis;
 use belfry_proto::v1 as pb;
 use pb::run::Reason;
+
+/// The consequence of a missing leader.
+pub const NOTHING_FIRES: &str = "nothing fires until most nodes are up and reach each other";
+
+/// Characters of a message or a reason in the sentence of a cause.
+const TOLD_CHARS_MAX: usize = 120;
+
+/// A step as one line, with its command between backquotes.
+pub fn step(step: &pb::Step) -> String {
+    if step.command.is_empty() { step.text.clone() } else { format!("{}: `{}`", step.text, step.command) }
+}
+
+/// Several steps as one text.
+pub fn steps(steps: &[pb::Step]) -> String {
+    steps.iter().map(step).collect::<Vec<_>>().join(". ")
+}
+
+/// A number with its noun.
+pub fn counted(count: u64, one: &str, many: &str) -> String {
+    format!("{count} {}", if count == 1 { one } else { many })
+}
+
+pub(crate) fn time(at: UnixMillis) -> String {
+    belfry_timing::format_time(at.0)
+}
+
+/// The first line of a text, cut to the length that a sentence bears.
+pub(crate) fn clipped(text: &str) -> String {
+    cut(text.lines().next().unwrap_or_default().trim(), TOLD_CHARS_MAX)
+}
+
+fn cut(line: &str, chars_max: usize) -> String {
+    match line.char_indices().nth(chars_max) {
+        Some((end, _)) => format!("{}…", &line[..end]),
+        None => line.to_owned(),
+    }
+}
 
 /// The reason of a run as a clause, or `None` if there is nothing to explain.
 pub fn reason_in_words(reason: i32) -> Option<&'static str> {

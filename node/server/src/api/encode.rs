@@ -8,6 +8,7 @@ use crate::codec::definition;
 pub(super) use crate::codec::normal::{duration, timestamp};
 use crate::freeze::{self, Freeze};
 use crate::names;
+pub(super) use crate::names::run_state;
 use crate::timings::{Assumed, CompiledTiming, Timings};
 
 /// Next times shown for one schedule, and for each schedule of a list.
@@ -255,23 +256,6 @@ pub(super) fn verdict(verdict: &Verdict) -> pb::Verdict {
         actor: verdict.actor.to_string(),
         reason: verdict.reason.to_string(),
         time: Some(timestamp(verdict.at)),
-    }
-}
-
-pub(super) fn run_state(state: &RunState) -> pb::run::State {
-    match state {
-        RunState::Due { .. } => pb::run::State::Due,
-        RunState::Running(_) => pb::run::State::Running,
-        RunState::Ended { ending, .. } => match ending {
-            Ending::Succeeded => pb::run::State::Succeeded,
-            Ending::Failed(_) => pb::run::State::Failed,
-            Ending::TimedOut => pb::run::State::TimedOut,
-            Ending::Unknown(_) => pb::run::State::Unknown,
-            Ending::Skipped(_) => pb::run::State::Skipped,
-            Ending::Merged { .. } => pb::run::State::Merged,
-            Ending::Expired => pb::run::State::Expired,
-            Ending::Cancelled(_) => pb::run::State::Cancelled,
-        },
     }
 }
 

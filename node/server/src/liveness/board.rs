@@ -199,11 +199,6 @@ impl Board {
         unwell.map(|(id, _)| *id).chain(noted.map(|(id, _)| *id)).take(max).collect()
     }
 
-    /// Returns true once all schedules have been judged.
-    pub fn is_whole(&self) -> bool {
-        *self.is_whole.borrow()
-    }
-
     pub(super) fn round_ended(&self, now: UnixMillis, has_state: bool) {
         self.known().judged_at = Some(now);
         if has_state {

@@ -3,8 +3,8 @@
 mod members;
 mod snapshot;
 
+use belfry_diagnosis::words::NOTHING_FIRES;
 use belfry_sdk::{Client, pb};
-use belfry_server::remedies::NOTHING_FIRES;
 use clap::{Args, Subcommand};
 
 use super::common::CheckArgs;

@@ -16,12 +16,11 @@ mod run;
 mod schedule;
 
 pub(crate) use backfill::BackfillView;
-pub(crate) use belfry_diagnosis::words::reason_in_words;
 pub(crate) use belfry_schedule::words::{policies, target, timing};
 pub(crate) use calendar::{CalendarView, Span};
 pub(crate) use cluster::ClusterView;
 pub(crate) use member::MemberView;
-pub(crate) use report::{DiscrepancyView, OutcomesView, ScheduleReportView, WaitView};
+pub(crate) use report::{OutcomesView, ScheduleReportView};
 pub(crate) use run::RunView;
 
 use std::ops::Deref;
@@ -40,10 +39,12 @@ pub(crate) struct View<T>(T);
 pub(crate) type AccountView = View<pb::Account>;
 pub(crate) type ChangeView = View<pb::Change>;
 pub(crate) type ConcernView = View<pb::Concern>;
+pub(crate) type DiscrepancyView = View<pb::Discrepancy>;
 pub(crate) type ExecutorView = View<pb::ExecutorStatus>;
 pub(crate) type NamespaceView = View<pb::Namespace>;
 pub(crate) type PoolView = View<pb::Pool>;
 pub(crate) type ScheduleView = View<pb::Schedule>;
+pub(crate) type StepView = View<pb::Step>;
 pub(crate) type TimingView = View<pb::Timing>;
 
 /// A message with a view.
@@ -53,6 +54,8 @@ pub(crate) trait Shown: Documented {
 }
 
 impl Shown for pb::Concern {}
+impl Shown for pb::Discrepancy {}
+impl Shown for pb::Step {}
 
 impl<T: Shown> From<T> for View<T> {
     fn from(mut message: T) -> Self {

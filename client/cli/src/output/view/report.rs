@@ -1,15 +1,14 @@
-//! Reports for people, and the words for discrepancies.
+//! Reports for people.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
 use belfry_sdk::pb;
-use pb::discrepancy::Kind;
-use pb::run::{Reason, State};
+use pb::run::State;
 use pb::schedule_report::StateCount;
 use serde::{Serialize, Serializer};
 
-use super::{Instant, enum_name, reason_in_words};
+use super::{DiscrepancyView, enum_name};
 use crate::document::written;
 use crate::names;
 use crate::text;
@@ -62,24 +61,11 @@ impl OutcomesView {
     }
 }
 
-/// An instant that went wrong.
-#[derive(Clone, Debug)]
-pub(crate) struct DiscrepancyView {
-    discrepancy: pb::Discrepancy,
-    /// The cause of a run that has not begun, if it was asked for.
-    pub(crate) wait: Option<WaitView>,
-}
-
-/// The cause of an overdue run, and the way out.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct WaitView {
-    pub(crate) cause: String,
-    pub(crate) advice: Vec<String>,
-}
-
 impl From<pb::ScheduleReport> for ScheduleReportView {
     fn from(mut report: pb::ScheduleReport) -> Self {
         report.lateness_max.get_or_insert_default();
+        // An older node sends neither sentences nor steps.
+        belfry_diagnosis::range::complete(&mut report);
         let discrepancies = std::mem::take(&mut report.discrepancies);
         let discrepancies = discrepancies.into_iter().map(DiscrepancyView::from).collect();
         Self { outcomes: OutcomesView::of(&report), discrepancies, report }
@@ -137,8 +123,14 @@ impl ScheduleReportView {
 
     /// The most urgent discrepancy: a run that may or may not have run, or the newest one.
     pub(crate) fn most_urgent(&self) -> Option<&DiscrepancyView> {
-        let unknown = self.discrepancies.iter().find(|one| one.is_unknown());
+        let unknown = self.discrepancies.iter().find(|one| one.state() == State::Unknown);
         unknown.or(self.discrepancies.first())
+    }
+
+    /// The steps for its most urgent discrepancy, as one text.
+    pub(crate) fn advice(&self) -> String {
+        let steps = self.most_urgent().map(|urgent| urgent.steps.as_slice()).unwrap_or_default();
+        steps.iter().map(names::step).collect::<Vec<_>>().join(". ")
     }
 
     pub(crate) fn is_clean(&self) -> bool {
@@ -154,94 +146,6 @@ impl ScheduleReportView {
 
 /// Discrepancies kept of one schedule, which is the number that a node sends.
 const TOLD_MAX: usize = 20;
-
-impl From<pb::Discrepancy> for DiscrepancyView {
-    fn from(discrepancy: pb::Discrepancy) -> Self {
-        Self { discrepancy, wait: None }
-    }
-}
-
-impl Deref for DiscrepancyView {
-    type Target = pb::Discrepancy;
-
-    fn deref(&self) -> &pb::Discrepancy {
-        &self.discrepancy
-    }
-}
-
-impl Serialize for DiscrepancyView {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        written(&self.discrepancy).serialize(serializer)
-    }
-}
-
-impl DiscrepancyView {
-    /// Returns true if both went wrong in the same way.
-    pub(crate) fn is_like(&self, other: &Self) -> bool {
-        (self.kind, self.state, self.reason) == (other.kind, other.state, other.reason)
-    }
-
-    /// The discrepancy in a few words.
-    pub(crate) fn what(&self) -> String {
-        let state = match self.state {
-            0 => "of unknown state".to_owned(),
-            state => enum_name(state, State::as_str_name),
-        };
-        match Kind::try_from(self.kind) {
-            Ok(Kind::NotSucceeded) => state,
-            Ok(Kind::MergedIntoUnsuccessful) => format!("MERGED into one that is {state}"),
-            Ok(Kind::MergedIntoDropped) => "MERGED into one that is gone".to_owned(),
-            Ok(Kind::Overdue) => "OVERDUE: not begun".to_owned(),
-            Ok(Kind::NoRow) => "OVERDUE: no row".to_owned(),
-            Ok(Kind::Late) => {
-                let lateness = self.lateness.as_ref().map(text::duration);
-                format!("LATE by {}", lateness.as_deref().unwrap_or("some time"))
-            }
-            Ok(Kind::Open) => format!("{state}: not over"),
-            Ok(Kind::SuccessMissed) => "SUCCESS MISSED".to_owned(),
-            Ok(Kind::Ahead) => "AHEAD of the clock".to_owned(),
-            Ok(Kind::Unspecified) | Err(_) => format!("{} {state}", enum_name(self.kind, Kind::as_str_name)),
-        }
-    }
-
-    /// The reason, in words.
-    pub(crate) fn why(&self) -> String {
-        if let Some(wait) = &self.wait {
-            return wait.cause.clone();
-        }
-        let reason = match Kind::try_from(self.kind) {
-            Ok(Kind::NoRow) => Some("nobody led the cluster, or its leader could not write"),
-            Ok(Kind::MergedIntoDropped) => Some("the ledger has dropped the run that stood for it"),
-            Ok(Kind::SuccessMissed) => Some("instants have come since the last success, and none succeeded"),
-            Ok(Kind::Ahead) => Some("a clock was ahead: it starts nothing before that time"),
-            Ok(Kind::Overdue) if self.reason == 0 => {
-                Some("nothing has taken it yet: `belfry why` says what it waits for")
-            }
-            _ => reason_in_words(self.reason),
-        };
-        let parts = [Some(self.message.as_str()).filter(|message| !message.is_empty()), reason];
-        parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
-    }
-
-    /// Its executor vanished: it may or may not have run.
-    pub(crate) fn is_unknown(&self) -> bool {
-        self.state() == State::Unknown
-    }
-
-    /// The former cluster may have run it.
-    pub(crate) fn is_restored(&self) -> bool {
-        self.reason() == Reason::Restored
-    }
-
-    pub(crate) fn is_ahead(&self) -> bool {
-        self.kind() == Kind::Ahead
-    }
-
-    /// The instant that it is about, if there is one.
-    pub(crate) fn nominal(&self) -> Option<Instant> {
-        Instant::of(self.nominal_time.as_ref())
-    }
-}
 
 fn add_counts(counts: &mut Vec<StateCount>, more: &[StateCount]) {
     for one in more {

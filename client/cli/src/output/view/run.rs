@@ -83,11 +83,6 @@ impl RunView {
         self.state == i32::from(State::Succeeded)
     }
 
-    /// Returns true for a run that may or may not have done its work.
-    pub(crate) fn is_unknown(&self) -> bool {
-        self.state == i32::from(State::Unknown)
-    }
-
     /// Returns true for a run that began and did not succeed.
     pub(crate) fn is_unsuccessful(&self) -> bool {
         matches!(State::try_from(self.state), Ok(State::Failed | State::TimedOut | State::Unknown))
@@ -102,21 +97,6 @@ impl RunView {
     pub(crate) fn next_attempt(&self) -> Option<(Instant, u32)> {
         let time = Instant::of(self.next_attempt_time.as_ref()).filter(|_| self.is_due())?;
         Some((time, self.attempt))
-    }
-
-    /// Returns true for a run of the timing. A pause holds it back.
-    pub(crate) fn is_of_timing(&self) -> bool {
-        matches!(self.trigger(), Trigger::Timer | Trigger::CatchUpTimer)
-    }
-
-    /// The first and the last instant whose work the run does. A run by hand stands for none.
-    pub(crate) fn instants(&self) -> Option<(Instant, Instant)> {
-        let last = Instant::of(self.nominal_time.as_ref()).filter(|_| self.trigger() != Trigger::Manual)?;
-        let has_others = self.merged_count > 0 || self.trigger() == Trigger::Resume;
-        let before = Instant::of(self.window_start_time.as_ref()).filter(|_| has_others);
-        // The window begins after that instant.
-        let first = before.map(|before| Instant(before.0 + 1000));
-        Some((first.map_or(last, |first| first.min(last)), last))
     }
 
     /// The state, as the contract writes it.

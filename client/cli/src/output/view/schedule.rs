@@ -84,11 +84,6 @@ impl ScheduleView {
         self.state() == State::Completed
     }
 
-    /// Returns true once it has begun as many runs as it may.
-    pub(crate) fn is_exhausted(&self) -> bool {
-        self.max_runs > 0 && self.status().begun_count >= self.max_runs
-    }
-
     /// Its labels, as flags write them.
     pub(crate) fn labels_in_a_line(&self) -> String {
         pairs(&self.labels)

@@ -1,7 +1,5 @@
 //! `ExplainRun`: why a run is where it is, or why there is none.
 
-mod facts;
-mod holders;
 mod made_up;
 
 use belfry_core::account::Right;
@@ -9,14 +7,14 @@ use belfry_core::definition::Definition;
 use belfry_core::run::{Reason, RunState, Series};
 use belfry_core::state::{Merges, Standing};
 use belfry_core::{Run, ScheduleId, ScheduleKey, State, UnixMillis, ledger, liveness};
+use belfry_diagnosis::run::facts::{self, at, fact};
+use belfry_diagnosis::run::{self as story, holders};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 use belfry_timing::{TimeZone, format_local, parse_time};
 use pb::fact::{Kind, Wait};
 use pb::run_explanation::Finding;
 
-pub(super) use self::facts::is_of_retry;
-use self::facts::{at, fact};
 use super::encode::{self, Output, RunView};
 use super::{Api, Freshness, runs};
 use crate::access::Caller;
@@ -80,6 +78,8 @@ impl Api {
         let permit = caller.may(Right::View, &key.namespace)?;
         self.barrier(&permit, freshness).await?;
         let now = self.0.clock.now();
+        let judged = self.facts_of(caller, key, freshness);
+        let is_of_schedule = matches!(subject, Subject::Schedule(_)) && request.at.is_empty();
         let reading = match subject {
             Subject::Run(key, run) => {
                 let read = |state: &State| {
@@ -90,7 +90,12 @@ impl Api {
             }
             Subject::Schedule(key) => self.read_at(&key, &request, now)?,
         };
-        Ok(self.explained(caller, reading, now).await)
+        let mut answer = self.explained(caller, reading, now).await;
+        let mut concerns = belfry_diagnosis::now::concerns(&judged);
+        concerns.retain(|concern| is_of_schedule || story::bears_on(concern, &answer));
+        (answer.concerns, answer.unjudged) = (concerns, belfry_diagnosis::now::unjudged(&judged));
+        story::complete(&mut answer);
+        Ok(answer)
     }
 
     /// Reads an instant of a schedule: as its zone's clocks show it, or as written.
@@ -234,7 +239,10 @@ impl Api {
                 executor_labels: labels.collect(),
                 ..fact(kind)
             };
-            [waits].into_iter().chain(holders::of(state, caller, run, told.wait)).collect()
+            [waits]
+                .into_iter()
+                .chain(holders::of(state, |namespace| caller.sees(namespace), run, told.wait))
+                .collect()
         })
     }
 }

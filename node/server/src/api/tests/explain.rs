@@ -61,7 +61,7 @@ async fn every_instant_has_an_explanation() {
     );
     assert!(newest.facts[4].text.contains("none is connected"), "{:?}", newest.facts[4]);
     let by_name = why(&alone, &into.name, "").await.unwrap();
-    assert_eq!(by_name, newest);
+    assert_eq!((by_name.run, by_name.facts), (newest.run, newest.facts));
 
     let between = why(&alone, NAME, &at(61)).await.unwrap();
     assert_eq!(between.finding(), Finding::NotAnInstant);

@@ -7,7 +7,6 @@ use belfry_proto::v1 as pb;
 use pb::fact::Wait;
 
 use super::facts;
-use crate::access::Caller;
 
 /// Running runs looked at, and those that are named: those that began first.
 const LOOKED_AT_MAX: usize = 10_000;
@@ -15,12 +14,12 @@ const NAMED_MAX: usize = 3;
 
 /// The runs that have had a slot for longest, of those that `run` waits for. Runs of namespaces that the caller may
 /// not read stay unnamed.
-pub(super) fn of(state: &State, caller: &Caller, run: &Run, wait: Wait) -> Vec<pb::Fact> {
+pub fn of(state: &State, sees: impl Fn(&str) -> bool, run: &Run, wait: Wait) -> Vec<pb::Fact> {
     let Some(schedule) = state.schedule(run.schedule) else { return Vec::new() };
     let pool = &schedule.definition_of(run.generation).pool;
     let is_in_the_way = |other: &Run| {
         let Some(of_other) = state.schedule(other.schedule) else { return false };
-        if !caller.sees(&of_other.key.namespace) {
+        if !sees(&of_other.key.namespace) {
             return false;
         }
         match wait {
@@ -51,7 +50,7 @@ pub(super) fn of(state: &State, caller: &Caller, run: &Run, wait: Wait) -> Vec<p
 }
 
 /// The person who paused the pool that a run waits for, as the end of a sentence.
-pub(super) fn pause_of_pool(state: &State, run: &Run, wait: Wait) -> Option<String> {
+pub fn pause_of_pool(state: &State, run: &Run, wait: Wait) -> Option<String> {
     if wait != Wait::PausedPool {
         return None;
     }

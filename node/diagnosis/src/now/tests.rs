@@ -6,9 +6,11 @@ use belfry_core::{ScheduleId, UnixMillis};
 use belfry_proto::v1 as pb;
 
 use super::facts::{
-    Facts, Failing, Limit, Name, NamedRun, Need, Node, Paused, Slow, Suspect, Unsettled, Waits,
+    Facts, Limit, Name, NamedRun, Need, Node, NotStarted, Paused, Slow, Suspect, Unsettled, Waits,
 };
-use super::judge::judge;
+use super::{attention, concerns as judge};
+use crate::account::Ended;
+use crate::{Owing, Unserved};
 
 const MINUTE: i64 = 60_000;
 const NOW: UnixMillis = UnixMillis(10_000 * MINUTE);
@@ -29,7 +31,12 @@ fn suspect(name: &str) -> Suspect {
         waits: None,
         no_row_since: None,
         pause: None,
-        failing: None,
+        not_started: None,
+        unserved: None,
+        reported: None,
+        owes_each: false,
+        failures_in_a_row: 0,
+        is_late: false,
         slow: None,
         success_missed_at: None,
         ahead_until: None,
@@ -55,10 +62,26 @@ fn limited(limit: Limit, suspect: Suspect) -> Suspect {
     Suspect { waits, ..suspect }
 }
 
+/// A schedule whose latest period is owed.
+fn owing(name: &str, owing: Owing, ended: Ended) -> Suspect {
+    let ended = Ended { name: run(name).1, ..ended };
+    let unserved = Unserved::one(&format!("namespaces/ops/schedules/{name}"), ago(30), owing, Some(ended));
+    Suspect { unserved: Some(unserved.clone()), reported: Some(unserved), ..suspect(name) }
+}
+
 fn failing(name: &str, message: &str) -> Suspect {
-    let failing =
-        Failing { since: ago(30), in_a_row: 3, last: run(name), state: "FAILED", message: message.into() };
-    Suspect { failing: Some(failing), ..suspect(name) }
+    let ended = Ended { state: pb::run::State::Failed, message: message.into(), ..Ended::default() };
+    Suspect { failures_in_a_row: 3, ..owing(name, Owing::Failed, ended) }
+}
+
+fn expired(name: &str) -> Suspect {
+    let ended =
+        Ended { state: pb::run::State::Expired, reason: pb::run::Reason::StartDeadline, ..Ended::default() };
+    owing(name, Owing::Missed, ended)
+}
+
+fn actions(concern: &pb::Concern) -> Vec<&str> {
+    concern.steps.iter().map(|step| step.action().as_str_name()).collect()
 }
 
 fn executor(pool: &str, credits: u32) -> pb::ExecutorStatus {
@@ -69,7 +92,7 @@ fn executor(pool: &str, credits: u32) -> pb::ExecutorStatus {
 /// A cluster that works, with an executor that has room in pool default.
 fn facts(suspects: Vec<Suspect>) -> Facts {
     let executors = Some(vec![executor("default", 1)]);
-    Facts { now: NOW, is_led: true, executors, suspects, ..Default::default() }
+    Facts { now: NOW, is_led: true, is_leader: true, executors, suspects, ..Default::default() }
 }
 
 /// Each concern as a line: its cause, its subject, the number of schedules, and the sentence.
@@ -92,7 +115,7 @@ fn attention_2_a_pool_without_executors_is_one_concern() {
     let concerns = judge(&facts(waiting));
     let [concern] = concerns.as_slice() else { panic!("{concerns:?}") };
     assert_eq!(concern.text, "2 schedules wait for an executor: none takes runs of pool mainframe");
-    assert_eq!(concern.remedy, "Start one with `belfry executor --pool mainframe`");
+    assert_eq!(concern.remedy, "Start an executor: `belfry executor --pool mainframe`");
     assert_eq!(concern.schedules, ["namespaces/ops/schedules/a", "namespaces/ops/schedules/b"]);
     assert_eq!(concern.since.map(|since| since.seconds * 1000), Some(ago(23).0));
     assert!(!concern.can_wait);
@@ -102,7 +125,7 @@ fn attention_2_a_pool_without_executors_is_one_concern() {
 fn attention_1_a_schedule_is_named_under_its_greatest_cause() {
     let everything = Suspect {
         success_missed_at: Some(ago(9)),
-        failing: failing("a", "").failing,
+        unserved: failing("a", "").unserved,
         ..waiting("a", "mainframe", 23)
     };
     assert_eq!(
@@ -133,7 +156,7 @@ fn a_pool_with_other_executors_lacks_the_handler() {
         (concerns[0].text.as_str(), concerns[0].remedy.as_str()),
         (
             "ops/a waits for an executor with container and disk=ssd: pool default has none",
-            "Start one with `belfry executor --container docker --pool default --label disk=ssd`"
+            "Start an executor: `belfry executor --container docker --pool default --label disk=ssd`"
         )
     );
 }
@@ -193,7 +216,7 @@ fn schedules_that_fail_with_one_message_have_one_cause() {
     assert_eq!(
         told(&facts(failing)),
         [
-            "FAILING \"\" 2: 2 schedules fail alike: connection refused: db-1",
+            "FAILING \"\" 2: 2 schedules fail with the same message: connection refused: db-1",
             "FAILING \"namespaces/ops/schedules/c\" 1: ops/c FAILED, 3 runs in a row: exit code 1",
             "FAILING \"namespaces/ops/schedules/d\" 1: ops/d FAILED, 3 runs in a row: exit code 1",
             "FAILING \"namespaces/ops/schedules/e\" 1: ops/e FAILED, 3 runs in a row: no space left",
@@ -202,11 +225,11 @@ fn schedules_that_fail_with_one_message_have_one_cause() {
 }
 
 #[test]
-fn a_pause_hides_failures_and_is_a_concern_if_it_seems_forgotten() {
+fn a_pause_is_a_concern_if_it_seems_forgotten() {
     let paused = |name: &str, days: i64, has_end: bool, is_automatic: bool| {
         let (actor, reason) = ("ann".into(), "migration".into());
         let pause = Paused { since: ago(days * 24 * 60 + 1), has_end, is_automatic, actor, reason };
-        Suspect { pause: Some(pause), ..failing(name, "exit code 1") }
+        Suspect { pause: Some(pause), ..suspect(name) }
     };
     let suspects = vec![
         paused("new", 0, false, false),
@@ -234,10 +257,13 @@ fn runs_with_an_unknown_outcome_are_told_by_executor() {
         vec![lost("a", 1, "web-7"), lost("a", 2, "web-7"), lost("b", 3, "web-7"), lost("c", 4, "db")];
     let concerns = judge(&facts);
     let [first, second] = concerns.as_slice() else { panic!("{concerns:?}") };
-    assert_eq!(first.text, "Runs of 2 schedules may have done the work or not: web-7 vanished");
-    assert_eq!(second.text, "ops/c may have done the work or not: db vanished");
+    assert_eq!(
+        first.text,
+        "Runs of 2 schedules may or may not have done the work on web-7: the result is unknown"
+    );
+    assert_eq!(second.text, "ops/c may or may not have done the work on db: the result is unknown");
     assert_eq!(first.runs[0], "namespaces/ops/schedules/b/runs/3", "the newest comes first");
-    assert!(second.remedy.contains("`belfry run resolve ops/c/4 --did-run`"), "{}", second.remedy);
+    assert!(second.remedy.contains("`belfry run resolve ops/c/4 --did-run --reason …`"), "{}", second.remedy);
 }
 
 #[test]
@@ -254,11 +280,13 @@ fn nodes_are_told_last_and_nobody_to_lead_first() {
     let failing = "FAILING \"namespaces/ops/schedules/a\" 1: ops/a FAILED, 3 runs in a row";
     assert_eq!(told(&led), [&[failing], of_nodes.as_slice()].concat());
     assert_eq!(judge(&led)[1].since.map(|since| since.seconds * 1000), Some(ago(1).0));
-    let alone = told(&Facts { is_led: false, ..led });
-    assert_eq!(
-        alone[0],
-        "NO_LEADER \"\" 0: No leader is known: nothing fires until most nodes are up and reach each other"
-    );
+    let alone = Facts { is_led: false, ..led };
+    let first = [
+        "NO_LEADER \"\" 0: No leader is known: nothing fires until most nodes are up and reach each other",
+        "NODE_AWAY \"3\" 0: Node 3 (n3:7400) does not answer, and the cluster has no leader",
+    ];
+    assert_eq!(told(&alone)[..2], first);
+    assert!(!judge(&alone)[1].can_wait, "without a leader, a dead node cannot wait until the morning");
 }
 
 #[test]
@@ -288,7 +316,87 @@ fn instants_without_rows_and_ledgers_ahead_of_the_clock_are_told_together() {
         told(&facts(vec![behind("a"), ahead("b"), behind("c"), ahead("d")])),
         [
             "OVERDUE \"\" 2: The leader is behind: 2 schedules have not fired",
-            "AHEAD \"\" 2: A clock was ahead: 2 schedules start nothing until it is as late as that clock showed",
+            "AHEAD \"\" 2: A clock was ahead: 2 schedules start nothing until the time that it showed",
         ]
     );
+}
+
+#[test]
+fn a_lost_run_says_why_and_is_run_again_and_never_triggered() {
+    let mut lost = expired("a");
+    lost.need.pool = "nobody".into();
+    let concerns = judge(&facts(vec![lost, failing("b", "")]));
+    let [failed, lost] = concerns.as_slice() else { panic!("{concerns:?}") };
+    assert_eq!(actions(failed), ["INSPECT", "REPEAT_RUN", "DISMISS"]);
+    assert_eq!(lost.cause(), pb::concern::Cause::NotServed);
+    assert_eq!(
+        lost.text,
+        "ops/a has 1 unserved period: the run of 1970-01-07T22:10:00Z is EXPIRED (its start deadline passed before an \
+         executor began it)"
+    );
+    assert_eq!(actions(lost), ["START_EXECUTOR", "REPEAT_RUN", "DISMISS"]);
+    let alike = judge(&facts(vec![expired("a"), expired("b")]));
+    assert_eq!(
+        (alike.len(), actions(&alike[0])),
+        (1, vec!["REPEAT_RUN", "DISMISS", "REPEAT_RUN", "DISMISS"])
+    );
+}
+
+#[test]
+fn a_pause_does_not_hide_a_debt() {
+    let (actor, reason) = ("ann".into(), "migration".into());
+    let pause = Paused { since: ago(1), has_end: true, is_automatic: false, actor, reason };
+    for owes_each in [false, true] {
+        let answer =
+            attention(&facts(vec![Suspect { pause: Some(pause.clone()), owes_each, ..failing("a", "") }]));
+        let concern = &answer.concerns[0];
+        assert_eq!((concern.cause(), concern.can_wait), (pb::concern::Cause::Failing, !owes_each));
+        assert!(!answer.all_clear);
+    }
+}
+
+#[test]
+fn runs_that_cannot_start_are_a_cause_after_ten_seconds() {
+    let held = |name: &str, seconds: i64| {
+        let since = UnixMillis(NOW.0 - seconds * 1000);
+        let not_started = NotStarted { run: run(name), since, message: "the registry is down".into() };
+        Suspect { not_started: Some(not_started), ..suspect(name) }
+    };
+    assert_eq!(
+        told(&facts(vec![held("a", 10), held("b", 9)])),
+        ["CANNOT_START \"namespaces/ops/schedules/a\" 1: ops/a cannot start: the registry is down"]
+    );
+    assert_eq!(
+        told(&facts(vec![held("a", 10), held("b", 60)])),
+        ["CANNOT_START \"\" 2: 2 schedules cannot start: the registry is down"]
+    );
+}
+
+#[test]
+fn clear_1_the_all_clear_is_earned() {
+    let verdict = |facts: Facts| {
+        let answer = attention(&facts);
+        (answer.all_clear, format!("{}. {}", answer.headline, answer.summary), answer.unjudged.len())
+    };
+    let well = || facts(vec![suspect("a")]);
+    assert_eq!(verdict(well()), (true, "Nothing needs you now. Everything that was due has run.".into(), 0));
+    let incomplete = (false, "This answer is incomplete. ".to_owned(), 1);
+    assert_eq!(verdict(Facts { is_leader: false, executors: None, ..well() }), incomplete);
+    assert_eq!(verdict(Facts { is_partial: true, ..well() }), incomplete);
+    assert_eq!(verdict(Facts { executors: None, ..facts(vec![waiting("a", "default", 1)]) }), incomplete);
+    let late = (false, "Nothing needs you now. Some runs are late.".to_owned(), 0);
+    assert_eq!(verdict(Facts { is_behind: true, ..well() }), late);
+    assert_eq!(verdict(facts(vec![Suspect { is_late: true, ..suspect("a") }])), late);
+    assert_eq!(
+        verdict(facts(vec![expired("a")])),
+        (false, "1 thing needs you. 1 period of 1 schedule is not served.".into(), 0)
+    );
+
+    // A later run has succeeded.
+    let past = || Suspect { unserved: None, ..expired("a") };
+    let answer = attention(&facts(vec![past()]));
+    assert_eq!((answer.all_clear, answer.concerns.len(), answer.past_concerns.len()), (false, 0, 1));
+    assert_eq!(actions(&answer.past_concerns[0]), ["REPEAT_RUN", "DISMISS"]);
+    let hidden = attention(&facts(vec![Suspect { name: Name::Hidden(ScheduleId(7)), ..past() }]));
+    assert_eq!((hidden.all_clear, hidden.unserved_count, hidden.past_concerns.len()), (true, 0, 0));
 }

@@ -4,8 +4,7 @@
 //! The ledger is read in slices, so that no lock is held for long. A call ends after a bounded number of
 //! steps, and returns a token that continues, even in the middle of a schedule.
 
-mod tally;
-
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,15 +12,15 @@ use belfry_core::account::Right;
 use belfry_core::liveness::Fault;
 use belfry_core::run::Series;
 use belfry_core::{Definition, DrawnId, ScheduleId, ScheduleKey, State, UnixMillis, ledger, liveness};
+use belfry_diagnosis::range::{Strictness, Tally, USUAL_RANGE, WrongNow};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 use prost::Message as _;
 
-use self::tally::{Strictness, Tally, WrongNow};
 use super::pages::{self, Place};
 use super::runs::Scope;
 use super::{Api, Freshness, encode};
-use crate::access::Caller;
+use crate::access::{Caller, Permit};
 use crate::errors::ApiError;
 use crate::names;
 use crate::selector::Selector;
@@ -34,8 +33,6 @@ const STEPS_PER_CALL: usize = 200_000;
 /// Limit on counted instants without a row, for each schedule. The newest are counted. A minutely schedule
 /// misses fewer in a week.
 const MISSING_MAX: usize = 12_000;
-/// The default range.
-const RANGE: Duration = Duration::from_secs(24 * 3600);
 
 /// A parsed request.
 struct Question {
@@ -48,6 +45,10 @@ struct Question {
     /// True if the range goes on until now: the report then also names what is wrong now.
     is_current: bool,
     timings: Timings,
+    /// The connected executors, if they are known here.
+    executors: Option<Vec<pb::ExecutorStatus>>,
+    /// The namespaces that the caller may view, unless it may view the whole scope.
+    own: Option<BTreeSet<String>>,
 }
 
 /// The position in the ledger.
@@ -101,12 +102,14 @@ impl Api {
             }
         };
         let (namespace, name) = found.or(parent)?;
-        let permit = caller.may_on(Right::View, namespace)?;
+        let (permit, own) = permit(caller, namespace)?;
         let (from, to) = range;
         let strictness = if request.strict { Strictness::Strict } else { Strictness::Usual };
         let (scope, timings) = (Scope::of(namespace, name), self.0.timings.clone());
         let is_current = request.to_time.as_ref().is_none_or(|to| instant(to) >= now);
-        let question = Question { scope, selector, from, to, strictness, now, is_current, timings };
+        let executors = self.0.leader.known_executors();
+        let question =
+            Question { scope, selector, from, to, strictness, now, is_current, timings, executors, own };
         self.barrier(&permit, freshness).await?;
 
         let (mut schedules, mut steps, mut bytes) = (Vec::new(), 0, 0);
@@ -147,6 +150,19 @@ impl Api {
     }
 }
 
+/// Judges the right to a namespace. In all namespaces together, an account gets a report on those that it may view.
+fn permit(caller: &Caller, namespace: Option<&str>) -> Result<(Permit, Option<BTreeSet<String>>), ApiError> {
+    let denied = match caller.may_on(Right::View, namespace) {
+        Ok(permit) => return Ok((permit, None)),
+        Err(denied) => denied,
+    };
+    let own = caller.account().into_iter().flat_map(|account| account.namespaces.keys());
+    let own: BTreeSet<_> =
+        own.filter(|own| namespace.is_none() && caller.sees(own)).map(ToString::to_string).collect();
+    // An empty report would read as a clean one.
+    if own.is_empty() { Err(denied.into()) } else { Ok((caller.is_known(), Some(own))) }
+}
+
 /// Names the list for its tokens: it holds the whole request but the page.
 fn list_name(request: &pb::ReportRunsRequest) -> String {
     let pb::ReportRunsRequest { parent, selector, from_time, to_time, only_discrepancies, strict, .. } =
@@ -161,7 +177,7 @@ fn read_range(
     found: &mut Violations,
 ) -> (UnixMillis, UnixMillis) {
     let to = request.to_time.as_ref().map_or(now, instant);
-    let from = request.from_time.as_ref().map_or_else(|| to.minus(RANGE), instant);
+    let from = request.from_time.as_ref().map_or_else(|| to.minus(USUAL_RANGE), instant);
     if from >= to {
         found.add("from_time", "must lie before to_time");
     }
@@ -249,7 +265,8 @@ fn begin(
     let schedule = state.schedule(id)?;
     let inside = match &question.scope {
         Scope::Namespace(namespace) => *schedule.key.namespace == **namespace,
-        Scope::Schedule(_) | Scope::Everything => true,
+        Scope::Everything => question.own.as_ref().is_none_or(|own| own.contains(&*schedule.key.namespace)),
+        Scope::Schedule(_) => true,
     };
     let there =
         schedule.created_at < question.to && schedule.rare().deleted_at.is_none_or(|at| at >= question.from);
@@ -266,7 +283,7 @@ fn begin(
     let timing = next_fire_at.and_then(|_| encode::compiled(state, &question.timings, schedule));
     let judgement = liveness::judge(state, id, question.now, steps);
     let wrong_now = if whole && question.is_current {
-        WrongNow::of(state, schedule, &judgement)
+        WrongNow::of(state, schedule, &judgement, question.executors.as_deref(), question.now, steps)
     } else {
         WrongNow::default()
     };
@@ -292,39 +309,20 @@ fn encoded(mut draft: Draft, question: &Question) -> pb::ScheduleReport {
     if let Some(first) = draft.next_fire_at {
         let until = question.now.min(UnixMillis(question.to.0.saturating_sub(1)));
         let instants = without_rows(first, draft.timing.take().as_ref(), question.from, until);
-        let told = std::mem::take(&mut draft.tally.told);
-        instants.into_iter().for_each(|at| draft.tally.missing(at));
-        draft.tally.told.extend(told);
+        draft.tally.without_rows(instants);
     }
-    draft.tally.wrong_now(std::mem::take(&mut draft.wrong_now));
-    let tally = draft.tally;
-    let counts = |states: std::collections::BTreeMap<pb::run::State, u64>| {
-        let count = |(state, count): (pb::run::State, u64)| pb::schedule_report::StateCount {
-            state: state.into(),
-            count,
-        };
-        states.into_iter().map(count).collect()
-    };
-    pb::ScheduleReport {
+    let report = pb::ScheduleReport {
         schedule: names::schedule_name(&draft.key),
         schedule_uid: draft.uid.to_string(),
         labels: draft.definition.labels.clone(),
-        expected_count: tally.expected,
-        states: counts(tally.states),
-        missing_count: tally.missing,
-        beside: counts(tally.beside),
-        late_count: tally.late,
-        lateness_max: Some(encode::duration(tally.lateness_max)),
-        open_count: tally.open,
-        discrepancy_count: tally.discrepancies,
-        discrepancies: tally.told,
         created_inside_time: (draft.created_at > question.from).then(|| encode::timestamp(draft.created_at)),
         ledger_start_time: draft.ledger_start.map(encode::timestamp),
         delete_time: draft.deleted_at.map(encode::timestamp),
         paused: draft.paused,
         success_missed_time: draft.success_missed_at.map(encode::timestamp),
-        outcomes: Some(tally.outcomes),
-    }
+        ..Default::default()
+    };
+    draft.tally.finish(draft.wrong_now, report)
 }
 
 /// Lists the instants from `first` on that lie in `[from, until]`, newest first. Starting with the newest
@@ -367,6 +365,8 @@ mod tests {
             now,
             is_current: true,
             timings: Timings::default(),
+            executors: None,
+            own: None,
         };
         let (mut cursor, mut draft) = (Cursor { schedule: ScheduleId::default(), before: None }, None);
         let (mut done, mut steps) = (0, 0);
@@ -395,6 +395,8 @@ mod tests {
             now,
             is_current: true,
             timings: Timings::default(),
+            executors: None,
+            own: None,
         };
         let begin = Cursor { schedule: ScheduleId::default(), before: None };
         let slice = read(state, &question, begin, None, 1);

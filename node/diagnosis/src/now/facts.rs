@@ -4,63 +4,90 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use belfry_core::liveness::{self, Fault};
-use belfry_core::run::{Ending, Report, RunState};
+use belfry_core::run::RunState;
 use belfry_core::{Definition, Run, Schedule, ScheduleId, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
-use crate::names;
+use crate::range::is_overdue;
+use crate::words::clipped;
+use crate::{Unserved, names};
 
-/// Characters of a message or a reason in a sentence.
-const TOLD_CHARS_MAX: usize = 120;
-
-/// Rows of a schedule that are searched for the first failure since the last success.
+/// Rows of a schedule that are searched for the run that has waited longest.
 const ROWS_MAX: usize = 256;
-
-/// The beginning of the message of a command that failed.
-pub(super) const EXIT_CODE: &str = "exit code ";
 
 /// Everything that the judgement knows.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Facts {
-    pub(super) now: UnixMillis,
-    /// True if this node knows a leader.
-    pub(super) is_led: bool,
-    pub(super) nodes: Vec<Node>,
+pub struct Facts {
+    /// The time of the judgement.
+    pub now: UnixMillis,
+    /// True if the cluster has a leader, as far as this node knows.
+    pub is_led: bool,
+    /// True if this node is that leader.
+    pub is_leader: bool,
+    /// True if a limit kept schedules or runs out of these facts.
+    pub is_partial: bool,
+    /// True if an instant in question has been without a row for longer than [`ROW_GRACE`](crate::range::ROW_GRACE).
+    pub is_behind: bool,
+    /// The members of the cluster.
+    pub nodes: Vec<Node>,
     /// The connected executors, if they are known here.
-    pub(super) executors: Option<Vec<pb::ExecutorStatus>>,
-    pub(super) suspects: Vec<Suspect>,
-    pub(super) unsettled: Vec<Unsettled>,
+    pub executors: Option<Vec<pb::ExecutorStatus>>,
+    /// The schedules that may need a person.
+    pub suspects: Vec<Suspect>,
+    /// The runs with an unknown outcome.
+    pub unsettled: Vec<Unsettled>,
 }
 
 /// A member of the cluster.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Node {
-    pub(super) id: u64,
-    pub(super) address: String,
-    pub(super) votes: bool,
-    pub(super) is_away: bool,
-    pub(super) silent_for: Option<Duration>,
+pub struct Node {
+    /// Its id.
+    pub id: u64,
+    /// The address of its API.
+    pub address: String,
+    /// True for a voter.
+    pub votes: bool,
+    /// True if it does not answer.
+    pub is_away: bool,
+    /// The time since its last answer.
+    pub silent_for: Option<Duration>,
     /// The lead of its clock over the others, if that is too much.
-    pub(super) clock_ahead_ms: Option<i64>,
+    pub clock_ahead_ms: Option<i64>,
+}
+
+/// Reports whether enough voters answer to have a leader.
+pub fn has_majority(nodes: &[Node]) -> bool {
+    let voters = nodes.iter().filter(|node| node.votes);
+    2 * voters.clone().filter(|node| !node.is_away).count() > voters.count()
 }
 
 /// The name of a schedule, if the caller may know it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum Name {
+pub enum Name {
+    /// Its resource name.
     Known(String),
+    /// The caller may not view its namespace.
     Hidden(ScheduleId),
 }
 
 /// A schedule that may need a person.
 #[derive(Clone, Debug)]
-pub(super) struct Suspect {
+pub struct Suspect {
     pub(super) name: Name,
     pub(super) need: Need,
     pub(super) waits: Option<Waits>,
     /// The first instant without a row, if that is overdue.
     pub(super) no_row_since: Option<UnixMillis>,
     pub(super) pause: Option<Paused>,
-    pub(super) failing: Option<Failing>,
+    pub(super) not_started: Option<NotStarted>,
+    /// The work for which it needs a person.
+    pub(super) unserved: Option<Unserved>,
+    /// The periods that the report of the last day counts against it.
+    pub(super) reported: Option<Unserved>,
+    pub(super) owes_each: bool,
+    pub(super) failures_in_a_row: u32,
+    /// True if that report counts a run or a success as late.
+    pub(super) is_late: bool,
     pub(super) slow: Option<Slow>,
     pub(super) success_missed_at: Option<UnixMillis>,
     pub(super) ahead_until: Option<UnixMillis>,
@@ -109,13 +136,12 @@ pub(super) struct Paused {
     pub(super) reason: String,
 }
 
-/// The failures since the last success.
+/// A run that executors took and could not start.
 #[derive(Clone, Debug)]
-pub(super) struct Failing {
+pub(super) struct NotStarted {
+    pub(super) run: NamedRun,
+    /// The first time that it could not start.
     pub(super) since: UnixMillis,
-    pub(super) in_a_row: u32,
-    pub(super) last: NamedRun,
-    pub(super) state: &'static str,
     pub(super) message: String,
 }
 
@@ -129,7 +155,7 @@ pub(super) struct Slow {
 
 /// A run with an unknown outcome.
 #[derive(Clone, Debug)]
-pub(super) struct Unsettled {
+pub struct Unsettled {
     pub(super) schedule: String,
     pub(super) run: NamedRun,
     pub(super) executor: String,
@@ -145,7 +171,7 @@ impl Need {
 
 impl Suspect {
     /// Reads what the ledger says about a schedule. Adds the rows that it looks at to `looked_at`.
-    pub(super) fn of(
+    pub fn of(
         state: &State,
         schedule: &Schedule,
         name: Name,
@@ -169,28 +195,45 @@ impl Suspect {
             let expected = schedule.definition.liveness.warn_after.unwrap_or_default();
             Some(Slow { since: slow.at, run: named(schedule, run), expected })
         });
+        let pause = schedule.pause.as_ref().filter(|pause| pause.holds(now));
+        // The report counts overdue runs also where alerts are turned off.
+        let mut active = state.active_runs(schedule.id).take(ROWS_MAX);
+        let is_unwatched = schedule.definition.liveness.disabled;
+        let is_late =
+            !judgement.is_well() || (is_unwatched && active.any(|run| is_overdue(state, schedule, run, now)));
         Self {
             name,
             need: Need::of(schedule.definition_of(generation)),
             waits,
             no_row_since: overdue.filter(|overdue| overdue.run.is_none()).and(schedule.next_fire_at),
-            pause: schedule.pause.as_ref().filter(|pause| pause.holds(now)).map(|pause| Paused {
+            pause: pause.map(|pause| Paused {
                 since: pause.paused_at,
                 has_end: pause.until.is_some(),
                 is_automatic: pause.is_automatic(),
                 actor: pause.actor.clone(),
                 reason: clipped(&pause.reason),
             }),
-            failing: failing(state, schedule),
+            not_started: None,
+            unserved: Unserved::pressing(state, schedule),
+            reported: None,
+            owes_each: false,
+            failures_in_a_row: schedule.counters.consecutive_failures,
+            is_late,
             slow,
             success_missed_at: judgement.get(Fault::SuccessMissed).map(|missed| missed.at),
             ahead_until: judgement.get(Fault::Ahead).map(|ahead| ahead.at),
         }
     }
+
+    /// Reports whether a run that may begin has waited for so long that its cause is told.
+    pub(super) fn has_waited(&self, now: UnixMillis) -> bool {
+        self.waits.as_ref().is_some_and(|waits| waits.may_begin && now.since(waits.since) >= super::GRACE)
+    }
 }
 
 impl Unsettled {
-    pub(super) fn of(schedule: &Schedule, run: &Run) -> Option<Self> {
+    /// Reads the row of an UNKNOWN run.
+    pub fn of(schedule: &Schedule, run: &Run) -> Option<Self> {
         let names = run.state.lease().map(|lease| [&lease.executor_name, &lease.executor]);
         let name = names.into_iter().flatten().find(|name| !name.is_empty());
         Some(Self {
@@ -203,7 +246,7 @@ impl Unsettled {
 }
 
 /// The instant since which a run waits: the first one that it stands for, or the earliest begin of a retry.
-pub(super) fn waits_since(state: &State, run: &Run) -> UnixMillis {
+pub fn waits_since(state: &State, run: &Run) -> UnixMillis {
     let first = liveness::overdue_at(state, run, Duration::ZERO);
     first.unwrap_or_else(|| run.not_before().max(run.created_at))
 }
@@ -234,77 +277,6 @@ fn limit(state: &State, schedule: &Schedule, definition: &Definition) -> Option<
     is_full.then(|| Limit::NamespaceRuns { namespace: namespace.to_string(), max })
 }
 
-/// The failures of a schedule, unless the last one is UNKNOWN and thus a cause of its own.
-fn failing(state: &State, schedule: &Schedule) -> Option<Failing> {
-    let in_a_row = schedule.counters.consecutive_failures;
-    let (last, ended_at) = schedule.counters.last_failure.get().filter(|_| in_a_row > 0)?;
-    let last = state.run(last)?;
-    let ending = last.state.ending().filter(|_| !last.state.is_unknown())?;
-    let success = schedule.counters.last_success.get().and_then(|(run, _)| state.run(run));
-    let after = success.map_or(UnixMillis(i64::MIN), |run| run.nominal_at.next());
-    let failed = |run: &&Run| matches!(run.state.ending(), Some(Ending::Failed(_) | Ending::TimedOut));
-    let first = state.rows_from(schedule.id, after).take(ROWS_MAX).find(failed);
-    let report = state.report(last.id);
-    Some(Failing {
-        since: first.and_then(|run| run.state.ended_at()).unwrap_or(ended_at),
-        in_a_row,
-        last: named(schedule, last),
-        state: ending.name(),
-        message: report.map_or_else(String::new, told),
-    })
-}
-
 fn named(schedule: &Schedule, run: &Run) -> NamedRun {
     (run.nominal_at, names::run_name(&schedule.key, run))
-}
-
-/// The reason that an attempt gave for its failure. An exit code says little, so the last line of the output follows it.
-fn told(report: &Report) -> String {
-    let message = clipped(&report.message);
-    let output = String::from_utf8_lossy(&report.output_tail);
-    let last = output.lines().rev().map(without_colours).find(|line| !line.trim().is_empty());
-    match last.filter(|_| message.starts_with(EXIT_CODE)) {
-        Some(line) => format!("{message}: {}", clipped(&line)),
-        None => message,
-    }
-}
-
-/// Leaves out the control sequences of terminals.
-fn without_colours(line: &str) -> String {
-    let (mut plain, mut chars) = (String::new(), line.chars());
-    while let Some(next) = chars.next() {
-        match next {
-            '\u{1b}' => _ = chars.find(char::is_ascii_alphabetic),
-            next if next.is_control() => {}
-            next => plain.push(next),
-        }
-    }
-    plain
-}
-
-/// The first line of a text, cut to the length that a sentence bears.
-fn clipped(text: &str) -> String {
-    let line = text.lines().next().unwrap_or_default().trim();
-    match line.char_indices().nth(TOLD_CHARS_MAX) {
-        Some((end, _)) => format!("{}…", &line[..end]),
-        None => line.to_owned(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_failed_command_is_told_by_its_last_words() {
-        let report = |message: &str, output: &str| Report {
-            message: message.into(),
-            output_tail: output.to_owned().into(),
-            ..Report::default()
-        };
-        let output = "sending\n\u{1b}[31mno route to mail\u{1b}[0m\r\n\n";
-        assert_eq!(told(&report("exit code 75", output)), "exit code 75: no route to mail");
-        assert_eq!(told(&report("exit code 75", "")), "exit code 75");
-        assert_eq!(told(&report("the host is away", output)), "the host is away");
-    }
 }

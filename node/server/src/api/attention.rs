@@ -4,21 +4,15 @@
 //! noted, and those with runs that wait. It judges them anew, so that a mended one is gone at once. Its cost does not
 //! depend on the number of schedules that sleep.
 
-mod facts;
-mod judge;
-mod words;
-
-#[cfg(test)]
-mod tests;
-
 use std::collections::BTreeSet;
 
 use belfry_core::account::Right;
 use belfry_core::{RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
+use belfry_diagnosis::now::{self, Facts, Name, Node, Suspect, Unsettled};
+use belfry_diagnosis::range::ROW_GRACE;
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 
-use self::facts::{Facts, Name, Node, Suspect, Unsettled};
 use super::runs::Scope;
 use super::{Api, Freshness, encode};
 use crate::access::{Caller, Permit};
@@ -26,9 +20,6 @@ use crate::errors::ApiError;
 use crate::names::{self, NameError};
 use crate::raft::Leadership;
 use crate::selector::Selector;
-
-/// Concerns in one answer.
-const CONCERNS_MAX: usize = 200;
 
 /// Schedules with faults and the like that one call judges, and runs with an unknown outcome that it reads.
 const LOOKED_AT_MAX: usize = 20_000;
@@ -102,7 +93,7 @@ impl Api {
                     Scope::Namespace(namespace) => Some(&**namespace),
                     Scope::Schedule(_) | Scope::Everything => None,
                 };
-                let mut suspects = match self.few_schedules().filter(|_| !self.0.board.is_whole()) {
+                let mut suspects = match self.few_schedules() {
                     Some(all) => all,
                     None => {
                         let suspects = self.0.board.suspects(namespace, LOOKED_AT_MAX);
@@ -114,30 +105,45 @@ impl Api {
                 suspects
             }
         };
-        // Clone it: the lock of the channel must not be held while the status is read, which takes it, too.
-        let leadership = self.0.replica.leadership().borrow().clone();
-        let facts = Facts {
-            now: question.now,
-            is_led: !matches!(leadership, Leadership::Follower { leader: None }),
-            nodes: if matches!(question.scope, Scope::Schedule(_)) { Vec::new() } else { self.nodes() },
-            executors: self.0.leader.known_executors(),
-            suspects: self.suspects(&question, suspects),
-            unsettled: self.unsettled(&question),
-        };
-        let mut concerns = judge::judge(&facts);
-        let further = concerns.len().saturating_sub(CONCERNS_MAX);
-        concerns.truncate(CONCERNS_MAX);
+        let attention = now::attention(&self.facts(&question, suspects, freshness));
         let (schedule_count, next) =
             self.0.replica.read(|state| (count(state, &question), next_instant(state, &question)));
         let (next_at, next_schedule) = next.unzip();
         Ok(pb::Attention {
-            concerns,
-            further_count: u32::try_from(further).unwrap_or(u32::MAX),
             schedule_count,
             next_time: next_at.map(encode::timestamp),
             next_schedule: next_schedule.unwrap_or_default(),
-            ..Default::default()
+            ..attention
         })
+    }
+
+    /// The facts about one schedule, which may be deleted.
+    pub(super) fn facts_of(&self, caller: &Caller, key: &ScheduleKey, freshness: Freshness) -> Facts {
+        let (scope, selector) = (Scope::Schedule(key.clone()), Selector::default());
+        let id = self.0.replica.read(|state| state.schedule_named(key).map(|schedule| schedule.id));
+        let question = Question { caller, scope, selector, now: self.0.clock.now() };
+        self.facts(&question, id.into_iter().collect(), freshness)
+    }
+
+    fn facts(&self, question: &Question<'_>, suspects: BTreeSet<ScheduleId>, freshness: Freshness) -> Facts {
+        // Clone it: the lock of the channel must not be held while the status is read, which takes it, too.
+        let leadership = self.0.replica.leadership().borrow().clone();
+        let nodes = self.nodes();
+        // Any other read has just been confirmed by a majority.
+        let is_cut_off = freshness == Freshness::Stale && !now::has_majority(&nodes);
+        let is_led = !is_cut_off && !matches!(leadership, Leadership::Follower { leader: None });
+        let (unsettled, is_whole) = self.unsettled(question);
+        Facts {
+            now: question.now,
+            is_led,
+            is_leader: is_led && matches!(leadership, Leadership::Leader { .. }),
+            is_partial: !is_whole || suspects.len() >= LOOKED_AT_MAX,
+            is_behind: self.0.replica.read(|state| is_behind(state, question)),
+            nodes: if matches!(question.scope, Scope::Schedule(_)) { Vec::new() } else { nodes },
+            executors: self.0.leader.known_executors(),
+            suspects: self.suspects(question, suspects),
+            unsettled,
+        }
     }
 
     /// All schedules, if there are few. They need no round of liveness.
@@ -155,8 +161,7 @@ impl Api {
             let last = self.0.replica.read(|state| {
                 let ids: Vec<_> = state.ready().range(..before).rev().take(WAITING_PER_SLICE).collect();
                 let runs = ids.iter().filter_map(|id| state.run(*id));
-                let late =
-                    runs.filter(|run| question.now.since(facts::waits_since(state, run)) >= judge::GRACE);
+                let late = runs.filter(|run| question.now.since(now::waits_since(state, run)) >= now::GRACE);
                 found.extend(late.map(|run| run.schedule));
                 ids.last().copied()
             });
@@ -188,8 +193,8 @@ impl Api {
         suspects
     }
 
-    /// The newest runs with an unknown outcome.
-    fn unsettled(&self, question: &Question<'_>) -> Vec<Unsettled> {
+    /// The newest runs with an unknown outcome, and whether these are all.
+    fn unsettled(&self, question: &Question<'_>) -> (Vec<Unsettled>, bool) {
         let (mut found, mut before, mut left) = (Vec::new(), RunId(u64::MAX), LOOKED_AT_MAX);
         while left > 0 {
             let slice = self.0.replica.read(|state| {
@@ -204,7 +209,7 @@ impl Api {
             let Some(last) = slice.last() else { break };
             (before, left) = (*last, left.saturating_sub(slice.len()));
         }
-        found
+        (found, left > 0)
     }
 
     /// The members, as this node sees them.
@@ -269,6 +274,16 @@ fn count(state: &State, question: &Question<'_>) -> u64 {
             own.map(|namespace| state.schedules_in(namespace)).sum()
         }
     }
+}
+
+/// Reports whether an instant in question has been without its row for too long. Behind a long backlog any may be.
+fn is_behind(state: &State, question: &Question<'_>) -> bool {
+    let late = state.due().all().take_while(|(at, _)| at.plus(ROW_GRACE) <= question.now);
+    late.enumerate().any(|(seen, (_, id))| {
+        let schedule = state.schedule(id);
+        seen == STEPS_PER_SLICE
+            || schedule.is_some_and(|schedule| question.is_about(schedule) && question.sees(schedule))
+    })
 }
 
 /// The next instant that starts a run, if it is among the next ones of the cluster.

@@ -11,37 +11,36 @@ use belfry_core::{Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::fact::{Kind, Wait};
 
-use crate::api::encode;
-use crate::names;
+use crate::{names, wire};
 
 /// Enough of a message for a line or two.
 const TEXT_CHARS_MAX: usize = 1000;
 
 /// A fact of which nothing else is known.
-pub(super) fn fact(kind: Kind) -> pb::Fact {
+pub fn fact(kind: Kind) -> pb::Fact {
     pb::Fact { kind: kind.into(), ..Default::default() }
 }
 
 /// A fact with its time.
-pub(super) fn at(kind: Kind, time: UnixMillis) -> pb::Fact {
-    pb::Fact { time: Some(encode::timestamp(time)), ..fact(kind) }
+pub fn at(kind: Kind, time: UnixMillis) -> pb::Fact {
+    pb::Fact { time: Some(wire::timestamp(time)), ..fact(kind) }
 }
 
 /// That a schedule is paused.
-pub(super) fn paused(pause: &Pause) -> pb::Fact {
+pub fn paused(pause: &Pause) -> pb::Fact {
     let (actor, text) = (pause.actor.clone(), pause.reason.clone());
     pb::Fact { actor, text, ..at(Kind::Paused, pause.paused_at) }
 }
 
 /// A run that has what another one waits for.
-pub(super) fn holder(state: &State, run: &Run) -> Option<pb::Fact> {
+pub(crate) fn holder(state: &State, run: &Run) -> Option<pb::Fact> {
     let RunState::Running(lease) = &run.state else { return None };
     let name = names::run_name(&state.schedule(run.schedule)?.key, run);
     Some(pb::Fact { run: name, ..on_executor(lease, Kind::Holder) })
 }
 
 /// Puts facts in order (FACT-1). One without a time of its own belongs to the one before it.
-pub(super) fn in_order(facts: Vec<pb::Fact>) -> Vec<pb::Fact> {
+pub fn in_order(facts: Vec<pb::Fact>) -> Vec<pb::Fact> {
     let mut last = (i64::MIN, 0);
     let place = |fact: pb::Fact| {
         let part = match fact.kind() {
@@ -88,7 +87,7 @@ pub(super) fn in_order(facts: Vec<pb::Fact>) -> Vec<pb::Fact> {
 }
 
 /// Everything about a row.
-pub(super) fn of(state: &State, schedule: &Schedule, run: &Run, now: UnixMillis) -> Vec<pb::Fact> {
+pub fn of(state: &State, schedule: &Schedule, run: &Run, now: UnixMillis) -> Vec<pb::Fact> {
     let mut facts = origin(schedule, run);
     facts.extend(kept_waiting(state, schedule, run));
     facts.extend(outdated(schedule, run));
@@ -104,7 +103,7 @@ pub(super) fn of(state: &State, schedule: &Schedule, run: &Run, now: UnixMillis)
 }
 
 /// True if something in the ledger keeps a run from beginning: executors do not matter before that is over.
-pub(super) fn is_kept(facts: &[pb::Fact]) -> bool {
+pub fn is_kept(facts: &[pb::Fact]) -> bool {
     facts.iter().any(|fact| matches!(fact.kind(), Kind::Paused | Kind::WaitsFor | Kind::Offered))
 }
 
@@ -128,13 +127,12 @@ fn origin(schedule: &Schedule, run: &Run) -> Vec<pb::Fact> {
         ],
     };
     if run.scheduled_at > run.nominal_at {
-        let duration = Some(encode::duration(run.scheduled_at.since(run.nominal_at)));
+        let duration = Some(wire::duration(run.scheduled_at.since(run.nominal_at)));
         facts.push(pb::Fact { duration, ..at(Kind::Spread, run.scheduled_at) });
     }
     if matches!(run.trigger, Trigger::Timer | Trigger::CatchUp) {
         let late = run.created_at.since(run.scheduled_at);
-        let late =
-            (late > Duration::from_millis(LATE_AFTER_MS.unsigned_abs())).then(|| encode::duration(late));
+        let late = (late > Duration::from_millis(LATE_AFTER_MS.unsigned_abs())).then(|| wire::duration(late));
         facts.push(pb::Fact { duration: late, ..at(Kind::Recorded, run.created_at) });
     }
     if run.merged_count > 0 {
@@ -172,6 +170,13 @@ fn kept_waiting(state: &State, schedule: &Schedule, run: &Run) -> Vec<pb::Fact> 
                 (_, 1) => "waits for the end of the run that is running".to_owned(),
                 (_, count) => format!("waits for the end of one of {count} runs that have begun"),
             };
+            let is_beside_timing =
+                matches!(run.trigger, Trigger::Backfill(_)) && schedule.next_fire_at.is_some();
+            let text = match (is_beside_timing, state.knows_level_7()) {
+                (true, true) => text + ", and takes turns with the runs of the timing",
+                (true, false) => text + ", and lets every run of the timing go first",
+                (false, _) => text,
+            };
             let run = names::run_name(&schedule.key, other);
             facts.push(pb::Fact { run, ..waits_for(text, Wait::Run) });
             facts.extend(holder(state, other));
@@ -185,7 +190,7 @@ fn kept_waiting(state: &State, schedule: &Schedule, run: &Run) -> Vec<pb::Fact> 
 }
 
 /// True for the reasons why an attempt follows another one. They say nothing about when the run began.
-pub(in crate::api) fn is_of_retry(reason: Reason) -> bool {
+pub(crate) fn is_of_retry(reason: Reason) -> bool {
     matches!(reason, Reason::RetryBackoff | Reason::LeaseLost | Reason::AttemptTimeout)
 }
 
@@ -202,7 +207,7 @@ fn begun(run: &Run, lease: &Lease) -> pb::Fact {
     pb::Fact {
         fencing_token: lease.token.0,
         attempt: run.attempt.0,
-        duration: Some(encode::duration(lease.begun_at.since(run.scheduled_at))),
+        duration: Some(wire::duration(lease.begun_at.since(run.scheduled_at))),
         ..on_executor(lease, Kind::Begun)
     }
 }
@@ -233,17 +238,17 @@ fn outcome(state: &State, schedule: &Schedule, run: &Run) -> Vec<pb::Fact> {
             let is_of_end = !matches!(ending, Ending::Succeeded | Ending::Failed(None) | Ending::TimedOut);
             let reason = run.state.reason().filter(|_| is_of_end);
             let ended = pb::Fact {
-                state: encode::run_state(&run.state).into(),
+                state: names::run_state(&run.state).into(),
                 reason: reason.map_or(pb::run::Reason::Unspecified, names::reason).into(),
                 text,
                 exit_code,
-                duration: lease.as_ref().map(|lease| encode::duration(ended_at.since(lease.begun_at))),
+                duration: lease.as_ref().map(|lease| wire::duration(ended_at.since(lease.begun_at))),
                 ..at(Kind::Ended, *ended_at)
             };
             let resolved = run.resolution.as_deref().map(|verdict| pb::Fact {
                 actor: verdict.actor.to_string(),
                 text: verdict.reason.to_string(),
-                state: encode::run_state(&run.state).into(),
+                state: names::run_state(&run.state).into(),
                 ..at(Kind::Resolved, verdict.at)
             });
             match resolved {

@@ -14,21 +14,26 @@ use belfry_core::run::{Ending, Reason, RunState, Series};
 use belfry_core::state::Merges;
 use belfry_core::{Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
+use pb::concern::Cause;
 use pb::discrepancy::Kind;
 
-use crate::api::encode;
-use crate::api::explain::is_of_retry;
-use crate::names;
+use crate::account::Ended;
+use crate::now::{self, Name, Suspect};
+use crate::run::facts::is_of_retry;
+use crate::{Owing, Unserved, names, steps, wire, words};
 
 /// Limit on listed discrepancies of a schedule. Their number is always complete.
-pub(super) const TOLD_MAX: usize = 20;
+const TOLD_MAX: usize = 20;
 
 /// The time that an instant may lack its row: an election, and a busy disk.
-pub(super) const ROW_GRACE: Duration = Duration::from_secs(10);
+pub const ROW_GRACE: Duration = Duration::from_secs(10);
+
+/// The range of a report that names none. The all-clear rests on this report.
+pub const USUAL_RANGE: Duration = Duration::from_secs(24 * 3600);
 
 /// The rules for a clean instant.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Strictness {
+pub enum Strictness {
     /// REPORT-1. Open runs are neither clean nor bad.
     Usual,
     /// Every instant must succeed in time, by itself or merged.
@@ -53,30 +58,31 @@ enum Fate {
 
 /// Counts of one schedule.
 #[derive(Clone, Debug)]
-pub(super) struct Tally {
+pub struct Tally {
     now: UnixMillis,
     start_grace: Duration,
     strictness: Strictness,
-    pub(super) expected: u64,
-    pub(super) states: BTreeMap<pb::run::State, u64>,
-    pub(super) beside: BTreeMap<pb::run::State, u64>,
-    pub(super) missing: u64,
-    pub(super) late: u64,
-    pub(super) lateness_max: Duration,
-    pub(super) open: u64,
-    pub(super) outcomes: pb::schedule_report::Outcomes,
-    pub(super) discrepancies: u64,
-    pub(super) told: Vec<pb::Discrepancy>,
+    expected: u64,
+    states: BTreeMap<pb::run::State, u64>,
+    beside: BTreeMap<pb::run::State, u64>,
+    missing: u64,
+    late: u64,
+    lateness_max: Duration,
+    open: u64,
+    outcomes: pb::schedule_report::Outcomes,
+    discrepancies: u64,
+    told: Vec<pb::Discrepancy>,
     merges: Merges,
     /// The instant that a backfill or a repeat has made up for.
     made_good: Option<UnixMillis>,
 }
 
 impl Tally {
-    pub(super) fn new(schedule: &Schedule, strictness: Strictness, now: UnixMillis) -> Self {
+    /// Begins the count of a schedule.
+    pub fn new(schedule: &Schedule, strictness: Strictness, now: UnixMillis) -> Self {
         Self {
             now,
-            start_grace: schedule.definition.liveness.start_grace.unwrap_or(START_GRACE),
+            start_grace: start_grace(schedule),
             strictness,
             expected: 0,
             states: BTreeMap::new(),
@@ -94,8 +100,8 @@ impl Tally {
     }
 
     /// Counts a row. Rows come newest first.
-    pub(super) fn row(&mut self, state: &State, schedule: &Schedule, run: &Run) {
-        let wire = encode::run_state(&run.state);
+    pub fn row(&mut self, state: &State, schedule: &Schedule, run: &Run) {
+        let wire = names::run_state(&run.state);
         match run.series() {
             Series::Timing => {}
             Series::Manual | Series::Backfill(_) | Series::Repeat(_) => {
@@ -139,8 +145,14 @@ impl Tally {
         self.tell(|| discrepancy(state, schedule, run, standing.unwrap_or(run), kind, late));
     }
 
-    /// Counts an instant that has no row.
-    pub(super) fn missing(&mut self, nominal_at: UnixMillis) {
+    /// Counts instants that have no row, newest first. They are newer than all rows.
+    pub fn without_rows(&mut self, instants: impl IntoIterator<Item = UnixMillis>) {
+        let told = std::mem::take(&mut self.told);
+        instants.into_iter().for_each(|at| self.missing(at));
+        self.told.extend(told);
+    }
+
+    fn missing(&mut self, nominal_at: UnixMillis) {
         self.expected += 1;
         self.missing += 1;
         let moment = nominal_at.plus(ROW_GRACE) > self.now;
@@ -153,9 +165,9 @@ impl Tally {
         self.tell(|| of_instant(Kind::NoRow, nominal_at));
     }
 
-    /// Adds findings about the present. An overdue start or a missed success is added only if no instant of
-    /// the range shows it.
-    pub(super) fn wrong_now(&mut self, wrong: WrongNow) {
+    /// Fills in the counts and the discrepancies of a report. An overdue start or a missed success of the present is
+    /// added only if no instant of the range shows it.
+    pub fn finish(mut self, wrong: WrongNow, report: pb::ScheduleReport) -> pb::ScheduleReport {
         let beyond = if self.discrepancies == 0 { wrong.beyond_range } else { None };
         // With `strict`, the run may be told already.
         let slow = wrong.slow.filter(|slow| self.told.iter().all(|told| told.run != slow.run));
@@ -164,10 +176,42 @@ impl Tally {
             self.told.insert(0, discrepancy);
         }
         self.told.truncate(TOLD_MAX);
+        let is_of_wait =
+            |one: &&mut pb::Discrepancy| matches!(one.kind(), Kind::Overdue | Kind::SuccessMissed);
+        for (discrepancy, concern) in
+            self.told.iter_mut().filter(is_of_wait).zip(wrong.concern.iter().cycle())
+        {
+            (discrepancy.cause, discrepancy.steps) = (concern.cause, concern.steps.clone());
+            if discrepancy.kind() == Kind::Overdue {
+                discrepancy.message = concern.text.clone();
+            }
+        }
+        let counts = |states: BTreeMap<pb::run::State, u64>| {
+            let count = |(state, count): (pb::run::State, u64)| pb::schedule_report::StateCount {
+                state: state.into(),
+                count,
+            };
+            states.into_iter().map(count).collect()
+        };
+        let mut report = pb::ScheduleReport {
+            expected_count: self.expected,
+            states: counts(self.states),
+            missing_count: self.missing,
+            beside: counts(self.beside),
+            late_count: self.late,
+            lateness_max: Some(wire::duration(self.lateness_max)),
+            open_count: self.open,
+            discrepancy_count: self.discrepancies,
+            discrepancies: self.told,
+            outcomes: Some(self.outcomes),
+            ..report
+        };
+        complete(&mut report);
+        report
     }
 
     /// Counts a range whose rows the ledger has dropped.
-    pub(super) fn dropped(&mut self) {
+    pub fn dropped(&mut self) {
         self.discrepancies += u64::from(self.strictness.is_strict());
     }
 
@@ -192,11 +236,8 @@ impl Tally {
     fn fate(&self, state: &State, schedule: &Schedule, run: &Run) -> Fate {
         match &run.state {
             RunState::Running(_) => Fate::Open,
-            RunState::Due { .. } => {
-                let paused = schedule.pause.as_ref().is_some_and(|pause| pause.holds(self.now));
-                let overdue = overdue_at(state, run, self.start_grace).is_some_and(|at| at < self.now);
-                if overdue && !paused { Fate::Bad } else { Fate::Open }
-            }
+            RunState::Due { .. } if is_overdue(state, schedule, run, self.now) => Fate::Bad,
+            RunState::Due { .. } => Fate::Open,
             RunState::Ended { ending, .. } => match ending {
                 Ending::Succeeded => Fate::Good,
                 _ if run.resolution.is_some() => Fate::Wanted,
@@ -217,15 +258,31 @@ impl Tally {
 
 /// Findings about a schedule as it is now, whatever the range.
 #[derive(Clone, Debug, Default)]
-pub(super) struct WrongNow {
+pub struct WrongNow {
     ahead: Option<pb::Discrepancy>,
     slow: Option<pb::Discrepancy>,
     /// An overdue start or a missed success, which an instant of the range may show already.
     beyond_range: Option<pb::Discrepancy>,
+    /// The greatest cause of the schedule.
+    concern: Option<pb::Concern>,
 }
 
 impl WrongNow {
-    pub(super) fn of(state: &State, schedule: &Schedule, judgement: &Judgement) -> Self {
+    /// Reads a judgement of liveness. `executors` are the connected ones, if they are known.
+    pub fn of(
+        state: &State,
+        schedule: &Schedule,
+        judgement: &Judgement,
+        executors: Option<&[pb::ExecutorStatus]>,
+        now: UnixMillis,
+        looked_at: &mut usize,
+    ) -> Self {
+        if judgement.is_well() {
+            return Self::default();
+        }
+        let name = Name::Known(names::schedule_name(&schedule.key));
+        let concern =
+            now::greatest_concern(&Suspect::of(state, schedule, name, now, looked_at), executors, now);
         let overdue =
             judgement.get(Fault::Overdue).map(|overdue| match overdue.run.and_then(|run| state.run(run)) {
                 Some(run) => discrepancy(state, schedule, run, run, Kind::Overdue, None),
@@ -237,14 +294,77 @@ impl WrongNow {
         let slow = judgement.get(Fault::Slow).and_then(|slow| state.run(slow.run?)).map(|run| {
             let expected = schedule.definition.liveness.warn_after.unwrap_or_default();
             let message = format!("it takes longer than {}", belfry_timing::format_duration(expected));
-            pb::Discrepancy { message, ..discrepancy(state, schedule, run, run, Kind::Open, None) }
+            pb::Discrepancy {
+                message,
+                cause: Cause::Slow.into(),
+                ..discrepancy(state, schedule, run, run, Kind::Open, None)
+            }
         });
-        Self { ahead, slow, beyond_range: overdue.or(missed) }
+        Self { ahead, slow, beyond_range: overdue.or(missed), concern }
     }
 }
 
+/// Adds the sentences to the discrepancies of a report, and the causes and steps where they are missing.
+pub fn complete(report: &mut pb::ScheduleReport) {
+    let pb::ScheduleReport { schedule, discrepancies, paused, delete_time, .. } = report;
+    for one in discrepancies.iter_mut().filter(|one| one.sentence.is_empty()) {
+        one.sentence = words::discrepancy::sentence(one);
+        let (cause, steps) = by_kind(schedule, one, delete_time.is_some());
+        if one.cause() == Cause::Unspecified {
+            one.set_cause(cause);
+        }
+        if one.steps.is_empty() {
+            one.steps = steps;
+        }
+        let resume = Some(steps::resume(schedule)).filter(|resume| !one.steps.contains(resume));
+        one.steps.extend(resume.filter(|_| *paused && delete_time.is_none()));
+    }
+}
+
+/// The cause and the steps that a discrepancy shows by itself.
+fn by_kind(schedule: &str, one: &pb::Discrepancy, is_deleted: bool) -> (Cause, Vec<pb::Step>) {
+    use pb::run::{Reason, State};
+    let at = wire::instant(one.nominal_time).unwrap_or_default();
+    let ask = || vec![steps::see_instant(schedule, at, "Ask about this instant")];
+    match one.kind() {
+        Kind::Ahead if !is_deleted => (Cause::Ahead, steps::create_again(schedule)),
+        Kind::NoRow => (Cause::Overdue, vec![steps::see_leader()]),
+        Kind::SuccessMissed => (Cause::SuccessMissed, vec![steps::see_runs(schedule)]),
+        Kind::Overdue => (Cause::Overdue, vec![steps::see_wait(&one.run)]),
+        Kind::Open if one.state() == State::Running => (Cause::Unspecified, steps::running(&one.run)),
+        Kind::NotSucceeded | Kind::MergedIntoUnsuccessful => match (one.state(), one.reason()) {
+            (State::Unknown, _) => (Cause::UnknownOutcome, vec![steps::settle(&one.run, "")]),
+            (
+                _,
+                Reason::Paused
+                | Reason::Blackout
+                | Reason::MaxRuns
+                | Reason::CancelRequested
+                | Reason::ScheduleDeleted,
+            ) if matches!(one.state(), State::Skipped | State::Cancelled) => (Cause::Unspecified, ask()),
+            (state, reason) => {
+                let run = Some(Ended { name: one.run.clone(), ..Ended::default() });
+                let unserved = Unserved::one(schedule, at, Owing::of(state, reason), run);
+                (unserved.cause, steps::serve(&Unserved { is_deleted, count: 0, ..unserved }))
+            }
+        },
+        Kind::MergedIntoDropped => (Cause::NotServed, ask()),
+        Kind::Ahead | Kind::Late | Kind::Open | Kind::Unspecified => (Cause::Unspecified, ask()),
+    }
+}
+
+fn start_grace(schedule: &Schedule) -> Duration {
+    schedule.definition.liveness.start_grace.unwrap_or(START_GRACE)
+}
+
+/// Reports whether a run has waited for its first start beyond the start grace, and no pause holds it.
+pub(crate) fn is_overdue(state: &State, schedule: &Schedule, run: &Run, now: UnixMillis) -> bool {
+    let is_paused = schedule.pause.as_ref().is_some_and(|pause| pause.holds(now));
+    !is_paused && overdue_at(state, run, start_grace(schedule)).is_some_and(|at| at < now)
+}
+
 fn of_instant(kind: Kind, at: UnixMillis) -> pb::Discrepancy {
-    pb::Discrepancy { kind: kind.into(), nominal_time: Some(encode::timestamp(at)), ..Default::default() }
+    pb::Discrepancy { kind: kind.into(), nominal_time: Some(wire::timestamp(at)), ..Default::default() }
 }
 
 fn discrepancy(
@@ -264,12 +384,12 @@ fn discrepancy(
     };
     pb::Discrepancy {
         kind: kind.into(),
-        nominal_time: Some(encode::timestamp(run.nominal_at)),
+        nominal_time: Some(wire::timestamp(run.nominal_at)),
         run: names::run_name(&schedule.key, standing),
-        state: encode::run_state(&standing.state).into(),
+        state: names::run_state(&standing.state).into(),
         reason: standing.reason().map_or(pb::run::Reason::Unspecified, names::reason).into(),
         message: message.chars().take(MESSAGE_CHARS_MAX).collect(),
-        lateness: late.map(encode::duration),
+        lateness: late.map(wire::duration),
         ..Default::default()
     }
 }

@@ -1,0 +1,456 @@
+//! Judges what needs a person now. A pure function of the [`Facts`].
+//!
+//! - ATTENTION-1: a schedule is named under its greatest cause. If no executor takes its runs, it is not overdue as well.
+//!   Only a run that is slow, or that has an unknown outcome, is a matter of its own.
+//! - ATTENTION-2: one cause is one concern, however many schedules it affects.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use belfry_core::UnixMillis;
+use belfry_proto::v1 as pb;
+use pb::concern::Cause;
+
+use super::facts::{Facts, Limit, Name, NamedRun, Need, Suspect, Waits};
+use super::words;
+use crate::account::EXIT_CODE;
+use crate::causes::traits;
+use crate::{Owing, Unserved, names, steps, wire};
+
+/// Schedules and runs that a concern names.
+const NAMED_MAX: usize = 5;
+
+/// A run waits for this long before its cause is told. The restart of an executor takes less.
+pub const GRACE: Duration = Duration::from_secs(10);
+
+/// A pause without an end counts as forgotten after this time.
+const LONG_PAUSE: Duration = Duration::from_secs(24 * 3600);
+
+/// A cause with what distinguishes it from others of its kind.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Why {
+    NoLeader,
+    /// Instants have no rows.
+    NoRow,
+    /// No executor takes runs of this pool.
+    NoExecutor {
+        pool: String,
+    },
+    /// The pool has executors, and none of them can run this.
+    NoFittingExecutor {
+        need: Need,
+    },
+    /// Runs of this executor have an unknown outcome.
+    Vanished {
+        executor: String,
+    },
+    PausedByFailures {
+        schedule: Name,
+        reason: String,
+    },
+    /// Several schedules have this cause with the same message.
+    Alike {
+        cause: Cause,
+        message: String,
+    },
+    /// The schedule is failing, or has other debts.
+    Unserved {
+        cause: Cause,
+        schedule: Name,
+        can_wait: bool,
+    },
+    CannotStart {
+        schedule: Name,
+    },
+    /// A limit of this pool is reached, or of a namespace.
+    Limit {
+        pool: String,
+        limit: Limit,
+    },
+    ExecutorsBusy {
+        pool: String,
+    },
+    /// Executors are not known here.
+    InPool {
+        pool: String,
+    },
+    /// A run of this schedule is overdue. `is_behind` another one.
+    Overdue {
+        schedule: Name,
+        is_behind: bool,
+    },
+    SuccessMissed {
+        schedule: Name,
+    },
+    Ahead,
+    Slow {
+        schedule: Name,
+        expected: Duration,
+    },
+    NodeAway {
+        node: u64,
+        address: String,
+        is_last_spare: bool,
+        is_led: bool,
+    },
+    ClockOff {
+        node: u64,
+        ahead_ms: i64,
+    },
+    LongPause {
+        actor: String,
+        reason: String,
+    },
+}
+
+/// The schedules and runs that suffer from one cause.
+#[derive(Debug, Default)]
+pub(super) struct Affected<'a> {
+    pub(super) schedules: BTreeMap<Name, Option<&'a Suspect>>,
+    pub(super) runs: BTreeSet<Reverse<NamedRun>>,
+    /// The executors that are missing.
+    pub(super) needs: BTreeSet<&'a Need>,
+    pub(super) since: Option<UnixMillis>,
+}
+
+impl<'a> Affected<'a> {
+    fn add(
+        &mut self,
+        schedule: Name,
+        suspect: Option<&'a Suspect>,
+        run: Option<NamedRun>,
+        since: UnixMillis,
+    ) {
+        let may_name = matches!(schedule, Name::Known(_));
+        self.schedules.insert(schedule, suspect);
+        self.runs.extend(run.filter(|_| may_name).map(Reverse));
+        if self.runs.len() > NAMED_MAX {
+            self.runs.pop_last();
+        }
+        self.since = Some(self.since.map_or(since, |first| first.min(since)));
+    }
+
+    fn add_found(&mut self, suspect: &'a Suspect, (why, run, since): Found, executors: Executors<'_>) {
+        self.add(suspect.name.clone(), Some(suspect), run, since);
+        let is_missing = match why {
+            Why::Unserved { .. } => {
+                let is_missed = suspect.unserved.as_ref().is_some_and(|one| one.owing == Owing::Missed);
+                is_missed && no_executor(&suspect.need, executors).is_some()
+            }
+            _other => true,
+        };
+        // The handler and the labels of a hidden schedule stay hidden.
+        if is_missing && matches!(suspect.name, Name::Known(_)) {
+            self.needs.insert(&suspect.need);
+        }
+    }
+
+    /// The first schedules that may be named.
+    pub(super) fn named(&self) -> impl Iterator<Item = (&str, Option<&'a Suspect>)> {
+        let names = self.schedules.iter().filter_map(|(name, suspect)| match name {
+            Name::Known(name) => Some((name.as_str(), *suspect)),
+            Name::Hidden(_) => None,
+        });
+        names.take(NAMED_MAX)
+    }
+}
+
+impl Why {
+    fn cause(&self) -> Cause {
+        match self {
+            Why::NoLeader => Cause::NoLeader,
+            Why::NoRow | Why::InPool { .. } | Why::Overdue { .. } => Cause::Overdue,
+            Why::NoExecutor { .. } | Why::NoFittingExecutor { .. } => Cause::NoExecutor,
+            Why::Vanished { .. } => Cause::UnknownOutcome,
+            Why::PausedByFailures { .. } => Cause::PausedByFailures,
+            Why::Alike { cause, .. } | Why::Unserved { cause, .. } => *cause,
+            Why::CannotStart { .. } => Cause::CannotStart,
+            Why::Limit { limit: Limit::PoolPaused { .. }, .. } => Cause::PoolPaused,
+            Why::Limit { limit: Limit::PoolSlots(_), .. } | Why::ExecutorsBusy { .. } => Cause::NoSlot,
+            Why::Limit { limit: Limit::NamespaceRuns { .. }, .. } => Cause::Overdue,
+            Why::SuccessMissed { .. } => Cause::SuccessMissed,
+            Why::Ahead => Cause::Ahead,
+            Why::Slow { .. } => Cause::Slow,
+            Why::NodeAway { .. } => Cause::NodeAway,
+            Why::ClockOff { .. } => Cause::ClockOff,
+            Why::LongPause { .. } => Cause::LongPause,
+        }
+    }
+
+    pub(super) fn can_wait(&self) -> bool {
+        match self {
+            Why::NodeAway { is_led, .. } => *is_led,
+            Why::Unserved { can_wait, .. } => *can_wait,
+            other => traits(other.cause()).can_wait,
+        }
+    }
+
+    /// The place in the order of urgency. Causes that stop all schedules follow the missing leader.
+    fn rank(&self) -> u8 {
+        match self {
+            Why::NoRow | Why::NodeAway { is_led: false, .. } => traits(Cause::NoLeader).rank + 1,
+            other => traits(other.cause()).rank,
+        }
+    }
+
+    fn subject(&self) -> String {
+        match self {
+            Why::NoLeader | Why::NoRow | Why::Ahead | Why::Alike { .. } | Why::LongPause { .. } => {
+                String::new()
+            }
+            Why::Limit { limit: Limit::NamespaceRuns { namespace, .. }, .. } => {
+                names::namespace_name(namespace)
+            }
+            Why::NoExecutor { pool }
+            | Why::NoFittingExecutor { need: Need { pool, .. } }
+            | Why::Limit { pool, .. }
+            | Why::ExecutorsBusy { pool }
+            | Why::InPool { pool } => pool.clone(),
+            Why::Vanished { executor } => executor.clone(),
+            Why::PausedByFailures { schedule, .. }
+            | Why::Unserved { schedule, .. }
+            | Why::CannotStart { schedule }
+            | Why::Overdue { schedule, .. }
+            | Why::SuccessMissed { schedule }
+            | Why::Slow { schedule, .. } => match schedule {
+                Name::Known(name) => name.clone(),
+                Name::Hidden(_) => String::new(),
+            },
+            Why::NodeAway { node, .. } | Why::ClockOff { node, .. } => node.to_string(),
+        }
+    }
+
+    /// Reports whether the cause lies with a pool. Every caller may know of it, but not whom it affects.
+    fn is_of_pool(&self) -> bool {
+        let is_of_schedules = matches!(self, Why::NoFittingExecutor { .. });
+        !is_of_schedules && matches!(self.cause(), Cause::NoExecutor | Cause::NoSlot | Cause::PoolPaused)
+    }
+}
+
+/// The connected executors, if they are known.
+type Executors<'a> = Option<&'a [pb::ExecutorStatus]>;
+
+type Found = (Why, Option<NamedRun>, UnixMillis);
+
+/// Everything that needs a person, the most urgent first.
+pub fn concerns(facts: &Facts) -> Vec<pb::Concern> {
+    judge(facts).iter().map(|(why, affected)| concern(why, affected)).collect()
+}
+
+/// The greatest cause of one schedule.
+pub(crate) fn greatest_concern(
+    suspect: &Suspect,
+    executors: Executors<'_>,
+    now: UnixMillis,
+) -> Option<pb::Concern> {
+    let found = greatest(suspect, executors, now).or_else(|| slow(suspect))?;
+    let (why, mut affected) = (found.0.clone(), Affected::default());
+    affected.add_found(suspect, found, executors);
+    Some(concern(&why, &affected))
+}
+
+pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
+    let executors = facts.executors.as_deref();
+    let mut all = BTreeMap::<Why, Affected<'_>>::new();
+    if !facts.is_led {
+        all.entry(Why::NoLeader).or_default();
+    }
+    for (why, since) in of_nodes(facts) {
+        all.entry(why).or_default().since = since;
+    }
+    let found = facts.suspects.iter().flat_map(|suspect| {
+        let found = slow(suspect).into_iter().chain(greatest(suspect, executors, facts.now));
+        let told = found.filter(|(why, ..)| matches!(suspect.name, Name::Known(_)) || why.is_of_pool());
+        told.map(move |found| (suspect, alike(&found.0, suspect), found))
+    });
+    let found: Vec<_> = found.collect();
+    let mut counts = BTreeMap::<Why, usize>::new();
+    found
+        .iter()
+        .filter_map(|(_, alike, _)| alike.clone())
+        .for_each(|alike| *counts.entry(alike).or_default() += 1);
+    for (suspect, alike, found) in found {
+        let why = alike.filter(|alike| counts[alike] > 1).unwrap_or_else(|| found.0.clone());
+        all.entry(why).or_default().add_found(suspect, found, executors);
+    }
+    for run in &facts.unsettled {
+        let why = Why::Vanished { executor: run.executor.clone() };
+        let schedule = Name::Known(run.schedule.clone());
+        all.entry(why).or_default().add(schedule, None, Some(run.run.clone()), run.since);
+    }
+    let mut all: Vec<_> = all.into_iter().collect();
+    // Equal causes: first those that affect more schedules, then the older ones.
+    all.sort_by_key(|(why, affected)| {
+        (why.can_wait(), why.rank(), Reverse(affected.schedules.len()), affected.since)
+    });
+    all
+}
+
+pub(super) fn concern(why: &Why, affected: &Affected<'_>) -> pb::Concern {
+    let groups = words::steps(why, affected);
+    pb::Concern {
+        cause: why.cause().into(),
+        subject: why.subject(),
+        text: words::text(why, affected),
+        remedy: groups.first().map(|steps| crate::words::steps(steps)).unwrap_or_default(),
+        since: affected.since.map(wire::timestamp),
+        schedule_count: affected.schedules.len() as u64,
+        schedules: affected.named().map(|(name, _)| name.to_owned()).collect(),
+        runs: affected.runs.iter().map(|Reverse((_, name))| name.clone()).collect(),
+        can_wait: why.can_wait(),
+        steps: groups.concat(),
+    }
+}
+
+/// The concern about periods that need nobody any more.
+pub(super) fn past(unserved: &Unserved) -> pb::Concern {
+    let steps = steps::serve(unserved);
+    pb::Concern {
+        cause: unserved.cause.into(),
+        subject: unserved.schedule.clone(),
+        text: words::unserved(unserved, 0),
+        remedy: crate::words::steps(&steps),
+        since: Some(wire::timestamp(unserved.since)),
+        schedule_count: 1,
+        schedules: vec![unserved.schedule.clone()],
+        runs: unserved.run.iter().map(|run| run.name.clone()).collect(),
+        can_wait: true,
+        steps,
+    }
+}
+
+fn of_nodes(facts: &Facts) -> impl Iterator<Item = (Why, Option<UnixMillis>)> {
+    let Facts { now, is_led, .. } = *facts;
+    let voters = facts.nodes.iter().filter(|node| node.votes);
+    let (all, away) = (voters.clone().count(), voters.filter(|node| node.is_away).count());
+    let is_last_spare = all - away <= all / 2 + 1;
+    facts.nodes.iter().flat_map(move |node| {
+        let away = node.is_away.then(|| {
+            let why = Why::NodeAway { node: node.id, address: node.address.clone(), is_last_spare, is_led };
+            (why, node.silent_for.map(|silent| now.minus(silent)))
+        });
+        let clock = node.clock_ahead_ms.map(|ahead_ms| (Why::ClockOff { node: node.id, ahead_ms }, None));
+        [away, clock].into_iter().flatten()
+    })
+}
+
+fn slow(suspect: &Suspect) -> Option<Found> {
+    let slow = suspect.slow.as_ref()?;
+    let why = Why::Slow { schedule: suspect.name.clone(), expected: slow.expected };
+    Some((why, Some(slow.run.clone()), slow.since))
+}
+
+/// The greatest cause from which a schedule suffers (ATTENTION-1).
+fn greatest(suspect: &Suspect, executors: Executors<'_>, now: UnixMillis) -> Option<Found> {
+    let name = || suspect.name.clone();
+    let unserved = || {
+        let Unserved { cause, since, .. } = suspect.unserved.as_ref()?;
+        // A person who pauses a schedule does not expect its latest period to be served before the resume.
+        let can_wait = suspect.pause.is_some() && !suspect.owes_each;
+        Some((Why::Unserved { cause: *cause, schedule: name(), can_wait }, unserved_run(suspect), *since))
+    };
+    let not_started = || {
+        let wait = suspect.not_started.as_ref().filter(|wait| now.since(wait.since) >= GRACE)?;
+        Some((Why::CannotStart { schedule: name() }, Some(wait.run.clone()), wait.since))
+    };
+    if let Some(pause) = &suspect.pause {
+        let reason = pause.reason.clone();
+        if pause.is_automatic {
+            return Some((
+                Why::PausedByFailures { schedule: name(), reason },
+                unserved_run(suspect),
+                pause.since,
+            ));
+        }
+        let is_long = !pause.has_end && now.since(pause.since) > LONG_PAUSE;
+        let long =
+            is_long.then(|| (Why::LongPause { actor: pause.actor.clone(), reason }, None, pause.since));
+        // Triggers and repeats pass a pause.
+        let waits = suspect.waits.as_ref().filter(|waits| waits.may_begin);
+        let waits = waits.and_then(|waits| of_wait(suspect, waits, executors, now));
+        return not_started().or(waits).or_else(unserved).or(long);
+    }
+    let no_row = suspect.no_row_since.map(|since| (Why::NoRow, None, since));
+    let waits = || suspect.waits.as_ref().and_then(|waits| of_wait(suspect, waits, executors, now));
+    let ahead = || suspect.ahead_until.map(|_| (Why::Ahead, None, now));
+    let missed = || {
+        let at = suspect.success_missed_at?;
+        // Runs with a short start deadline expire before anybody sees them wait.
+        let why =
+            no_executor(&suspect.need, executors).unwrap_or_else(|| Why::SuccessMissed { schedule: name() });
+        Some((why, None, at))
+    };
+    no_row.or_else(not_started).or_else(waits).or_else(ahead).or_else(unserved).or_else(missed)
+}
+
+fn unserved_run(suspect: &Suspect) -> Option<NamedRun> {
+    let unserved = suspect.unserved.as_ref()?;
+    Some((unserved.at, unserved.run.as_ref()?.name.clone()))
+}
+
+/// The cause for which a run waits.
+fn of_wait(suspect: &Suspect, waits: &Waits, executors: Executors<'_>, now: UnixMillis) -> Option<Found> {
+    let pool = || suspect.need.pool.clone();
+    let found = |why| Some((why, Some(waits.run.clone()), waits.since));
+    let has_waited = suspect.has_waited(now);
+    if has_waited && let Some(limit @ Limit::PoolPaused { .. }) = &waits.limit {
+        return found(Why::Limit { pool: pool(), limit: limit.clone() });
+    }
+    if has_waited && let Some(why) = no_executor(&suspect.need, executors) {
+        return found(why);
+    }
+    if !waits.is_overdue {
+        return None;
+    }
+    if !waits.may_begin {
+        // The run before it is told already if it is slow.
+        let why = Why::Overdue { schedule: suspect.name.clone(), is_behind: true };
+        return found(why).filter(|_| suspect.slow.is_none());
+    }
+    let has_room = |executor: &pb::ExecutorStatus| fits(executor, &suspect.need) && executor.credits > 0;
+    found(match (&waits.limit, executors) {
+        (Some(limit), _) => Why::Limit { pool: pool(), limit: limit.clone() },
+        (None, None) => Why::InPool { pool: pool() },
+        (None, Some(executors)) if !executors.iter().any(has_room) => Why::ExecutorsBusy { pool: pool() },
+        (None, Some(_)) => Why::Overdue { schedule: suspect.name.clone(), is_behind: false },
+    })
+}
+
+/// The cause of runs that no connected executor takes.
+fn no_executor(need: &Need, executors: Executors<'_>) -> Option<Why> {
+    let executors = executors?;
+    if executors.iter().any(|executor| fits(executor, need)) {
+        return None;
+    }
+    let is_of_pool = |executor: &pb::ExecutorStatus| executor.pool == need.pool && !executor.draining;
+    Some(match executors.iter().any(is_of_pool) {
+        true => Why::NoFittingExecutor { need: need.clone() },
+        false => Why::NoExecutor { pool: need.pool.clone() },
+    })
+}
+
+fn fits(executor: &pb::ExecutorStatus, need: &Need) -> bool {
+    executor.pool == need.pool
+        && !executor.draining
+        && executor.handlers.contains(&need.handler)
+        && need.labels.iter().all(|(key, value)| executor.labels.get(key) == Some(value))
+}
+
+/// The cause that a schedule shares with others that have the same message (ATTENTION-2).
+fn alike(why: &Why, suspect: &Suspect) -> Option<Why> {
+    let message = match why {
+        Why::Unserved { cause: Cause::Failing, can_wait: false, .. } => {
+            let message = &suspect.unserved.as_ref()?.run.as_ref()?.message;
+            // A bare exit code says nothing of the cause.
+            let is_telling = message.strip_prefix(EXIT_CODE).is_none_or(|code| code.contains(": "));
+            is_telling.then(|| message.clone())?
+        }
+        Why::Unserved { can_wait: false, .. } => {
+            format!("their runs are {}", words::fate(suspect.unserved.as_ref()?)?)
+        }
+        Why::CannotStart { .. } => suspect.not_started.as_ref()?.message.clone(),
+        _other => return None,
+    };
+    (!message.is_empty()).then(|| Why::Alike { cause: why.cause(), message })
+}

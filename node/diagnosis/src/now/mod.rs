@@ -1,0 +1,96 @@
+//! Finds what needs a person now, and says whether all is clear.
+//!
+//! - CLEAR-1: all is clear only if the leader judged everything in question, no concern is urgent, and the report of the
+//!   last day is clean.
+
+mod facts;
+mod judge;
+mod words;
+
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+
+use belfry_proto::v1 as pb;
+
+pub use self::facts::{Facts, Name, Node, Suspect, Unsettled, has_majority, waits_since};
+pub(crate) use self::judge::greatest_concern;
+pub use self::judge::{GRACE, concerns};
+use crate::words::counted;
+
+/// Concerns in one answer.
+const CONCERNS_MAX: usize = 200;
+
+/// Past concerns in one answer.
+const PAST_MAX: usize = 20;
+
+/// The concerns, and the verdict (CLEAR-1).
+pub fn attention(facts: &Facts) -> pb::Attention {
+    let found = judge::judge(facts);
+    let urgent = found.iter().filter(|(why, _)| !why.can_wait()).count();
+    let unjudged = unjudged(facts);
+    let visible = || facts.suspects.iter().filter(|suspect| matches!(suspect.name, Name::Known(_)));
+    let reported = || visible().filter_map(|suspect| Some((suspect, suspect.reported.as_ref()?)));
+    let unserved_count: u64 = reported().map(|(_, unserved)| unserved.count).sum();
+    let unserved_schedule_count = reported().count() as u64;
+    let is_late = facts.is_behind || visible().any(|suspect| suspect.is_late);
+    let all_clear = urgent == 0 && unjudged.is_empty() && unserved_schedule_count == 0 && !is_late;
+
+    let mut past: Vec<_> = reported().filter(|(suspect, _)| suspect.unserved.is_none()).collect();
+    past.sort_by_key(|(_, unserved)| Reverse(unserved.last));
+    let headline = match urgent {
+        0 if unjudged.is_empty() => "Nothing needs you now".to_owned(),
+        0 => "This answer is incomplete".to_owned(),
+        urgent => format!("{} you", counted(urgent as u64, "thing needs", "things need")),
+    };
+    let summary = if all_clear {
+        "Everything that was due has run.".to_owned()
+    } else if unserved_schedule_count > 0 {
+        let (periods, verb) =
+            (counted(unserved_count, "period", "periods"), if unserved_count == 1 { "is" } else { "are" });
+        format!(
+            "{periods} of {} {verb} not served.",
+            counted(unserved_schedule_count, "schedule", "schedules")
+        )
+    } else if is_late {
+        "Some runs are late.".to_owned()
+    } else {
+        String::new()
+    };
+    let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+    pb::Attention {
+        concerns: found
+            .iter()
+            .take(CONCERNS_MAX)
+            .map(|(why, affected)| judge::concern(why, affected))
+            .collect(),
+        further_count: count(found.len().saturating_sub(CONCERNS_MAX)),
+        urgent_count: count(urgent),
+        past_concerns: past.into_iter().take(PAST_MAX).map(|(_, unserved)| judge::past(unserved)).collect(),
+        all_clear,
+        headline,
+        summary,
+        unjudged,
+        unserved_count,
+        unserved_schedule_count,
+        ..Default::default()
+    }
+}
+
+/// One sentence for each thing that the facts leave open.
+pub fn unjudged(facts: &Facts) -> Vec<String> {
+    let waits = |suspect: &Suspect| suspect.has_waited(facts.now);
+    let sentences = [
+        (
+            !facts.is_leader,
+            "This node is not the leader: it cannot see executors, and its copy of the ledger may be out of date.",
+        ),
+        (
+            facts.is_leader && facts.executors.is_none() && facts.suspects.iter().any(waits),
+            "The leader is new: executors may still be connecting.",
+        ),
+        (facts.is_partial, "Not every schedule was checked. `belfry report` checks them all."),
+    ];
+    sentences.into_iter().filter(|(holds, _)| *holds).map(|(_, sentence)| sentence.to_owned()).collect()
+}

@@ -1,0 +1,217 @@
+//! The sentence and the steps for each cause.
+
+use belfry_proto::v1 as pb;
+use pb::concern::Cause;
+
+use super::facts::{Limit, Name, Need, Suspect};
+use super::judge::{Affected, Why};
+use crate::names::short;
+use crate::words::{NOTHING_FIRES, counted, reason_in_words, time};
+use crate::{Owing, Unserved, steps};
+
+/// Kinds of executors that a concern asks to start: as many as a person reads.
+const KINDS_MAX: usize = 3;
+
+/// The cause in one sentence.
+pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
+    let count = affected.schedules.len() as u64;
+    let only = affected.named().next().filter(|_| count == 1).map(|(name, _)| short(name));
+    let wait = || match &only {
+        Some(only) => format!("{only} waits"),
+        None => counted(count, "schedule waits", "schedules wait"),
+    };
+    let suspect = affected.named().find_map(|(_, suspect)| suspect);
+    match why {
+        Why::NoLeader => format!("No leader is known: {NOTHING_FIRES}"),
+        Why::NoRow => {
+            format!(
+                "The leader is behind: {}",
+                counted(count, "schedule has not fired", "schedules have not fired")
+            )
+        }
+        Why::NoExecutor { pool } => {
+            format!("{} for an executor: none takes runs of pool {pool}", wait())
+        }
+        Why::NoFittingExecutor { need: Need { pool, handler, labels } } => {
+            let labels: String = labels.iter().map(|(key, value)| format!(" and {key}={value}")).collect();
+            format!("{} for an executor with {handler}{labels}: pool {pool} has none", wait())
+        }
+        Why::Vanished { executor } => {
+            let on = if executor.is_empty() { String::new() } else { format!(" on {executor}") };
+            let runs = only.unwrap_or_else(|| format!("Runs of {}", counted(count, "schedule", "schedules")));
+            format!("{runs} may or may not have done the work{on}: the result is unknown")
+        }
+        Why::PausedByFailures { schedule, reason } => format!("{} paused itself: {reason}", shown(schedule)),
+        Why::Alike { cause: Cause::Failing, message } => {
+            format!("{count} schedules fail with the same message: {message}")
+        }
+        Why::Alike { cause: Cause::CannotStart, message } => {
+            format!("{count} schedules cannot start: {message}")
+        }
+        Why::Alike { message, .. } => format!("{count} schedules have unserved periods: {message}"),
+        Why::Unserved { .. } => suspect
+            .and_then(|suspect| Some(unserved(suspect.unserved.as_ref()?, suspect.failures_in_a_row)))
+            .unwrap_or_default(),
+        Why::CannotStart { schedule } => {
+            let message = suspect.and_then(|suspect| suspect.not_started.as_ref()).map(|one| &*one.message);
+            format!("{} cannot start{}", shown(schedule), after_colon(message.unwrap_or_default()))
+        }
+        Why::Limit { pool, limit: Limit::PoolPaused { actor, reason } } => {
+            format!("{} for pool {pool}, which is paused{}: {reason}", wait(), by(actor))
+        }
+        Why::Limit { pool, limit: Limit::PoolSlots(slots) } => {
+            format!("{} for a slot of pool {pool}, and all {slots} are in use", wait())
+        }
+        Why::Limit { limit: Limit::NamespaceRuns { namespace, max }, .. } => {
+            format!("{} for namespace {namespace}, which may run {max} at once", wait())
+        }
+        Why::ExecutorsBusy { pool } => {
+            format!("{} for a free slot in pool {pool}, and all its executors are busy", wait())
+        }
+        Why::InPool { pool } => format!("{} for an executor or a free slot in pool {pool}", wait()),
+        Why::Overdue { schedule, is_behind: true } => {
+            format!("{} has not begun in time: an earlier run is not over", shown(schedule))
+        }
+        Why::Overdue { schedule, is_behind: false } => format!("{} has not begun in time", shown(schedule)),
+        Why::SuccessMissed { schedule } => {
+            format!("{} has not succeeded for longer than expected", shown(schedule))
+        }
+        Why::Ahead => {
+            let start = counted(count, "schedule starts", "schedules start");
+            format!("A clock was ahead: {start} nothing until the time that it showed")
+        }
+        Why::Slow { schedule, expected } => {
+            let expected = belfry_timing::format_duration(*expected);
+            format!("{} has been running for longer than {expected}", shown(schedule))
+        }
+        Why::NodeAway { node, address, is_last_spare, is_led } => {
+            let next = match (is_led, is_last_spare) {
+                (false, _) => ", and the cluster has no leader",
+                (true, true) => ": schedules go on, but nothing fires if another one fails",
+                (true, false) => "",
+            };
+            format!("Node {node} ({address}) does not answer{next}")
+        }
+        Why::ClockOff { node, ahead_ms } => {
+            let side = if *ahead_ms > 0 { "ahead of" } else { "behind" };
+            format!("The clock of node {node} is {}ms {side} the others", ahead_ms.unsigned_abs())
+        }
+        Why::LongPause { actor, reason } => {
+            let paused = counted(count, "schedule has been paused", "schedules have been paused");
+            format!("{paused}{} for more than a day, without an end: {reason}", by(actor))
+        }
+    }
+}
+
+/// The sentence about the unserved periods of one schedule.
+pub(super) fn unserved(unserved: &Unserved, failures_in_a_row: u32) -> String {
+    let (schedule, at) = (short(&unserved.schedule), time(unserved.at));
+    if let Some(run) = unserved.run.as_ref().filter(|_| unserved.cause == Cause::Failing) {
+        let often = if failures_in_a_row > 1 {
+            format!(", {failures_in_a_row} runs in a row")
+        } else {
+            String::new()
+        };
+        return format!("{schedule} {}{often}{}", run.state.as_str_name(), after_colon(&run.message));
+    }
+    let periods = counted(unserved.count, "unserved period", "unserved periods");
+    let what = match (fate(unserved), unserved.owing) {
+        (Some(fate), _) => format!("the run of {at} is {fate}"),
+        (None, Owing::Failed) => format!("the run of {at} failed"),
+        (None, Owing::Missed) => format!("no run began for {at}"),
+        (None, Owing::Blurred) => format!("it is not known which work up to {at} was done"),
+    };
+    format!("{schedule} has {periods}: {what}")
+}
+
+/// The state of the run of an unserved period, with its reason.
+pub(super) fn fate(unserved: &Unserved) -> Option<String> {
+    let run = unserved.run.as_ref()?;
+    let why = reason_in_words(run.reason.into()).unwrap_or(&run.message);
+    let why = if why.is_empty() { String::new() } else { format!(" ({why})") };
+    Some(format!("{}{why}", run.state.as_str_name()))
+}
+
+/// The steps against a cause: one group for all of its schedules, or one for each schedule or run.
+pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
+    let runs = || affected.runs.iter().map(|run| run.0.1.as_str());
+    let see_wait = || runs().take(1).map(steps::see_wait);
+    let each = |of: &dyn Fn(&str, Option<&Suspect>) -> Vec<pb::Step>| {
+        affected.named().map(|(name, suspect)| of(name, suspect)).collect()
+    };
+    let serve = |suspect: Option<&Suspect>| {
+        suspect.and_then(|suspect| suspect.unserved.as_ref()).map(steps::serve).unwrap_or_default()
+    };
+    let all = match why {
+        Why::Vanished { executor } => return runs().map(|run| vec![steps::settle(run, executor)]).collect(),
+        Why::PausedByFailures { .. } => {
+            return each(&|name, suspect| [serve(suspect), vec![steps::resume(name)]].concat());
+        }
+        Why::CannotStart { .. } | Why::Alike { cause: Cause::CannotStart, .. } => {
+            let text = "Fix what the message names. The run is tried again until its attempt timeout is over";
+            return runs().map(|run| vec![steps::inspect(run, text, "why")]).collect();
+        }
+        Why::Unserved { .. } | Why::Alike { .. } => {
+            let mut groups: Vec<Vec<_>> = each(&|_, suspect| serve(suspect));
+            if let Some(first) = groups.first_mut() {
+                first.splice(..0, start(affected));
+            }
+            return groups;
+        }
+        Why::SuccessMissed { .. } => return each(&|name, _| vec![steps::see_runs(name)]),
+        Why::Ahead => return each(&|name, _| steps::create_again(name)),
+        Why::Slow { .. } => return runs().map(steps::running).collect(),
+        Why::LongPause { .. } => return each(&|name, _| vec![steps::resume(name)]),
+        Why::NoLeader => vec![steps::advice(
+            "Start the nodes that do not answer, or fix their network",
+            "belfry cluster status",
+        )],
+        Why::NoRow => vec![steps::see_leader()],
+        Why::NoExecutor { pool } if affected.needs.is_empty() => {
+            vec![steps::start_executor(pool, "command", &Default::default())]
+        }
+        Why::NoExecutor { .. } | Why::NoFittingExecutor { .. } => start(affected),
+        Why::Limit { pool, limit: Limit::PoolPaused { .. } } => vec![steps::resume_pool(pool)],
+        Why::Limit { pool, limit: Limit::PoolSlots(_) } => {
+            see_wait().chain([steps::widen_pool(pool)]).collect()
+        }
+        Why::Limit { limit: Limit::NamespaceRuns { namespace, .. }, .. } => {
+            see_wait().chain([steps::see_namespace(namespace)]).collect()
+        }
+        Why::ExecutorsBusy { .. } => see_wait().chain(start(affected)).collect(),
+        Why::InPool { .. } | Why::Overdue { .. } => see_wait().collect(),
+        Why::NodeAway { node, is_led, .. } => {
+            let remove = format!("belfry cluster remove {node}");
+            // Members change only under a leader.
+            let remove =
+                is_led.then(|| steps::advice("If it is gone for good, remove it and add another", remove));
+            [steps::advice("Start the node, or fix its network", "")].into_iter().chain(remove).collect()
+        }
+        Why::ClockOff { .. } => vec![steps::advice("Fix the time service on that machine", "timedatectl")],
+    };
+    vec![all]
+}
+
+/// Starts one executor of each kind that is missing.
+fn start(affected: &Affected<'_>) -> Vec<pb::Step> {
+    let start = |need: &&Need| steps::start_executor(&need.pool, &need.handler, &need.labels);
+    let mut ways: Vec<_> = affected.needs.iter().map(start).collect();
+    ways.dedup();
+    ways.truncate(KINDS_MAX);
+    ways
+}
+
+fn by(actor: &str) -> String {
+    if actor.is_empty() { String::new() } else { format!(" by {actor}") }
+}
+
+fn after_colon(text: &str) -> String {
+    if text.is_empty() { String::new() } else { format!(": {text}") }
+}
+
+fn shown(schedule: &Name) -> String {
+    match schedule {
+        Name::Known(name) => short(name),
+        Name::Hidden(_) => "a schedule".to_owned(),
+    }
+}

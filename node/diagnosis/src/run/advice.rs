@@ -1,0 +1,232 @@
+//! The headline and the steps of an explanation. They follow from its other fields alone.
+
+use belfry_core::UnixMillis;
+use belfry_proto::v1 as pb;
+use pb::fact::{Kind, Wait};
+use pb::run::{Reason, State, Trigger};
+use pb::run_explanation::Finding;
+
+use crate::account::Ended;
+use crate::causes::{Bearing, traits};
+use crate::names::{self, last_segment, short};
+use crate::words::{self, time};
+use crate::{Owing, Unserved, steps, wire};
+
+/// Adds the headline, the sentences of the facts, and the steps.
+pub fn complete(answer: &mut pb::RunExplanation) {
+    for fact in &mut answer.facts {
+        fact.sentence = words::fact::sentence(fact);
+    }
+    answer.headline = headline(answer);
+    let own = match (standing(answer), fact(answer, Kind::Deleted)) {
+        (Some(run), Some(_)) => on_run_of_deleted(run),
+        (Some(run), None) => on_run(answer, run),
+        (None, _) => on_finding(answer),
+    };
+    let ahead = fact(answer, Kind::Ahead).map(|_| steps::create_again(&answer.schedule));
+    // This answer is the one that such a step asks for.
+    let is_new = |step: &&pb::Step| !step.command.starts_with("belfry why ");
+    let of_concerns = answer.concerns.iter().flat_map(|concern| &concern.steps).filter(is_new).cloned();
+    let mut all: Vec<pb::Step> = Vec::new();
+    for step in ahead.into_iter().flatten().chain(of_concerns).chain(own) {
+        if !all.iter().any(|known| is_same(known, &step)) {
+            all.push(step);
+        }
+    }
+    answer.steps = all;
+}
+
+/// Reports whether a concern of the schedule bears on the explained run or instant.
+pub fn bears_on(concern: &pb::Concern, answer: &pb::RunExplanation) -> bool {
+    let run = standing(answer);
+    let is_named = run.is_some_and(|run| concern.runs.contains(&run.name));
+    is_named
+        || match traits(concern.cause()).bearing {
+            Bearing::None | Bearing::Owed => false,
+            Bearing::Waiting => {
+                answer.finding() == Finding::NoRow || run.is_some_and(|run| run.state() == State::Due)
+            }
+        }
+}
+
+fn is_same(one: &pb::Step, other: &pb::Step) -> bool {
+    match one.action() {
+        // The dismissal of all periods includes that of one.
+        pb::step::Action::Dismiss => one.action == other.action,
+        _other if one.command.is_empty() => one.text == other.text,
+        _other => one.command == other.command,
+    }
+}
+
+/// The run that stands for the instant in the end.
+fn standing(answer: &pb::RunExplanation) -> Option<&pb::Run> {
+    answer.stands_for.as_ref().or(answer.run.as_ref())
+}
+
+fn fact(answer: &pb::RunExplanation, kind: Kind) -> Option<&pb::Fact> {
+    answer.facts.iter().find(|fact| fact.kind() == kind)
+}
+
+/// The number of runs of a schedule that completed before the time in question.
+fn completed_after(answer: &pb::RunExplanation) -> Option<u32> {
+    fact(answer, Kind::Completed).filter(|_| answer.next_time.is_none()).map(|fact| fact.count)
+}
+
+fn headline(answer: &pb::RunExplanation) -> String {
+    let schedule = short(&answer.schedule);
+    let both = |at| wire::instant(at).map(|at| both_clocks(at, &answer.time_zone));
+    let time = both(answer.time).unwrap_or_else(|| "that time".to_owned());
+    let is = |run: &pb::Run| format!("{} is {}", short(&run.name), run.state().as_str_name());
+    match (answer.finding(), &answer.run, &answer.stands_for) {
+        (Finding::Row, Some(run), Some(by)) if !by.backfill.is_empty() => {
+            format!("{}; backfill {} makes up for it: {}.", is(run), last_segment(&by.backfill), is(by))
+        }
+        (Finding::Row, Some(run), Some(by)) => {
+            format!("{}; another run covers its period: {}.", is(run), is(by))
+        }
+        (Finding::Row, Some(run), None) => format!("{}. Its time is {time}.", is(run)),
+        (Finding::Row, None, _) => format!("{schedule} has a run at {time}."),
+        (Finding::NotAnInstant, ..) => match completed_after(answer) {
+            Some(runs) => {
+                let runs = words::counted(runs.into(), "run", "runs");
+                format!("{schedule} has no run at {time}: it completed after {runs}, its --max-runs.")
+            }
+            None => {
+                let previous = both(answer.previous_time).map(|at| format!(" The previous one is {at}."));
+                let next = both(answer.next_time).map(|at| format!(" The next one is {at}."));
+                let near: String = previous.into_iter().chain(next).collect();
+                format!("{time} is not an instant of {schedule}.{near}")
+            }
+        },
+        (Finding::NotYet, ..) => format!("{schedule} is not due yet: {time}."),
+        (Finding::NoRow, ..) => format!("{schedule} should have a run at {time} and has none yet."),
+        (Finding::BeforeSchedule, ..) => format!("{schedule} did not exist at {time}."),
+        (Finding::AfterSchedule, ..) => format!("{schedule} had been deleted by {time}."),
+        (Finding::Dropped, ..) => format!("The ledger has dropped the rows of {schedule} around {time}."),
+        (Finding::Unspecified, ..) => format!("{schedule} at {time}."),
+    }
+}
+
+/// An instant in UTC, and in the zone of the schedule if that is another one.
+fn both_clocks(at: UnixMillis, zone: &str) -> String {
+    let zone = belfry_timing::TimeZone::parse(zone).ok().filter(|_| zone != "UTC");
+    match zone {
+        Some(zone) => format!("{} ({})", time(at), belfry_timing::format_clock(at.0, &zone)),
+        None => time(at),
+    }
+}
+
+/// The steps for a run of a deleted schedule, which cannot run again.
+fn on_run_of_deleted(run: &pb::Run) -> Vec<pb::Step> {
+    match run.state() {
+        State::Running => steps::running(&run.name),
+        State::Failed | State::TimedOut => vec![steps::see_output(&run.name)],
+        State::Unknown => vec![steps::settle(&run.name, &run.executor_name)],
+        State::Due
+        | State::Succeeded
+        | State::Skipped
+        | State::Merged
+        | State::Expired
+        | State::Cancelled
+        | State::Unspecified => Vec::new(),
+    }
+}
+
+fn on_run(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
+    let schedule = &answer.schedule;
+    let resume = fact(answer, Kind::Paused).map(|_| steps::resume(schedule));
+    let mut all = match run.state() {
+        State::Succeeded | State::Merged | State::Unspecified => return Vec::new(),
+        State::Running => return steps::running(&run.name),
+        State::Unknown => vec![steps::settle(&run.name, &run.executor_name)],
+        State::Due => {
+            let older = fact(answer, Kind::OlderDefinition).map(|_| on_older_definition(schedule, run));
+            [on_waiting(schedule, &answer.facts), older.unwrap_or_default()].concat()
+        }
+        State::Skipped if run.reason() == Reason::MaxRuns => vec![steps::allow_more_runs(schedule)],
+        State::Failed | State::TimedOut | State::Expired | State::Skipped | State::Cancelled => {
+            let freeze = fact(answer, Kind::FreezeEnds).filter(|_| run.reason() == Reason::Blackout);
+            let freeze = freeze.map(|freeze| steps::see_freeze(schedule, &freeze.text));
+            freeze.into_iter().chain(on_ended(answer, run)).collect()
+        }
+    };
+    all.extend(resume);
+    all
+}
+
+/// The steps for a run that ended without success.
+fn on_ended(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
+    let at = wire::instant(run.nominal_time).unwrap_or_default();
+    let ended = Ended { name: run.name.clone(), ..Ended::default() };
+    steps::serve(&Unserved {
+        count: 0,
+        ..Unserved::one(&answer.schedule, at, Owing::of(run.state(), run.reason()), Some(ended))
+    })
+}
+
+/// The steps by which a waiting run gives way to one with the present definition of its schedule.
+fn on_older_definition(schedule: &str, run: &pb::Run) -> Vec<pb::Step> {
+    let cancel = steps::cancel(&run.name, "To use the new definition instead, cancel this run");
+    let (start, end) = (wire::instant(run.window_start_time), wire::instant(run.nominal_time));
+    let again = match end.filter(|_| run.trigger() != Trigger::Manual) {
+        Some(last) => {
+            let has_others = run.merged_count > 0 || run.trigger() == Trigger::Resume;
+            let first = start.filter(|_| has_others).map_or(last, |start| start.next().min(last));
+            steps::advice("Then run its period", steps::backfill(schedule, (first, last), " --reprocess"))
+        }
+        None => steps::trigger(schedule, "Then trigger a new one"),
+    };
+    vec![cancel, again]
+}
+
+/// The steps for a run that waits. Empty if only time helps.
+fn on_waiting(schedule: &str, facts: &[pb::Fact]) -> Vec<pb::Step> {
+    let holders = facts.iter().filter(|fact| fact.kind() == Kind::Holder);
+    let mut all: Vec<_> = holders.flat_map(|holder| steps::running(&holder.run)).collect();
+    let Some(waits) = wait(facts) else { return all };
+    let start = || steps::start_executor(&waits.pool, &waits.handler, &waits.executor_labels);
+    let list = |text: &str| steps::advice(text, "belfry executor list -o wide");
+    all.extend(match waits.wait() {
+        Wait::PausedPool => vec![steps::resume_pool(&waits.pool)],
+        Wait::PoolSlot => vec![steps::widen_pool(&waits.pool)],
+        Wait::NamespaceSlot => vec![steps::see_namespace(names::namespace_of(schedule))],
+        Wait::ExecutorWithHandler => vec![start()],
+        Wait::ExecutorWithLabels => vec![start(), list("Compare the labels of the connected executors")],
+        Wait::ExecutorSlot => vec![list("Look at the slots of the executors"), start()],
+        Wait::Answer
+        | Wait::BackOff
+        | Wait::CatchUpBudget
+        | Wait::PoolRate
+        | Wait::EndOfFreeze
+        | Wait::Run
+        | Wait::Rows => Vec::new(),
+        // An older node does not name the reason.
+        Wait::Unspecified => vec![list("Look at the executors")],
+    });
+    all
+}
+
+/// The fact that gives the reason why a run waits.
+pub fn wait(facts: &[pb::Fact]) -> Option<&pb::Fact> {
+    facts.iter().rfind(|fact| matches!(fact.kind(), Kind::WaitsFor | Kind::Offered))
+}
+
+/// The steps for an instant without a run.
+fn on_finding(answer: &pb::RunExplanation) -> Vec<pb::Step> {
+    let schedule = &answer.schedule;
+    let exists = fact(answer, Kind::Deleted).is_none();
+    match answer.finding() {
+        Finding::NotAnInstant if completed_after(answer).is_some() => vec![steps::allow_more_runs(schedule)],
+        Finding::NotAnInstant => {
+            let near = |at, text| Some(steps::see_instant(schedule, wire::instant(at)?, text));
+            let previous = near(answer.previous_time, "Ask about the previous instant");
+            let next = near(answer.next_time, "Ask about the next instant");
+            let timing = exists.then(|| steps::inspect(schedule, "Look at its timing", "schedule describe"));
+            [previous, next, timing].into_iter().flatten().collect()
+        }
+        Finding::NotYet => fact(answer, Kind::Paused).map(|_| steps::resume(schedule)).into_iter().collect(),
+        Finding::NoRow => vec![steps::see_leader()],
+        Finding::AfterSchedule => vec![steps::see_runs(schedule)],
+        Finding::Dropped | Finding::BeforeSchedule | Finding::Row | Finding::Unspecified => Vec::new(),
+    }
+}

@@ -1,0 +1,201 @@
+//! Next steps for a person. Schedules and runs are given by their resource names.
+//!
+//! - STEP-1: each command names the namespace of its schedule, so it acts on the right one in any shell.
+//! - STEP-2: no step runs time that is served, and a trigger is never the remedy for a period.
+
+use std::collections::BTreeMap;
+
+use belfry_core::UnixMillis;
+use belfry_proto::v1 as pb;
+use pb::Step;
+use pb::step::Action;
+
+use crate::names::{self, short};
+use crate::words::{counted, time};
+use crate::{Owing, Unserved, wire};
+
+/// Advice that no single call carries out.
+pub(crate) fn advice(text: impl Into<String>, command: impl Into<String>) -> Step {
+    Step { text: text.into(), command: command.into(), ..Step::default() }
+}
+
+fn act(action: Action, subject: &str, text: impl Into<String>, command: String) -> Step {
+    let instant = names::parse_run(subject, usize::MAX).ok().map(|(_, run)| run.nominal_at);
+    Step {
+        action: action.into(),
+        subject: subject.to_owned(),
+        time: instant.map(wire::timestamp),
+        ..advice(text, command)
+    }
+}
+
+/// Looks at a run or a schedule with a command that takes its name.
+pub(crate) fn inspect(subject: &str, text: impl Into<String>, command: &str) -> Step {
+    act(Action::Inspect, subject, text, format!("belfry {command} {}", short(subject)))
+}
+
+pub(crate) fn see_output(run: &str) -> Step {
+    inspect(run, "Look at its output", "run get")
+}
+
+pub(crate) fn see_wait(run: &str) -> Step {
+    inspect(run, "See what the run waits for", "why")
+}
+
+pub(crate) fn see_runs(schedule: &str) -> Step {
+    inspect(schedule, "Look at its last runs", "run list")
+}
+
+/// Asks about one instant of a schedule.
+pub(crate) fn see_instant(schedule: &str, at: UnixMillis, text: &str) -> Step {
+    let command = format!("belfry why {}@{}", short(schedule), time(at));
+    Step { time: Some(wire::timestamp(at)), ..act(Action::Inspect, schedule, text, command) }
+}
+
+pub(crate) fn see_leader() -> Step {
+    advice("Check that the cluster has a leader, and read the leader's log", "belfry cluster status")
+}
+
+pub(crate) fn see_freeze(schedule: &str, calendar: &str) -> Step {
+    let command = format!("belfry calendar get {}/{calendar}", names::namespace_of(schedule));
+    advice("The schedule starts no runs until its freeze ends. Look at the calendar", command)
+}
+
+pub(crate) fn see_namespace(namespace: &str) -> Step {
+    advice("Look at the limit of the namespace", format!("belfry namespace get {namespace}"))
+}
+
+pub(crate) fn cancel(run: &str, text: &str) -> Step {
+    act(Action::CancelRun, run, text, format!("belfry run cancel {} --reason …", short(run)))
+}
+
+/// Looks at a running run, or ends it.
+pub(crate) fn running(run: &str) -> Vec<Step> {
+    vec![inspect(run, format!("Look at {}", short(run)), "run get"), cancel(run, "If it hangs, cancel it")]
+}
+
+/// Records the result of a run that may have done its work.
+pub(crate) fn settle(run: &str, executor: &str) -> Step {
+    let on = if executor.is_empty() { String::new() } else { format!(" on {executor}") };
+    let text =
+        format!("Check whether the work was done{on}, then record the result (or --failed, --did-not-run)");
+    act(Action::Settle, run, text, format!("belfry run resolve {} --did-run --reason …", short(run)))
+}
+
+pub(crate) fn repeat(run: &str, text: &str) -> Step {
+    act(Action::RepeatRun, run, text, format!("belfry run repeat {} --reason …", short(run)))
+}
+
+pub(crate) fn resume(schedule: &str) -> Step {
+    let text = "The schedule is paused. Resume it once the reason is gone";
+    act(Action::Resume, schedule, text, format!("belfry schedule resume {}", short(schedule)))
+}
+
+pub(crate) fn trigger(schedule: &str, text: &str) -> Step {
+    act(Action::Trigger, schedule, text, format!("belfry schedule trigger {}", short(schedule)))
+}
+
+pub(crate) fn allow_more_runs(schedule: &str) -> Step {
+    let command = format!("belfry schedule set {} --max-runs N", short(schedule));
+    advice("The schedule has reached its limit of runs. Raise the limit if it should go on", command)
+}
+
+pub(crate) fn resume_pool(pool: &str) -> Step {
+    let text = "Resume the pool once the reason is gone";
+    act(Action::ResumePool, pool, text, format!("belfry pool resume {pool}"))
+}
+
+pub(crate) fn widen_pool(pool: &str) -> Step {
+    advice("Give the pool more slots", format!("belfry pool set {pool} --slots N"))
+}
+
+/// Starts an executor that can run a handler.
+pub(crate) fn start_executor(pool: &str, handler: &str, labels: &BTreeMap<String, String>) -> Step {
+    let flags = match handler {
+        "command" | "http" => "",
+        "command+secrets" | "http+secrets" => " --secrets DIR",
+        "container" => " --container docker",
+        own => {
+            let text = format!("Start the program that registers {own} in pool {pool}");
+            return act(Action::StartExecutor, pool, text, String::new());
+        }
+    };
+    let labels: String = labels.iter().map(|(key, value)| format!(" --label {key}={value}")).collect();
+    let command = format!("belfry executor{flags} --pool {pool}{labels}");
+    act(Action::StartExecutor, pool, "Start an executor", command)
+}
+
+/// Creates a schedule again whose ledger is ahead of the clock. Instants that have rows do not come a second time.
+pub(crate) fn create_again(schedule: &str) -> Vec<Step> {
+    let (name, file) = (short(schedule), names::last_segment(schedule));
+    vec![
+        inspect(schedule, "A clock was ahead. Look at the instants that ran too early", "run list"),
+        advice(
+            "Once the clocks are right, save the schedule",
+            format!("belfry schedule get {name} -o yaml > {file}.yaml"),
+        ),
+        advice("Delete it", format!("belfry schedule delete {name} --yes")),
+        advice(
+            "Create it again after the last of those instants has passed, or they run twice",
+            format!("belfry apply -f {file}.yaml"),
+        ),
+    ]
+}
+
+/// The flags for the instants from `first` to `last`, both included.
+fn range(first: UnixMillis, last: UnixMillis) -> String {
+    format!("--from {} --to {}", time(first), time(last.next()))
+}
+
+/// The command for a backfill of the instants from `first` to `last`.
+pub(crate) fn backfill(schedule: &str, (first, last): (UnixMillis, UnixMillis), flag: &str) -> String {
+    format!("belfry backfill create {} {}{flag} --reason …", short(schedule), range(first, last))
+}
+
+/// Runs one period that has no row.
+pub(crate) fn make_up(schedule: &str, at: UnixMillis, flag: &str, text: &str) -> Step {
+    let step = act(Action::MakeUp, schedule, text, backfill(schedule, (at, at), flag));
+    Step { time: Some(wire::timestamp(at)), ..step }
+}
+
+/// Serves periods, or gives them up (STEP-2).
+pub(crate) fn serve(unserved: &Unserved) -> Vec<Step> {
+    let Unserved { schedule, owing, first, last, count, at, .. } = unserved;
+    let run = unserved.run.as_ref().map(|run| run.name.as_str());
+    let mut steps: Vec<_> = run.filter(|_| *owing == Owing::Failed).map(see_output).into_iter().collect();
+    if unserved.is_deleted {
+        return steps;
+    }
+    let (flag, text) = match owing {
+        Owing::Failed => (" --failed", "Fix the cause, then run it again"),
+        Owing::Missed | Owing::Blurred => ("", "Run it if its work is still wanted"),
+    };
+    match run {
+        _ if *owing == Owing::Blurred => steps.push(advice(
+            "Belfry cannot tell which of this work was done. Check that first, and leave what was done out of the range",
+            backfill(schedule, unserved.stretch, " --reprocess"),
+        )),
+        Some(run) => steps.push(repeat(run, text)),
+        None => steps.push(make_up(schedule, *at, flag, text)),
+    }
+    if *count == 0 {
+        return steps;
+    }
+    let all = counted(*count, "period", "periods");
+    if *count > 1 && unserved.stretch != (*first, *last) {
+        steps.push(inspect(schedule, format!("List all {all} that are not served"), "schedule coverage"));
+    } else if *count > 1 && *owing != Owing::Blurred {
+        steps.push(advice(format!("Or run all {all}"), backfill(schedule, (*first, *last), flag)));
+    }
+    let text = match count {
+        1 => "If the work is no longer needed, dismiss the period".to_owned(),
+        _ => format!("If the work is no longer needed, dismiss all {all}"),
+    };
+    let command = format!("belfry schedule dismiss {} {} --reason …", short(schedule), range(*first, *last));
+    steps.push(Step {
+        first_time: Some(wire::timestamp(*first)),
+        time: Some(wire::timestamp(*last)),
+        ..act(Action::Dismiss, schedule, text, command)
+    });
+    steps
+}
