@@ -119,9 +119,10 @@ fn choice(rule: &DynamicMessage, field: &str) -> String {
     value.map_or_else(String::new, |value| value.name().to_owned())
 }
 
-const FILES: [&str; 10] = [
+const FILES: [&str; 11] = [
     "belfry/v1/schedules.proto",
     "belfry/v1/runs.proto",
+    "belfry/v1/coverage.proto",
     "belfry/v1/executors.proto",
     "belfry/v1/resources.proto",
     "belfry/v1/cluster.proto",

@@ -2,6 +2,8 @@
 
 use arcstr::ArcStr;
 
+use crate::coverage::Kind;
+use crate::definition::Timing;
 use crate::ids::{BackfillId, ScheduleId, UnixMillis};
 use crate::run::{Ending, Verdict};
 
@@ -18,6 +20,10 @@ pub struct Backfill {
     pub until_at: UnixMillis,
     /// The choice among the instants of the range.
     pub mode: BackfillMode,
+    /// The choice among the periods, in the mode [`BackfillMode::Missing`].
+    pub scope: BackfillScope,
+    /// The timing at the request. Absent below feature level 7, where the present one counts.
+    pub timing: Option<Timing>,
     /// The request: its actor, reason and instant.
     pub created: Verdict,
     /// Number of instants in the range at the request, by the timing at that time.
@@ -39,6 +45,8 @@ pub struct BackfillRequest {
     pub until_at: UnixMillis,
     /// The choice among the instants of the range.
     pub mode: BackfillMode,
+    /// The choice among the periods, in the mode [`BackfillMode::Missing`].
+    pub scope: BackfillScope,
     /// Number of instants in the range, as the proposer counted them.
     pub expected: u64,
     /// The caller.
@@ -54,6 +62,26 @@ pub enum BackfillMode {
     Missing = 1,
     /// All instants, also those that ran.
     Reprocess = 2,
+}
+
+/// The periods that a backfill of missing instants runs. Feature level 7.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct BackfillScope {
+    /// Also periods whose runs began and failed.
+    pub failed: bool,
+    /// Also the rest of a window of the timing that is partly handed out.
+    pub partial: bool,
+    /// Only owed periods: a resume made the backfill.
+    pub owed_only: bool,
+}
+
+impl BackfillScope {
+    /// Reports whether periods of the account that have this kind get a run.
+    pub fn takes(self, kind: Kind) -> bool {
+        kind == Kind::Missed
+            || (kind == Kind::Failed && self.failed)
+            || (matches!(kind, Kind::Paused | Kind::Frozen) && !self.owed_only)
+    }
 }
 
 /// State of a backfill.

@@ -34,6 +34,10 @@ pub struct Change {
     pub request: Option<DrawnId>,
     /// The caller.
     pub note: Note,
+    /// The actor that the request named. Empty below feature level 7.
+    pub actor: ArcStr,
+    /// The reason that the request gave. Empty below feature level 7.
+    pub reason: ArcStr,
     /// The definition that it replaced or deleted.
     pub former: Option<Former>,
 }
@@ -56,6 +60,6 @@ impl Change {
     /// Its size in memory, about.
     pub fn weight_bytes(&self) -> u64 {
         let former = self.former.as_ref().map_or(0, |former| former.definition.declaration.bytes.len());
-        CHANGE_BYTES + (self.note.resource.len() + former) as u64
+        CHANGE_BYTES + (self.note.resource.len() + self.reason.len() + former) as u64
     }
 }

@@ -9,6 +9,7 @@ use thiserror::Error;
 use crate::account::TOKENS_MAX;
 use crate::backfill::{BackfillRequest, BackfillVerb, LastInstants};
 use crate::change::Note;
+use crate::coverage::{Kind, Window};
 use crate::definition::Definition;
 use crate::ids::{
     AttemptNo, BackfillId, DrawnId, FencingToken, Generation, Revision, RunId, ScheduleId, ScheduleKey,
@@ -16,7 +17,7 @@ use crate::ids::{
 };
 use crate::object::{Declared, Object, ObjectName};
 use crate::run::{AttemptResult, Ending, Reason, Report, Resolution, Run};
-use crate::schedule::{Pause, Schedule};
+use crate::schedule::{HOLDS_MAX, Pause, Schedule};
 use crate::zones::LastPart;
 
 /// A change of the state, as the log holds it.
@@ -52,7 +53,7 @@ pub enum Action {
         uid: DrawnId,
         /// The user's declaration.
         definition: Arc<Definition>,
-        /// First instant after `now`.
+        /// First instant after `now`. From feature level 7 on, that of a one-off may have passed.
         next_fire_at: Option<UnixMillis>,
         /// The newest revision of the calendars that the instant was computed with.
         calendars: Revision,
@@ -78,6 +79,8 @@ pub enum Action {
         key: ScheduleKey,
         /// Refuse unless this is its revision.
         expected: Option<Revision>,
+        /// Its debts go with it, even if it owes each period.
+        dismiss: bool,
     },
     /// Stops a schedule from starting anything by itself.
     PauseSchedule {
@@ -98,6 +101,8 @@ pub enum Action {
         key: ScheduleKey,
         /// Refuse unless this is its revision.
         expected: Option<Revision>,
+        /// Lift only the holds of this reason. Feature level 7.
+        reason: Option<String>,
         /// The fate of the instants inside it.
         missed: ResumeMissed,
         /// The caller.
@@ -138,6 +143,30 @@ pub enum Action {
     RepeatRun {
         /// The run.
         run: RunId,
+        /// The caller.
+        actor: ArcStr,
+        /// Reason, in the caller's words.
+        reason: ArcStr,
+        /// Refuse if no work of its window is left. Feature level 7.
+        unless_served: bool,
+    },
+    /// Makes a run for an owed period. Feature level 7.
+    MakeUp {
+        /// The schedule.
+        key: ScheduleKey,
+        /// The end of the period.
+        nominal_at: UnixMillis,
+        /// The caller.
+        actor: ArcStr,
+        /// Reason, in the caller's words.
+        reason: ArcStr,
+    },
+    /// Ends debts without a run. Feature level 7.
+    DismissDebt {
+        /// The schedule.
+        key: ScheduleKey,
+        /// The time in which the nominal times of the periods lie.
+        within: Window,
         /// The caller.
         actor: ArcStr,
         /// Reason, in the caller's words.
@@ -228,6 +257,8 @@ impl Action {
             | Action::CancelRun { .. }
             | Action::ResolveRun { .. }
             | Action::RepeatRun { .. }
+            | Action::MakeUp { .. }
+            | Action::DismissDebt { .. }
             | Action::PutObject { .. }
             | Action::DeleteObject { .. }
             | Action::Retime(_)
@@ -284,7 +315,7 @@ pub enum ResumeMissed {
     FireAll {
         /// The first instant to run, as far back as the proposer finds right.
         from_at: UnixMillis,
-        /// Number of these instants.
+        /// Number of these instants. From feature level 7 on it is a limit, and the newest periods run.
         expected: u64,
     },
 }
@@ -507,6 +538,13 @@ pub enum Outcome {
         /// Number of its runs that waited, and were CANCELLED.
         cancelled: u32,
     },
+    /// Debts were dismissed.
+    Dismissed {
+        /// The schedule as it is now.
+        schedule: Box<Schedule>,
+        /// Number of the periods.
+        count: u64,
+    },
     /// The run that was made.
     Run(Box<Run>),
     /// Counts of a fire.
@@ -652,6 +690,53 @@ pub enum Rejection {
         /// State of the run.
         state: &'static str,
     },
+    /// A remedy would do work again, or beside another run.
+    #[error("{key} does not owe this period: it {}", match state {
+        Some(Kind::Served) => "is served",
+        Some(Kind::Open) => "has a run that is not over, so wait for its end or cancel it",
+        Some(Kind::Unknown) => "has an UNKNOWN run, so settle that first",
+        Some(Kind::Blurred | Kind::BlurredOwing) => "may have been served",
+        Some(kind) if kind.is_excused() => "is excused",
+        Some(_) | None => "does not end at this time",
+    })]
+    NotOwed {
+        /// The schedule.
+        key: ScheduleKey,
+        /// State of the period.
+        state: Option<Kind>,
+    },
+    /// A schedule that owes each period has debts.
+    #[error("{key} owes {count} period(s): make up for them, or dismiss them with the deletion (--dismiss)")]
+    Owing {
+        /// The schedule.
+        key: ScheduleKey,
+        /// Number of the periods.
+        count: u64,
+    },
+    /// The schedule has as many holds as it may.
+    #[error("{key} is paused for {HOLDS_MAX} reasons already: lift one of them first")]
+    TooManyHolds {
+        /// The schedule.
+        key: ScheduleKey,
+    },
+    /// A resume cannot make up for a pause that goes on.
+    #[error("{key} stays paused by {actor} ({reason}): only the last resume can make up for missed instants")]
+    StillHeld {
+        /// The schedule.
+        key: ScheduleKey,
+        /// The actor of the longest hold that is left.
+        actor: String,
+        /// Its reason.
+        reason: String,
+    },
+    /// A schedule of this name has had the instant that has passed.
+    #[error("{key} has had this instant already, so it does not run again")]
+    AlreadyFired {
+        /// The name.
+        key: ScheduleKey,
+        /// The instant.
+        at: UnixMillis,
+    },
     /// The schedule of the run is deleted.
     #[error("the schedule {key} of this run was deleted: create it again, and run the instant by a backfill")]
     ScheduleDeleted {
@@ -723,12 +808,12 @@ pub enum Rejection {
         /// Its open backfill.
         backfill: BackfillId,
     },
-    /// The ledger has dropped rows of the range. So the missing instants are unknown.
+    /// Time of the range is blurred, or its rows were dropped. So the missing instants are unknown.
     #[error("the ledger of {key} has dropped rows up to {}: what is missing before is not known", pruned_until.0)]
     LedgerTooShort {
         /// The schedule.
         key: ScheduleKey,
-        /// The newest instant whose row was dropped.
+        /// The end of that time.
         pruned_until: UnixMillis,
     },
     /// The command contradicts itself: a bug in its proposer.

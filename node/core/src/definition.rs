@@ -217,6 +217,18 @@ pub struct Liveness {
     pub disabled: bool,
     /// Time after which an attempt counts as slow. `None`: none does.
     pub warn_after: Option<Duration>,
+    /// The debts that need a person.
+    pub owes: Owes,
+}
+
+/// The debts of a schedule that need a person. The account is the same under both.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Owes {
+    /// A debt needs a person until a later run succeeds.
+    #[default]
+    Latest,
+    /// A debt needs a person until it is served or dismissed.
+    Each,
 }
 
 /// The rules for the runs of a schedule. Higher feature levels may add variants.
@@ -294,6 +306,16 @@ pub enum OverlapPolicy {
 }
 
 impl OverlapPolicy {
+    /// Number of runs of the timing that may wait, if their windows adjoin.
+    pub fn waiting_max(self) -> usize {
+        match self {
+            OverlapPolicy::HoldOne | OverlapPolicy::Skip | OverlapPolicy::CancelRunning => 1,
+            // A run that was handed back keeps its place before newer ones, even if they fill the buffer.
+            OverlapPolicy::BufferAll { waiting_max } => waiting_max.max(1) as usize + 1,
+            OverlapPolicy::Allow { running_max } => running_max as usize + 1,
+        }
+    }
+
     /// Number of runs of the timing that may run at once.
     pub fn running_max(self) -> usize {
         match self {

@@ -28,6 +28,7 @@ pub fn starts_at(state: &State, id: ScheduleId) -> Option<UnixMillis> {
     let is_ordinary = |run: &&Run| {
         run.series() == Series::Timing
             && run.state.ended_at().is_some()
+            && !run.state.is_unknown()
             && !last.iter().flatten().any(|(id, _)| *id == run.id)
             && !state.is_answer(Subject::Run(run.id))
     };

@@ -25,6 +25,7 @@ pub mod answer;
 pub mod backfill;
 pub mod change;
 pub mod command;
+pub mod coverage;
 pub mod definition;
 pub mod digest;
 pub mod ids;
@@ -66,5 +67,5 @@ pub const OLDEST_FEATURE_LEVEL: u32 = 5;
 ///   or namespace that was full; accounts and tokens; the pools that a namespace may use; the changes that
 ///   callers made.
 /// - 7: rules in the dialect of Quartz; a restored state names its origin; the state has the date of its last
-///   change; the holder of a lost lease is told its token.
+///   change; the account of each schedule, and holds; the holder of a lost lease is told its token.
 pub const FEATURE_LEVEL: u32 = 7;

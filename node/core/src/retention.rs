@@ -12,8 +12,8 @@ use crate::schedule::LastRun;
 use crate::state::State;
 
 /// Limits of the ledger, for schedules whose `history` sets none. The first limit that is reached lets the
-/// oldest records go. Rows that have not ended stay, and so do the last success and the last failure of each
-/// schedule.
+/// oldest records go. Rows that have not ended stay, and so do UNKNOWN ones, and the last success and the last
+/// failure of each schedule.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Retention {
     /// Greatest age of ended rows.
@@ -193,12 +193,15 @@ fn select_rows(state: &State, keep: &Retention, now: UnixMillis, from: RunId, pr
 }
 
 /// Reports whether a row may be dropped: it has ended, is neither the last success nor the last failure of a
-/// schedule that exists, and answers no request that may be repeated.
+/// schedule that exists, waits for no verdict, and answers no request that may be repeated.
 fn may_go(state: &State, run: &Run) -> bool {
     let last = state.schedule(run.schedule).is_some_and(|schedule| {
         let counters = &schedule.counters;
         let is_this = |last: LastRun| last.get().is_some_and(|(id, _)| id == run.id);
         !schedule.is_deleted() && (is_this(counters.last_success) || is_this(counters.last_failure))
     });
-    run.state.ended_at().is_some() && !last && !state.is_answer(Subject::Run(run.id))
+    run.state.ended_at().is_some()
+        && !last
+        && !state.awaits_verdict(run)
+        && !state.is_answer(Subject::Run(run.id))
 }

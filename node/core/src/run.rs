@@ -15,6 +15,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use crate::coverage::Window;
 use crate::ids::{AttemptNo, BackfillId, FencingToken, Generation, RunId, ScheduleId, UnixMillis};
 use crate::schedule::Schedule;
 
@@ -110,6 +111,19 @@ impl Run {
                 let is_spread = self.scheduled_at > self.nominal_at;
                 if is_spread { self.scheduled_at } else { UnixMillis::default() }
             }
+        }
+    }
+
+    /// The time that it stands for. That of a trigger is empty, as a rule.
+    pub fn window(&self) -> Window {
+        Window::new(self.window_start_at, self.nominal_at)
+    }
+
+    /// Reports whether it makes up for the past.
+    pub fn is_remedy(&self) -> bool {
+        match self.trigger {
+            Trigger::Backfill(_) | Trigger::Resume | Trigger::Repeat => true,
+            Trigger::Timer | Trigger::CatchUp | Trigger::Manual => false,
         }
     }
 

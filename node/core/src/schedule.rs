@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::coverage::Coverage;
 use crate::definition::Definition;
 use crate::ids::{DrawnId, Generation, Revision, RunId, ScheduleId, ScheduleKey, UnixMillis};
 
@@ -28,6 +29,8 @@ pub struct Schedule {
     pub next_fire_at: Option<UnixMillis>,
     /// Every instant after the creation and up to this one has its row (LEDGER-1).
     pub watermark: UnixMillis,
+    /// The end of the last window, where the next one begins. No edit moves it. Below feature level 7 it is the watermark.
+    pub handed_until: UnixMillis,
     /// Some instants have passed and have no rows yet. No run is offered until they have, so that they
     /// coalesce.
     pub catching_up: bool,
@@ -50,11 +53,13 @@ pub struct Schedule {
 pub struct Rare {
     /// Older definitions, from which open or waiting runs were made.
     pub retired: BTreeMap<Generation, Arc<Definition>>,
-    /// The newest instant of the timing whose row was dropped. Up to it, missing instants are unknown.
+    /// The account, if it has anything stored.
+    pub coverage: Option<Arc<Coverage>>,
+    /// Below feature level 7: the newest instant of the timing whose row was dropped.
     pub pruned_until: Option<UnixMillis>,
     /// Instant of its deletion. It stays for the rows and answers that name it.
     pub deleted_at: Option<UnixMillis>,
-    /// End of the time that successful runs stand for, under
+    /// Below feature level 7: the end of the time that successful runs stand for, under
     /// [`WindowPolicy::SinceSuccess`](crate::definition::WindowPolicy).
     pub covered_until: Option<UnixMillis>,
 }
@@ -80,6 +85,7 @@ impl Schedule {
             definition,
             next_fire_at: None,
             watermark: now,
+            handed_until: now,
             catching_up: false,
             pause: None,
             created_at: now,
@@ -92,8 +98,13 @@ impl Schedule {
 
     /// The data that few schedules have.
     pub fn rare(&self) -> &Rare {
-        const NOTHING: &Rare =
-            &Rare { retired: BTreeMap::new(), pruned_until: None, deleted_at: None, covered_until: None };
+        const NOTHING: &Rare = &Rare {
+            retired: BTreeMap::new(),
+            coverage: None,
+            pruned_until: None,
+            deleted_at: None,
+            covered_until: None,
+        };
         self.rare.as_deref().unwrap_or(NOTHING)
     }
 
@@ -102,6 +113,20 @@ impl Schedule {
         let mut rare = self.rare.take().unwrap_or_default();
         change(&mut rare);
         self.rare = Some(rare).filter(|rare| **rare != Rare::default());
+    }
+
+    /// The stored part of its account. A healthy schedule has none.
+    #[inline]
+    pub fn coverage(&self) -> Option<&Coverage> {
+        self.rare.as_ref()?.coverage.as_deref()
+    }
+
+    pub(crate) fn change_coverage(&mut self, change: impl FnOnce(&mut Coverage)) {
+        self.change_rare(|rare| {
+            let mut coverage = rare.coverage.take().unwrap_or_default();
+            change(Arc::make_mut(&mut coverage));
+            rare.coverage = Some(coverage).filter(|coverage| **coverage != Coverage::default());
+        });
     }
 
     /// Reports whether it is deleted, and kept only for the rows and answers that name it.
@@ -123,8 +148,24 @@ impl Schedule {
     }
 }
 
-/// The pause of a schedule.
+/// Number of holds that callers may put on one schedule.
+pub const HOLDS_MAX: usize = 8;
+
+/// One reason for which a schedule is paused.
 #[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Hold {
+    /// Reason, in the actor's words.
+    pub reason: String,
+    /// The one who set it.
+    pub actor: String,
+    /// The instant at which it was set.
+    pub since: UnixMillis,
+    /// Its end, if it ends by itself.
+    pub until: Option<UnixMillis>,
+}
+
+/// The pause of a schedule: the time in which any hold lasts. It has the words and the end of the longest hold.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Pause {
     /// Reason, in the actor's words.
     pub reason: String,
@@ -136,9 +177,38 @@ pub struct Pause {
     pub until: Option<UnixMillis>,
     /// Number of instants that it has skipped so far.
     pub skipped: u64,
+    /// All holds, oldest first. Empty if the fields above describe the only one, as always below feature level 7.
+    pub several: Vec<Hold>,
+}
+
+impl From<Hold> for Pause {
+    fn from(Hold { reason, actor, since, until }: Hold) -> Self {
+        Self { reason, actor, paused_at: since, until, skipped: 0, several: Vec::new() }
+    }
 }
 
 impl Pause {
+    /// The holds whose time is not up, oldest first.
+    pub fn holds_at(&self, now: UnixMillis) -> Vec<Hold> {
+        let (reason, actor) = (self.reason.clone(), self.actor.clone());
+        let only = self.several.is_empty().then_some(Hold {
+            reason,
+            actor,
+            since: self.paused_at,
+            until: self.until,
+        });
+        let holds = self.several.iter().cloned().chain(only);
+        holds.filter(|hold| hold.until.is_none_or(|until| now < until)).collect()
+    }
+
+    /// This pause with other holds, or `None` without any.
+    pub(crate) fn of_holds(&self, holds: Vec<Hold>) -> Option<Pause> {
+        let longest =
+            holds.iter().rev().max_by_key(|hold| hold.until.unwrap_or(UnixMillis(i64::MAX)))?.clone();
+        let several = if holds.len() == 1 && longest.since == self.paused_at { Vec::new() } else { holds };
+        Some(Pause { paused_at: self.paused_at, skipped: self.skipped, several, ..longest.into() })
+    }
+
     /// Reports whether an instant lies inside.
     pub fn covers(&self, nominal_at: UnixMillis) -> bool {
         nominal_at > self.paused_at && self.until.is_none_or(|until| nominal_at < until)
@@ -170,6 +240,11 @@ pub struct Counters {
 }
 
 impl Counters {
+    /// Reports whether any run has ended without a success.
+    pub fn has_trouble(&self) -> bool {
+        self.unsuccessful > 0 || self.not_started > 0
+    }
+
     /// Number of rows that have ended.
     pub fn ended(&self) -> u64 {
         [self.succeeded, self.unsuccessful, self.not_started].into_iter().map(u64::from).sum()

@@ -84,7 +84,7 @@ fn each_change_is_kept_once_with_the_definition_that_it_replaced() {
     log.apply(3, None, create()).unwrap_err();
     log.apply(4, Some("two"), update("second")).unwrap();
     log.apply(5, None, pause()).unwrap();
-    log.apply(6, None, Action::DeleteSchedule { key: key(), expected: None }).unwrap();
+    log.apply(6, None, Action::DeleteSchedule { dismiss: false, key: key(), expected: None }).unwrap();
     let changes = log.changes();
     assert_eq!(changes.iter().map(|change| change.at.0).collect::<Vec<_>>(), [6, 5, 4, 1]);
     assert_eq!(changes[3].request, Some("one".into()));

@@ -155,7 +155,9 @@ impl World {
             }
             Step::Create(name, definition) => self.create(name, definition),
             Step::Update(view, name, definition) => self.update(view, name, definition),
-            Step::Delete(name) => drop(self.apply(Action::DeleteSchedule { key: key(name), expected: None })),
+            Step::Delete(name) => {
+                drop(self.apply(Action::DeleteSchedule { dismiss: false, key: key(name), expected: None }))
+            }
             Step::Pause(name, until) => {
                 let until = until.map(|seconds| UnixMillis(self.now + seconds * SECOND));
                 let (reason, actor) = ("why".into(), "ops".into());
@@ -168,6 +170,7 @@ impl World {
                     ResumeMissed::FireAll { from_at: UnixMillis(self.now - 20 * SECOND), expected: 9 },
                 ][missed];
                 self.apply(Action::ResumeSchedule {
+                    reason: None,
                     key: key(name),
                     expected: None,
                     missed,

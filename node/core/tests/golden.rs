@@ -14,21 +14,24 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use belfry_core::backfill::{BackfillMode, BackfillRequest, BackfillState, BackfillVerb, LastInstants};
+use belfry_core::backfill::{
+    BackfillMode, BackfillRequest, BackfillScope, BackfillState, BackfillVerb, LastInstants,
+};
 use belfry_core::change::Note;
 use belfry_core::command::{
     Action, Applied, Begin, BeginGroup, BeginResult, Command, Completion, CompletionResult, Effect, Fire,
     FireGroup, Freeze, LeaseLoss, Outcome, Prune, RequestKey, ResumeMissed, Retime, Retimed, Retryable,
     TriggerOverlap,
 };
+use belfry_core::coverage::Window;
 use belfry_core::definition::{
-    CompletionAction, Declaration, Definition, MisfirePolicy, OverlapPolicy, Policies, Retry, Target, Timing,
-    UnknownOutcomePolicy, WindowPolicy,
+    CompletionAction, Declaration, Definition, Liveness, MisfirePolicy, OverlapPolicy, Owes, Policies, Retry,
+    Target, Timing, UnknownOutcomePolicy, WindowPolicy,
 };
 use belfry_core::object::{Calendar, Declared, Namespace, Object, ObjectKind, Pool};
 use belfry_core::run::{AttemptResult, Ending, Reason, Report, Resolution, Run, RunState, Trigger, Verdict};
 use belfry_core::schedule::{LastRun, Pause, Schedule};
-use belfry_core::state::{BlockId, Record};
+use belfry_core::state::{BlockId, Record, Restoration};
 use belfry_core::{
     AttemptNo, BackfillId, FencingToken, LogPosition, Revision, RunId, ScheduleId, ScheduleKey, State,
     UnixMillis,
@@ -185,6 +188,20 @@ impl World {
             "rows" => return self.rows(words.words[1]),
             "tally" => return self.tally(words.words[1]),
             "windows" => return self.windows(words.words[1]),
+            "account" => return self.account(words.words[1]),
+            "restore" => {
+                let (now, at) = (at(words.words[1]), LogPosition { term: 2, index: self.index });
+                let former_cluster = "former".into();
+                self.state.begin_anew(&Restoration {
+                    former_cluster,
+                    drop_tokens: false,
+                    at,
+                    now,
+                    skip_until: Some(now),
+                });
+                self.checkpoint(line);
+                return "restored\n".into();
+            }
             "ends" => return self.ends(words.words[1]),
             "backfills" => {
                 let backfills = self.state.backfills_of(self.schedules[words.words[1]]);
@@ -250,6 +267,7 @@ impl World {
                     paused_at: UnixMillis::default(),
                     until: None,
                     skipped: 0,
+                    several: Vec::new(),
                 }),
             },
             "update" => Action::UpdateSchedule {
@@ -263,7 +281,11 @@ impl World {
                     Retime::Keep
                 },
             },
-            "delete" => Action::DeleteSchedule { key: key(name), expected },
+            "delete" => Action::DeleteSchedule {
+                dismiss: words.options.contains_key("dismiss"),
+                key: key(name),
+                expected,
+            },
             "pause" => Action::PauseSchedule {
                 key: key(name),
                 expected,
@@ -272,13 +294,15 @@ impl World {
                 until: instant(words.options.get("until")),
             },
             "resume" => Action::ResumeSchedule {
+                reason: words.options.get("reason").map(ToString::to_string),
                 key: key(name),
                 expected,
                 missed: match words.options.get("missed") {
                     Some(&"coalesce") => ResumeMissed::Coalesce,
-                    Some(&"fire-all") => {
-                        ResumeMissed::FireAll { from_at: at(words.options["from"]), expected: 2 }
-                    }
+                    Some(&"fire-all") => ResumeMissed::FireAll {
+                        from_at: at(words.options["from"]),
+                        expected: words.options.get("limit").map_or(2, |limit| limit.parse().unwrap()),
+                    },
                     Some(other) => panic!("unknown choice {other}"),
                     None => ResumeMissed::Skip,
                 },
@@ -300,6 +324,11 @@ impl World {
             "backfill" => Action::CreateBackfill {
                 key: key(name),
                 request: BackfillRequest {
+                    scope: BackfillScope {
+                        failed: words.options.contains_key("failed"),
+                        partial: words.options.contains_key("partial"),
+                        owed_only: false,
+                    },
                     from_at: at(words.options["from"]),
                     until_at: at(words.options["until"]),
                     mode: match words.options.get("mode") {
@@ -363,9 +392,24 @@ impl World {
             },
             // repeat #1 reason=lost
             "repeat" => Action::RepeatRun {
+                unless_served: words.options.contains_key("unless-served"),
                 run: run_id(name),
                 actor: "ops".into(),
                 reason: words.options["reason"].into(),
+            },
+            // make-up NAME 20
+            "make-up" => Action::MakeUp {
+                key: key(name),
+                nominal_at: at(words.words[3]),
+                actor: "ops".into(),
+                reason: "why".into(),
+            },
+            // dismiss NAME from=10 until=40
+            "dismiss" => Action::DismissDebt {
+                key: key(name),
+                within: Window::of_range(at(words.options["from"]), at(words.options["until"])),
+                actor: "ops".into(),
+                reason: "why".into(),
             },
             // fire NAME@10->20 NAME@20->never, or all from 10 to 50: NAME@10..50/10
             "fire" => Action::Fire(words.words[2..].iter().flat_map(|word| self.fires(word)).collect()),
@@ -457,6 +501,19 @@ impl World {
         rows.map(|run| format!("  {}{}\n", render_run(run), said(run))).collect()
     }
 
+    /// The time since the first window by state, and the debts.
+    fn account(&self, name: &str) -> String {
+        let periods = self.state.periods(self.schedules[name]);
+        let mut out = String::new();
+        for span in periods.spans(Window::ALL).skip(1) {
+            let count = if span.count > 1 { format!(" x{}", span.count) } else { String::new() };
+            writeln!(out, "  {}..{} {:?}{count}", show(span.start), show(span.end), span.kind).unwrap();
+        }
+        let debts = periods.debts();
+        let [all, pressing] = [debts.all, debts.pressing].map(|owed| owed.map_or(0, |owed| owed.count));
+        out + &format!("  owed={all} pressing={pressing}\n")
+    }
+
     /// The window of each run.
     fn windows(&self, name: &str) -> String {
         let window =
@@ -544,6 +601,10 @@ fn definition(words: &Words<'_>) -> Definition {
     Definition {
         policies: policies(words),
         pool: words.options.get("in-pool").copied().unwrap_or("default").to_owned(),
+        liveness: Liveness {
+            owes: if words.options.contains_key("owes-each") { Owes::Each } else { Owes::Latest },
+            ..Liveness::default()
+        },
         max_runs: words.options.get("max-runs").map(|max| max.parse().unwrap()),
         completion: if words.options.contains_key("then-delete") {
             CompletionAction::Delete
@@ -604,6 +665,7 @@ fn render(applied: &Applied) -> String {
         Ok(Outcome::Deleted { schedule, cancelled }) => {
             format!("  deleted {} cancelled={cancelled}\n", schedule.key.name)
         }
+        Ok(Outcome::Dismissed { count, .. }) => format!("  dismissed={count}\n"),
         Ok(Outcome::Run(run)) => format!("  {}\n", render_run(run)),
         Ok(Outcome::Fired(tally)) => format!(
             "  created={} late={} skipped={} merged={} stale={}\n",
@@ -664,6 +726,9 @@ fn render_schedule(schedule: &Schedule) -> String {
         write!(out, " paused since {} ({})", show(pause.paused_at), pause.reason).unwrap();
         if let Some(until) = pause.until {
             write!(out, " until {}", show(until)).unwrap();
+        }
+        if pause.several.len() > 1 {
+            write!(out, " holds={}", pause.several.len()).unwrap();
         }
         if pause.skipped > 0 {
             write!(out, " skipped={}", pause.skipped).unwrap();

@@ -3,6 +3,7 @@
 mod accounts;
 mod changes;
 mod cluster;
+mod coverage;
 mod golden;
 mod liveness;
 mod properties;

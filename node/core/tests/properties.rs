@@ -12,6 +12,7 @@ use belfry_core::command::{
     Action, Begin, BeginGroup, BeginResult, Command, Completion, Fire, FireGroup, Freeze, LeaseLoss, Outcome,
     Prune, RequestKey, ResumeMissed, Retime, Retimed, Retryable, TriggerOverlap,
 };
+use belfry_core::coverage::Window;
 use belfry_core::definition::{
     CompletionAction, Declaration, Definition, MisfirePolicy, OverlapPolicy, Policies, Retry, Target, Timing,
     UnknownOutcomePolicy,
@@ -106,7 +107,7 @@ fn action() -> impl Strategy<Value = Action> {
                     actor: "a".into(),
                     paused_at: UnixMillis::default(),
                     until: None,
-                    skipped: 0,
+                    skipped: 0, several: Vec::new(),
                 }),
             }
         }),
@@ -119,13 +120,12 @@ fn action() -> impl Strategy<Value = Action> {
                 retime: if retime { Retime::From(None) } else { Retime::Keep },
             }
         }),
-        1 => (name(), expected()).prop_map(|(key, expected)| Action::DeleteSchedule { key, expected }),
+        1 => (name(), expected()).prop_map(|(key, expected)| Action::DeleteSchedule { dismiss: false, key, expected }),
         1 => (name(), prop::option::of(1..60i64)).prop_map(|(key, until)| Action::PauseSchedule {
             key, expected: None, reason: "r".into(), actor: "a".into(),
             until: until.map(|until| UnixMillis(until * SECOND + 500)),
         }),
-        2 => (name(), 0..3usize).prop_map(|(key, missed)| Action::ResumeSchedule {
-            key,
+        2 => (name(), 0..3usize).prop_map(|(key, missed)| Action::ResumeSchedule { reason: None, key,
             expected: None,
             missed: [
                 ResumeMissed::Skip,
@@ -155,7 +155,7 @@ fn action() -> impl Strategy<Value = Action> {
         1 => (name(), 0..20i64, 1..9i64, any::<bool>()).prop_map(|(key, from, length, all)| {
             Action::CreateBackfill {
                 key,
-                request: BackfillRequest {
+                request: BackfillRequest { scope: Default::default(),
                     from_at: UnixMillis(from * SECOND),
                     until_at: UnixMillis((from + length) * SECOND),
                     mode: if all { BackfillMode::Reprocess } else { BackfillMode::Missing },
@@ -181,7 +181,13 @@ fn action() -> impl Strategy<Value = Action> {
             actor: "a".into(),
             reason: "r".into(),
         }),
-        2 => run().prop_map(|run| Action::RepeatRun { run, actor: "a".into(), reason: "r".into() }),
+        2 => run().prop_map(|run| Action::RepeatRun { unless_served: false, run, actor: "a".into(), reason: "r".into() }),
+        1 => (name(), 0..20i64).prop_map(|(key, at)| Action::MakeUp {
+            key, nominal_at: UnixMillis(at * SECOND), actor: "a".into(), reason: "r".into(),
+        }),
+        1 => (name(), any::<i64>(), any::<i64>()).prop_map(|(key, start, end)| Action::DismissDebt {
+            key, within: Window::new(UnixMillis(start), UnixMillis(end)), actor: "a".into(), reason: "r".into(),
+        }),
         // Random fires: most are stale, and none may do harm.
         2 => (1..4u64, 0..60i64, 1..3u64).prop_map(|(schedule, at, generation)| {
             Action::Fire(vec![FireGroup {
@@ -398,7 +404,7 @@ fn state_at(level: u32) -> State {
 
 /// The levels at which a cluster may begin.
 fn level() -> impl Strategy<Value = u32> {
-    prop::sample::select(vec![2, FEATURE_LEVEL])
+    prop::sample::select(vec![2, 6, FEATURE_LEVEL, FEATURE_LEVEL])
 }
 
 /// The state after a restart of the node.

@@ -173,6 +173,7 @@ fn restore_4_a_backfill_waits_for_somebody_to_look() {
     let mut world = World::new();
     let schedule = world.create("s", 1000);
     let request = BackfillRequest {
+        scope: Default::default(),
         from_at: at(10),
         until_at: at(50),
         mode: BackfillMode::Reprocess,

@@ -200,7 +200,7 @@ fn a_row_that_is_an_answer_is_not_chosen() {
         Some("r1"),
         Action::TriggerSchedule { key: key.clone(), actor: "".into(), overlap: Default::default() },
     );
-    world.apply(2, None, Action::DeleteSchedule { key, expected: None });
+    world.apply(2, None, Action::DeleteSchedule { dismiss: false, key, expected: None });
     let few = Retention { rows_max: 0, ..keep() };
     assert_eq!(world.round(3, &few), []);
     world.apply(4, None, Action::Prune(Prune { answers: vec![1], ..Prune::default() }));
@@ -251,6 +251,7 @@ fn a_store_that_has_lost_a_schedule_is_refused_and_says_whose_record_is_left() {
     let mut world = World::default();
     world.create(1);
     let request = BackfillRequest {
+        scope: Default::default(),
         from_at: UnixMillis(1),
         until_at: UnixMillis(5),
         mode: BackfillMode::Missing,

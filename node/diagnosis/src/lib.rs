@@ -13,6 +13,7 @@ mod causes;
 pub mod names;
 pub mod now;
 pub mod output;
+pub mod periods;
 pub mod range;
 pub mod run;
 pub mod schedule;

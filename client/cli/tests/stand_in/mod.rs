@@ -418,6 +418,25 @@ impl ScheduleService for Node {
         Ok(Response::new(state.store(schedule, &verb, request.validate_only)))
     }
 
+    async fn get_coverage(&self, _: Request<pb::GetCoverageRequest>) -> Answer<pb::Coverage> {
+        Err(Status::unimplemented("accounts are tested with real nodes"))
+    }
+
+    async fn list_owed_periods(
+        &self,
+        _: Request<pb::ListOwedPeriodsRequest>,
+    ) -> Answer<pb::ListOwedPeriodsResponse> {
+        Err(Status::unimplemented("accounts are tested with real nodes"))
+    }
+
+    async fn make_up(&self, _: Request<pb::MakeUpRequest>) -> Answer<pb::Run> {
+        Err(Status::unimplemented("accounts are tested with real nodes"))
+    }
+
+    async fn dismiss_debt(&self, _: Request<pb::DismissDebtRequest>) -> Answer<pb::DismissDebtResponse> {
+        Err(Status::unimplemented("accounts are tested with real nodes"))
+    }
+
     async fn preview_timing(&self, _request: Request<pb::PreviewTimingRequest>) -> Answer<pb::TimingPreview> {
         Err(Status::unimplemented("previews are tested with real nodes"))
     }

@@ -240,6 +240,14 @@ calls! {
         mutation resume_schedule(ResumeScheduleRequest) -> pb::Schedule;
         /// Runs a schedule once, now, without moving its timing.
         mutation trigger_schedule(TriggerScheduleRequest) -> pb::Run;
+        /// Reads the account of a schedule: which of its time is served, owed or excused.
+        read get_coverage(GetCoverageRequest) -> pb::Coverage;
+        /// Reads one page of owed periods.
+        read list_owed_periods(ListOwedPeriodsRequest) -> pb::ListOwedPeriodsResponse;
+        /// Runs one owed period, with its old window.
+        mutation make_up(MakeUpRequest) -> pb::Run;
+        /// Ends debts without a run.
+        mutation dismiss_debt(DismissDebtRequest) -> pb::DismissDebtResponse;
         /// Reads when a timing would fire, and how that differs from a schedule as it is.
         read preview_timing(PreviewTimingRequest) -> pb::TimingPreview;
     }

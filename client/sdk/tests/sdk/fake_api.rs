@@ -120,6 +120,25 @@ impl ScheduleService for Node {
         self.play(format!("pause {request_id}"), pb::Schedule { name, ..Default::default() }).await
     }
 
+    async fn get_coverage(&self, _: Request<pb::GetCoverageRequest>) -> Answer<pb::Coverage> {
+        unused()
+    }
+
+    async fn list_owed_periods(
+        &self,
+        _: Request<pb::ListOwedPeriodsRequest>,
+    ) -> Answer<pb::ListOwedPeriodsResponse> {
+        unused()
+    }
+
+    async fn make_up(&self, _: Request<pb::MakeUpRequest>) -> Answer<pb::Run> {
+        unused()
+    }
+
+    async fn dismiss_debt(&self, _: Request<pb::DismissDebtRequest>) -> Answer<pb::DismissDebtResponse> {
+        unused()
+    }
+
     async fn preview_timing(&self, _: Request<pb::PreviewTimingRequest>) -> Answer<pb::TimingPreview> {
         unused()
     }

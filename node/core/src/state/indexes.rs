@@ -7,6 +7,7 @@ use std::collections::btree_map::Entry;
 
 use crate::answer::Subject;
 use crate::backfill::BackfillState;
+use crate::coverage::Coverage;
 use crate::definition::Definition;
 use crate::ids::{BackfillId, Generation, Revision, RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::object::ObjectName;
@@ -23,6 +24,7 @@ impl State {
         self.census.add(&run.state);
         if run.state.is_unknown() {
             self.unknown.insert(run.id);
+            self.unknown_of.insert((run.schedule, run.id));
         }
         self.runs.insert(run.id, run);
     }
@@ -37,6 +39,19 @@ impl State {
     pub(super) fn leave_place(&mut self, id: RunId) {
         if self.slot_mut(self.runs[&id].schedule).leave(id) {
             self.ready.remove(&id);
+        }
+    }
+
+    // ---- accounts
+
+    /// Counts the stretches of an account, and notes whether it has a debt.
+    pub(super) fn watch_coverage(&mut self, id: ScheduleId) {
+        let coverage = self.slots[&id].schedule.coverage();
+        self.stretch_count += coverage.map_or(0, |coverage| coverage.stretches.len());
+        if coverage.is_some_and(Coverage::has_debt) {
+            self.owing.insert(id);
+        } else {
+            self.owing.remove(&id);
         }
     }
 

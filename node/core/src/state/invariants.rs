@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::answer::Subject;
 use crate::backfill::BackfillState;
-use crate::definition::OverlapPolicy;
+use crate::coverage::STRETCHES_MAX;
 use crate::ids::{RunId, ScheduleId};
 use crate::run::RunState;
 use crate::state::State;
@@ -62,7 +62,8 @@ impl State {
             if self.cancelling.contains(&id) != (running && run.cancel.is_some()) {
                 say("RUN-4", format!("run {id} is {} and its cancellation is lost", run.state.name()));
             }
-            if self.unknown.contains(&id) != run.state.is_unknown() {
+            let is_listed = [self.unknown.contains(&id), self.unknown_of.contains(&(run.schedule, id))];
+            if is_listed != [run.state.is_unknown(); 2] {
                 say("RUN-4", format!("run {id} is {} but the verdicts say otherwise", run.state.name()));
             }
             if self.ready.contains(&id) != slot.lanes().ready.contains(&id)
@@ -93,6 +94,7 @@ impl State {
             say("LEDGER-1", format!("schedule {id} is deleted, and kept for nothing"));
         }
         self.check_overlap(id, slot, say);
+        self.check_coverage(id, slot, say);
         let until = schedule.pause.as_ref().and_then(|pause| pause.until).filter(|_| !deleted);
         if self.pause_ends.iter().find(|(_, of)| *of == id).map(|(at, _)| *at) != until {
             say("LEDGER-2", format!("the pause of schedule {id} would not end at {until:?}"));
@@ -165,6 +167,21 @@ impl State {
         }
     }
 
+    /// Checks the form of an account, and the indexes that follow from it.
+    fn check_coverage(&self, id: ScheduleId, slot: &Slot, say: &mut impl FnMut(&'static str, String)) {
+        let coverage = slot.schedule.coverage();
+        if coverage.is_some_and(|coverage| !coverage.is_valid() || coverage.stretches.len() > STRETCHES_MAX) {
+            say("COVER-4", format!("the account of schedule {id} is {coverage:?}"));
+        }
+        if coverage.is_some_and(|coverage| coverage.has_debt()) != self.owing.contains(&id) {
+            say("COVER-3", format!("the debts of schedule {id} are not known"));
+        }
+        let mut own = coverage.iter().flat_map(|coverage| coverage.own_starts.keys());
+        if let Some(run) = own.find(|run| !slot.lanes().active().any(|active| active == **run)) {
+            say("COVER-4", format!("the account of schedule {id} names run {run}, which is over"));
+        }
+    }
+
     /// Checks that open and waiting runs stay within the policies. An edit may have lowered the limits since.
     fn check_overlap(&self, id: ScheduleId, slot: &Slot, say: &mut impl FnMut(&'static str, String)) {
         let edited = slot.schedule.generation.0 > 1;
@@ -173,12 +190,10 @@ impl State {
         let runs = |id: &&RunId| matches!(self.runs[id].state, RunState::Running(_)) && !self.runs[id].beside;
         let lanes = slot.lanes();
         let open = lanes.open.iter().filter(runs).count();
-        let waiting_max = match overlap {
-            OverlapPolicy::HoldOne | OverlapPolicy::Skip | OverlapPolicy::CancelRunning => 1,
-            // A run that was handed back keeps its place before newer ones, even if they fill the buffer.
-            OverlapPolicy::BufferAll { waiting_max } => waiting_max.max(1) as usize + 1,
-            OverlapPolicy::Allow { running_max } => running_max as usize + 1,
-        };
+        let windows: Vec<_> = lanes.waiting.iter().map(|id| self.runs[id].window()).collect();
+        // Rows with other windows between them do not merge.
+        let apart = windows.windows(2).filter(|pair| pair[0].end != pair[1].start).count();
+        let waiting_max = overlap.waiting_max() + if self.knows_level_7() { apart } else { 0 };
         if !edited && (open > overlap.running_max() || lanes.waiting.len() > waiting_max) {
             let waiting = lanes.waiting.len();
             say("RUN-2", format!("schedule {id}: {open} open and {waiting} waiting under {overlap:?}"));

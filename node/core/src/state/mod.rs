@@ -43,8 +43,8 @@ use tables::{ALL_RUNS, Answers, Counts, Definitions, NameIndex, RowIndex, Runs, 
 pub use damage::RestoreError;
 pub use invariants::Violation;
 pub use rules::{
-    COUNTER_GAP, MANUAL_WAITING_MAX, Merges, Restoration, Restore, RestoreTally, Standing,
-    counter_after_restore,
+    COUNTER_GAP, MANUAL_WAITING_MAX, Merges, Repeats, Restoration, Restore, RestoreTally, Standing,
+    UNKNOWN_KEPT_MAX, counter_after_restore,
 };
 pub use stored::{BlockId, BlockKind, Digester, Record, Totals, digest_of};
 pub use tables::{DueIndex, LeaseIndex, Outputs, RunIdSet};
@@ -97,6 +97,11 @@ pub struct State {
     cancelling: BTreeSet<RunId>,
     /// Runs that wait for the verdict of a person.
     unknown: RunIdSet,
+    unknown_of: BTreeSet<(ScheduleId, RunId)>,
+    /// Schedules with a debt in their account.
+    owing: BTreeSet<ScheduleId>,
+    /// Number of stretches in all accounts.
+    stretch_count: usize,
     reports_weight_bytes: u64,
     noted_bytes: u64,
     outputs: Outputs,

@@ -69,8 +69,10 @@ impl<'a> Step<'a> {
         self.state.census.add(&state);
         if state.is_unknown() {
             self.state.unknown.insert(id);
+            self.state.unknown_of.insert((run.schedule, id));
         } else if run.state.is_unknown() {
             self.state.unknown.remove(&id);
+            self.state.unknown_of.remove(&(run.schedule, id));
         }
         run.state = state;
         self.state.dirty.insert(BlockId::of_run(id));

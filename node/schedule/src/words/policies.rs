@@ -125,9 +125,14 @@ pub fn liveness(liveness: &pb::Liveness) -> String {
         return "nobody is told when it does not run".to_owned();
     }
     let success = liveness.success_within.as_ref().map(duration);
+    let owes = if liveness.owes() == pb::Owes::Each {
+        "; each period is owed until it is served or dismissed"
+    } else {
+        ""
+    };
     let slow = liveness.warn_after.as_ref().map(|after| format!("; a run is slow after {}", duration(after)));
     format!(
-        "overdue {} after its time; a success is expected every {}{}",
+        "overdue {} after its time; a success is expected every {}{}{owes}",
         duration_or(liveness.start_grace, defaults::START_GRACE),
         success.unwrap_or_else(|| format!("two periods{MARK}")),
         slow.unwrap_or_default(),

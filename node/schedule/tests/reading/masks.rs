@@ -47,6 +47,7 @@ fn other() -> pb::Schedule {
             success_within: seconds(4),
             disabled: true,
             warn_after: seconds(5),
+            owes: pb::Owes::Each.into(),
         }),
         ..Default::default()
     };

@@ -122,6 +122,8 @@ impl Api {
             Action::ResumeSchedule { expected: Some(Revision(0)), .. } => return None,
             Action::ResumeSchedule { key, .. } => ("ResumeSchedule", schedule_name(key)),
             Action::TriggerSchedule { key, .. } => ("TriggerSchedule", schedule_name(key)),
+            Action::MakeUp { key, .. } => ("MakeUp", schedule_name(key)),
+            Action::DismissDebt { key, .. } => ("DismissDebt", schedule_name(key)),
             Action::CancelRun { run, .. } => ("CancelRun", run_name(*run)),
             Action::ResolveRun { run, .. } => ("ResolveRun", run_name(*run)),
             Action::RepeatRun { run, .. } => ("RepeatRun", run_name(*run)),
@@ -224,6 +226,8 @@ fn encode(id: u64, change: &Change, with_former: bool) -> pb::Change {
         resource: note.resource.to_string(),
         request_id: request.as_ref().map_or_else(String::new, |id| own_part(&note.caller, id)),
         former,
+        actor: change.actor.to_string(),
+        reason: change.reason.to_string(),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use belfry_core::account::Right;
 use belfry_core::command::{Command, Outcome, RequestKey};
-use belfry_core::{Action, Rejection, Revision, ScheduleKey};
+use belfry_core::{Action, Rejection, Revision, ScheduleKey, State};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 
@@ -19,13 +19,14 @@ pub(super) struct Deletion {
     key: ScheduleKey,
     expected: Option<Revision>,
     request: Option<RequestKey>,
+    dismiss: bool,
     allow_missing: bool,
     validate_only: bool,
 }
 
 impl Deletion {
     fn action(&self) -> Action {
-        Action::DeleteSchedule { key: self.key.clone(), expected: self.expected }
+        Action::DeleteSchedule { key: self.key.clone(), expected: self.expected, dismiss: self.dismiss }
     }
 
     fn answer_to(&self, api: &Api, outcome: Result<Outcome, ApiError>) -> Result<(), ApiError> {
@@ -65,7 +66,13 @@ impl Single for Deletion {
             return self.answer_to(api, outcome);
         }
         api.barrier(&self.permit, Freshness::Linearizable).await?;
-        match api.view(&self.key).and_then(|view| check_revision(&view.schedule, self.expected)) {
+        let checked = api.view(&self.key).and_then(|view| {
+            check_revision(&view.schedule, self.expected)?;
+            let may =
+                |state: &State| state.may_delete(state.schedule_named(&self.key)?.id, self.dismiss).err();
+            api.0.replica.read(may).map_or(Ok(()), |rejection| Err(rejection.into()))
+        });
+        match checked {
             Err(ApiError::Rejected(Rejection::ScheduleNotFound { .. })) if self.allow_missing => Ok(()),
             other => other,
         }
@@ -88,6 +95,7 @@ impl Api {
             key,
             expected,
             request: request_key,
+            dismiss: request.dismiss,
             allow_missing: request.allow_missing,
             validate_only: request.validate_only,
         })

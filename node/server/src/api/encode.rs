@@ -1,6 +1,8 @@
 //! Encodes schedules and runs as the contract has them, with what the ledger says about them.
 
+use belfry_core::coverage::Owed;
 use belfry_core::run::{Ending, OutputFile, Report, RunState, Trigger, Verdict};
+use belfry_core::schedule::Pause;
 use belfry_core::{Run, Schedule, ScheduleId, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
@@ -23,6 +25,7 @@ pub(super) struct ScheduleView {
     pub(super) compiled: Option<CompiledTiming>,
     pub(super) due: usize,
     pub(super) running: usize,
+    pub(super) owed: Option<Owed>,
     /// The states of the newest runs, as [`recent`] gives them.
     pub(super) recent: String,
 }
@@ -37,7 +40,9 @@ impl ScheduleView {
     pub(super) fn assuming(state: &State, timings: &Timings, schedule: Schedule, assumed: &Assumed) -> Self {
         let (due, running) = state.active_counts(schedule.id);
         let compiled = compiled_assuming(state, timings, &schedule, assumed);
-        Self { schedule, compiled, due, running, recent: String::new() }
+        let has_account = schedule.coverage().is_some() && state.schedule(schedule.id).is_some();
+        let owed = has_account.then(|| state.periods(schedule.id).debts().all).flatten();
+        Self { schedule, compiled, due, running, owed, recent: String::new() }
     }
 }
 
@@ -111,13 +116,7 @@ pub(super) fn schedule(view: &ScheduleView, now: UnixMillis, next_times: usize) 
         etag: schedule.revision.to_string(),
         generation: schedule.generation.0,
         state: schedule_state(schedule).into(),
-        pause: schedule.pause.as_ref().map(|pause| pb::Pause {
-            reason: pause.reason.clone(),
-            actor: pause.actor.clone(),
-            pause_time: Some(timestamp(pause.paused_at)),
-            until: pause.until.map(timestamp),
-            skipped_count: pause.skipped,
-        }),
+        pause: schedule.pause.as_deref().map(pause),
         create_time: Some(timestamp(schedule.created_at)),
         update_time: Some(timestamp(schedule.updated_at)),
         status: Some(status),
@@ -132,6 +131,16 @@ pub(super) fn with_words(mut schedule: pb::Schedule, is_wanted: bool) -> pb::Sch
     schedule
 }
 
+fn pause(pause: &Pause) -> pb::Pause {
+    pb::Pause {
+        reason: pause.reason.clone(),
+        actor: pause.actor.clone(),
+        pause_time: Some(timestamp(pause.paused_at)),
+        until: pause.until.map(timestamp),
+        skipped_count: pause.skipped,
+    }
+}
+
 pub(super) fn schedule_state(schedule: &Schedule) -> pb::schedule::State {
     if schedule.pause.is_some() {
         pb::schedule::State::Paused
@@ -143,7 +152,7 @@ pub(super) fn schedule_state(schedule: &Schedule) -> pb::schedule::State {
 }
 
 fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::ScheduleStatus {
-    let ScheduleView { schedule, compiled, due, running, recent } = view;
+    let ScheduleView { schedule, compiled, due, running, owed, recent } = view;
     let counters = &schedule.counters;
     // A timing that this build cannot read has no further times to show, and neither has a fixed delay. A
     // paused schedule shows its next times, too: they become SKIPPED rows unless it is resumed before.
@@ -173,6 +182,14 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         begun_count: counters.begun,
         freeze: freeze.and_then(|(timing, next)| Freeze::around(timing, next)).map(Freeze::encoded),
         recent: recent.clone(),
+        owed_count: owed.map_or(0, |owed| owed.count),
+        oldest_owed_time: owed.map(|owed| timestamp(owed.oldest.end)),
+        holds: schedule
+            .pause
+            .iter()
+            .flat_map(|held| held.holds_at(now))
+            .map(|hold| pause(&hold.into()))
+            .collect(),
         words: None,
     }
 }
@@ -233,6 +250,7 @@ pub(super) fn run(view: RunView, output: Output) -> pb::Run {
             }
         },
         progress: String::new(),
+        period: None,
         executor_name: lease.map_or_else(String::new, |lease| lease.executor_name.to_string()),
         output_note: String::new(),
         output_dropped: report.output_dropped,

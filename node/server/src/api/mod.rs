@@ -17,6 +17,7 @@ mod audit;
 mod batch;
 mod body;
 mod cluster;
+mod coverage;
 mod creation;
 mod deletions;
 mod edge;

@@ -1,16 +1,21 @@
-//! Repeats a run: for the same instant, with the same target.
+//! Runs a window again: that of a named run, or an owed period.
 
-use arcstr::ArcStr;
 use belfry_core::account::Right;
-use belfry_core::{Action, UnixMillis};
+use belfry_core::command::RequestKey;
+use belfry_core::run::Verdict;
+use belfry_core::state::Repeats;
+use belfry_core::{Action, Rejection, Schedule};
+use belfry_diagnosis::periods;
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 
-use super::Api;
 use super::encode::{self, Output, RunView};
 use super::propose::request_key;
-use crate::access::Caller;
+use super::{Api, Freshness};
+use crate::access::{Caller, Permit};
+use crate::codec::normal::instant;
 use crate::errors::ApiError;
+use crate::names;
 
 /// The feature level from which on runs can be repeated.
 const LEVEL: u32 = 6;
@@ -32,25 +37,72 @@ impl Api {
         if level < LEVEL {
             return Err(ApiError::FeatureLevel { what: "the repetition of a run", level, needed: LEVEL });
         }
-        let (actor, reason) = (caller.signed(actor).into(), reason.as_str().into());
+        let asked = self.verdict(caller, actor, reason);
+        let (planned, period) = self.0.replica.read(|state| {
+            let period = state.run(run).and_then(|run| periods::of_run(state, run));
+            (state.repeats_of(run, request.unless_served, &asked), period)
+        });
+        // Below level 7 only this node can refuse what is served.
+        let unless_served = request.unless_served && self.0.replica.read(belfry_core::State::knows_level_7);
+        let action = Action::RepeatRun { run, actor: asked.actor, reason: asked.reason, unless_served };
+        let action = (!request.validate_only).then_some((request_key, action));
+        let repeat = self.run_again(&permit, view.into_schedule(), planned, action).await?;
+        Ok(pb::Run { period, ..repeat })
+    }
+
+    pub(super) async fn make_up_period(
+        &self,
+        caller: &Caller,
+        mut request: pb::MakeUpRequest,
+    ) -> Result<pb::Run, ApiError> {
+        let mut found = Violations::default();
+        let request_key = request_key(&mut request, caller, &mut found);
+        self.check_words("", &request.reason, &request.actor, &mut found);
+        let nominal_at = request.nominal_time.as_ref().and_then(instant).ok_or("is required, as a time");
+        let nominal_at = found.take("nominal_time", nominal_at);
+        let key = found.take("name", names::parse_schedule(&request.name, self.name_max()));
+        let (key, nominal_at) = found.or(key.zip(nominal_at))?;
+        let permit = caller.may(Right::Run, &key.namespace)?;
+        self.barrier(&permit, Freshness::Linearizable).await?;
+        self.needs_accounts("making up for a period")?;
+        let asked = self.verdict(caller, &request.actor, &request.reason);
+        let (planned, schedule) = self.0.replica.read(|state| {
+            // A repeated request may find its schedule deleted by the run that it made.
+            let schedule = state.schedule_named(&key).or_else(|| state.deleted_named(&key).next());
+            (state.make_up_of(&key, nominal_at, &asked), schedule.cloned())
+        });
+        let schedule = schedule.ok_or_else(|| Rejection::ScheduleNotFound { key: key.clone() })?;
+        let action = Action::MakeUp { key, nominal_at, actor: asked.actor, reason: asked.reason };
+        self.run_again(&permit, schedule, planned, (!request.validate_only).then_some((request_key, action)))
+            .await
+    }
+
+    fn verdict(&self, caller: &Caller, actor: &str, reason: &str) -> Verdict {
+        Verdict { actor: caller.signed(actor).into(), reason: reason.into(), at: self.0.clock.now() }
+    }
+
+    /// Proposes the action that makes the planned rows. Without an action it shows the last of them.
+    async fn run_again(
+        &self,
+        permit: &Permit,
+        schedule: Schedule,
+        planned: Result<Repeats, Rejection>,
+        action: Option<(Option<RequestKey>, Action)>,
+    ) -> Result<pb::Run, ApiError> {
         // The former definition may have a pool that the namespace may not use any more.
-        self.0.replica.read(|state| {
-            let Ok((repeat, definition)) = state.repeat_of(run, ArcStr::new(), ArcStr::new(), UnixMillis(0))
-            else {
-                return Ok(());
-            };
-            let present = state.schedule(repeat.schedule).map(|schedule| &schedule.definition.pool);
-            match present == Some(&definition.pool) {
-                true => Ok(()),
-                false => permit.may_use(state, &key.namespace, &definition.pool),
-            }
-        })?;
-        if request.validate_only {
-            let now = self.0.clock.now();
-            let repeat = self.0.replica.read(|state| state.repeat_of(run, actor, reason, now));
-            return Ok(encode::run(RunView::preview(repeat?.0, view.into_schedule()), Output::LeftOut));
+        if let Ok(Repeats { definition, .. }) = &planned
+            && definition.pool != schedule.definition.pool
+        {
+            self.0.replica.read(|state| permit.may_use(state, &schedule.key.namespace, &definition.pool))?;
         }
-        let repeat = self.decide(&permit, request_key, Action::RepeatRun { run, actor, reason }).await?;
+        let Some((request_key, action)) = action else {
+            return Ok(encode::run(RunView::preview(planned?.last, schedule), Output::LeftOut));
+        };
+        if let Err(refusal) = planned {
+            // Only a repeated request goes on: it gets the run of its first answer.
+            self.answered(permit, &schedule.key, request_key.clone(), refusal.into()).await?;
+        }
+        let repeat = self.decide(permit, request_key, action).await?;
         // A repeated request is counted again. That is rare, and the ledger is exact.
         self.0.metrics.count_rows_created("manual", 1);
         Ok(repeat)

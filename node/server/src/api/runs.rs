@@ -6,6 +6,7 @@ use belfry_core::account::Right;
 use belfry_core::command::RequestKey;
 use belfry_core::run::{Ending, Resolution, RunState};
 use belfry_core::{Action, Outcome, Rejection, Run, RunId, ScheduleKey, State};
+use belfry_diagnosis::periods;
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::run_service_server::RunService;
 use belfry_schedule::Violations;
@@ -172,7 +173,8 @@ impl Api {
             RunState::Due { .. } | RunState::Ended { .. } => None,
         };
         let progress = running.and_then(|(run, token)| self.0.leader.progress(run, token));
-        Ok(pb::Run { progress: progress.unwrap_or_default(), ..encode::run(view, Output::Included) })
+        let period = self.0.replica.read(|state| periods::of_run(state, state.run(view.run.id)?));
+        Ok(pb::Run { progress: progress.unwrap_or_default(), period, ..encode::run(view, Output::Included) })
     }
 
     async fn cancel(&self, caller: &Caller, mut request: pb::CancelRunRequest) -> Result<pb::Run, ApiError> {

@@ -81,6 +81,35 @@ impl ScheduleService for Api {
         Ok(Response::new(run))
     }
 
+    async fn get_coverage(&self, request: Request<pb::GetCoverageRequest>) -> Answer<pb::Coverage> {
+        let (freshness, caller) = (Freshness::of(&request), Caller::of(&request));
+        Ok(Response::new(self.coverage(&caller, request.into_inner(), freshness).await?))
+    }
+
+    async fn list_owed_periods(
+        &self,
+        request: Request<pb::ListOwedPeriodsRequest>,
+    ) -> Answer<pb::ListOwedPeriodsResponse> {
+        let (freshness, caller) = (Freshness::of(&request), Caller::of(&request));
+        Ok(Response::new(self.owed_periods(&caller, request.into_inner(), freshness).await?))
+    }
+
+    async fn make_up(&self, request: Request<pb::MakeUpRequest>) -> Answer<pb::Run> {
+        let (caller, span) = (Caller::of(&request), CallSpan::of(&request));
+        let span = span.filter(|_| !request.get_ref().validate_only);
+        let run = self.make_up_period(&caller, request.into_inner()).await?;
+        span.iter().for_each(|span| span.link_to_run(&run.name, &run.idempotency_key));
+        Ok(Response::new(run))
+    }
+
+    async fn dismiss_debt(
+        &self,
+        request: Request<pb::DismissDebtRequest>,
+    ) -> Answer<pb::DismissDebtResponse> {
+        let caller = Caller::of(&request);
+        Ok(Response::new(self.dismiss(&caller, request.into_inner()).await?))
+    }
+
     async fn preview_timing(&self, request: Request<pb::PreviewTimingRequest>) -> Answer<pb::TimingPreview> {
         let freshness = Freshness::of(&request);
         let caller = Caller::of(&request);
@@ -216,7 +245,8 @@ impl Api {
         // Only the state machine knows the outcomes, and only a command can ask it. This one cannot succeed:
         // revisions begin with 1.
         let (expected, missed) = (Some(Revision::default()), ResumeMissed::Skip);
-        let action = Action::ResumeSchedule { key: key.clone(), expected, missed, actor: "".into() };
+        let action =
+            Action::ResumeSchedule { key: key.clone(), expected, reason: None, missed, actor: "".into() };
         match self.propose(permit, self.0.clock.now(), request, action).await {
             Err(ApiError::Rejected(
                 Rejection::ScheduleNotFound { .. } | Rejection::RevisionMismatch { .. },

@@ -60,6 +60,11 @@ impl Update {
             | Rejection::RunNotFound { .. }
             | Rejection::NotUnknown { .. }
             | Rejection::NotOver { .. }
+            | Rejection::NotOwed { .. }
+            | Rejection::Owing { .. }
+            | Rejection::TooManyHolds { .. }
+            | Rejection::StillHeld { .. }
+            | Rejection::AlreadyFired { .. }
             | Rejection::ScheduleDeleted { .. }
             | Rejection::DefinitionForgotten { .. }
             | Rejection::TooManyTokens { .. }

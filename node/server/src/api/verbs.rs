@@ -5,9 +5,11 @@ use belfry_core::account::Right;
 use belfry_core::command::{ResumeMissed, TriggerOverlap};
 use belfry_core::definition::MisfirePolicy;
 use belfry_core::run::Trigger;
-use belfry_core::schedule::Pause;
+use belfry_core::schedule::{Hold, Pause};
 use belfry_core::state::MANUAL_WAITING_MAX;
-use belfry_core::{Action, Outcome, Rejection, Revision, Run, RunId, Schedule, ScheduleKey, UnixMillis};
+use belfry_core::{
+    Action, Outcome, Rejection, Revision, Run, RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis,
+};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 use belfry_schedule::defaults::FIRE_ALL;
@@ -48,12 +50,11 @@ impl Api {
             Err(violations) => return Err(violations.into()),
         }
         if request.validate_only {
-            return self
-                .validated(&permit, &key, expected, |schedule, now| {
-                    let paused_at = schedule.pause.as_ref().map_or(now, |pause| pause.paused_at);
-                    schedule.pause = Some(Box::new(Pause { paused_at, ..pause }));
-                })
-                .await;
+            let (reason, actor) = (pause.reason, caller.signed(&pause.actor));
+            let with = |state: &State, id, since| {
+                state.pause_with(id, Hold { reason, actor, since, until: pause.until }).map(Some)
+            };
+            return self.validated(&permit, &key, expected, with).await;
         }
         let action = || {
             let Pause { reason, actor, until, .. } = pause.clone();
@@ -72,6 +73,7 @@ impl Api {
         let mut found = Violations::default();
         let request_key = request_key(&mut request, caller, &mut found);
         let expected = revision("etag", &request.etag, &mut found);
+        found.limit("reason", request.reason.len(), self.0.limits.description_bytes_max, "bytes");
         found.limit("actor", request.actor.len(), self.name_max(), "bytes");
         let key = found.take("name", names::parse_schedule(&request.name, self.name_max()));
         let key = found.or(key)?;
@@ -82,11 +84,23 @@ impl Api {
             Missed::Coalesce => ResumeMissed::Coalesce,
             Missed::FireAll => self.fire_all_of_pause(&key)?,
         };
+        let reason = Some(request.reason).filter(|reason| !reason.is_empty());
+        if reason.is_some() {
+            self.barrier(&permit, Freshness::Linearizable).await?;
+            self.needs_accounts("a resume by reason")?;
+        }
         if request.validate_only {
-            return self.validated(&permit, &key, expected, |schedule, _| schedule.pause = None).await;
+            let without = |state: &State, id, now| state.pause_without(id, reason.as_deref(), missed, now);
+            return self.validated(&permit, &key, expected, without).await;
         }
         let actor: ArcStr = caller.signed(&request.actor).into();
-        let action = || Action::ResumeSchedule { key: key.clone(), expected, missed, actor: actor.clone() };
+        let action = || Action::ResumeSchedule {
+            key: key.clone(),
+            expected,
+            reason: reason.clone(),
+            missed,
+            actor: actor.clone(),
+        };
         let outcome = self.propose_patiently(&permit, request_key, action).await?;
         self.encode_outcome(outcome, NEXT_TIMES)
     }
@@ -153,6 +167,9 @@ impl Api {
             MisfirePolicy::FireAll { window, count_max } => (window, count_max),
             MisfirePolicy::Coalesce | MisfirePolicy::Skip { .. } => FIRE_ALL,
         };
+        if self.0.replica.read(State::knows_level_7) {
+            return Ok(ResumeMissed::FireAll { from_at: now.minus(window), expected: count_max.into() });
+        }
         let earliest = paused_at.max(now.minus(window));
         let compiled = self.0.timings.compile(&definition.timing, &calendars?)?;
         let newest: Vec<_> = compiled.between_rev(earliest.0, now.0).take(count_max as usize).collect();
@@ -179,22 +196,27 @@ impl Api {
             }
         });
         let (reason, actor) = (pause.reason.clone(), pause.actor.clone());
-        Pause { reason, actor, paused_at: UnixMillis::default(), until, skipped: 0 }
+        Pause { reason, actor, until, ..Pause::default() }
     }
 
-    /// Returns a schedule as `change` would leave it, without changing it.
+    /// Returns a schedule with another pause, without changing it.
     async fn validated(
         &self,
         permit: &Permit,
         key: &ScheduleKey,
         expected: Option<Revision>,
-        change: impl FnOnce(&mut Schedule, UnixMillis) + Send,
+        pause: impl FnOnce(&State, ScheduleId, UnixMillis) -> Result<Option<Pause>, Rejection> + Send,
     ) -> Result<pb::Schedule, ApiError> {
         self.barrier(permit, Freshness::Linearizable).await?;
         let mut view = self.view(key)?;
         check_revision(&view.schedule, expected)?;
         let now = self.0.clock.now();
-        change(&mut view.schedule, now);
+        let not_found = || Rejection::ScheduleNotFound { key: key.clone() };
+        let pause = self
+            .0
+            .replica
+            .read(|state| pause(state, state.schedule_named(key).ok_or_else(not_found)?.id, now));
+        view.schedule.pause = pause?.map(Box::new);
         Ok(encode::schedule(&view, now, NEXT_TIMES))
     }
 }

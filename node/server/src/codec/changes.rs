@@ -23,6 +23,8 @@ pub(super) fn encode_change(
         revision: change.revision.0,
         request_id: change.request.as_ref().map_or_else(String::new, ToString::to_string),
         note: Some(encode_note(&change.note)),
+        actor: change.actor.to_string(),
+        reason: change.reason.to_string(),
         former_generation: former.map_or(0, |former| former.generation.0),
         former_definition,
         former_declared,
@@ -91,6 +93,8 @@ pub(super) struct StoredChange<'a> {
     former_definition: &'a [u8],
     former_declared: &'a [u8],
     former_schedule: u64,
+    actor: &'a str,
+    reason: &'a str,
 }
 
 impl<'a> StoredChange<'a> {
@@ -107,6 +111,8 @@ impl<'a> StoredChange<'a> {
                 7 => read.former_definition = field.bytes()?,
                 8 => read.former_declared = field.bytes()?,
                 9 => read.former_schedule = field.unsigned()?,
+                10 => read.actor = field.text()?,
+                11 => read.reason = field.text()?,
                 _ => {}
             }
         }
@@ -132,6 +138,8 @@ impl<'a> StoredChange<'a> {
             revision: Revision(self.revision),
             request: (!self.request_id.is_empty()).then(|| self.request_id.into()),
             note: notes.decode(required(self.note, "Change", "note")?),
+            actor: self.actor.into(),
+            reason: self.reason.into(),
             former,
         };
         Ok((self.sequence, change))

@@ -4,6 +4,7 @@ use belfry_core::backfill::{BackfillRequest, BackfillVerb, LastInstants};
 use belfry_core::command::{
     Action, Command, LeaseLoss, Prune, RequestKey, ResumeMissed, Retime, Retimed, Rezoned, TriggerOverlap,
 };
+use belfry_core::coverage::Window;
 use belfry_core::object::ObjectName;
 use belfry_core::run::{Reason, Resolution};
 use belfry_core::zones::LastPart;
@@ -104,7 +105,8 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
                 calendars_revision: calendars.0,
             })
         }
-        Action::DeleteSchedule { key, expected } => Wire::DeleteSchedule(pb::DeleteSchedule {
+        Action::DeleteSchedule { key, expected, dismiss } => Wire::DeleteSchedule(pb::DeleteSchedule {
+            dismiss: *dismiss,
             key: encode_key(key),
             expected_revision: expected.map(|revision| revision.0),
         }),
@@ -117,7 +119,7 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
                 until_unix_ms: until.map(|until| until.0),
             })
         }
-        Action::ResumeSchedule { key, expected, missed, actor } => {
+        Action::ResumeSchedule { key, expected, reason, missed, actor } => {
             let (missed, from_at, instants) = match missed {
                 // The default is 0, so that entries of feature level 1 keep their bytes.
                 ResumeMissed::Skip => (0, UnixMillis::default(), 0),
@@ -131,6 +133,7 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
                 actor: actor.to_string(),
                 from_unix_ms: from_at.0,
                 expected: instants,
+                reason: reason.clone(),
             })
         }
         Action::EndPauses(schedules) => {
@@ -156,7 +159,21 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
             actor: actor.to_string(),
             reason: reason.to_string(),
         }),
-        Action::RepeatRun { run, actor, reason } => Wire::RepeatRun(pb::RepeatRun {
+        Action::MakeUp { key, nominal_at, actor, reason } => Wire::MakeUp(pb::MakeUp {
+            key: encode_key(key),
+            nominal_unix_ms: nominal_at.0,
+            actor: actor.to_string(),
+            reason: reason.to_string(),
+        }),
+        Action::DismissDebt { key, within, actor, reason } => Wire::DismissDebt(pb::DismissDebt {
+            key: encode_key(key),
+            after_unix_ms: within.start.0,
+            until_unix_ms: within.end.0,
+            actor: actor.to_string(),
+            reason: reason.to_string(),
+        }),
+        Action::RepeatRun { run, actor, reason, unless_served } => Wire::RepeatRun(pb::RepeatRun {
+            unless_served: *unless_served,
             run: run.0,
             actor: actor.to_string(),
             reason: reason.to_string(),
@@ -198,6 +215,7 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
             from_unix_ms: request.from_at.0,
             until_unix_ms: request.until_at.0,
             mode: request.mode as u32,
+            scope: objects::encode_scope(request.scope),
             expected: request.expected,
             actor: request.actor.to_string(),
             reason: request.reason.to_string(),
@@ -274,6 +292,7 @@ fn decode_action(action: Wire, definitions: &mut DefinitionDecoder) -> Result<Ac
         Wire::DeleteSchedule(delete) => Action::DeleteSchedule {
             key: decode_key(delete.key)?,
             expected: delete.expected_revision.map(Revision),
+            dismiss: delete.dismiss,
         },
         Wire::PauseSchedule(pause) => Action::PauseSchedule {
             key: decode_key(pause.key)?,
@@ -285,6 +304,7 @@ fn decode_action(action: Wire, definitions: &mut DefinitionDecoder) -> Result<Ac
         Wire::ResumeSchedule(resume) => Action::ResumeSchedule {
             key: decode_key(resume.key)?,
             expected: resume.expected_revision.map(Revision),
+            reason: resume.reason,
             missed: match resume.missed {
                 0 | 1 => ResumeMissed::Skip,
                 2 => ResumeMissed::Coalesce,
@@ -327,6 +347,19 @@ fn decode_action(action: Wire, definitions: &mut DefinitionDecoder) -> Result<Ac
             run: RunId(repeat.run),
             actor: repeat.actor.into(),
             reason: repeat.reason.into(),
+            unless_served: repeat.unless_served,
+        },
+        Wire::MakeUp(make_up) => Action::MakeUp {
+            key: decode_key(make_up.key)?,
+            nominal_at: UnixMillis(make_up.nominal_unix_ms),
+            actor: make_up.actor.into(),
+            reason: make_up.reason.into(),
+        },
+        Wire::DismissDebt(dismiss) => Action::DismissDebt {
+            key: decode_key(dismiss.key)?,
+            within: Window::new(UnixMillis(dismiss.after_unix_ms), UnixMillis(dismiss.until_unix_ms)),
+            actor: dismiss.actor.into(),
+            reason: dismiss.reason.into(),
         },
         Wire::PutObject(put) => Action::PutObject {
             declared: objects::decode_declared(required(put.object, "PutObject", "object")?)?,
@@ -364,6 +397,7 @@ fn decode_action(action: Wire, definitions: &mut DefinitionDecoder) -> Result<Ac
                 from_at: UnixMillis(create.from_unix_ms),
                 until_at: UnixMillis(create.until_unix_ms),
                 mode: objects::decode_mode(create.mode)?,
+                scope: objects::decode_scope(create.scope),
                 expected: create.expected,
                 actor: create.actor.into(),
                 reason: create.reason.into(),

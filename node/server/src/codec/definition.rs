@@ -8,8 +8,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use belfry_core::definition::{
-    CompletionAction, Declaration, Definition, History, Liveness, MisfirePolicy, OverlapPolicy, Policies,
-    Priority, Retry, Target, Timing, UnknownOutcomePolicy, WindowPolicy,
+    CompletionAction, Declaration, Definition, History, Liveness, MisfirePolicy, OverlapPolicy, Owes,
+    Policies, Priority, Retry, Target, Timing, UnknownOutcomePolicy, WindowPolicy,
 };
 use belfry_proto::v1 as pb;
 use belfry_schedule::{COMMAND, CONTAINER, HTTP, handler_with_secrets, span};
@@ -26,6 +26,9 @@ pub const DECLARED_FROM: u32 = 6;
 
 /// The feature level from which on all members read rules in the dialect of Quartz.
 const QUARTZ_FROM: u32 = 7;
+
+/// The feature level from which on all members know which debts need a person.
+const OWES_FROM: u32 = 7;
 
 /// Limit on the bytes of cached definitions: some thousands of small ones, or a few large ones.
 const REMEMBERED_BYTES_MAX: usize = 256 << 10;
@@ -50,6 +53,9 @@ pub fn define(schedule: pb::Schedule, level: u32) -> Result<Arc<Definition>, Too
         schedule.timing.iter().flat_map(|timing| timing.include.iter().chain(&timing.exclude));
     if level < QUARTZ_FROM && all_rules.any(|rule| matches!(rule.rule, Some(pb::rule::Rule::Quartz(_)))) {
         return Err(TooNew { what: "a quartz rule", needed: QUARTZ_FROM });
+    }
+    if level < OWES_FROM && schedule.liveness.is_some_and(|liveness| liveness.owes() == pb::Owes::Each) {
+        return Err(TooNew { what: "liveness.owes", needed: OWES_FROM });
     }
     let former = if level >= DECLARED_FROM {
         None
@@ -87,6 +93,11 @@ thread_local! {
 /// Reads a declaration.
 pub(super) fn read(declaration: Declaration) -> Result<Definition, CodecError> {
     rules(pb::Schedule::decode(declaration.bytes.clone())?, declaration)
+}
+
+/// Reads the declaration of a timing.
+pub(super) fn read_timing(declared: Bytes) -> Result<Timing, CodecError> {
+    Ok(timing_of(pb::Timing::decode(declared.clone())?, declared))
 }
 
 /// The schedule as it was declared: without the fields that a cluster fills in.
@@ -139,6 +150,10 @@ fn rules(schedule: pb::Schedule, declaration: Declaration) -> Result<Definition,
             success_within: liveness.success_within.map(span),
             disabled: liveness.disabled,
             warn_after: liveness.warn_after.map(span),
+            owes: match known("owes", liveness.owes)? {
+                pb::Owes::Unspecified | pb::Owes::Latest => Owes::Latest,
+                pb::Owes::Each => Owes::Each,
+            },
         },
         labels: schedule.labels,
         ..Definition::new(declaration, timing, target)

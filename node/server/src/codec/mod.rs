@@ -9,6 +9,7 @@ mod changes;
 mod command;
 #[cfg(test)]
 mod compat;
+mod coverage;
 pub mod definition;
 mod fields;
 mod level_5;
@@ -204,7 +205,7 @@ mod tests {
     }
 
     fn resume(key: ScheduleKey, missed: ResumeMissed) -> Action {
-        Action::ResumeSchedule { key, expected: None, missed, actor: "ops".into() }
+        Action::ResumeSchedule { reason: None, key, expected: None, missed, actor: "ops".into() }
     }
 
     /// One command of every kind of feature level 2, and rows in every state.
@@ -259,6 +260,7 @@ mod tests {
             next_fire_at: Some(UnixMillis(203_600)),
         };
         let request = BackfillRequest {
+            scope: Default::default(),
             from_at: UnixMillis(11_000),
             until_at: UnixMillis(29_000),
             mode: BackfillMode::Reprocess,
@@ -326,7 +328,15 @@ mod tests {
             (89_000, put(token())),
             (89_000, Action::DeleteObject { name: account().name(), expected: None }),
             (90_000, Action::RaiseFeatureLevel(6)),
-            (91_000, Action::RepeatRun { run: RunId(1), actor: "ops".into(), reason: "why".into() }),
+            (
+                91_000,
+                Action::RepeatRun {
+                    unless_served: false,
+                    run: RunId(1),
+                    actor: "ops".into(),
+                    reason: "why".into(),
+                },
+            ),
         ]
     }
 
@@ -339,6 +349,7 @@ mod tests {
             paused_at: UnixMillis(0),
             until: None,
             skipped: 0,
+            several: Vec::new(),
         };
         let begin = |run, executor: &str| {
             Action::Begin(vec![BeginGroup {
@@ -403,7 +414,14 @@ mod tests {
             ),
             (35_000, resume(key(), ResumeMissed::Skip)),
             (200_000, Action::ExpireStarts(vec![RunId(6)])),
-            (200_000, Action::DeleteSchedule { key: ScheduleKey::new("default", "c"), expected: None }),
+            (
+                200_000,
+                Action::DeleteSchedule {
+                    dismiss: false,
+                    key: ScheduleKey::new("default", "c"),
+                    expected: None,
+                },
+            ),
             (200_000, Action::RaiseFeatureLevel(1)),
             (
                 200_000,
@@ -526,6 +544,7 @@ mod tests {
             description: String::new(),
         });
         let request = BackfillRequest {
+            scope: Default::default(),
             from_at: UnixMillis(5_000),
             until_at: UnixMillis(11_000),
             mode: BackfillMode::Reprocess,
@@ -551,7 +570,7 @@ mod tests {
                     last: LastInstants::Yes,
                 },
             ),
-            (15_000, Action::DeleteSchedule { key, expected: None }),
+            (15_000, Action::DeleteSchedule { dismiss: false, key, expected: None }),
         ];
         let note = Note {
             caller: "anna".into(),

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use arcstr::ArcStr;
 use belfry_core::account::{Account, Login, Right, Token};
-use belfry_core::backfill::{Backfill, BackfillCounts, BackfillMode, BackfillState};
+use belfry_core::backfill::{Backfill, BackfillCounts, BackfillMode, BackfillScope, BackfillState};
 use belfry_core::object::{Calendar, Closed, Declared, Namespace, Object, ObjectKind, Pool, Rate};
 use belfry_core::{BackfillId, ObjectId, Revision, ScheduleId, ScheduleKey, UnixMillis};
 use belfry_proto::internal as pb;
 use pb::object::Object as Wire;
 
 use super::records::{decode_reason, decode_verdict, encode_verdict};
-use super::{CodecError, required};
+use super::{CodecError, definition, required};
 
 pub(super) fn encode(object: &Object) -> pb::Object {
     pb::Object {
@@ -235,6 +235,8 @@ fn encode_backfill(backfill: &Backfill) -> pb::Backfill {
         from_unix_ms: backfill.from_at.0,
         until_unix_ms: backfill.until_at.0,
         mode: backfill.mode as u32,
+        scope: encode_scope(backfill.scope),
+        timing: backfill.timing.as_ref().map(|timing| timing.declared.clone()),
         created: Some(encode_verdict(&backfill.created)),
         expected: backfill.expected,
         cursor_unix_ms: backfill.cursor.0,
@@ -258,6 +260,8 @@ fn decode_backfill(id: BackfillId, backfill: pb::Backfill) -> Result<Backfill, C
         from_at: UnixMillis(backfill.from_unix_ms),
         until_at: UnixMillis(backfill.until_unix_ms),
         mode: decode_mode(backfill.mode)?,
+        scope: decode_scope(backfill.scope),
+        timing: backfill.timing.map(definition::read_timing).transpose()?,
         created: decode_verdict(required(backfill.created, "Backfill", "created")?),
         expected: backfill.expected,
         cursor: UnixMillis(backfill.cursor_unix_ms),
@@ -276,6 +280,17 @@ fn decode_backfill(id: BackfillId, backfill: pb::Backfill) -> Result<Backfill, C
             not_started: backfill.not_started_count,
         },
     })
+}
+
+/// Encodes a scope. The default has no bytes, as at lower feature levels.
+pub(super) fn encode_scope(scope: BackfillScope) -> Option<pb::BackfillScope> {
+    let BackfillScope { failed, partial, owed_only } = scope;
+    (scope != BackfillScope::default()).then_some(pb::BackfillScope { failed, partial, owed_only })
+}
+
+pub(super) fn decode_scope(scope: Option<pb::BackfillScope>) -> BackfillScope {
+    let pb::BackfillScope { failed, partial, owed_only } = scope.unwrap_or_default();
+    BackfillScope { failed, partial, owed_only }
 }
 
 pub(super) fn decode_mode(mode: u32) -> Result<BackfillMode, CodecError> {

@@ -8,7 +8,7 @@ use belfry_core::run::{
     Cancellation, Ending, Lease, OutputFile, Reason, Repeated, Report, Retrying, Run, RunState, Series,
     Trigger, Verdict,
 };
-use belfry_core::schedule::{Counters, LastRun, Pause, Rare, Schedule};
+use belfry_core::schedule::{Counters, Hold, LastRun, Pause, Rare, Schedule};
 use belfry_core::state::{BlockKind, Record, Restore, Totals};
 use belfry_core::zones::{ZoneChange, ZoneData, ZoneMove};
 use belfry_core::{
@@ -23,7 +23,7 @@ use prost::Message as _;
 use super::changes::{NoteDecoder, StoredChange, encode_change};
 use super::definition::{DefinitionDecoder, DefinitionEncoder, Stored};
 use super::fields::Fields;
-use super::{CodecError, objects, required};
+use super::{CodecError, coverage, objects, required};
 
 /// The most bytes that one byte of a compressed block can stand for: LZ4 block format, "matchlength".
 const LZ4_RATIO_MAX: usize = 255;
@@ -193,6 +193,7 @@ impl BlockDecoder {
         let created_at = UnixMillis(schedule.created_unix_ms);
         let rare = Rare {
             retired,
+            coverage: schedule.coverage.map(coverage::decode).transpose()?,
             pruned_until: schedule.pruned_until_unix_ms.map(UnixMillis),
             deleted_at: schedule.deleted_unix_ms.map(UnixMillis),
             covered_until: schedule.covered_until_unix_ms.map(UnixMillis),
@@ -202,6 +203,7 @@ impl BlockDecoder {
         decoded.revision = Revision(schedule.revision);
         decoded.next_fire_at = schedule.next_fire_unix_ms.map(UnixMillis);
         decoded.watermark = UnixMillis(schedule.watermark_unix_ms);
+        decoded.handed_until = UnixMillis(schedule.watermark_unix_ms.wrapping_add(schedule.handed_after_ms));
         decoded.catching_up = schedule.catching_up;
         decoded.pause = schedule.pause.map(decode_pause).map(Box::new);
         decoded.updated_at = UnixMillis(schedule.updated_unix_ms);
@@ -335,6 +337,8 @@ fn encode_schedule(schedule: &Schedule, definitions: &mut DefinitionEncoder) -> 
         timed_with_revision: schedule.timed_with.0,
         pruned_until_unix_ms: rare.pruned_until.map(|at| at.0),
         covered_until_unix_ms: rare.covered_until.map(|at| at.0),
+        handed_after_ms: schedule.handed_until.0.wrapping_sub(schedule.watermark.0),
+        coverage: schedule.coverage().map(coverage::encode),
     }
 }
 
@@ -361,6 +365,8 @@ struct StoredSchedule<'a> {
     timed_with_revision: u64,
     pruned_until_unix_ms: Option<i64>,
     covered_until_unix_ms: Option<i64>,
+    handed_after_ms: i64,
+    coverage: Option<pb::Coverage>,
 }
 
 impl<'a> StoredSchedule<'a> {
@@ -389,6 +395,8 @@ impl<'a> StoredSchedule<'a> {
                 19 => read.covered_until_unix_ms = Some(field.signed()?),
                 20 => read.declared = field.bytes()?,
                 21 => read.retired.push(read_retired(field.bytes()?, Stored::Declared)?),
+                22 => read.handed_after_ms = field.signed()?,
+                23 => read.coverage = Some(field.message()?),
                 _ => {}
             }
         }
@@ -420,16 +428,24 @@ pub(super) fn encode_pause(pause: &Pause) -> pb::Pause {
         paused_unix_ms: pause.paused_at.0,
         until_unix_ms: pause.until.map(|until| until.0),
         skipped: pause.skipped,
+        holds: pause.several.iter().map(|hold| encode_pause(&hold.clone().into())).collect(),
     }
 }
 
 pub(super) fn decode_pause(pause: pb::Pause) -> Pause {
+    let hold = |hold: pb::Pause| Hold {
+        reason: hold.reason,
+        actor: hold.actor,
+        since: UnixMillis(hold.paused_unix_ms),
+        until: hold.until_unix_ms.map(UnixMillis),
+    };
     Pause {
         reason: pause.reason,
         actor: pause.actor,
         paused_at: UnixMillis(pause.paused_unix_ms),
         until: pause.until_unix_ms.map(UnixMillis),
         skipped: pause.skipped,
+        several: pause.holds.into_iter().map(hold).collect(),
     }
 }
 

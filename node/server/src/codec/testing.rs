@@ -95,7 +95,7 @@ pub(crate) fn full_schedule() -> pb::Schedule {
             start_grace: second(6),
             success_within: second(7),
             disabled: true,
-            warn_after: None,
+            ..Default::default()
         }),
         ..plain
     }

@@ -414,9 +414,7 @@ fn rejection_row(rejection: &Rejection) -> Row {
             .with("name", names::schedule_name(key))
             .with("waiting", waiting)
             .retry(RETRY_LIMIT),
-        Rejection::Busy { key } => {
-            Row::new(Code::FailedPrecondition, "SCHEDULE_BUSY").with("name", names::schedule_name(key))
-        }
+        Rejection::Busy { key } => schedule_row("SCHEDULE_BUSY", key),
         Rejection::RunNotFound { run } => Row::new(Code::NotFound, "RUN_NOT_FOUND").with("run", run),
         Rejection::NotUnknown { state } => {
             Row::new(Code::FailedPrecondition, "RUN_NOT_UNKNOWN").with("state", state)
@@ -424,9 +422,12 @@ fn rejection_row(rejection: &Rejection) -> Row {
         Rejection::NotOver { state } => {
             Row::new(Code::FailedPrecondition, "RUN_NOT_OVER").with("state", state)
         }
-        Rejection::ScheduleDeleted { key } => {
-            Row::new(Code::FailedPrecondition, "SCHEDULE_DELETED").with("name", names::schedule_name(key))
-        }
+        Rejection::NotOwed { key, .. } => schedule_row("NOT_OWED", key),
+        Rejection::Owing { key, count } => schedule_row("OWING", key).with("count", count),
+        Rejection::TooManyHolds { key } => schedule_row("TOO_MANY_HOLDS", key),
+        Rejection::StillHeld { key, .. } => schedule_row("STILL_HELD", key),
+        Rejection::AlreadyFired { key, .. } => schedule_row("ALREADY_FIRED", key),
+        Rejection::ScheduleDeleted { key } => schedule_row("SCHEDULE_DELETED", key),
         Rejection::DefinitionForgotten { key, then, current } => {
             Row::new(Code::FailedPrecondition, "DEFINITION_FORGOTTEN")
                 .with("name", names::schedule_name(key))
@@ -453,15 +454,18 @@ fn rejection_row(rejection: &Rejection) -> Row {
                 .with("name", names::schedule_name(key))
                 .with("backfill", backfill)
         }
-        Rejection::LedgerTooShort { key, .. } => {
-            Row::new(Code::FailedPrecondition, "LEDGER_TOO_SHORT").with("name", names::schedule_name(key))
-        }
+        Rejection::LedgerTooShort { key, .. } => schedule_row("LEDGER_TOO_SHORT", key),
         Rejection::TooManyTokens { account } => {
             Row::new(Code::FailedPrecondition, "TOO_MANY_TOKENS").with("account", account)
         }
         Rejection::TokenTaken => Row::new(Code::AlreadyExists, "TOKEN_TAKEN"),
         Rejection::Malformed { .. } => Row::new(Code::Internal, "MALFORMED_COMMAND"),
     }
+}
+
+/// The row of a request that the state of a schedule does not allow.
+fn schedule_row(reason: &'static str, key: &belfry_core::ScheduleKey) -> Row {
+    Row::new(Code::FailedPrecondition, reason).with("name", names::schedule_name(key))
 }
 
 fn object_row(code: Code, name: &ObjectName, what: &'static str) -> Row {
@@ -619,6 +623,11 @@ mod tests {
             Rejection::NotCaughtUp { key: key.clone() },
             Rejection::TooManyWaiting { key: key.clone(), waiting: 100 },
             Rejection::Busy { key: key.clone() },
+            Rejection::NotOwed { key: key.clone(), state: None },
+            Rejection::Owing { key: key.clone(), count: 2 },
+            Rejection::TooManyHolds { key: key.clone() },
+            Rejection::StillHeld { key: key.clone(), actor: "a".into(), reason: "r".into() },
+            Rejection::AlreadyFired { key: key.clone(), at: belfry_core::UnixMillis(5) },
             Rejection::ObjectNotFound { name: ObjectName::Calendar(key.clone()) },
             Rejection::ObjectRevisionMismatch { name: ObjectName::Pool("p".into()), current: Revision(7) },
             Rejection::ObjectInUse { name: ObjectName::Calendar(key.clone()), by: key.clone() },

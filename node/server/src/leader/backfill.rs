@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use belfry_core::backfill::LastInstants;
 use belfry_core::command::{Action, Command};
-use belfry_core::{BackfillId, Definition, ScheduleKey, State, UnixMillis};
+use belfry_core::definition::Timing;
+use belfry_core::{BackfillId, ScheduleKey, State, UnixMillis};
 
 use super::Shared;
 use crate::names;
@@ -62,7 +63,7 @@ struct Wanting {
     schedule: ScheduleKey,
     cursor: UnixMillis,
     until_at: UnixMillis,
-    definition: Arc<Definition>,
+    timing: Timing,
     calendars: Calendars,
     /// True if every member understands `previous` in [`Action::AdvanceBackfill`].
     has_windows: bool,
@@ -79,14 +80,20 @@ fn collect(state: &State, timings: &Timings, faulty: &mut HashSet<BackfillId>) -
         else {
             continue;
         };
-        let definition = schedule.definition.clone();
-        match timings.calendars(state, &schedule.key.namespace, &definition.timing) {
-            Ok(calendars) => wanting.push(Wanting {
+        let with_calendars = |timing: &Timing| {
+            timings
+                .calendars(state, &schedule.key.namespace, timing)
+                .map(|calendars| (timing.clone(), calendars))
+        };
+        // A calendar of the backfill's own timing may be deleted by now.
+        let own = backfill.timing.as_ref().and_then(|timing| with_calendars(timing).ok());
+        match own.map_or_else(|| with_calendars(&schedule.definition.timing), Ok) {
+            Ok((timing, calendars)) => wanting.push(Wanting {
                 id: backfill.id,
                 schedule: schedule.key.clone(),
                 cursor: backfill.cursor,
                 until_at: backfill.until_at,
-                definition,
+                timing,
                 calendars,
                 has_windows: state.knows_level_6(),
             }),
@@ -107,7 +114,7 @@ fn step(timings: &Timings, wanting: &Wanting) -> Result<Action, TimingFault> {
     let mut instants = Vec::new();
     let mut after = wanting.cursor;
     while instants.len() < INSTANTS_PER_STEP {
-        match timings.next(&wanting.definition.timing, &wanting.calendars, after)? {
+        match timings.next(&wanting.timing, &wanting.calendars, after)? {
             Some(next) if next < wanting.until_at => {
                 instants.push(next);
                 after = next;
@@ -118,11 +125,13 @@ fn step(timings: &Timings, wanting: &Wanting) -> Result<Action, TimingFault> {
     let last = if instants.len() < INSTANTS_PER_STEP { LastInstants::Yes } else { LastInstants::No };
     let previous = match (wanting.has_windows, instants.first()) {
         (true, Some(first)) => {
-            let previous = timings.previous(&wanting.definition.timing, &wanting.calendars, *first)?;
+            let previous = timings.previous(&wanting.timing, &wanting.calendars, *first)?;
             // The very first instant of a timing has none before it: its window starts at the cursor.
             Some(previous.unwrap_or(wanting.cursor))
         }
-        (false, _) | (_, None) => None,
+        // The rest of a window may lie behind the last instant.
+        (true, None) => timings.previous(&wanting.timing, &wanting.calendars, wanting.cursor.next())?,
+        (false, _) => None,
     };
     Ok(Action::AdvanceBackfill { backfill: wanting.id, previous, instants, last })
 }

@@ -174,7 +174,7 @@ impl Backup {
         let applied = log_id(self.position, self.info.node);
         // These members are only information: a restored cluster has members of its own.
         let membership = membership(applied, voters, members)?;
-        let head = Head { applied: Some(applied), membership, digest: self.state.digest() };
+        let head = Head { applied: Some(applied), membership, digest: self.state.stored_digest() };
         snapshot::write_to(&mut out, &head, blocks(&self.state))?;
         out.into_inner().map_err(io::IntoInnerError::into_error)?.sync_all()?;
         put_in_place(temporary, path)
@@ -203,7 +203,7 @@ impl Backup {
         durably(|durable| log.save_vote(vote, durable))?;
         let (voters, member) = ([cluster.node.0].into(), cluster.member.clone());
         let membership = membership(applied, voters, [(cluster.node.0, member)].into())?;
-        let head = Head { applied: Some(applied), membership, digest: self.state.digest() };
+        let head = Head { applied: Some(applied), membership, digest: self.state.stored_digest() };
         checkpoint.replace(head.encode(), &mut blocks(&self.state))?;
         log.close();
         checkpoint.close()

@@ -410,7 +410,8 @@ pub(super) mod tests {
     }
 
     fn edits() -> [Command; 5] {
-        let delete = |name| command(Action::DeleteSchedule { key: key(name), expected: None });
+        let delete =
+            |name| command(Action::DeleteSchedule { dismiss: false, key: key(name), expected: None });
         let Action::CreateSchedule { definition, .. } = create("c").action else {
             unreachable!("this is what it makes")
         };
@@ -537,7 +538,13 @@ pub(super) mod tests {
                 until: None,
             }
         } else {
-            Action::ResumeSchedule { key, expected: None, missed: ResumeMissed::Skip, actor: "test".into() }
+            Action::ResumeSchedule {
+                reason: None,
+                key,
+                expected: None,
+                missed: ResumeMissed::Skip,
+                actor: "test".into(),
+            }
         })
     }
 

@@ -28,6 +28,12 @@ pub(crate) struct CreateArgs {
     /// covers.
     #[arg(long)]
     reprocess: bool,
+    /// Also run the periods whose runs began and failed, with the present target.
+    #[arg(long, conflicts_with = "reprocess")]
+    failed: bool,
+    /// Also run the rest of a window that is partly handed out, such as the one around the creation.
+    #[arg(long, conflicts_with = "reprocess")]
+    partial: bool,
     /// Reason, for the record.
     #[arg(long, value_name = "TEXT")]
     reason: String,
@@ -60,6 +66,8 @@ pub(super) async fn run(context: &Context, args: &CreateArgs) -> Result<(), Fail
             start_time: Some(text::timestamp(from)),
             end_time: Some(text::timestamp(to)),
             mode: mode.into(),
+            include_failed: args.failed,
+            include_partial: args.partial,
             reason: args.reason.clone(),
             actor: args.actor.name(),
             ..Default::default()
@@ -68,6 +76,13 @@ pub(super) async fn run(context: &Context, args: &CreateArgs) -> Result<(), Fail
         validate_only: args.dry_run,
     };
     let mut view = BackfillView::from(client.create_backfill(request).await?);
+    for rest in &view.left_out {
+        let [start, end] =
+            [rest.start_time, rest.end_time].map(|time| Instant(time.as_ref().map_or(0, text::millis)));
+        prose(&format!(
+            "left out: the time from {start} to {end} is only a part of a window; --partial runs it"
+        ));
+    }
     if args.dry_run {
         if !fixed_delay(&schedule) {
             let timing = Timings::read(&client, &namespace_of(&parent)).await?.compile(&schedule)?;

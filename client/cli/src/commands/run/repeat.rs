@@ -1,18 +1,20 @@
 //! `belfry run repeat`: makes runs again, named ones or those of an incident.
 
 use std::collections::BTreeSet;
+use std::io::{self, IsTerminal as _};
 use std::time::{Duration, Instant};
 
 use belfry_sdk::{Client, ClientError, pb};
 use clap::Args;
 
-use super::selection::SelectionArgs;
+use super::selection::{Again, NOT_OWED, SelectionArgs};
 use super::{WaitArgs, show};
 use crate::commands::Context;
-use crate::commands::common::{ActorArgs, CheckArgs, Failures, RequestArgs};
+use crate::commands::common::{ActorArgs, CheckArgs, Failures, RequestArgs, confirm};
 use crate::exit::Failure;
-use crate::output::prose;
+use crate::names;
 use crate::output::view::RunView;
+use crate::output::{prose, warning};
 use crate::text;
 
 /// Time between two words about the progress.
@@ -39,23 +41,62 @@ pub(crate) struct RepeatArgs {
 }
 
 impl RepeatArgs {
-    async fn repeated(&self, client: &Client, name: &str) -> Result<RunView, ClientError> {
-        let request = pb::RepeatRunRequest {
-            name: name.to_owned(),
-            reason: self.reason.clone(),
-            actor: self.actor.name(),
-            request_id: self.request.id(),
-            validate_only: self.check.dry_run,
+    async fn repeated(&self, client: &Client, again: &Again) -> Result<RunView, ClientError> {
+        let (reason, actor) = (self.reason.clone(), self.actor.name());
+        let (request_id, validate_only) = (self.request.id(), self.check.dry_run);
+        let run = match again {
+            Again::Period { schedule, nominal_time } => {
+                let (name, nominal_time) = (schedule.clone(), *nominal_time);
+                client
+                    .make_up(pb::MakeUpRequest {
+                        name,
+                        nominal_time,
+                        reason,
+                        actor,
+                        request_id,
+                        validate_only,
+                    })
+                    .await?
+            }
+            Again::Run { name, unless_served } => {
+                let (name, unless_served) = (name.clone(), *unless_served);
+                let request =
+                    pb::RepeatRunRequest { name, reason, actor, request_id, validate_only, unless_served };
+                client.repeat_run(request).await?
+            }
         };
-        Ok(client.repeat_run(request).await?.into())
+        if let Some(doubt) =
+            doubt_about(&run).filter(|_| matches!(again, Again::Run { unless_served: false, .. }))
+        {
+            warning(&format!("the work of {} may be done twice: {doubt}", names::shown(&again.name())));
+        }
+        Ok(run.into())
     }
+
+    /// Asks at a terminal before it repeats a named run whose work may be done.
+    async fn named(&self, client: &Client, name: String) -> Result<Again, Failure> {
+        if io::stdin().is_terminal() && !self.selection.yes && !self.check.dry_run {
+            let run = client.get_run(pb::GetRunRequest { name: name.clone() }).await;
+            if let Some(doubt) = run.ok().as_ref().and_then(doubt_about) {
+                confirm(&format!("the period of {}: {doubt}. Run it again?", names::shown(&name)))?;
+            }
+        }
+        Ok(Again::Run { name, unless_served: false })
+    }
+}
+
+/// The state of a run's period in words, if its work is done or may be.
+fn doubt_about(run: &pb::Run) -> Option<String> {
+    use pb::period::State::{Blurred, Served, Unknown};
+    let period = run.period.as_ref().filter(|period| matches!(period.state(), Served | Unknown | Blurred))?;
+    Some(text::printable(&period.text))
 }
 
 pub(super) async fn repeat(context: &Context, args: &RepeatArgs) -> Result<(), Failure> {
     let names: Vec<String> = args.runs.iter().map(|run| context.run(run)).collect::<Result<_, _>>()?;
     let client = context.client()?;
     if let [name] = &names[..] {
-        return repeat_one(context, &client, args, name).await;
+        return repeat_one(context, &client, args, &args.named(&client, name.clone()).await?).await;
     }
     if args.wait.wait || !args.request.id().is_empty() {
         return Err(Failure::usage("--wait and --request-id are for one run: name just one"));
@@ -64,7 +105,11 @@ pub(super) async fn repeat(context: &Context, args: &RepeatArgs) -> Result<(), F
         let selected = args.selection.resolve(context, &client, args.check.dry_run).await?;
         return repeat_each(context, &client, args, selected).await;
     }
-    repeat_each(context, &client, args, names).await
+    let mut named = Vec::with_capacity(names.len());
+    for name in names {
+        named.push(args.named(&client, name).await?);
+    }
+    repeat_each(context, &client, args, named).await
 }
 
 /// Repeats runs one after the other. A failure does not stop the others. Once as many runs of a schedule wait as may, its
@@ -73,28 +118,30 @@ async fn repeat_each(
     context: &Context,
     client: &Client,
     args: &RepeatArgs,
-    names: Vec<String>,
+    chosen: Vec<Again>,
 ) -> Result<(), Failure> {
     let (mut repeats, mut failures) = (Vec::new(), Failures::default());
-    let (count, mut told_at) = (names.len(), Instant::now());
+    let (count, mut told_at) = (chosen.len(), Instant::now());
     let (mut full, mut left) = (BTreeSet::new(), 0);
-    for (done, name) in names.into_iter().enumerate() {
+    for (done, again) in chosen.into_iter().enumerate() {
         if told_at.elapsed() >= TELL_EVERY {
             told_at = Instant::now();
             prose(&format!("{done} of {count}"));
         }
-        let schedule = name.split("/runs/").next().unwrap_or_default();
+        let schedule = again.schedule();
         if full.contains(schedule) {
             left += 1;
             continue;
         }
-        match args.repeated(client, &name).await {
+        match args.repeated(client, &again).await {
             Ok(run) => repeats.push(run),
+            // Another run has taken the work since it was selected.
+            Err(error) if error.reason() == Some(NOT_OWED) && args.selection.is_given() => {}
             Err(error) => {
                 if error.reason() == Some("TOO_MANY_WAITING") {
                     full.insert(schedule.to_owned());
                 }
-                failures.add(Failure::from(error).about(&name));
+                failures.add(Failure::from(error).about(&again.name()));
             }
         }
     }
@@ -118,9 +165,9 @@ async fn repeat_one(
     context: &Context,
     client: &Client,
     args: &RepeatArgs,
-    name: &str,
+    again: &Again,
 ) -> Result<(), Failure> {
-    let run = args.repeated(client, name).await?;
+    let run = args.repeated(client, again).await?;
     if args.wait.wait {
         return args.wait.see_out(context, client, &run).await;
     }

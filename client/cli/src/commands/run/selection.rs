@@ -1,12 +1,13 @@
-//! The runs of an incident, selected together for `belfry run repeat`.
+//! The periods and runs of an incident, selected together for `belfry run repeat`.
 //!
-//! - MATCH-2: selected runs are counted and shown first. They are repeated only after a confirmation, at the terminal or
-//!   by `--yes`. A run that was repeated already is left out, so that the command may be given again.
+//! - MATCH-2: the selection is counted and shown first. It is repeated only after a confirmation, at the terminal or by
+//!   `--yes`. Work that is served or under way is left out, so that the command may be given again.
 
+use std::collections::BTreeMap;
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
-use belfry_sdk::{Client, pb};
+use belfry_sdk::{Client, ClientError, pb};
 use clap::Args;
 
 use super::{StateArg, read_states};
@@ -17,6 +18,9 @@ use crate::names;
 use crate::output::prose;
 use crate::text;
 
+/// The reason with which a node refuses work that is served or under way.
+pub(super) const NOT_OWED: &str = "NOT_OWED";
+
 /// Runs that are named before the question.
 const SHOWN: usize = 10;
 
@@ -25,14 +29,14 @@ pub(super) struct SelectionArgs {
     /// Instead of names: all runs of schedules with these labels, `team=billing,tier!=test`, after showing them.
     #[arg(short = 'l', long, value_parser = Selector::parse, conflicts_with = "runs", requires = "since")]
     selector: Option<Selector>,
-    /// With --selector: runs in these states.
+    /// With --selector: runs in these states. UNKNOWN runs may have done their work: name that state to repeat them.
     #[arg(
         long = "state",
         value_name = "STATE",
         value_enum,
         ignore_case = true,
         value_delimiter = ',',
-        default_value = "failed,timed_out,unknown,expired",
+        default_value = "failed,timed_out,expired",
         requires = "selector"
     )]
     states: Vec<StateArg>,
@@ -44,7 +48,7 @@ pub(super) struct SelectionArgs {
     limit: usize,
     /// Do not ask for confirmation.
     #[arg(short, long)]
-    yes: bool,
+    pub(super) yes: bool,
 }
 
 impl SelectionArgs {
@@ -52,13 +56,13 @@ impl SelectionArgs {
         self.selector.is_some()
     }
 
-    /// The names of the selected runs, the oldest first, after the confirmation (MATCH-2).
+    /// The selection, the oldest first, after the confirmation (MATCH-2).
     pub(super) async fn resolve(
         &self,
         context: &Context,
         client: &Client,
         dry_run: bool,
-    ) -> Result<Vec<String>, Failure> {
+    ) -> Result<Vec<Again>, Failure> {
         let selector = self.selector.clone().unwrap_or_default();
         check_narrow(&selector)?;
         let since = self.since.unwrap_or_default();
@@ -73,11 +77,11 @@ impl SelectionArgs {
         };
         let selected = Selected::read(client, request, self.limit).await?;
         selected.show();
-        if selected.runs.is_empty() {
+        if selected.chosen.is_empty() {
             return Ok(Vec::new());
         }
         if !self.yes && !dry_run {
-            let count = selected.runs.len();
+            let count = selected.chosen.len();
             if !io::stdin().is_terminal() {
                 return Err(Failure::usage(format!(
                     "would repeat {count} run(s), and nobody is there to ask: repeat it with --yes"
@@ -85,81 +89,177 @@ impl SelectionArgs {
             }
             confirm(&format!("repeat these {count} run(s)?"))?;
         }
-        Ok(selected.runs.into_iter().map(|run| run.name).collect())
+        Ok(selected.chosen.into_values().map(|(again, _)| again).collect())
     }
 }
 
-/// The runs to repeat.
+/// One piece of work to do again.
+#[derive(Debug)]
+pub(super) enum Again {
+    /// An owed period of a schedule, by its nominal time.
+    Period { schedule: String, nominal_time: Option<prost_types::Timestamp> },
+    /// A run, by its name.
+    Run { name: String, unless_served: bool },
+}
+
+impl Again {
+    /// The name of its schedule.
+    pub(super) fn schedule(&self) -> &str {
+        match self {
+            Again::Period { schedule, .. } => schedule,
+            Again::Run { name, .. } => name.split("/runs/").next().unwrap_or_default(),
+        }
+    }
+
+    /// The name of the run, or that of the schedule with the instant.
+    pub(super) fn name(&self) -> String {
+        match self {
+            Again::Period { schedule, nominal_time } => {
+                format!(
+                    "{schedule}@{}",
+                    belfry_timing::format_time(nominal_time.as_ref().map_or(0, text::millis))
+                )
+            }
+            Again::Run { name, .. } => name.clone(),
+        }
+    }
+}
+
+/// The work to do again.
 #[derive(Debug, Default)]
 struct Selected {
-    /// The oldest first.
-    runs: Vec<pb::Run>,
-    /// Runs that were repeated already.
-    repeated: usize,
+    /// By nominal time and schedule, each with its state in words.
+    chosen: BTreeMap<(i64, String), (Again, String)>,
+    /// Runs whose work is served or under way.
+    left_out: usize,
+    unknown: usize,
 }
 
 impl Selected {
     async fn read(client: &Client, mut request: pb::ListRunsRequest, max: usize) -> Result<Self, Failure> {
         let mut selected = Self::default();
+        let has_accounts = selected.read_periods(client, &request, max).await?;
         loop {
             let page = client.list_runs(request.clone()).await?;
-            selected.add(page.runs);
-            if selected.runs.len() > max {
-                return Err(Failure::usage(format!(
-                    "more than {max} runs fit: select fewer, or raise --limit if you mean all of them"
-                )));
+            for run in page.runs {
+                selected.add_run(client, run, has_accounts).await?;
+                selected.check(max)?;
             }
             if page.next_page_token.is_empty() {
-                break;
+                return Ok(selected);
             }
             request.page_token = page.next_page_token;
         }
-        let nominal = |run: &pb::Run| run.nominal_time.as_ref().map(text::millis);
-        selected.runs.sort_by_key(nominal);
-        Ok(selected)
     }
 
-    fn add(&mut self, runs: Vec<pb::Run>) {
-        let count = runs.len();
-        let new: Vec<_> = runs.into_iter().filter(|run| run.repeated_by.is_empty()).collect();
-        self.repeated += count - new.len();
-        self.runs.extend(new);
+    /// Adds the owed periods. Returns false for a cluster that has no accounts yet.
+    async fn read_periods(
+        &mut self,
+        client: &Client,
+        runs: &pb::ListRunsRequest,
+        max: usize,
+    ) -> Result<bool, Failure> {
+        let pb::ListRunsRequest { parent, selector, from_time, states, page_size, .. } = runs.clone();
+        let mut request = pb::ListOwedPeriodsRequest {
+            parent,
+            selector,
+            from_time,
+            states,
+            page_size,
+            ..Default::default()
+        };
+        loop {
+            let page = match client.list_owed_periods(request.clone()).await {
+                Err(error) if is_too_old(&error) => return Ok(false),
+                page => page?,
+            };
+            for pb::Period { schedule, end_time, text, .. } in page.periods {
+                self.add(Again::Period { schedule, nominal_time: end_time }, end_time, text);
+            }
+            self.check(max)?;
+            if page.next_page_token.is_empty() {
+                return Ok(true);
+            }
+            request.page_token = page.next_page_token;
+        }
+    }
+
+    /// Adds a run that the owed periods do not answer for: a trigger, or a run in a state that leaves no debt.
+    async fn add_run(&mut self, client: &Client, run: pb::Run, has_accounts: bool) -> Result<(), Failure> {
+        use pb::run::State::{Expired, Failed, Succeeded, TimedOut, Unknown};
+        let state = run.state();
+        let again = Again::Run { name: run.name.clone(), unless_served: state != Succeeded };
+        let has_window = run.window_start_time != run.nominal_time;
+        if self.chosen.contains_key(&place_of(&again, run.nominal_time)) {
+            return Ok(());
+        }
+        let is_left = match state {
+            Failed | TimedOut | Expired if has_accounts && has_window => false,
+            _ if state == Succeeded || !has_accounts => {
+                run.repeated_by.is_empty() && is_left(client, &run).await?
+            }
+            _ => is_left(client, &run).await?,
+        };
+        if is_left {
+            self.unknown += usize::from(state == Unknown);
+            self.add(again, run.nominal_time, state.as_str_name().to_owned());
+        } else {
+            self.left_out += 1;
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, again: Again, nominal_time: Option<prost_types::Timestamp>, state: String) {
+        self.chosen.insert(place_of(&again, nominal_time), (again, state));
+    }
+
+    fn check(&self, max: usize) -> Result<(), Failure> {
+        match self.chosen.len() > max {
+            true => Err(Failure::usage(format!(
+                "more than {max} runs fit: select fewer, or raise --limit if you mean all of them"
+            ))),
+            false => Ok(()),
+        }
     }
 
     fn show(&self) {
-        for run in self.runs.iter().take(SHOWN) {
-            prose(&format!("  {} {}", names::shown(&run.name), run.state().as_str_name()));
+        for (again, state) in self.chosen.values().take(SHOWN) {
+            prose(&format!("  {} {state}", names::shown(&again.name())));
         }
-        if self.runs.len() > SHOWN {
-            prose(&format!("  and {} more", self.runs.len() - SHOWN));
+        if self.chosen.len() > SHOWN {
+            prose(&format!("  and {} more", self.chosen.len() - SHOWN));
         }
-        if self.repeated > 0 {
-            prose(&format!("{} more were repeated already", self.repeated));
+        if self.left_out > 0 {
+            prose(&format!("{} more are left out: their work is not owed", self.left_out));
         }
-        if self.runs.is_empty() {
+        if self.chosen.is_empty() {
             prose("no such runs to repeat");
         }
-        let unknown = self.runs.iter().filter(|run| run.state() == pb::run::State::Unknown).count();
-        if unknown > 0 {
-            prose(&format!("{unknown} of them are UNKNOWN: their work may be done already"));
+        if self.unknown > 0 {
+            prose(&format!("{} of them are UNKNOWN: their work may be done already", self.unknown));
         }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+fn place_of(again: &Again, nominal_time: Option<prost_types::Timestamp>) -> (i64, String) {
+    (nominal_time.as_ref().map_or(0, text::millis), again.schedule().to_owned())
+}
 
-    #[test]
-    fn match_2_what_was_repeated_is_left_out() {
-        let run = |name: &str, repeated_by: &str| pb::Run {
-            name: name.into(),
-            repeated_by: repeated_by.into(),
-            ..Default::default()
-        };
-        let mut selected = Selected::default();
-        selected.add(vec![run("a", ""), run("b", "c"), run("c", "")]);
-        let names: Vec<_> = selected.runs.iter().map(|run| run.name.as_str()).collect();
-        assert_eq!((names, selected.repeated), (vec!["a", "c"], 1));
+/// Asks the node whether any work of a run is left. Other refusals come again when the run is repeated.
+async fn is_left(client: &Client, run: &pb::Run) -> Result<bool, ClientError> {
+    let request = pb::RepeatRunRequest {
+        name: run.name.clone(),
+        reason: "a trial".to_owned(),
+        validate_only: true,
+        unless_served: run.state() != pb::run::State::Succeeded,
+        ..Default::default()
+    };
+    match client.repeat_run(request).await {
+        Err(error) if error.reason().is_none() => Err(error),
+        answer => Ok(!answer.is_err_and(|error| error.reason() == Some(NOT_OWED))),
     }
+}
+
+fn is_too_old(error: &ClientError) -> bool {
+    error.reason() == Some("FEATURE_LEVEL") || error.is_unknown_call()
 }

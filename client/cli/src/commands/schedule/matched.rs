@@ -39,7 +39,7 @@ pub(super) enum Asks {
 pub(super) struct Matched {
     /// Resource names.
     pub(super) names: Vec<String>,
-    is_selection: bool,
+    pub(super) is_selection: bool,
 }
 
 impl Matched {

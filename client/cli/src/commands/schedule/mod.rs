@@ -1,5 +1,6 @@
 //! `belfry schedule`: creates, shows and changes schedules.
 
+mod coverage;
 mod definition;
 mod describe;
 mod edit;
@@ -40,6 +41,10 @@ pub(crate) enum ScheduleCommand {
     Describe(NameArgs),
     /// Show the changes of a schedule: by whom, when, and what was before.
     History(NameArgs),
+    /// Show which periods of a schedule are served, owed or excused.
+    Coverage(coverage::CoverageArgs),
+    /// Give up owed periods, so that they need no run any more.
+    Dismiss(coverage::DismissArgs),
     /// Change the given fields and keep the others.
     #[command(alias = "update")]
     Set(Box<edit::SetArgs>),
@@ -78,6 +83,8 @@ pub(crate) fn run(context: &Context, command: ScheduleCommand) -> Result<(), Fai
             ScheduleCommand::List(args) => list::run(context, &args).await,
             ScheduleCommand::Describe(args) => describe::run(context, &args).await,
             ScheduleCommand::History(args) => history::run(context, &args).await,
+            ScheduleCommand::Coverage(args) => coverage::show(context, &args).await,
+            ScheduleCommand::Dismiss(args) => coverage::dismiss(context, &args).await,
             ScheduleCommand::Set(args) => Box::pin(edit::set(context, &args)).await,
             ScheduleCommand::Delete(args) => verbs::delete(context, &args).await,
             ScheduleCommand::Pause(args) => verbs::pause(context, &args).await,

@@ -1,6 +1,8 @@
 //! `belfry schedule delete`, `pause`, `resume` and `trigger`.
 
-use belfry_sdk::{ClientError, pb};
+use std::collections::BTreeMap;
+
+use belfry_sdk::{Client, ClientError, pb};
 use belfry_timing::{format_time, parse_duration};
 use clap::{Args, ValueEnum};
 
@@ -20,6 +22,9 @@ use crate::text;
 pub(crate) struct DeleteArgs {
     #[command(flatten)]
     schedules: MatchArgs,
+    /// Give up the periods that it owes. A schedule with `--owes each` and debts needs this.
+    #[arg(long)]
+    dismiss: bool,
     /// Delete it only if it still has this etag.
     #[arg(long, default_value_t, hide_default_value = true)]
     etag: String,
@@ -54,6 +59,10 @@ pub(crate) struct PauseArgs {
 pub(crate) struct ResumeArgs {
     #[command(flatten)]
     schedules: MatchArgs,
+    /// Lift only the holds with this reason. Without it: all holds of named schedules, and the newest reason of a
+    /// selection.
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
     /// Treatment of the instants inside the pause.
     #[arg(long, value_enum, default_value_t)]
     missed: MissedArg,
@@ -138,9 +147,17 @@ pub(crate) async fn delete(context: &Context, args: &DeleteArgs) -> Result<(), F
         etag: args.etag.clone(),
         request_id: args.request.id(),
         validate_only: dry_run,
+        dismiss: args.dismiss,
         ..Default::default()
     };
-    let done = |name: &str| prose(&format!("{} {name}", if dry_run { "would delete" } else { "deleted" }));
+    let statuses = statuses(&client, &matched.names).await;
+    let done = |name: &str| {
+        let owed = statuses.get(name).and_then(|status| Some((status.owed_count, status.oldest_owed_time?)));
+        let debts = owed.map_or_else(String::new, |(count, oldest)| {
+            format!(", and with it {count} owed period(s) from {} on", format_time(text::millis(&oldest)))
+        });
+        prose(&format!("{} {name}{debts}", if dry_run { "would delete" } else { "deleted" }));
+    };
     if let (true, [name]) = (matched.is_one(), &matched.names[..]) {
         client.delete_schedule(request(name)).await?;
         done(name);
@@ -164,6 +181,16 @@ pub(crate) async fn delete(context: &Context, args: &DeleteArgs) -> Result<(), F
         }
     }
     failures.end()
+}
+
+/// The statuses of those schedules that can be read. The change itself reports the errors of the others.
+async fn statuses(client: &Client, names: &[String]) -> BTreeMap<String, pb::ScheduleStatus> {
+    let mut statuses = BTreeMap::new();
+    for names in names.chunks(DELETED_TOGETHER) {
+        let found = client.batch_get_schedules(names.to_vec()).await.into_iter().flatten().flatten();
+        statuses.extend(found.filter_map(|schedule| Some((schedule.name, schedule.status?))));
+    }
+    statuses
 }
 
 /// Reports an error. Several schedules take no request id, but deleting them again is safe: those already
@@ -192,7 +219,16 @@ pub(crate) async fn pause(context: &Context, args: &PauseArgs) -> Result<(), Fai
         validate_only: dry_run,
         until,
     };
-    each(context, &matched, async |name: &str| client.pause_schedule(request(name)).await).await?;
+    each(context, &matched, async |name: &str| {
+        let paused = client.pause_schedule(request(name)).await?;
+        say_holds(
+            name,
+            "is also paused by",
+            holds_of(&paused).iter().filter(|hold| hold.reason != args.reason),
+        );
+        Ok(paused)
+    })
+    .await?;
     args.check.remark("paused");
     Ok(())
 }
@@ -212,25 +248,61 @@ pub(crate) async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), F
     args.schedules.check(&args.etag, &args.request)?;
     let (client, dry_run) = (context.client()?, args.check.dry_run);
     let matched = args.schedules.resolve(context, &client, "resume", Asks::AboutSelections, dry_run).await?;
-    let missed: pb::resume_schedule_request::Missed = args.missed.into();
-    let request = |name: &str| pb::ResumeScheduleRequest {
-        name: name.to_owned(),
-        actor: args.actor.name(),
-        etag: args.etag.clone(),
-        request_id: args.request.id(),
-        validate_only: dry_run,
-        missed: missed.into(),
+    let reason = match &args.reason {
+        None if matched.is_selection => newest_reason(&client, &matched.names).await,
+        given => given.clone(),
     };
     each(context, &matched, async |name: &str| {
-        // Read the pause before it ends: the answer lacks its count of skipped instants.
+        // Read the pause before it ends: the answer lacks its holds and its count of skipped instants.
         let before = client.get_schedule(pb::GetScheduleRequest { name: name.to_owned() }).await?;
-        let resumed = client.resume_schedule(request(name)).await?;
-        say_skipped(name, before.pause.as_ref(), args.missed);
+        let is_lifted = |hold: &&pb::Pause| reason.as_ref().is_none_or(|reason| hold.reason == *reason);
+        let stays = !holds_of(&before).iter().all(|hold| is_lifted(&hold));
+        // A selection goes on past the schedules that stay held.
+        let missed = if stays && matched.is_selection { MissedArg::Skip } else { args.missed };
+        let request = pb::ResumeScheduleRequest {
+            name: name.to_owned(),
+            actor: args.actor.name(),
+            etag: args.etag.clone(),
+            request_id: args.request.id(),
+            validate_only: dry_run,
+            missed: pb::resume_schedule_request::Missed::from(missed).into(),
+            reason: reason.clone().unwrap_or_default(),
+        };
+        let resumed = match client.resume_schedule(request.clone()).await {
+            // Below level 7 a schedule has one hold.
+            Err(error) if error.reason() == Some("FEATURE_LEVEL") && stays => before.clone(),
+            Err(error) if error.reason() == Some("FEATURE_LEVEL") => {
+                client.resume_schedule(pb::ResumeScheduleRequest { reason: String::new(), ..request }).await?
+            }
+            other => other?,
+        };
+        say_holds(name, "is no longer paused by", holds_of(&before).iter().filter(is_lifted));
+        say_holds(name, "stays paused by", holds_of(&resumed).iter());
+        if resumed.pause.is_none() {
+            say_skipped(name, before.pause.as_ref(), missed);
+        }
         Ok(resumed)
     })
     .await?;
     args.check.remark("resumed");
     Ok(())
+}
+
+/// The reason of the newest hold of some schedules.
+async fn newest_reason(client: &Client, names: &[String]) -> Option<String> {
+    let holds = statuses(client, names).await.into_values().flat_map(|status| status.holds);
+    holds.max_by_key(|hold| hold.pause_time.as_ref().map(text::millis)).map(|hold| hold.reason)
+}
+
+fn holds_of(schedule: &pb::Schedule) -> &[pb::Pause] {
+    schedule.status.as_ref().map_or(&[], |status| &status.holds)
+}
+
+fn say_holds<'a>(name: &str, verb: &str, holds: impl Iterator<Item = &'a pb::Pause>) {
+    for hold in holds {
+        let words = text::printable(&format!("{}: {}", hold.actor, text::shortened(&hold.reason, 200)));
+        prose(&format!("{} {verb} {words}", names::shown(name)));
+    }
 }
 
 fn say_skipped(name: &str, pause: Option<&pb::Pause>, missed: MissedArg) {
@@ -241,8 +313,8 @@ fn say_skipped(name: &str, pause: Option<&pb::Pause>, missed: MissedArg) {
     let fate = match (pause.skipped_count, missed) {
         (0, _) => "",
         (_, MissedArg::Skip) => "; they stay skipped, unless --missed says otherwise",
-        (_, MissedArg::Coalesce) => "; one run stands for them",
-        (_, MissedArg::FireAll) => "; they are made up for one at a time",
+        (_, MissedArg::Coalesce) => "; those that are not served run together",
+        (_, MissedArg::FireAll) => "; those that are not served run one at a time",
     };
     prose(&format!("{name}: {} instant(s) were skipped in the pause{fate}", pause.skipped_count));
 }

@@ -100,6 +100,9 @@ impl BackfillView {
             |time: &Option<_>| Instant::of(time.as_ref()).map_or("-".to_owned(), |time| time.to_string());
         let which = match Mode::try_from(self.mode) {
             Ok(Mode::Reprocess) => "all, also those that ran".to_owned(),
+            Ok(Mode::Missing | Mode::Unspecified) if self.include_failed => {
+                "those that never began or failed".to_owned()
+            }
             Ok(Mode::Missing | Mode::Unspecified) => "those that never began".to_owned(),
             Err(newer) => newer.0.to_string(),
         };

@@ -5,6 +5,7 @@ use belfry_sdk::pb;
 use super::{ChangeView, Instant, Shown};
 use crate::names;
 use crate::output::{Cell, Row};
+use crate::text;
 
 impl Shown for pb::Change {}
 
@@ -34,6 +35,7 @@ impl Row for ChangeView {
     fn headers(is_wide: bool) -> Vec<&'static str> {
         let mut headers = Self::log_headers();
         headers.extend(if is_wide { &["ADDRESS", "TOKEN", "REQUEST"][..] } else { &[] });
+        headers.push("REASON");
         headers
     }
 
@@ -43,6 +45,8 @@ impl Row for ChangeView {
             let or_dash = |text: &str| Cell::from(if text.is_empty() { "-" } else { text });
             cells.extend([&self.address, &self.token_id, &self.request_id].map(|text| or_dash(text)));
         }
+        let actor = if self.actor.is_empty() { String::new() } else { format!("({})", self.actor) };
+        cells.push(format!("{} {actor}", text::shortened(&self.reason, 60)).trim().into());
         cells
     }
 

@@ -67,7 +67,8 @@ impl Step<'_> {
         let late = self
             .is_late(run.expected_at())
             .then(|| run.state.reason().unwrap_or_else(|| self.state.why_not_begun(run)));
-        let window_start_at = self.state.window_start_of(run);
+        let has_account = self.state.knows_level_7();
+        let window_start_at = (!has_account).then(|| self.state.window_start_of(run));
         let former_begun_at = run.state.lease().map(|lease| lease.begun_at);
         let (schedule, generation) = (run.schedule, run.generation);
         let is_first = begin.attempt.0 == 1 && run.series() == Series::Timing;
@@ -81,8 +82,10 @@ impl Step<'_> {
         self.state.watch_lease(begin.run, &lease, schedule, generation);
         let run = self.transition(begin.run, &RunEvent::Begin(lease)).expect("a ready row is DUE");
         run.attempt = begin.attempt;
-        run.window_start_at = window_start_at;
-        self.state.note_window(begin.run);
+        if let Some(window_start_at) = window_start_at {
+            run.window_start_at = window_start_at;
+            self.state.note_window(begin.run);
+        }
         self.state.take_place(begin.run);
         if is_first {
             self.count_begun(schedule);
@@ -99,7 +102,7 @@ impl Step<'_> {
 
     /// Counts a run of the timing that has begun for the first time. The timing ends with the last one that
     /// may.
-    fn count_begun(&mut self, schedule: ScheduleId) {
+    pub(super) fn count_begun(&mut self, schedule: ScheduleId) {
         if !self.state.knows_level_2() {
             return;
         }
@@ -245,7 +248,7 @@ impl Step<'_> {
             | OverlapPolicy::Skip
             | OverlapPolicy::CancelRunning
             | OverlapPolicy::Allow { .. } => {
-                if let Some(newer) = newer {
+                if let Some(newer) = newer.filter(|newer| self.state.adjoins(id, *newer)) {
                     self.merge(id, newer);
                 }
             }

@@ -1,18 +1,19 @@
-//! Backfills: instants of the past, run one at a time.
+//! Backfills: periods of the past, run one at a time.
 //!
-//! The leader evaluates the timing and proposes instants. The rules here decide which of them get a row. When
-//! a row ends, its backfill asks for the next instant.
+//! The account has the periods that were handed out and not served. Time that was never handed out is cut by the
+//! timing: the leader evaluates it and proposes instants. When a row ends, its backfill asks for the next instants.
 
 use crate::backfill::{
     Backfill, BackfillCounts, BackfillMode, BackfillRequest, BackfillState, BackfillVerb, LastInstants,
 };
 use crate::command::{Outcome, Rejection};
+use crate::coverage::{Kind, Window};
 use crate::ids::{BackfillId, ObjectId, RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::object::{Object, ObjectKind};
-use crate::run::{Ending, Reason, Run, RunEvent, RunState, Series, Trigger, Verdict};
+use crate::run::{Ending, Reason, Run, RunEvent, Trigger, Verdict};
 use crate::state::rules::BELFRY;
 use crate::state::step::Step;
-use crate::state::{BlockId, Merges, State};
+use crate::state::{BlockId, State};
 
 /// Number of ended backfills that a schedule keeps.
 const ENDED_MAX: usize = 20;
@@ -29,19 +30,22 @@ impl Step<'_> {
                 why: "the range of a backfill ends before it begins, or after now",
             });
         }
-        self.state.backfill_possible(schedule, request.mode, request.from_at)?;
+        self.state.backfill_possible(schedule, request.mode, request.from_at, request.until_at)?;
         Ok(self.add_backfill(schedule, request))
     }
 
     pub(super) fn add_backfill(&mut self, schedule: ScheduleId, request: BackfillRequest) -> Outcome {
         self.state.forget_old_backfills(schedule);
         let id = self.state.next_object_id();
+        let timing = &self.state.slots[&schedule].schedule.definition.timing;
         let backfill = Backfill {
             id: BackfillId(id.0),
             schedule,
             from_at: request.from_at,
             until_at: request.until_at,
             mode: request.mode,
+            scope: request.scope,
+            timing: self.state.knows_level_7().then(|| timing.clone()),
             created: Verdict { actor: request.actor, reason: request.reason, at: self.now },
             expected: request.expected,
             cursor: UnixMillis(request.from_at.0.saturating_sub(1)),
@@ -64,65 +68,69 @@ impl Step<'_> {
     pub(super) fn advance_backfill(
         &mut self,
         id: BackfillId,
-        mut previous: Option<UnixMillis>,
+        previous: Option<UnixMillis>,
         instants: &[UnixMillis],
         last: LastInstants,
     ) -> Outcome {
-        let mut made = 0;
-        let mut merges = Merges::default();
         if !self.state.advancing.contains(&id) {
-            return Outcome::Advanced(made);
+            return Outcome::Advanced(0);
         }
-        for at in instants {
-            // The window of a run begins at the instant before its own, whatever became of that one.
-            let window_start_at = previous.unwrap_or(UnixMillis(at.0.saturating_sub(1)));
-            previous = previous.map(|_| *at);
-            let backfill = self.state.backfill(id).expect("a backfill that advances exists");
-            if *at <= backfill.cursor || *at >= backfill.until_at {
-                continue;
-            }
-            let wanted = match backfill.mode {
-                BackfillMode::Reprocess => true,
-                BackfillMode::Missing => self.state.is_missing(backfill.schedule, *at, &mut merges),
-            };
-            let schedule = backfill.schedule;
-            let backfill = self.backfill_mut(id);
-            backfill.cursor = *at;
-            if wanted {
-                backfill.counts.created += 1;
-                self.add_backfill_row(schedule, id, (window_start_at, *at));
-                made += 1;
-                self.state.advancing.remove(&id);
-                self.settle(schedule);
-                return Outcome::Advanced(made);
-            }
+        if !self.state.knows_level_7() {
+            return self.advance_by_rows(id, previous, instants, last);
+        }
+        let backfill = self.state.backfill(id).expect("a backfill that advances exists");
+        let schedule = backfill.schedule;
+        let (instants, last) =
+            if backfill.scope.owed_only { (&[][..], LastInstants::Yes) } else { (instants, last) };
+        let mut ahead = Window::of_range(backfill.cursor.next(), backfill.until_at);
+        if last == LastInstants::No {
+            ahead.end = ahead.end.min(instants.last().copied().unwrap_or(ahead.start));
+        }
+        let next = self.state.next_window(backfill, ahead, previous, instants);
+        let passed = Window::new(ahead.start, next.map_or(ahead.end, |next| UnixMillis(next.end.0 - 1)));
+        let backfill = self.backfill_mut(id);
+        for at in instants.iter().filter(|at| passed.has(**at)) {
             backfill.counts.present += 1;
+            backfill.cursor = *at;
         }
-        if last == LastInstants::Yes {
-            let at = self.now;
-            let backfill = self.backfill_mut(id);
-            backfill.state = BackfillState::Completed { at };
-            let schedule = backfill.schedule;
-            self.state.advancing.remove(&id);
-            // A schedule that deletes itself may have waited for this backfill.
-            self.settle(schedule);
-        }
-        Outcome::Advanced(made)
+        let Some(window) = next else {
+            if last == LastInstants::Yes {
+                backfill.expected = backfill.counts.created + backfill.counts.present;
+                self.complete_backfill(id);
+            }
+            return Outcome::Advanced(0);
+        };
+        // The periods of the account may be more than the instants of the timing.
+        backfill.expected = backfill.expected.max(backfill.counts.created + backfill.counts.present + 1);
+        // After an edit, the timing has instants beyond the last window. The next window must not have that time again.
+        let start = self.state.hand_out(schedule, window.end);
+        self.book(schedule, Window::new(start, window.end), Kind::Missed);
+        self.add_backfill_row(id, window);
+        Outcome::Advanced(1)
     }
 
-    fn add_backfill_row(
-        &mut self,
-        schedule: ScheduleId,
-        backfill: BackfillId,
-        (window_start_at, at): (UnixMillis, UnixMillis),
-    ) -> RunId {
-        let actor = self.state.backfill(backfill).map(|backfill| backfill.created.actor.clone());
-        let id = self.state.next_run_id();
-        let trigger = Trigger::Backfill(backfill);
-        let due = Run::due(id, &self.state.slots[&schedule].schedule, at, trigger, self.now);
-        self.add_row(Run { actor: actor.unwrap_or_default(), window_start_at, ..due });
-        self.state.take_place(id);
-        id
+    pub(super) fn complete_backfill(&mut self, id: BackfillId) {
+        let at = self.now;
+        let backfill = self.backfill_mut(id);
+        backfill.state = BackfillState::Completed { at };
+        let schedule = backfill.schedule;
+        self.state.advancing.remove(&id);
+        // A schedule that deletes itself may have waited for this backfill.
+        self.settle(schedule);
+    }
+
+    pub(super) fn add_backfill_row(&mut self, id: BackfillId, window: Window) {
+        let backfill = self.backfill_mut(id);
+        backfill.cursor = window.end;
+        backfill.counts.created += 1;
+        let (schedule, actor) = (backfill.schedule, backfill.created.actor.clone());
+        let run = self.state.next_run_id();
+        let due =
+            Run::due(run, &self.state.slots[&schedule].schedule, window.end, Trigger::Backfill(id), self.now);
+        self.add_row(Run { actor, window_start_at: window.start, ..due });
+        self.state.take_place(run);
+        self.state.advancing.remove(&id);
+        self.settle(schedule);
     }
 
     pub(super) fn control_backfill(
@@ -174,7 +182,7 @@ impl Step<'_> {
     }
 
     /// The backfill, marked as changed.
-    fn backfill_mut(&mut self, id: BackfillId) -> &mut Backfill {
+    pub(super) fn backfill_mut(&mut self, id: BackfillId) -> &mut Backfill {
         self.state.touch(BlockId::of_object(ObjectId(id.0)));
         let (revision, now) = (self.revision(), self.now);
         let object = self.state.objects.get_mut(&ObjectId(id.0)).expect("callers name backfills that exist");
@@ -189,54 +197,75 @@ impl Step<'_> {
 }
 
 impl State {
-    /// Refuses a second backfill, and one of missing instants that reaches back to rows which the ledger has
-    /// dropped.
+    /// Refuses a second backfill, and one of missing instants whose range has time that may have been served.
     pub fn backfill_possible(
         &self,
         schedule: ScheduleId,
         mode: BackfillMode,
         from_at: UnixMillis,
+        until_at: UnixMillis,
     ) -> Result<(), Rejection> {
+        self.no_backfill_is_open(schedule)?;
         let declared = &self.slots[&schedule].schedule;
-        if let Some(running) = self.open_backfill(schedule) {
-            return Err(Rejection::BackfillRunning { key: declared.key.clone(), backfill: running });
-        }
-        match (mode, declared.rare().pruned_until) {
-            (BackfillMode::Missing, Some(until)) if from_at <= until => {
-                Err(Rejection::LedgerTooShort { key: declared.key.clone(), pruned_until: until })
+        let unknown_until = match (mode, self.knows_level_7()) {
+            (BackfillMode::Reprocess, _) => None,
+            (BackfillMode::Missing, false) => declared.rare().pruned_until.filter(|until| from_at <= *until),
+            (BackfillMode::Missing, true) => {
+                let blurred = self.periods(schedule).parts(Window::ALL, Kind::is_blurred);
+                let range = Window::of_range(from_at, until_at);
+                blurred.iter().rfind(|part| !part.within(range).is_empty()).map(|part| part.end)
             }
-            (BackfillMode::Missing | BackfillMode::Reprocess, _) => Ok(()),
-        }
-    }
-
-    /// Reports whether an instant never began, and no other run stands for it. An instant whose row was
-    /// dropped is not missing.
-    fn is_missing(&self, schedule: ScheduleId, at: UnixMillis, merges: &mut Merges) -> bool {
-        let beside = (at, Series::Backfill(BackfillId(0)))..=(at, Series::LAST);
-        let stands = |id: RunId| self.runs[&id].is_for_instant() && !was_abandoned(&self.runs[&id].state);
-        if self.by_identity.range(schedule, beside).any(stands) {
-            return false;
-        }
-        let Some(run) = self.run_at(schedule, at, Series::Timing) else {
-            return self.slots[&schedule].schedule.rare().pruned_until.is_none_or(|until| at > until);
         };
-        match run.state.ending() {
-            Some(Ending::Skipped(Reason::Paused)) => {
-                self.resume_of(schedule, at).is_none_or(|resume| never_began(&resume.state))
-            }
-            Some(Ending::Merged { .. }) if self.knows_level_6() => {
-                let standing = merges.standing(self, run).run.and_then(|id| self.run_state(id));
-                standing.is_some_and(never_began)
-            }
-            Some(_) | None => never_began(&run.state),
+        match unknown_until {
+            Some(until) => Err(Rejection::LedgerTooShort { key: declared.key.clone(), pruned_until: until }),
+            None => Ok(()),
         }
     }
 
-    /// The run by which a resume stood for an instant of the pause that it ended.
-    fn resume_of(&self, schedule: ScheduleId, at: UnixMillis) -> Option<&Run> {
-        // The pause over the instant ended with the first resume after it, or by itself.
-        let resume = self.rows_from(schedule, at).find(|run| run.trigger == Trigger::Resume);
-        resume.filter(|resume| resume.window_start_at < at)
+    pub(super) fn no_backfill_is_open(&self, schedule: ScheduleId) -> Result<(), Rejection> {
+        let key = || self.slots[&schedule].schedule.key.clone();
+        self.open_backfill(schedule)
+            .map_or(Ok(()), |backfill| Err(Rejection::BackfillRunning { key: key(), backfill }))
+    }
+
+    /// The next window that a backfill runs, among those that end in `ahead` (COVER-2).
+    fn next_window(
+        &self,
+        backfill: &Backfill,
+        ahead: Window,
+        previous: Option<UnixMillis>,
+        instants: &[UnixMillis],
+    ) -> Option<Window> {
+        let periods = self.periods(backfill.schedule);
+        let starts = instants.iter().scan(previous, |previous, at| {
+            Some(previous.replace(*at).unwrap_or(UnixMillis(at.0.saturating_sub(1))))
+        });
+        let timed = starts.zip(instants).map(|(start, at)| Window::new(start, *at).within(Window::ALL));
+        // An instant that has come and has no row yet is the ticker's.
+        let next_fire_at = self.slots[&backfill.schedule].schedule.next_fire_at;
+        let is_free = |window: &Window| next_fire_at.is_none_or(|next| window.end < next);
+        let mut timed = timed.filter(|window| ahead.has(window.end) && !window.is_empty() && is_free(window));
+        if backfill.mode == BackfillMode::Reprocess {
+            return timed.find(|window| periods.spans(*window).all(|span| span.kind != Kind::Open));
+        }
+        let unserved = periods.ending_in(ahead).find(|span| backfill.scope.takes(span.kind));
+        let untouched = timed.find(|window| periods.spans(*window).all(|span| span.kind == Kind::Before));
+        let before = if backfill.scope.partial {
+            periods.parts(Window::ALL, |kind| kind == Kind::Before)
+        } else {
+            vec![]
+        };
+        // The rest of a window that is partly handed out: from an instant to the end of such time, or from its start on.
+        let borders = || previous.iter().chain(instants).copied();
+        let rests = before.into_iter().filter_map(|part| {
+            let end = borders()
+                .find(|at| *at > part.start.max(ahead.start))
+                .map_or(part.end, |at| at.min(part.end));
+            let start = borders().rfind(|at| *at < end)?.max(part.start);
+            Some(Window::new(start, end)).filter(|rest| ahead.has(rest.end) && is_free(rest))
+        });
+        let unserved = unserved.and_then(|span| span.periods().next());
+        unserved.into_iter().chain(untouched).chain(rests).min_by_key(|window| window.end)
     }
 
     /// Reports whether a run was made by a backfill that is over.
@@ -301,26 +330,4 @@ impl State {
     pub fn advancing(&self) -> impl Iterator<Item = &Backfill> {
         self.advancing.iter().filter_map(|id| self.backfill(*id))
     }
-}
-
-/// Reports whether a run ended without a begin, though it was wanted.
-fn never_began(state: &RunState) -> bool {
-    match state {
-        RunState::Due { .. } | RunState::Running(_) => false,
-        RunState::Ended { ending, .. } => match ending {
-            Ending::Skipped(_) | Ending::Expired => true,
-            // A person did not want it.
-            Ending::Cancelled(_) => false,
-            Ending::Succeeded
-            | Ending::Failed(_)
-            | Ending::TimedOut
-            | Ending::Unknown(_)
-            | Ending::Merged { .. } => false,
-        },
-    }
-}
-
-/// Reports whether a row of a backfill never began because the backfill was cancelled.
-fn was_abandoned(state: &RunState) -> bool {
-    matches!(state, RunState::Ended { ending: Ending::Cancelled(Reason::BackfillCancelled), .. })
 }

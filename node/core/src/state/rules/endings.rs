@@ -7,7 +7,7 @@
 use crate::definition::UnknownOutcomePolicy;
 use crate::ids::{Generation, RunId, ScheduleId, UnixMillis};
 use crate::run::{Ending, Run, RunState, Trigger};
-use crate::schedule::{Counters, LastRun, Pause};
+use crate::schedule::{Counters, Hold, LastRun, Pause};
 use crate::state::rules::BELFRY;
 use crate::state::step::Step;
 use crate::state::{BlockId, State};
@@ -33,7 +33,9 @@ impl Step<'_> {
         let counters = &mut self.state.slot_mut(schedule).schedule.counters;
         counters.consecutive_failures = in_a_row;
         add(counters, (id, ended_at), ending, |last| !by_end || ended_by(last, ended_at));
+        self.book_ending(id);
         match ending {
+            Ending::Succeeded if self.state.knows_level_7() => {}
             Ending::Succeeded => self.state.note_success(id),
             // The outcome policy PAUSE applies to any run that may have been left half done, also one of a
             // backfill.
@@ -91,7 +93,8 @@ impl Step<'_> {
         add(counters, (id, ended_at), ending, |last| {
             if by_end { ended_by(last, ended_at) } else { was_known(last) }
         });
-        if ending == Ending::Succeeded {
+        self.book_settled(id);
+        if ending == Ending::Succeeded && !self.state.knows_level_7() {
             self.state.note_success(id);
         }
     }
@@ -99,7 +102,9 @@ impl Step<'_> {
     /// Pauses a schedule whose runs keep failing, or one with a run that may have been left half done.
     fn pause_after(&mut self, schedule: ScheduleId, generation: Generation, ending: Ending) {
         let declared = &self.state.slots[&schedule].schedule;
-        if declared.pause.is_some() || declared.is_deleted() {
+        // A hold of its own outlasts a pause that others end.
+        let may_add = |pause: &Pause| self.state.knows_level_7() && !pause.is_automatic();
+        if !declared.pause.as_deref().is_none_or(may_add) || declared.is_deleted() {
             return;
         }
         let failures = declared.counters.consecutive_failures;
@@ -112,7 +117,11 @@ impl Step<'_> {
         } else {
             return;
         };
-        let pause = Pause { reason, actor: BELFRY.to_owned(), paused_at: self.now, until: None, skipped: 0 };
+        // The hold joins a pause whose time is up, too: instants inside it may have no rows yet.
+        let last = declared.pause.as_ref().and_then(|pause| pause.until).map(|until| UnixMillis(until.0 - 1));
+        let since = last.map_or(self.now, |last| last.min(self.now));
+        let hold = Hold { reason, actor: BELFRY.to_owned(), since, until: None };
+        let Ok(pause) = self.state.pause_with(schedule, hold) else { return };
         self.set_pause(schedule, Some(pause));
         self.state.slot_mut(schedule).schedule.revision = self.revision();
     }
@@ -121,7 +130,7 @@ impl Step<'_> {
 impl Pause {
     /// Reports whether the cluster paused the schedule by itself, after failures.
     pub fn is_automatic(&self) -> bool {
-        self.actor == BELFRY
+        self.actor == BELFRY || self.several.iter().any(|hold| hold.actor == BELFRY)
     }
 }
 

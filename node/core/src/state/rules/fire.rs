@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use crate::command::{Fire, FireGroup, FireTally, Freeze, Outcome, ScheduleChange};
+use crate::coverage::{Kind, Window};
 use crate::definition::{MisfirePolicy, OverlapPolicy};
-use crate::ids::{RunId, UnixMillis};
+use crate::ids::{RunId, ScheduleId, UnixMillis};
 use crate::run::{Ending, Reason, Run, RunEvent, RunState, Trigger};
 use crate::state::indexes::start_deadline_of;
 use crate::state::step::Step;
@@ -13,6 +14,9 @@ use crate::state::{BlockId, LATE_AFTER_MS, State};
 
 /// [`LATE_AFTER_MS`] as a duration.
 const LATE_AFTER: Duration = Duration::from_millis(LATE_AFTER_MS.unsigned_abs());
+
+/// Number of rows that may wait beyond the limit of their policy, because skipped instants lie between them.
+const APART_MAX: usize = 100;
 
 impl Step<'_> {
     /// Makes the rows of instants that have come.
@@ -31,7 +35,8 @@ impl Step<'_> {
     }
 
     fn fire_one(&mut self, nominal_at: UnixMillis, fire: Fire, tally: &mut FireTally) {
-        let window_start_at = self.move_on(nominal_at, &fire);
+        let window = Window::new(self.move_on(nominal_at, &fire), nominal_at);
+        let window_start_at = self.after_restore(fire.schedule, window);
         let scheduled_at = nominal_at.plus(fire.spread_for);
         let late = self.is_late(scheduled_at);
         let trigger = if late { Trigger::CatchUp } else { Trigger::Timer };
@@ -53,6 +58,11 @@ impl Step<'_> {
             if let (Reason::Paused, Some(pause)) = (reason, &mut schedule.pause) {
                 pause.skipped += counted;
             }
+            self.book_ending(id);
+            if reason == Reason::Restored && self.state.knows_level_7() {
+                // RESTORE-1: the former cluster may have begun it.
+                self.count_begun(fire.schedule);
+            }
         } else {
             self.queue(id, tally);
         }
@@ -63,7 +73,7 @@ impl Step<'_> {
         self.now.0 - scheduled_at.0 > LATE_AFTER_MS
     }
 
-    /// Moves the watermark to an instant. Gives the former watermark.
+    /// Moves the watermark to an instant. Gives the start of its window.
     fn move_on(&mut self, nominal_at: UnixMillis, fire: &Fire) -> UnixMillis {
         self.state.due.remove(nominal_at, fire.schedule);
         if let Some(next) = fire.next_fire_at {
@@ -76,7 +86,28 @@ impl Step<'_> {
         let schedule = &mut self.state.slot_mut(fire.schedule).schedule;
         schedule.next_fire_at = fire.next_fire_at;
         schedule.catching_up = fire.next_fire_at.is_some_and(|next| next <= self.now);
-        std::mem::replace(&mut schedule.watermark, nominal_at)
+        schedule.watermark = nominal_at;
+        // A trigger may have taken the time beyond an instant that got its row late.
+        let start = schedule.handed_until.min(nominal_at);
+        schedule.handed_until = schedule.handed_until.max(nominal_at);
+        start
+    }
+
+    /// The start of a window without the time in which a fixed delay may have run in the former cluster (RESTORE-1).
+    fn after_restore(&mut self, id: ScheduleId, window: Window) -> UnixMillis {
+        let until =
+            self.state.totals.restored_until.filter(|until| window.start < *until && *until < window.end);
+        let Some(until) = until.filter(|_| self.state.knows_level_7()) else { return window.start };
+        let schedule = &mut self.state.slot_mut(id).schedule;
+        let Some(delay) = schedule.definition.timing.fixed_delay else { return window.start };
+        let runs = until.since(window.start).as_millis() / delay.as_millis().max(1);
+        if runs == 0 {
+            return window.start;
+        }
+        schedule.counters.begun =
+            schedule.counters.begun.saturating_add(u64::try_from(runs).unwrap_or(u64::MAX));
+        self.book(id, Window::new(window.start, until), Kind::BlurredOwing);
+        until
     }
 
     /// The reason to skip an instant, if there is one.
@@ -87,10 +118,17 @@ impl Step<'_> {
         if self.state.totals.restored_until.is_some_and(|until| nominal_at <= until) {
             return Some(Reason::Restored);
         }
-        if slot.schedule.pause.as_ref().is_some_and(|pause| pause.covers(nominal_at)) {
+        if slot.schedule.is_exhausted() && self.state.knows_level_7() {
+            return Some(Reason::MaxRuns);
+        }
+        // A freeze goes first, so that a resume does not make up for it.
+        let is_frozen = fire.freeze == Freeze::Frozen;
+        if slot.schedule.pause.as_ref().is_some_and(|pause| pause.covers(nominal_at))
+            && !(is_frozen && self.state.knows_level_7())
+        {
             return Some(Reason::Paused);
         }
-        if fire.freeze == Freeze::Frozen {
+        if is_frozen {
             return Some(Reason::Blackout);
         }
         match policies.misfire {
@@ -162,9 +200,17 @@ impl Step<'_> {
         if let Some(at) = start_deadline {
             self.state.deadlines.insert((at, id));
         }
-        if let Some(older) = older {
+        let Some(older) = older else { return };
+        if self.state.adjoins(older, id) {
             self.merge(older, id);
             tally.merged += 1;
+            return;
+        }
+        let slot = &self.state.slots[&schedule];
+        let oldest = slot.lanes().waiting.first().copied();
+        if slot.lanes().waiting.len() > slot.schedule.definition.policies.overlap.waiting_max() + APART_MAX {
+            self.end_waiting(oldest.unwrap_or(older), &RunEvent::Skip(Reason::BufferFull));
+            tally.skipped += 1;
         }
     }
 
@@ -172,8 +218,17 @@ impl Step<'_> {
     pub(super) fn merge(&mut self, older: RunId, newer: RunId) {
         let former = &self.state.runs[&older];
         let (window_start_at, count) = (former.window_start_at, former.merged_count.saturating_add(1));
+        let (schedule, own_start) = (former.schedule, self.state.own_start(former));
+        let has_no_window = former.window().is_empty() && self.state.knows_level_7();
+        if own_start != window_start_at {
+            self.state.change_coverage(schedule, |coverage| {
+                _ = coverage.own_starts.entry(newer).or_insert(own_start)
+            });
+        }
         let run = self.state.runs.get_mut(&newer).expect("callers merge rows that exist");
-        run.window_start_at = window_start_at;
+        if !has_no_window {
+            run.window_start_at = window_start_at;
+        }
         run.merged_count = run.merged_count.saturating_add(count);
         self.touch_run(newer);
         if self.state.knows_level_6() {
@@ -221,6 +276,12 @@ impl Step<'_> {
 }
 
 impl State {
+    /// Reports whether one run can stand for two rows: no other window lies between theirs (COVER-1).
+    pub(super) fn adjoins(&self, older: RunId, newer: RunId) -> bool {
+        let older = self.runs[&older].window();
+        older.end == self.runs[&newer].window_start_at || older.is_empty() || !self.knows_level_7()
+    }
+
     /// The compare of a compare-and-set: the schedule still expects this instant, by the timing and the
     /// calendars that the next one was computed from.
     fn takes(&self, nominal_at: UnixMillis, fire: &Fire) -> bool {

@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 
 use crate::command::Effect;
-use crate::definition::Definition;
+use crate::definition::{Definition, WindowPolicy};
 use crate::ids::{RunId, ScheduleId, UnixMillis};
 use crate::run::{Reason, Run, RunEvent, RunState, Series};
 use crate::state::step::Step;
@@ -38,6 +38,12 @@ impl Step<'_> {
     /// Draws the consequences of an attempt that ended at `ended_at`. A fixed delay counts from then on.
     pub(super) fn settle_after(&mut self, schedule: ScheduleId, ended_at: UnixMillis) {
         self.offer_ready(schedule);
+        let declared = &self.state.slots[&schedule].schedule;
+        let may_widen = declared.definition.policies.window == WindowPolicy::SinceSuccess
+            || !declared.rare().retired.is_empty();
+        if may_widen && self.state.knows_level_7() {
+            self.widen_ready(schedule);
+        }
         let slot = &self.state.slots[&schedule];
         let rare = slot.schedule.rare();
         let is_idle = !slot.is_active() || self.state.counts_delay(schedule, &slot.schedule.definition);

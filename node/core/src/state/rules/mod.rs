@@ -5,11 +5,15 @@
 
 mod attempts;
 mod backfills;
+mod bookings;
 mod endings;
 mod fire;
+mod first_account;
 mod lanes;
+mod level_6;
 mod merges;
 mod objects;
+mod pauses;
 mod pruning;
 mod repeats;
 mod requests;
@@ -21,12 +25,15 @@ mod windows;
 mod zones;
 
 use crate::command::{Action, Outcome, Rejection};
+use crate::coverage::Window;
 use crate::run::Verdict;
-use crate::schedule::Pause;
+use crate::schedule::Hold;
 use crate::state::State;
 use crate::state::step::Step;
 
+pub use bookings::UNKNOWN_KEPT_MAX;
 pub use merges::{Merges, Standing};
+pub use repeats::Repeats;
 pub use restoration::{COUNTER_GAP, Restoration, Restore, RestoreTally, counter_after_restore};
 pub use triggers::MANUAL_WAITING_MAX;
 
@@ -43,12 +50,12 @@ impl Step<'_> {
             Action::UpdateSchedule { key, expected, definition, retime, calendars } => {
                 self.update_schedule(key, expected, definition, retime, calendars)
             }
-            Action::DeleteSchedule { key, expected } => self.delete_schedule(key, expected),
+            Action::DeleteSchedule { key, expected, dismiss } => self.delete_schedule(key, expected, dismiss),
             Action::PauseSchedule { key, expected, reason, actor, until } => {
-                self.pause_schedule(key, expected, Pause { reason, actor, paused_at: now, until, skipped: 0 })
+                self.pause_schedule(key, expected, Hold { reason, actor, since: now, until })
             }
-            Action::ResumeSchedule { key, expected, missed, actor } => {
-                self.resume_schedule(key, expected, missed, actor)
+            Action::ResumeSchedule { key, expected, reason, missed, actor } => {
+                self.resume_schedule(key, expected, reason.as_deref(), missed, actor)
             }
             Action::EndPauses(schedules) => Ok(self.end_pauses(schedules)),
             Action::TriggerSchedule { key, actor, overlap } => self.trigger_schedule(key, actor, overlap),
@@ -58,7 +65,19 @@ impl Step<'_> {
             Action::ResolveRun { run, resolution, actor, reason } => {
                 self.resolve_run(run, resolution, Verdict { actor, reason, at: now })
             }
-            Action::RepeatRun { run, actor, reason } => self.repeat_run(run, actor, reason),
+            Action::RepeatRun { run, actor, reason, unless_served } => {
+                let repeats =
+                    self.state.repeats_of(run, unless_served, &Verdict { actor, reason, at: now })?;
+                Ok(self.add_repeats(repeats))
+            }
+            Action::MakeUp { .. } | Action::DismissDebt { .. } if !self.state.knows_level_7() => {
+                Err(Rejection::Malformed { why: "schedules have no account below feature level 7" })
+            }
+            Action::MakeUp { key, nominal_at, actor, reason } => {
+                let repeats = self.state.make_up_of(&key, nominal_at, &Verdict { actor, reason, at: now })?;
+                Ok(self.add_repeats(repeats))
+            }
+            Action::DismissDebt { key, within, .. } => self.dismiss_debt(&key, within.within(Window::ALL)),
             Action::PutObject { declared, expected } => self.put_object(declared, expected),
             Action::DeleteObject { name, expected } => self.delete_object(name, expected),
             Action::Retime(retimed) => Ok(self.retime_stale(retimed)),
@@ -83,9 +102,13 @@ impl Step<'_> {
     fn raise_feature_level(&mut self, level: u32) -> Outcome {
         let known = |state: &State| (state.knows_level_2(), state.knows_level_6());
         let before = known(self.state);
+        let had_accounts = self.state.knows_level_7();
         self.state.totals_mut().feature_level = self.state.totals.feature_level.max(level);
         if self.state.knows_level_2() && !before.0 {
             self.state.note_what_was_pruned();
+        }
+        if self.state.knows_level_7() && !had_accounts {
+            self.state.open_accounts();
         }
         if known(self.state) != before {
             // The level decides which runs may begin. A restart would decide by the new one (APPLY-1).

@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use crate::answer::Subject;
 use crate::command::{Outcome, Prune};
+use crate::coverage::Coverage;
 use crate::ids::{RunId, ScheduleId};
 use crate::run::{Report, Series};
 use crate::state::tables::identity_of;
@@ -38,18 +39,23 @@ impl State {
     /// Drops the row of a run that has ended. The last row of a deleted schedule takes the schedule with it.
     fn drop_row(&mut self, id: RunId) -> bool {
         let ended = self.runs.get(&id).is_some_and(|run| run.state.ended_at().is_some());
-        if !ended || self.is_answer(Subject::Run(id)) {
+        let has_account = self.knows_level_7();
+        if !ended || self.is_answer(Subject::Run(id)) || (has_account && self.awaits_verdict(&self.runs[&id]))
+        {
             return false;
         }
         self.drop_report(id);
         let run = self.runs.remove(&id).expect("it was just found");
         self.census.take_away(&run.state);
         self.unknown.remove(&id);
+        if run.state.is_unknown() && self.unknown_of.remove(&(run.schedule, id)) && has_account {
+            self.blur_unknown(&run);
+        }
         self.touch(BlockId::of_run(id));
         if self.by_identity.get(run.schedule, identity_of(&run)) == Some(id) {
             self.by_identity.remove(run.schedule, identity_of(&run));
         }
-        let counted = self.knows_level_2() && run.series() == Series::Timing;
+        let counted = self.knows_level_2() && !has_account && run.series() == Series::Timing;
         let slot = self.slot_mut(run.schedule);
         slot.rows -= 1;
         if counted && slot.schedule.rare().pruned_until < Some(run.nominal_at) {
@@ -78,6 +84,9 @@ impl State {
         }
         self.deleted.remove(&(slot.schedule.key.clone(), id));
         self.forget_backfills(id);
+        if self.slots[&id].schedule.coverage().is_some() {
+            self.change_coverage(id, |coverage| *coverage = Coverage::default());
+        }
         self.slots.remove(&id);
         self.touch(BlockId::of_schedule(id));
     }

@@ -1,17 +1,19 @@
 //! Repeats: runs that are made again, by the word of a person.
 //!
-//! - REPEAT-1: a repeat has the instant, the window and the definition of the run that it repeats, and is a row of its
-//!   own. The repeated row stays as it is.
+//! - REPEAT-1: a repeat has the definition of the run that it repeats, and is a row of its own. The repeated row stays as
+//!   it is.
+//! - REPEAT-2: a repeat gets the parts of the window that are left. If none is, it gets the whole window, because a person
+//!   has named the run. It never gets time that another run holds (COVER-1).
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use arcstr::ArcStr;
-
 use crate::command::{Outcome, Rejection};
+use crate::coverage::{Kind, Window};
 use crate::definition::Definition;
-use crate::ids::{Generation, RunId, ScheduleId, UnixMillis};
-use crate::run::{Repeated, Run, Trigger};
+use crate::ids::{Generation, RunId, ScheduleId, ScheduleKey, UnixMillis};
+use crate::run::{Ending, Repeated, Run, Series, Trigger, Verdict};
+use crate::schedule::Schedule;
 use crate::state::rules::triggers::MANUAL_WAITING_MAX;
 use crate::state::step::Step;
 use crate::state::{BlockId, State};
@@ -19,52 +21,57 @@ use crate::state::{BlockId, State};
 /// The times of two changes may differ by this much from their order: by the clocks of two leaders.
 const ORDERED_WITHIN: Duration = Duration::from_secs(3600);
 
+/// The rows of a repeat, without their handles.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Repeats {
+    /// The row with the last nominal time.
+    pub last: Run,
+    /// The windows of further rows, if served time divides the window.
+    pub earlier: Vec<Window>,
+    /// The definition of all of them.
+    pub definition: Arc<Definition>,
+}
+
 impl Step<'_> {
-    /// Makes a run again. The new row waits its turn as a trigger does.
-    pub(super) fn repeat_run(
-        &mut self,
-        id: RunId,
-        actor: ArcStr,
-        reason: ArcStr,
-    ) -> Result<Outcome, Rejection> {
-        let (repeat, definition) = self.state.repeat_of(id, actor, reason, self.now)?;
-        let (schedule, generation) = (repeat.schedule, repeat.generation);
+    /// Makes the rows of a repeat. They wait their turn as triggers do.
+    pub(super) fn add_repeats(&mut self, Repeats { last, earlier, definition }: Repeats) -> Outcome {
+        let (schedule, generation) = (last.schedule, last.generation);
         let declared = &self.state.slots[&schedule].schedule;
         if generation != declared.generation && !declared.rare().retired.contains_key(&generation) {
             self.state.touch(BlockId::of_schedule(schedule));
             let schedule = &mut self.state.slot_mut(schedule).schedule;
             schedule.change_rare(|rare| rare.retired.extend([(generation, definition)]));
         }
-        let id = self.state.next_run_id();
-        self.add_row(Run { id, ..repeat });
-        self.state.take_place(id);
+        let mut id = RunId::default();
+        for Window { start, end } in earlier.into_iter().chain([last.window()]) {
+            id = self.state.next_run_id();
+            self.add_row(Run {
+                id,
+                window_start_at: start,
+                nominal_at: end,
+                scheduled_at: end,
+                ..last.clone()
+            });
+            self.state.take_place(id);
+        }
         self.settle(schedule);
-        Ok(Outcome::Run(Box::new(self.state.runs[&id].clone())))
+        Outcome::Run(Box::new(self.state.runs[&id].clone()))
     }
 }
 
 impl State {
-    /// The row that repeats a run, without a handle, and its definition. An error if the run cannot be repeated.
-    pub fn repeat_of(
-        &self,
-        id: RunId,
-        actor: ArcStr,
-        reason: ArcStr,
-        now: UnixMillis,
-    ) -> Result<(Run, Arc<Definition>), Rejection> {
+    /// The rows that repeat a run (REPEAT-2). An error if the run cannot be repeated.
+    pub fn repeats_of(&self, id: RunId, unless_served: bool, asked: &Verdict) -> Result<Repeats, Rejection> {
         let run = self.runs.get(&id).ok_or(Rejection::RunNotFound { run: id })?;
-        let slot = &self.slots[&run.schedule];
-        let (schedule, key) = (&slot.schedule, || slot.schedule.key.clone());
+        let schedule = &self.slots[&run.schedule].schedule;
+        let key = || schedule.key.clone();
         if schedule.is_deleted() {
             return Err(Rejection::ScheduleDeleted { key: key() });
         }
         if run.state.ending().is_none() {
             return Err(Rejection::NotOver { state: run.state.name() });
         }
-        let waiting = slot.lanes().manual.len();
-        if waiting >= MANUAL_WAITING_MAX {
-            return Err(Rejection::TooManyWaiting { key: key(), waiting });
-        }
+        self.has_room_for(schedule, 1)?;
         let definition =
             self.definition_then(schedule.id, run.generation, run.created_at).ok_or_else(|| {
                 Rejection::DefinitionForgotten {
@@ -73,15 +80,71 @@ impl State {
                     current: schedule.generation,
                 }
             })?;
-        let repeat = Run {
-            generation: run.generation,
-            window_start_at: run.window_start_at,
-            merged_count: run.merged_count,
-            actor,
-            repeats: Some(Box::new(Repeated { series: run.series(), reason })),
-            ..Run::due(RunId::default(), schedule, run.nominal_at, Trigger::Repeat, now)
+        let mut earlier = match self.knows_level_7() || unless_served {
+            true => self.left_of(run, unless_served)?,
+            false => Vec::new(),
         };
-        Ok((repeat, definition))
+        self.has_room_for(schedule, earlier.len())?;
+        let window = earlier.pop().unwrap_or(run.window());
+        Ok(Repeats { last: repeat(schedule, Some(run), window, asked), earlier, definition })
+    }
+
+    /// The row that makes up for an owed period. It has the definition of the run that left the debt, while that is known.
+    pub fn make_up_of(
+        &self,
+        key: &ScheduleKey,
+        nominal_at: UnixMillis,
+        asked: &Verdict,
+    ) -> Result<Repeats, Rejection> {
+        let schedule = &self.slots[&self.find(key)?].schedule;
+        let periods = self.periods(schedule.id);
+        let period =
+            periods.period_at(nominal_at).filter(|(window, kind)| window.end == nominal_at && kind.is_owed());
+        let refusal = || Rejection::NotOwed { key: key.clone(), state: periods.state_at(nominal_at) };
+        let (window, _) = period.ok_or_else(refusal)?;
+        self.has_room_for(schedule, 1)?;
+        let run = self.debtor(schedule.id, nominal_at);
+        let then = run.and_then(|run| self.definition_then(schedule.id, run.generation, run.created_at));
+        let mut last = repeat(schedule, run, window, asked);
+        let definition = then.unwrap_or_else(|| {
+            last.generation = schedule.generation;
+            schedule.definition.clone()
+        });
+        Ok(Repeats { last, earlier: Vec::new(), definition })
+    }
+
+    /// The newest run that has left the period of a nominal time unserved, if the ledger has it.
+    pub fn debtor(&self, schedule: ScheduleId, nominal_at: UnixMillis) -> Option<&Run> {
+        let rows = self.rows_from(schedule, nominal_at).take_while(|run| run.nominal_at == nominal_at);
+        let has_booked = |run: &&Run| !run.window().is_empty() && (run.attempt.0 > 0 || !run.is_remedy());
+        let is_unserved = |run: &&Run| run.state.ending().is_some_and(|ending| ending != Ending::Succeeded);
+        rows.filter(has_booked).filter(is_unserved).max_by_key(|run| run.id)
+    }
+
+    /// The parts of a run's window whose work is left. None stands for the whole window.
+    fn left_of(&self, run: &Run, unless_served: bool) -> Result<Vec<Window>, Rejection> {
+        let is_left = |kind: Kind| {
+            kind.is_owed() || kind.is_excused() || (kind == Kind::Unknown && run.state.is_unknown())
+        };
+        let wants_all = !unless_served && run.state.ending() == Some(Ending::Succeeded);
+        let left = self.periods(run.schedule).parts(run.window(), |kind| is_left(kind) && !wants_all);
+        let state = match self.held_by(run) {
+            _ if !left.is_empty() => None,
+            Some(_) if unless_served || !run.window().is_empty() => Some(Kind::Open),
+            Some(_) | None => self.state_of_window(run).filter(|kind| unless_served && !is_left(*kind)),
+        };
+        match state {
+            Some(_) => Err(Rejection::NotOwed { key: self.slots[&run.schedule].schedule.key.clone(), state }),
+            None => Ok(left),
+        }
+    }
+
+    fn has_room_for(&self, schedule: &Schedule, more: usize) -> Result<(), Rejection> {
+        let waiting = self.waiting_triggers(schedule.id);
+        match waiting + more > MANUAL_WAITING_MAX {
+            true => Err(Rejection::TooManyWaiting { key: schedule.key.clone(), waiting }),
+            false => Ok(()),
+        }
     }
 
     /// The definition of a generation: the present one, one that waiting runs need, or one that a change since
@@ -111,5 +174,18 @@ impl State {
         let is_repeat =
             |repeat: &&Run| repeat.repeats.as_ref().is_some_and(|repeated| repeated.series == run.series());
         self.repeats_at(run.schedule, run.nominal_at).rev().find(is_repeat)
+    }
+}
+
+/// The row that runs a window again. `run` is the one that it repeats, if the ledger has it.
+fn repeat(schedule: &Schedule, run: Option<&Run>, window: Window, asked: &Verdict) -> Run {
+    let series = run.map_or(Series::Timing, Run::series);
+    Run {
+        generation: run.map_or(schedule.generation, |run| run.generation),
+        window_start_at: window.start,
+        merged_count: run.filter(|run| run.window() == window).map_or(0, |run| run.merged_count),
+        actor: asked.actor.clone(),
+        repeats: Some(Box::new(Repeated { series, reason: asked.reason.clone() })),
+        ..Run::due(RunId::default(), schedule, window.end, Trigger::Repeat, asked.at)
     }
 }

@@ -1,5 +1,7 @@
 //! Requests that clients repeat, because an answer was lost (API-2).
 
+use arcstr::ArcStr;
+
 use crate::answer::{Answer, Subject};
 use crate::change::{Change, Former, Note};
 use crate::command::{Action, Outcome, Rejection, RequestKey};
@@ -25,9 +27,11 @@ impl Step<'_> {
             return self.state.repeat(answer.subject, &action, &request.id);
         }
         let former = note.as_ref().and_then(|_| self.state.definition_before(&action));
+        let words =
+            if note.is_some() && self.state.knows_level_7() { words_of(&action) } else { Default::default() };
         let outcome = self.act(action)?;
         if let Some(note) = note {
-            self.keep_note(note, former, request.as_ref(), &outcome);
+            self.keep_note(note, words, former, request.as_ref(), &outcome);
         }
         if let Some(request) = request {
             self.remember(request, &outcome);
@@ -43,13 +47,16 @@ impl Step<'_> {
     fn keep_note(
         &mut self,
         note: Note,
+        (actor, reason): (ArcStr, ArcStr),
         former: Option<Former>,
         request: Option<&RequestKey>,
         outcome: &Outcome,
     ) {
         let revision = self.revision();
         let has_changed = match outcome {
-            Outcome::Schedule(schedule) => schedule.revision == revision,
+            Outcome::Schedule(schedule) | Outcome::Dismissed { schedule, .. } => {
+                schedule.revision == revision
+            }
             Outcome::Object(object) => {
                 object.revision == revision || !self.state.objects.contains_key(&object.id)
             }
@@ -60,7 +67,7 @@ impl Step<'_> {
             return;
         }
         let request = request.map(|request| request.id.clone());
-        let change = Change { at: self.now, revision, request, note, former };
+        let change = Change { at: self.now, revision, request, note, actor, reason, former };
         let sequence = self.state.totals.next_change;
         self.state.totals_mut().next_change += 1;
         self.state.touch(BlockId::of_change(sequence));
@@ -70,7 +77,9 @@ impl Step<'_> {
 
     fn remember(&mut self, request: RequestKey, outcome: &Outcome) {
         let subject = match outcome {
-            Outcome::Schedule(schedule) | Outcome::Deleted { schedule, .. } => Subject::Schedule(schedule.id),
+            Outcome::Schedule(schedule)
+            | Outcome::Deleted { schedule, .. }
+            | Outcome::Dismissed { schedule, .. } => Subject::Schedule(schedule.id),
             Outcome::Run(run) => Subject::Run(run.id),
             Outcome::Object(object) => Subject::Object(object.id),
             Outcome::Fired(_)
@@ -90,6 +99,24 @@ impl Step<'_> {
         self.state.count_answer(subject);
         let RequestKey { id, fingerprint } = request;
         self.state.answers.insert(sequence, Answer { id, fingerprint, answered_at: self.now, subject });
+    }
+}
+
+/// The actor and the reason of an action. Both are empty if it has none.
+fn words_of(action: &Action) -> (ArcStr, ArcStr) {
+    match action {
+        Action::PauseSchedule { actor, reason, .. } => (actor.into(), reason.into()),
+        Action::ResumeSchedule { actor, reason, .. } => {
+            (actor.clone(), reason.as_deref().unwrap_or("").into())
+        }
+        Action::CreateBackfill { request, .. } => (request.actor.clone(), request.reason.clone()),
+        Action::CancelRun { actor, reason, .. }
+        | Action::ResolveRun { actor, reason, .. }
+        | Action::RepeatRun { actor, reason, .. }
+        | Action::MakeUp { actor, reason, .. }
+        | Action::DismissDebt { actor, reason, .. }
+        | Action::ControlBackfill { actor, reason, .. } => (actor.clone(), reason.clone()),
+        _without_words => Default::default(),
     }
 }
 

@@ -4,8 +4,8 @@
 //! begun counts as begun:
 //!
 //! - RESTORE-1: rows that waited in the snapshot end as RESTORED, and instants up to `skip_until` get a row
-//!   that says so. None of them begins. An operator who knows better runs them by a backfill of missing
-//!   instants.
+//!   that says so. None of them begins, and each counts for `max_runs`. Their time is blurred, and so is all time
+//!   that a remedy of the former cluster may have served. An operator who knows better reprocesses it.
 //! - RESTORE-2: rows that were RUNNING stay so, because their executors may still report. If none does within
 //!   the lease, the policy for unknown outcomes decides.
 //! - RESTORE-3: tokens and handles of runs jump to the time of the restore. So no former cluster can have handed
@@ -18,9 +18,10 @@
 use arcstr::ArcStr;
 
 use crate::backfill::{BackfillState, BackfillVerb};
+use crate::coverage::{Kind, Window};
 use crate::ids::{BackfillId, LogPosition, UnixMillis};
 use crate::object::ObjectName;
-use crate::run::{Reason, Run, RunEvent, RunState, Verdict};
+use crate::run::{Reason, Run, RunEvent, RunState, Series, Verdict};
 use crate::state::State;
 use crate::state::rules::BELFRY;
 use crate::state::step::Step;
@@ -104,6 +105,7 @@ impl State {
         }
         if skip_until.is_some() {
             tally.paused_backfills = step.pause_backfills();
+            step.blur_accounts();
             tally.not_run = step.end_waiting_runs();
         }
         step.forget_leaving();
@@ -138,6 +140,17 @@ impl Step<'_> {
         running.len() as u64
     }
 
+    /// RESTORE-1. A debt stays a debt, and no remedy runs it unasked.
+    fn blur_accounts(&mut self) {
+        for id in self.state.slots.keys().collect::<Vec<_>>() {
+            self.rename(id, &[Window::ALL], |kind| match kind {
+                Kind::Failed | Kind::Missed => Some(Kind::BlurredOwing),
+                Kind::Paused | Kind::Frozen | Kind::Cancelled => Some(Kind::Blurred),
+                _settled => None,
+            });
+        }
+    }
+
     /// RESTORE-1.
     fn end_waiting_runs(&mut self) -> u64 {
         let waits = |run: &Run| match &run.state {
@@ -147,9 +160,13 @@ impl Step<'_> {
             RunState::Running(_) | RunState::Ended { .. } => None,
         };
         let waiting: Vec<_> = self.state.runs.values().filter_map(waits).collect();
+        let is_first = |run: &&Run| run.series() == Series::Timing && run.attempt.0 == 0;
+        let first = waiting.iter().map(|(id, _)| &self.state.runs[id]).filter(is_first);
+        let begun: Vec<_> = first.map(|run| run.schedule).collect();
         for (id, event) in &waiting {
             self.end_waiting(*id, event);
         }
+        begun.into_iter().for_each(|schedule| self.count_begun(schedule));
         for schedule in self.state.slots.keys().collect::<Vec<_>>() {
             self.settle(schedule);
         }

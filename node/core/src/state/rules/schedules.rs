@@ -1,18 +1,19 @@
-//! Schedules: created, changed, paused, resumed and deleted.
+//! Schedules: created, changed and deleted.
 
 use std::sync::Arc;
 
-use arcstr::ArcStr;
-
-use crate::backfill::{BackfillMode, BackfillRequest};
-use crate::command::{Outcome, Rejection, ResumeMissed, Retime, ScheduleChange};
-use crate::definition::{CompletionAction, Definition, WindowPolicy};
+use crate::command::{Outcome, Rejection, Retime, ScheduleChange};
+use crate::coverage::{Kind, Window};
+use crate::definition::{CompletionAction, Definition, Owes, WindowPolicy};
 use crate::ids::{DrawnId, Revision, ScheduleId, ScheduleKey, UnixMillis};
-use crate::run::{Ending, Reason, Run, RunEvent, RunState, Series, Trigger};
+use crate::run::{Ending, Reason, Run, RunEvent, RunState, Series};
 use crate::schedule::{Pause, Schedule};
 use crate::state::step::Step;
 use crate::state::tables::Slot;
 use crate::state::{BlockId, State};
+
+/// Number of schedules of one name, the newest ones, that are asked whether they have had an instant.
+const NAMESAKES_MAX: usize = 64;
 
 impl Step<'_> {
     pub(super) fn create_schedule(
@@ -27,7 +28,7 @@ impl Step<'_> {
         let now = self.now;
         self.state.name_is_free(&key)?;
         self.state.check_calendars(&key, &definition)?;
-        self.after_now(next_fire_at)?;
+        let passed = self.passed(&key, next_fire_at)?;
         let (key, definition) = (self.state.names.sharing(key), self.state.definitions.share(definition));
         let id = ScheduleId(self.state.totals.next_schedule);
         self.state.totals_mut().next_schedule += 1;
@@ -47,6 +48,12 @@ impl Step<'_> {
         self.state.slots.insert(id, Slot::new(schedule));
         self.state.watch_calendars(id);
         self.tell_of(id, ScheduleChange::Created);
+        if let Some(at) = passed {
+            self.state.go_back_before(id, at);
+        }
+        if self.state.knows_level_7() {
+            self.blur_predecessor(id);
+        }
         Ok(self.state.schedule_outcome(id))
     }
 
@@ -76,10 +83,13 @@ impl Step<'_> {
         self.state.check_calendars(&key, &definition)?;
         if let Retime::From(next) = retime {
             self.caught_up(id)?;
-            self.after_now(next)?;
-            self.state.after_watermark(id, next)?;
+            let passed = self.passed(&key, next)?;
+            self.state.after_watermark(id, next.filter(|_| passed.is_none()))?;
             let waits = self.state.waits_for_its_end(id, &definition);
             self.retime(id, next.filter(|_| !waits));
+            if let Some(at) = passed.filter(|_| !waits) {
+                self.state.go_back_before(id, at);
+            }
         }
         let in_use = self.state.slots[&id].is_active();
         let definition = self.state.definitions.share(definition);
@@ -109,8 +119,12 @@ impl Step<'_> {
     /// Moves the next instant. The instants up to now are done with.
     fn retime(&mut self, id: ScheduleId, next: Option<UnixMillis>) {
         self.move_next(id, next);
+        let has_account = self.state.knows_level_7();
         let schedule = &mut self.state.slot_mut(id).schedule;
         schedule.watermark = schedule.watermark.max(self.now);
+        if !has_account {
+            schedule.handed_until = schedule.watermark;
+        }
     }
 
     /// Moves the next instant. The caller settles the schedule, because runs may begin once it is not behind
@@ -132,9 +146,11 @@ impl Step<'_> {
         &mut self,
         key: ScheduleKey,
         expected: Option<Revision>,
+        dismiss: bool,
     ) -> Result<Outcome, Rejection> {
         let id = self.state.find_at(&key, expected)?;
         self.caught_up(id)?;
+        self.state.may_delete(id, dismiss)?;
         self.retime(id, None);
         Ok(self.retire(id))
     }
@@ -165,6 +181,7 @@ impl Step<'_> {
             }
         }
         self.state.forget_retired(id);
+        self.rename(id, &[Window::ALL], Kind::dismissed);
         let schedule = Box::new(self.schedule_mut(id).clone());
         self.state.deleted.insert((key, id));
         self.tell_of_deleted(id);
@@ -195,137 +212,9 @@ impl Step<'_> {
         let deletes_itself = schedule.definition.completion == CompletionAction::Delete;
         // An open backfill may be between two of its rows.
         let is_idle = !self.state.slots[&id].is_active() && self.state.open_backfill(id).is_none();
-        if deletes_itself && is_idle && self.state.has_had_its_run(id) {
+        if deletes_itself && is_idle && self.state.is_done(id) {
             self.retire(id);
             self.leaving.push(id);
-        }
-    }
-
-    // ---- pauses
-
-    pub(super) fn pause_schedule(
-        &mut self,
-        key: ScheduleKey,
-        expected: Option<Revision>,
-        pause: Pause,
-    ) -> Result<Outcome, Rejection> {
-        let id = self.state.find_at(&key, expected)?;
-        if pause.until.is_some_and(|until| until <= self.now) {
-            return Err(Rejection::Malformed { why: "the pause ends before it begins" });
-        }
-        let former = self.state.slots[&id].schedule.pause.clone();
-        if former.as_ref().is_some_and(|former| !former.holds(self.now)) {
-            // The instants inside the former pause must have their SKIPPED rows before another one begins.
-            self.caught_up(id)?;
-        }
-        // A pause whose time is up is over, even if the leader has not ended it yet.
-        let former = former.filter(|former| former.holds(self.now));
-        // A second pause changes the words and the end, but not the instant since when nothing starts.
-        let (paused_at, skipped) = former.map_or((self.now, 0), |former| (former.paused_at, former.skipped));
-        self.set_pause(id, Some(Pause { paused_at, skipped, ..pause }));
-        self.schedule_mut(id);
-        self.settle(id);
-        Ok(self.state.schedule_outcome(id))
-    }
-
-    pub(super) fn resume_schedule(
-        &mut self,
-        key: ScheduleKey,
-        expected: Option<Revision>,
-        missed: ResumeMissed,
-        actor: ArcStr,
-    ) -> Result<Outcome, Rejection> {
-        let id = self.state.find_at(&key, expected)?;
-        let Some(pause) = self.state.slots[&id].schedule.pause.clone() else {
-            return Ok(self.state.schedule_outcome(id));
-        };
-        // The instants inside the pause must have their SKIPPED rows before it ends.
-        self.caught_up(id)?;
-        // FIRE_ALL is a backfill, and a schedule has one at a time. If it is refused, the pause stays.
-        let backfill = self.backfill_of_pause(id, &pause, &missed, &actor)?;
-        self.set_pause(id, None);
-        self.schedule_mut(id);
-        if missed == ResumeMissed::Coalesce && pause.skipped > 0 {
-            let (start, end) = self.window_of_pause(id, &pause);
-            let run = self.add_manual(end, id, Trigger::Resume, actor);
-            let run = self.state.runs.get_mut(&run).expect("it was just added");
-            run.window_start_at = start;
-            run.merged_count = u32::try_from(pause.skipped).unwrap_or(u32::MAX);
-        } else if let Some(backfill) = backfill {
-            self.add_backfill(id, backfill);
-        }
-        self.settle(id);
-        Ok(self.state.schedule_outcome(id))
-    }
-
-    /// The window of the run that makes up for a pause. It covers the time of the instants that the pause
-    /// skipped, so that nothing is left out and nothing is done twice.
-    fn window_of_pause(&self, id: ScheduleId, pause: &Pause) -> (UnixMillis, UnixMillis) {
-        if !self.state.knows_level_6() {
-            return (pause.paused_at, self.now);
-        }
-        let is_skipped = |run: &&Run| run.state.ending() == Some(Ending::Skipped(Reason::Paused));
-        let first = self.state.rows_from(id, pause.paused_at.next()).find(is_skipped);
-        let start = first.map_or(pause.paused_at, |first| first.window_start_at);
-        (start, self.state.slots[&id].schedule.watermark.max(start))
-    }
-
-    /// The backfill that makes up for every instant of a pause, if the caller asks for it and there is any
-    /// instant.
-    fn backfill_of_pause(
-        &self,
-        id: ScheduleId,
-        pause: &Pause,
-        missed: &ResumeMissed,
-        actor: &ArcStr,
-    ) -> Result<Option<BackfillRequest>, Rejection> {
-        let ResumeMissed::FireAll { from_at, expected } = *missed else { return Ok(None) };
-        let from_at = from_at.max(pause.paused_at.next());
-        if from_at > self.now {
-            return Ok(None);
-        }
-        let mode = BackfillMode::Missing;
-        self.state.backfill_possible(id, mode, from_at)?;
-        let reason = format!("resumed from: {}", pause.reason).into();
-        let (until_at, actor) = (self.now.next(), actor.clone());
-        Ok(Some(BackfillRequest { from_at, until_at, mode, expected, actor, reason }))
-    }
-
-    /// Ends pauses whose time is up, once the instants inside them have their rows.
-    pub(super) fn end_pauses(&mut self, schedules: Vec<ScheduleId>) -> Outcome {
-        let mut ended = 0;
-        for id in schedules {
-            let Some(slot) = self.state.slots.get(&id) else { continue };
-            let until = slot.schedule.pause.as_ref().and_then(|pause| pause.until);
-            let over = until.is_some_and(|until| {
-                let has_rows = slot.schedule.next_fire_at.is_none_or(|next| next >= until);
-                until <= self.now && has_rows && !self.state.stale.contains(&id)
-            });
-            if over {
-                self.set_pause(id, None);
-                self.schedule_mut(id);
-                self.settle(id);
-                ended += 1;
-            }
-        }
-        Outcome::Expired(ended)
-    }
-
-    /// Replaces the pause of a schedule, and watches its end.
-    pub(super) fn set_pause(&mut self, id: ScheduleId, pause: Option<Pause>) {
-        self.state.touch(BlockId::of_schedule(id));
-        self.tell_of(id, ScheduleChange::Changed);
-        let until = pause.as_ref().and_then(|pause| pause.until);
-        if pause.is_none() && self.state.knows_level_6() {
-            // A person has looked at the failures before the pause: they count no more.
-            self.state.slot_mut(id).schedule.counters.consecutive_failures = 0;
-        }
-        let former = std::mem::replace(&mut self.state.slot_mut(id).schedule.pause, pause.map(Box::new));
-        if let Some(until) = former.and_then(|former| former.until) {
-            self.state.pause_ends.remove(&(until, id));
-        }
-        if let Some(until) = until {
-            self.state.pause_ends.insert((until, id));
         }
     }
 
@@ -341,18 +230,18 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Refuses an instant that has passed. It would never get a row.
-    fn after_now(&self, next: Option<UnixMillis>) -> Result<(), Rejection> {
-        match next {
-            Some(next) if next <= self.now => {
-                Err(Rejection::Malformed { why: "next instant is not after now" })
-            }
-            _ => Ok(()),
+    /// The next instant if it has passed, as that of a one-off which was asked for late. It is refused if a schedule of
+    /// this name has had it, and below feature level 7.
+    fn passed(&self, key: &ScheduleKey, next: Option<UnixMillis>) -> Result<Option<UnixMillis>, Rejection> {
+        let Some(at) = next.filter(|next| *next <= self.now) else { return Ok(None) };
+        if !self.state.knows_level_7() || !Window::ALL.has(at) {
+            return Err(Rejection::Malformed { why: "next instant is not after now" });
         }
+        self.state.has_not_fired(key, at).map(|()| Some(at))
     }
 
     /// The schedule, marked as changed by a user.
-    fn schedule_mut(&mut self, id: ScheduleId) -> &mut Schedule {
+    pub(super) fn schedule_mut(&mut self, id: ScheduleId) -> &mut Schedule {
         self.state.touch(BlockId::of_schedule(id));
         self.tell_of(id, ScheduleChange::Changed);
         let revision = self.revision();
@@ -397,7 +286,55 @@ impl State {
         exhausted || counting
     }
 
-    /// Reports whether a schedule that deletes itself may go. It stays if its only run was skipped or came
+    /// Refuses an instant that the schedule of a name has had, or a deleted one that is still kept.
+    pub fn has_not_fired(&self, key: &ScheduleKey, at: UnixMillis) -> Result<(), Rejection> {
+        let has_had = |schedule: &Schedule| match self.run_at(schedule.id, at, Series::Timing) {
+            // A deletion took the run back before it began.
+            Some(run) => run.attempt.0 > 0 || run.reason() != Some(Reason::ScheduleDeleted),
+            None => schedule.handed_until == at && schedule.counters.ended() > 0,
+        };
+        let namesakes = self.schedule_named(key).into_iter().chain(self.deleted_named(key));
+        match namesakes.take(NAMESAKES_MAX).any(has_had) {
+            true => Err(Rejection::AlreadyFired { key: key.clone(), at }),
+            false => Ok(()),
+        }
+    }
+
+    /// Makes room for an instant that has passed: it gets a row, and a window of one moment at least.
+    fn go_back_before(&mut self, id: ScheduleId, at: UnixMillis) {
+        let schedule = &mut self.slot_mut(id).schedule;
+        schedule.watermark = UnixMillis(at.0 - 1);
+        schedule.handed_until = schedule.handed_until.min(schedule.watermark);
+    }
+
+    /// Refuses to delete a schedule that owes each period, unless its debts are dismissed with it.
+    pub fn may_delete(&self, id: ScheduleId, dismiss: bool) -> Result<(), Rejection> {
+        let schedule = &self.slots[&id].schedule;
+        let asks = schedule.definition.liveness.owes == Owes::Each && !dismiss;
+        match asks.then(|| self.periods(id).debts().all).flatten() {
+            Some(owed) => Err(Rejection::Owing { key: schedule.key.clone(), count: owed.count }),
+            None => Ok(()),
+        }
+    }
+
+    /// Reports whether a schedule that deletes itself may go. It stays while it needs a person.
+    fn is_done(&self, id: ScheduleId) -> bool {
+        let schedule = &self.slots[&id].schedule;
+        if self.knows_level_7() && self.unknown_runs(id).next().is_some() {
+            return false;
+        }
+        if schedule.coverage().is_none() {
+            return self.has_had_its_run(id);
+        }
+        let periods = self.periods(id);
+        let last = periods.state_at(schedule.handed_until);
+        let is_given_up =
+            matches!(last, Some(Kind::Dismissed | Kind::Blurred)) && schedule.counters.ended() > 0;
+        periods.debts().pressing.is_none()
+            && (self.has_had_its_run(id) || (is_given_up && schedule.pause.is_none()))
+    }
+
+    /// Reports whether a schedule that deletes itself has had its run. It stays if its only run was skipped or came
     /// too late, as that can still be triggered, and while it is paused, as a resume may make up for skipped
     /// instants.
     fn has_had_its_run(&self, id: ScheduleId) -> bool {
@@ -416,7 +353,11 @@ impl State {
         self.names.get(key).ok_or_else(|| Rejection::ScheduleNotFound { key: key.clone() })
     }
 
-    fn find_at(&self, key: &ScheduleKey, expected: Option<Revision>) -> Result<ScheduleId, Rejection> {
+    pub(super) fn find_at(
+        &self,
+        key: &ScheduleKey,
+        expected: Option<Revision>,
+    ) -> Result<ScheduleId, Rejection> {
         let id = self.find(key)?;
         let current = self.slots[&id].schedule.revision;
         match expected {
@@ -427,7 +368,7 @@ impl State {
         }
     }
 
-    fn schedule_outcome(&self, id: ScheduleId) -> Outcome {
+    pub(super) fn schedule_outcome(&self, id: ScheduleId) -> Outcome {
         Outcome::Schedule(Box::new(self.slots[&id].schedule.clone()))
     }
 }

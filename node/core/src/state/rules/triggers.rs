@@ -29,6 +29,7 @@ impl Step<'_> {
         }
         let id = self.add_manual(self.now, schedule, Trigger::Manual, actor);
         self.state.runs.get_mut(&id).expect("it was just added").beside = overlap == TriggerOverlap::Allow;
+        self.take_unsent_period(id);
         self.state.watch_deadline(id);
         self.settle(schedule);
         Ok(Outcome::Run(Box::new(self.state.runs[&id].clone())))

@@ -1,65 +1,123 @@
 //! Windows of runs that depend on the runs before them ([`WindowPolicy::SinceSuccess`]).
 //!
-//! - WINDOW-1: the windows of runs that succeeded one after the other neither overlap nor leave a gap,
-//!   whatever became of the runs between them. Backfills, repeats, and triggers that run beside others,
-//!   have windows of their own and change nothing here.
+//! - WINDOW-1: when such a run may begin for the first time, it widens its window back over the time that is not served. It stops at time
+//!   that is served, held by another run, blurred or dismissed. Remedies, and triggers that run beside others, keep
+//!   their windows.
+//! - WINDOW-2: a success serves the whole window. Any other ending books only the window that the run had before.
+//! - WINDOW-3: the window of a run does not grow after its first offer, because executors work by the offer.
 
+use crate::coverage::{Kind, Window};
 use crate::definition::WindowPolicy;
 use crate::ids::{RunId, ScheduleId, UnixMillis};
-use crate::run::{Run, Trigger};
-use crate::state::{BlockId, State};
+use crate::run::{Run, RunState, Series, Trigger};
+use crate::state::State;
+use crate::state::step::Step;
 
-impl State {
-    /// The begin of the window of a run, if the run begins now.
-    pub fn window_start_of(&self, run: &Run) -> UnixMillis {
-        let schedule = &self.slots[&run.schedule].schedule;
-        let policy = schedule.definition_of(run.generation).policies.window;
-        if policy == WindowPolicy::SinceInstant || !is_in_sequence(run) {
-            return run.window_start_at;
-        }
-        let since = schedule.rare().covered_until.unwrap_or(match run.trigger {
-            // No run has begun since the policy is in force. The timing stands at its last instant.
-            Trigger::Manual => schedule.watermark,
-            Trigger::Timer | Trigger::CatchUp | Trigger::Resume | Trigger::Backfill(_) | Trigger::Repeat => {
-                run.window_start_at
+impl Step<'_> {
+    /// Decides the windows of the runs of a schedule that have just become ready.
+    pub(super) fn widen_ready(&mut self, schedule: ScheduleId) {
+        let slot = &self.state.slots[&schedule];
+        let is_decided = |id: &RunId| {
+            slot.schedule.coverage().is_some_and(|coverage| coverage.own_starts.contains_key(id))
+        };
+        let ready = slot.lanes().ready.clone();
+        let undecided: Vec<_> = ready.into_iter().filter(|id| !is_decided(id)).collect();
+        for id in undecided {
+            let run = &self.state.runs[&id];
+            // A trigger may have taken in a row that was ready beside it.
+            if !self.state.covers_since_success(run) || !self.state.ready.contains(&id) {
+                continue;
             }
-        });
-        since.min(run.nominal_at)
-    }
-
-    /// Notes the window of the first run that began. If that run fails, the next one covers its time too.
-    pub(super) fn note_window(&mut self, id: RunId) {
-        let run = &self.runs[&id];
-        let (schedule, since) = (run.schedule, run.window_start_at);
-        if self.counts_windows(run) && self.slots[&schedule].schedule.rare().covered_until.is_none() {
-            self.cover(schedule, since);
+            let own = match run.trigger == Trigger::Manual {
+                true => self.state.hand_out(schedule, run.nominal_at),
+                false => run.window_start_at,
+            };
+            let start = self.reach_back(id, own);
+            self.set_window(id, start, own);
         }
     }
 
-    /// Notes the window of a run that succeeded. The next one begins at its end.
-    pub(super) fn note_success(&mut self, id: RunId) {
-        let run = &self.runs[&id];
-        let (schedule, until) = (run.schedule, run.nominal_at);
-        if self.counts_windows(run) && self.slots[&schedule].schedule.rare().covered_until < Some(until) {
-            self.cover(schedule, until);
+    /// Gives a new trigger the only period of a schedule that is over, if that is not served. So a trigger sends a
+    /// reminder that failed.
+    pub(super) fn take_unsent_period(&mut self, id: RunId) {
+        let run = &self.state.runs[&id];
+        if let Some(period) = self.state.unsent_period(run).filter(|_| !self.state.covers_since_success(run))
+        {
+            self.set_window(id, period.start, run.nominal_at);
         }
     }
 
-    fn counts_windows(&self, run: &Run) -> bool {
-        let policies = &self.slots[&run.schedule].schedule.definition.policies;
-        policies.window == WindowPolicy::SinceSuccess && is_in_sequence(run)
+    /// Takes time that turned out to be served out of the widened windows of runs that wait.
+    pub(super) fn narrow_waiting(&mut self, schedule: ScheduleId, served: Window) {
+        let waiting =
+            self.state.active_runs(schedule).filter(|run| matches!(run.state, RunState::Due { .. }));
+        let widened =
+            waiting.map(|run| (run.id, Window::new(run.window_start_at, self.state.own_start(run))));
+        for (id, wider) in widened.filter(|(_, wider)| !wider.within(served).is_empty()).collect::<Vec<_>>() {
+            self.set_window(id, served.end.min(wider.end), wider.end);
+        }
     }
 
-    fn cover(&mut self, schedule: ScheduleId, until: UnixMillis) {
-        self.touch(BlockId::of_schedule(schedule));
-        self.slot_mut(schedule).schedule.change_rare(|rare| rare.covered_until = Some(until));
+    /// Fixes the window of a run, and the part of it that the run answers for (WINDOW-2, WINDOW-3).
+    fn set_window(&mut self, id: RunId, start: UnixMillis, own: UnixMillis) {
+        let run = self.state.runs.get_mut(&id).expect("callers name rows that exist");
+        run.window_start_at = start;
+        let schedule = run.schedule;
+        self.touch_run(id);
+        self.state.change_coverage(schedule, |coverage| _ = coverage.own_starts.insert(id, own));
+    }
+
+    /// The start of the unserved time that ends at `start` (WINDOW-1). A trigger takes in the rows that wait there.
+    fn reach_back(&mut self, id: RunId, mut start: UnixMillis) -> UnixMillis {
+        let run = &self.state.runs[&id];
+        let (schedule, is_trigger) = (run.schedule, run.trigger == Trigger::Manual);
+        if !is_trigger && self.state.slots[&schedule].schedule.coverage().is_none() {
+            return start;
+        }
+        let waits = |run: &Run| is_trigger && run.series() == Series::Timing && run.attempt.0 == 0;
+        let others = self.state.active_runs(schedule).filter(|run| run.id != id && !run.window().is_empty());
+        let mut others: Vec<_> = others.map(|run| (run.window(), waits(run).then_some(run.id))).collect();
+        others.sort_by_key(|(window, _)| window.end);
+        loop {
+            let held = others.iter().rev().find(|(window, _)| window.start < start).copied();
+            if let Some((window, waiting)) = held.filter(|(window, _)| window.end >= start) {
+                let Some(older) = waiting.filter(|_| window.end == start) else { return start };
+                self.merge(older, id);
+                self.book(schedule, window, Kind::Missed);
+                start = window.start;
+                continue;
+            }
+            let coverage = self.state.slots[&schedule].schedule.coverage();
+            let stretch = coverage.and_then(|coverage| coverage.stretch_at(start));
+            let Some(stretch) = stretch.filter(|stretch| is_left_to_the_next(stretch.kind)) else {
+                return start;
+            };
+            start = held.map_or(stretch.start, |(window, _)| window.end.max(stretch.start));
+        }
     }
 }
 
-/// Reports whether a run is one of those that follow each other.
-fn is_in_sequence(run: &Run) -> bool {
-    match run.trigger {
-        Trigger::Timer | Trigger::CatchUp | Trigger::Manual | Trigger::Resume => !run.beside,
-        Trigger::Backfill(_) | Trigger::Repeat => false,
+impl State {
+    pub(super) fn covers_since_success(&self, run: &Run) -> bool {
+        let policies = &self.slots[&run.schedule].schedule.definition_of(run.generation).policies;
+        policies.window == WindowPolicy::SinceSuccess && !run.is_remedy() && !run.beside
     }
+
+    fn unsent_period(&self, run: &Run) -> Option<Window> {
+        let schedule = &self.slots[&run.schedule].schedule;
+        if schedule.next_fire_at.is_some() || schedule.coverage().is_none() {
+            return None;
+        }
+        let periods = self.periods(run.schedule);
+        let mut spans = periods.spans(Window::ALL).filter(|span| span.kind != Kind::Before);
+        let only = spans.next().filter(|span| span.count == 1 && span.end <= run.nominal_at)?;
+        let is_unsent =
+            only.kind.is_debt() || matches!(only.kind, Kind::Unknown | Kind::Paused | Kind::Frozen);
+        (is_unsent && spans.next().is_none()).then(|| only.window())
+    }
+}
+
+/// Reports whether the next run covers time of this kind. UNKNOWN time is stored as failed.
+fn is_left_to_the_next(kind: Kind) -> bool {
+    kind.is_owed() || matches!(kind, Kind::Paused | Kind::Frozen | Kind::Cancelled)
 }

@@ -1,11 +1,15 @@
 //! Records as canonical bytes, and the digests of those.
+//!
+//! The CLI of feature level 6 computes the digest of each snapshot that it saves. So the digest that is stored with
+//! records leaves out the fields of level 7. Replicas compare those, too ([`Digester::of_replicas`]).
 
 use std::net::IpAddr;
 
 use super::records::Record;
 use crate::answer::Subject;
-use crate::backfill::{Backfill, BackfillState};
+use crate::backfill::{Backfill, BackfillScope, BackfillState};
 use crate::change::{Change, Note};
+use crate::coverage::{Coverage, Stretch};
 use crate::digest::{Canonical, Digest};
 use crate::ids::{RunId, UnixMillis};
 use crate::object::{Object, ObjectKind};
@@ -25,9 +29,15 @@ pub struct Digester {
     definitions: WrittenDefinitions,
     /// The former record. The next one reuses its memory.
     written: Canonical,
+    has_level_7: bool,
 }
 
 impl Digester {
+    /// A digester of all fields.
+    pub(super) fn of_replicas() -> Self {
+        Self { has_level_7: true, ..Self::default() }
+    }
+
     /// The sum of the digests of some records.
     pub fn digest_of(&mut self, records: &[Record]) -> Digest {
         self.digests(records).fold(Digest::default(), |sum, (digest, _)| sum.plus(digest))
@@ -37,7 +47,8 @@ impl Digester {
     pub(super) fn digests(&mut self, records: &[Record]) -> impl Iterator<Item = (Digest, usize)> {
         records.iter().map(|record| {
             let empty = std::mem::take(&mut self.written).anew(record.block().kind as u8);
-            self.written = record.write(empty, &mut self.definitions);
+            let written = record.write(empty, &mut self.definitions);
+            self.written = if self.has_level_7 { write_level_7(written, record) } else { written };
             (self.written.digest(), self.written.as_bytes().len())
         })
     }
@@ -51,8 +62,6 @@ impl Record {
 
     fn write(&self, out: Canonical, definitions: &mut WrittenDefinitions) -> Canonical {
         match self {
-            // `restore` and `dated_at` are left out. The CLI of feature level 6 computes the digest of each snapshot that it
-            // saves, and does not know them.
             Record::Totals(totals) => out
                 .number(totals.feature_level.into())
                 .number(totals.next_schedule)
@@ -95,6 +104,57 @@ impl Record {
             Record::Change(sequence, change) => write_change(out.number(*sequence), change),
         }
     }
+}
+
+/// Adds the fields of feature level 7. It adds nothing to a record of a lower level.
+fn write_level_7(out: Canonical, record: &Record) -> Canonical {
+    let instant = |out: Canonical, at: Option<UnixMillis>| out.option(at, |out, at| out.signed(at.0));
+    match record {
+        Record::Totals(totals) => out.unless_default(70, totals.dated_at, instant).unless_default(
+            71,
+            totals.restore.as_ref(),
+            |out, restore| out.option(restore, |out, restore| out.text(&restore.origin).signed(restore.at.0)),
+        ),
+        Record::Schedule(schedule) => {
+            let holds = schedule.pause.as_ref().map_or(&[][..], |pause| &pause.several);
+            out.unless_default(
+                70,
+                schedule.handed_until.0.wrapping_sub(schedule.watermark.0),
+                Canonical::signed,
+            )
+            .unless_default(71, schedule.coverage(), |out, coverage| out.option(coverage, write_coverage))
+            .unless_default(72, holds, |out, holds| {
+                out.each(holds.iter(), |out, hold| {
+                    instant(out.text(&hold.reason).text(&hold.actor).signed(hold.since.0), hold.until)
+                })
+            })
+        }
+        Record::Object(object) => match &object.kind {
+            ObjectKind::Backfill(backfill) => {
+                let BackfillScope { failed, partial, owed_only } = backfill.scope;
+                out.unless_default(70, backfill.timing.as_ref(), |out, timing| {
+                    out.option(timing, |out, timing| out.bytes(&timing.declared))
+                })
+                .unless_default(71, [failed, partial, owed_only], |out, scope| {
+                    out.bytes(&scope.map(u8::from))
+                })
+            }
+            _other => out,
+        },
+        Record::Change(_, change) => out
+            .unless_default(70, change.actor.as_str(), Canonical::text)
+            .unless_default(71, change.reason.as_str(), Canonical::text),
+        Record::Run(_) | Record::Report(..) | Record::Answer(..) => out,
+    }
+}
+
+fn write_coverage(out: Canonical, coverage: &Coverage) -> Canonical {
+    out.each(coverage.stretches.iter(), |out, stretch| {
+        let Stretch { start, first, end, count, kind, is_latest, booked_at } = *stretch;
+        let out = out.signed(start.0).signed(first.0).signed(end.0).number(count.into());
+        out.number(kind as u64).number(is_latest.into()).signed(booked_at.0)
+    })
+    .each(coverage.own_starts.iter(), |out, (run, start)| out.number(run.0).signed(start.0))
 }
 
 /// The canonical bytes of definitions that schedules share.

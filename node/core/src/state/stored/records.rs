@@ -287,9 +287,17 @@ impl State {
         }
     }
 
-    /// The digest of everything stored (APPLY-1). Linear in the number of records.
+    /// The digest by which replicas are compared (APPLY-1). Linear in the number of records.
     pub fn digest(&self) -> Digest {
-        let mut digester = Digester::default();
+        self.digest_by(Digester::of_replicas())
+    }
+
+    /// The digest that checkpoints and snapshots carry.
+    pub fn stored_digest(&self) -> Digest {
+        self.digest_by(Digester::default())
+    }
+
+    fn digest_by(&self, mut digester: Digester) -> Digest {
         let digests = self.blocks().into_iter().map(|block| digester.digest_of(&self.block(block)));
         digests.fold(Digest::default(), Digest::plus)
     }
@@ -298,7 +306,7 @@ impl State {
     /// take too long.
     pub fn digest_within(&self, bytes_max: usize) -> Option<Digest> {
         let (mut sum, mut bytes_left) = (Digest::default(), bytes_max);
-        let mut digester = Digester::default();
+        let mut digester = Digester::of_replicas();
         for block in self.blocks() {
             for (digest, bytes) in digester.digests(&self.block(block)) {
                 bytes_left = bytes_left.checked_sub(bytes)?;

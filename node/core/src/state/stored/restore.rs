@@ -103,10 +103,14 @@ impl State {
         if let Some(next) = schedule.next_fire_at {
             self.due.insert(next, id);
         }
-        match self.slots.insert(id, Slot::new(schedule)) {
-            Some(_) => Err(RestoreError::Twice { what: "schedule", id: id.0 }),
-            None => Ok(()),
+        let has_coverage = schedule.coverage().is_some();
+        if self.slots.insert(id, Slot::new(schedule)).is_some() {
+            return Err(RestoreError::Twice { what: "schedule", id: id.0 });
         }
+        if has_coverage {
+            self.watch_coverage(id);
+        }
+        Ok(())
     }
 
     fn restore_object(&mut self, object: Object) -> Result<(), RestoreError> {

@@ -2,9 +2,13 @@
 
 use arcstr::ArcStr;
 use belfry_core::account::Right;
-use belfry_core::backfill::{Backfill, BackfillMode, BackfillRequest, BackfillState, BackfillVerb};
+use belfry_core::backfill::{
+    Backfill, BackfillMode, BackfillRequest, BackfillScope, BackfillState, BackfillVerb,
+};
+use belfry_core::coverage::{Kind, Periods, Window};
 use belfry_core::object::{Object, ObjectKind};
 use belfry_core::{Action, BackfillId, Rejection, ScheduleKey, State, UnixMillis};
+use belfry_diagnosis::periods;
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::backfill_service_server::BackfillService;
 use belfry_schedule::{INVALID_FIELD, Violations};
@@ -18,9 +22,13 @@ use crate::api::{Api, Freshness};
 use crate::codec::normal::instant;
 use crate::errors::ApiError;
 use crate::names;
+use crate::timings::CompiledTiming;
 
 /// Limit on the instants of one backfill. They run one at a time, so this is days of work.
 const INSTANTS_MAX: usize = 100_000;
+
+/// Limit on the rests of windows that an answer names.
+const RESTS_MAX: usize = 10;
 
 #[tonic::async_trait]
 impl BackfillService for Api {
@@ -127,10 +135,15 @@ impl Api {
         let (key, (from_at, until_at)) = found.or(key.zip(range))?;
         let permit = caller.may(Right::Run, &key.namespace)?;
         self.barrier(&permit, Freshness::Linearizable).await?;
-        let counted =
-            has_passed(until_at, now).and_then(|()| self.count_for_backfill(&key, mode, from_at, until_at));
-        let expected = match counted {
-            Ok(expected) => expected,
+        let scope =
+            BackfillScope { failed: given.include_failed, partial: given.include_partial, owed_only: false };
+        if scope != BackfillScope::default() {
+            self.needs_accounts("a backfill of failed or partial periods")?;
+        }
+        let counted = has_passed(until_at, now)
+            .and_then(|()| self.count_for_backfill(&key, mode, scope, (from_at, until_at)));
+        let (expected, left_out) = match counted {
+            Ok(counted) => counted,
             // A repeated request can be refused because of its own backfill, or by a leader whose clock is
             // behind.
             Err(refusal) if !request.validate_only => {
@@ -142,41 +155,52 @@ impl Api {
             Err(refusal) => return Err(refusal),
         };
         let actor = caller.signed(actor).into();
-        let asked = BackfillRequest { from_at, until_at, mode, expected, actor, reason: reason.into() };
+        let asked =
+            BackfillRequest { from_at, until_at, mode, scope, expected, actor, reason: reason.into() };
         if request.validate_only {
-            let created = belfry_core::run::Verdict { actor: asked.actor, reason: asked.reason, at: now };
-            return Ok(encode(&key, &preview(created, mode, (from_at, until_at), expected)));
+            return Ok(pb::Backfill { left_out, ..encode(&key, &preview(asked, now)) });
         }
         let action = Action::CreateBackfill { key: key.clone(), request: asked };
-        encode_object(&key, &object_of(self.propose(&permit, now, request_key, action).await?)?)
+        let made = encode_object(&key, &object_of(self.propose(&permit, now, request_key, action).await?)?)?;
+        Ok(pb::Backfill { left_out, ..made })
     }
 
-    /// Counts the instants of a range, and refuses what the state machine would refuse, in words that name
-    /// the field.
+    /// Counts the instants of a range, and lists the rests of windows that stay out. It refuses what the state machine
+    /// would refuse, in words that name the field.
     fn count_for_backfill(
         &self,
         key: &ScheduleKey,
         mode: BackfillMode,
-        from_at: UnixMillis,
-        until_at: UnixMillis,
-    ) -> Result<u64, ApiError> {
+        scope: BackfillScope,
+        range @ (from_at, until_at): (UnixMillis, UnixMillis),
+    ) -> Result<(u64, Vec<pb::Period>), ApiError> {
         let found = self.0.replica.read(|state| {
             let not_found = || Rejection::ScheduleNotFound { key: key.clone() };
             let schedule = state.schedule_named(key).ok_or_else(not_found)?;
-            state.backfill_possible(schedule.id, mode, from_at)?;
+            state.backfill_possible(schedule.id, mode, from_at, until_at)?;
             let calendars = self.0.timings.calendars(state, &key.namespace, &schedule.definition.timing)?;
-            Ok((schedule.definition.clone(), calendars))
+            let account =
+                (state.knows_level_7() && mode == BackfillMode::Missing).then(|| state.periods(schedule.id));
+            Ok((schedule.definition.clone(), calendars, account))
         });
+        let mut left_out = Vec::new();
         // Count outside the lock: a range can have many instants.
-        let counted = found.and_then(|(definition, calendars)| {
-            let range = (from_at, until_at);
-            Ok(self.0.timings.count(&definition.timing, &calendars, range, INSTANTS_MAX + 1)?)
+        let counted = found.and_then(|(definition, calendars, account)| {
+            let timed = self.0.timings.count(&definition.timing, &calendars, range, INSTANTS_MAX + 1)?;
+            let Some(account) = account else { return Ok(timed) };
+            let within = Window::of_range(from_at, until_at);
+            if definition.timing.fixed_delay.is_none() {
+                left_out = rests(&account, &self.0.timings.compile(&definition.timing, &calendars)?, within);
+            }
+            let rests = if scope.partial { std::mem::take(&mut left_out).len() } else { 0 };
+            let unserved = account.ending_in(within).filter(|span| scope.takes(span.kind));
+            Ok(timed.max(unserved.map(|span| span.count as usize).sum()).max(rests))
         });
         match counted {
             Err(ApiError::Rejected(Rejection::LedgerTooShort { pruned_until, .. })) => Err(Violations::one(
                 "backfill.start_time",
                 format_args!(
-                    "the ledger has dropped rows up to {}: what is missing before is not known; begin after it, or use REPROCESS",
+                    "the account has no details up to {}: some of that work may be done; begin after it, or use REPROCESS",
                     belfry_timing::format_time(pruned_until.0)
                 ),
                 INVALID_FIELD,
@@ -194,7 +218,7 @@ impl Api {
                 INVALID_FIELD,
             )
             .into()),
-            other => other.map(|count| count as u64),
+            other => other.map(|count| (count as u64, left_out)),
         }
     }
 
@@ -260,20 +284,31 @@ fn find<'a>(state: &'a State, key: &ScheduleKey, id: BackfillId) -> Option<&'a B
     state.backfill(id).filter(|backfill| backfill.schedule == schedule.id)
 }
 
+/// The rests of windows that are partly handed out, and end in a range: time at the borders of time that is not.
+fn rests(account: &Periods, timing: &CompiledTiming, within: Window) -> Vec<pb::Period> {
+    let of_part = |part: Window| {
+        let first = (part.start > Window::ALL.start).then(|| timing.next(part.start.0 - 1)).flatten();
+        let head = first.map(|at| Window::new(part.start, part.end.min(UnixMillis(at))));
+        let last = timing.previous(part.end.0 + 1).filter(|at| *at >= part.start.0);
+        head.into_iter().chain(last.map(|at| Window::new(UnixMillis(at), part.end)))
+    };
+    let rests = account.parts(Window::ALL, |kind| kind == Kind::Before).into_iter().flat_map(of_part);
+    let rests = rests.filter(|rest| !rest.is_empty() && within.has(rest.end)).take(RESTS_MAX);
+    rests.map(|rest| periods::period(rest, Kind::Before)).collect()
+}
+
 /// Creates a backfill for `validate_only`.
-fn preview(
-    created: belfry_core::run::Verdict,
-    mode: BackfillMode,
-    (from_at, until_at): (UnixMillis, UnixMillis),
-    expected: u64,
-) -> Backfill {
+fn preview(asked: BackfillRequest, now: UnixMillis) -> Backfill {
+    let BackfillRequest { from_at, until_at, mode, scope, expected, actor, reason } = asked;
     Backfill {
         id: BackfillId::default(),
         schedule: Default::default(),
         from_at,
         until_at,
         mode,
-        created,
+        scope,
+        timing: None,
+        created: belfry_core::run::Verdict { actor, reason, at: now },
         expected,
         cursor: from_at,
         state: BackfillState::Running,
@@ -307,6 +342,9 @@ fn encode(key: &ScheduleKey, backfill: &Backfill) -> pb::Backfill {
             BackfillMode::Reprocess => pb::backfill::Mode::Reprocess,
         }
         .into(),
+        include_failed: backfill.scope.failed,
+        include_partial: backfill.scope.partial,
+        left_out: Vec::new(),
         reason: backfill.created.reason.to_string(),
         actor: backfill.created.actor.to_string(),
         state: state.into(),

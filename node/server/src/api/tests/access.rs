@@ -157,6 +157,14 @@ fn sample(method: &str) -> Vec<u8> {
         }
         "UpdateSchedule" => updated().encode_to_vec(),
         "DeleteSchedule" => pb::DeleteScheduleRequest { name, ..Default::default() }.encode_to_vec(),
+        "GetCoverage" => pb::GetCoverageRequest { name, ..Default::default() }.encode_to_vec(),
+        "ListOwedPeriods" => {
+            pb::ListOwedPeriodsRequest { parent: name, ..Default::default() }.encode_to_vec()
+        }
+        "MakeUp" => {
+            pb::MakeUpRequest { name, nominal_time: time(1), reason, ..Default::default() }.encode_to_vec()
+        }
+        "DismissDebt" => pb::DismissDebtRequest { name, reason, ..Default::default() }.encode_to_vec(),
         "PauseSchedule" => {
             pb::PauseScheduleRequest { name, actor, reason, ..Default::default() }.encode_to_vec()
         }

@@ -513,6 +513,7 @@ async fn every_field_of_a_schedule_is_kept_and_changed_by_itself() {
                 start_grace: seconds(60),
                 success_within: seconds(9000),
                 warn_after: seconds(7200),
+                owes: pb::Owes::Each.into(),
                 disabled: true,
             });
             schedule.policies = Some(pb::Policies {

@@ -1,7 +1,7 @@
 //! Flags for the retention of runs and for alarms.
 
 use belfry_sdk::pb;
-use clap::Args;
+use clap::{Args, ValueEnum};
 
 use crate::commands::values::{Count, Limit};
 
@@ -23,12 +23,24 @@ pub(super) struct UpkeepArgs {
     /// Raise an alarm when an attempt takes longer, or `none` for never. It goes on.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     warn_after: Option<Limit>,
+    /// Choose the owed periods that need a person.
+    #[arg(long, value_enum)]
+    owes: Option<OwesArg>,
     /// Raise no alarm about missed, late or slow runs.
     #[arg(long, overrides_with = "liveness")]
     no_liveness: bool,
     /// Raise an alarm when the schedule does not run, which is the default.
     #[arg(long, overrides_with = "no_liveness")]
     liveness: bool,
+}
+
+/// Values of `--owes`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum OwesArg {
+    /// A period needs a person until a later run succeeds. This is the default.
+    Latest,
+    /// A period needs a person until it is served or dismissed.
+    Each,
 }
 
 impl UpkeepArgs {
@@ -45,7 +57,10 @@ impl UpkeepArgs {
             paths.push("history");
         }
         let switch = self.no_liveness || self.liveness;
-        if switch || [self.start_grace, self.success_within, self.warn_after].iter().any(Option::is_some) {
+        if switch
+            || self.owes.is_some()
+            || [self.start_grace, self.success_within, self.warn_after].iter().any(Option::is_some)
+        {
             let liveness = schedule.liveness.get_or_insert_default();
             if let Some(grace) = self.start_grace {
                 liveness.start_grace = grace.proto();
@@ -55,6 +70,9 @@ impl UpkeepArgs {
             }
             if let Some(after) = self.warn_after {
                 liveness.warn_after = after.proto();
+            }
+            if let Some(owes) = self.owes {
+                liveness.set_owes(if owes == OwesArg::Each { pb::Owes::Each } else { pb::Owes::Latest });
             }
             if switch {
                 liveness.disabled = self.no_liveness;

@@ -1,0 +1,125 @@
+//! `belfry schedule coverage` and `dismiss`: the account of a schedule.
+
+use std::time::Duration;
+
+use belfry_sdk::pb;
+use clap::Args;
+
+use super::matched::{Asks, MatchArgs};
+use crate::commands::Context;
+use crate::commands::common::{ActorArgs, CheckArgs, Failures, RequestArgs, range};
+use crate::document::written;
+use crate::exit::Failure;
+use crate::names;
+use crate::output::view::{Instant, enum_name};
+use crate::output::{Cell, Table, Tone, prose};
+use crate::text;
+
+#[derive(Debug, Args)]
+pub(crate) struct CoverageArgs {
+    /// The schedule, as NAME or NAMESPACE/NAME.
+    name: String,
+    #[command(flatten)]
+    range: RangeArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct DismissArgs {
+    #[command(flatten)]
+    schedules: MatchArgs,
+    #[command(flatten)]
+    range: RangeArgs,
+    /// Reason why the work is not needed any more. The audit keeps it.
+    #[arg(long, value_name = "TEXT")]
+    reason: String,
+    #[command(flatten)]
+    actor: ActorArgs,
+    #[command(flatten)]
+    check: CheckArgs,
+    #[command(flatten)]
+    request: RequestArgs,
+}
+
+#[derive(Debug, Args)]
+struct RangeArgs {
+    /// Only the last hours or days: `12h`.
+    #[arg(long, value_name = "DURATION", value_parser = belfry_timing::parse_duration, conflicts_with = "from")]
+    since: Option<Duration>,
+    /// Instants from this one on: `2026-11-23T02:00:00Z`, or in --tz: `2026-11-23T03:00`. Without it: from the first.
+    #[arg(long, value_name = "TIME")]
+    from: Option<String>,
+    /// Instants before this one. Without it: up to now.
+    #[arg(long, value_name = "TIME")]
+    to: Option<String>,
+    /// Zone of times without an offset.
+    #[arg(long, value_name = "ZONE", default_value = "UTC")]
+    tz: String,
+}
+
+impl RangeArgs {
+    fn read(&self) -> Result<[Option<prost_types::Timestamp>; 2], Failure> {
+        let (from, to) = range(self.since, (self.from.as_deref(), self.to.as_deref()), &self.tz)?;
+        Ok([from, to].map(|at| at.map(text::timestamp)))
+    }
+}
+
+pub(super) async fn show(context: &Context, args: &CoverageArgs) -> Result<(), Failure> {
+    let (name, [from_time, to_time]) = (context.schedule(&args.name)?, args.range.read()?);
+    let request = pb::GetCoverageRequest { name: name.clone(), from_time, to_time };
+    let coverage = context.client()?.get_coverage(request).await?;
+    context.printer.one(&written(&coverage), &name, |printer| {
+        let rows: Vec<_> = coverage.periods.iter().map(cells).collect();
+        printer.lay_out(&mut Table::new(vec!["AFTER", "UNTIL", "STATE", "PERIODS", "NOTE"]), &rows)
+    })?;
+    if coverage.owed_count > 0 {
+        let (name, count) = (names::shown(&name), coverage.owed_count);
+        prose(&format!("{name} owes {count} period(s); what to do: `belfry report {name}`"));
+    }
+    Ok(())
+}
+
+fn cells(period: &pb::Period) -> Vec<Cell> {
+    use pb::period::State;
+    let time =
+        |time: &Option<_>| Instant::of(time.as_ref()).map_or("-".to_owned(), |time| time.to_string()).into();
+    let tone = match period.state() {
+        _ if period.owing => Tone::Bad,
+        State::Served => Tone::Good,
+        State::Open | State::Unknown => Tone::Open,
+        State::Owed | State::Excused | State::Blurred | State::Unspecified => Tone::Faint,
+    };
+    let state = Cell::new(enum_name(period.state, State::as_str_name), tone);
+    let count = if period.count == 0 { "-".to_owned() } else { period.count.to_string() };
+    vec![time(&period.start_time), time(&period.end_time), state, count.into(), period.text.as_str().into()]
+}
+
+pub(super) async fn dismiss(context: &Context, args: &DismissArgs) -> Result<(), Failure> {
+    args.schedules.check("", &args.request)?;
+    let [from_time, to_time] = args.range.read()?;
+    let (client, dry_run) = (context.client()?, args.check.dry_run);
+    let verb = "dismiss the debts of";
+    let matched = args.schedules.resolve(context, &client, verb, Asks::AboutSelections, dry_run).await?;
+    let mut failures = Failures::default();
+    for name in &matched.names {
+        let request = pb::DismissDebtRequest {
+            name: name.clone(),
+            from_time,
+            to_time,
+            reason: args.reason.clone(),
+            actor: args.actor.name(),
+            request_id: args.request.id(),
+            validate_only: dry_run,
+        };
+        match client.dismiss_debt(request).await {
+            Ok(done) => {
+                context.printer.one(&written(&done).with("schedule", Some(name.clone())), name, |_| {
+                    let (name, count, owed) = (names::shown(name), done.dismissed_count, done.owed_count);
+                    format!("{name}: {count} period(s) dismissed, {owed} still owed\n")
+                })?
+            }
+            Err(error) => failures.add(Failure::from(error).about(name)),
+        }
+    }
+    args.check.remark("dismissed");
+    failures.end()
+}

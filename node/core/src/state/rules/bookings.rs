@@ -1,0 +1,278 @@
+//! Bookings: what the end of a run, a dismissal and a deletion write into the account of a schedule.
+//!
+//! The invariants are those of [`crate::coverage`].
+
+use crate::command::{Outcome, Rejection};
+use crate::coverage::{Coverage, Kind, Periods, STRETCHES_MAX, Window};
+use crate::ids::{RunId, ScheduleId, ScheduleKey, UnixMillis};
+use crate::run::{Ending, Reason, Run, Trigger};
+use crate::state::step::Step;
+use crate::state::{BlockId, State};
+
+/// Number of stretches in all accounts, from which on an account that changes keeps [`STRETCHES_SCARCE`]: 40 MB.
+const STRETCHES_IN_ALL_MAX: usize = 1_000_000;
+const STRETCHES_SCARCE: usize = 16;
+
+/// Number of unsettled UNKNOWN rows of one schedule that retention leaves alone.
+pub const UNKNOWN_KEPT_MAX: usize = 100;
+
+/// Number of rows among which to look for the run that served a period. More than a schedule keeps by default.
+const LOOKED_AT_MAX: usize = 2048;
+
+/// The state that a run leaves its window in, or `None` if the run changes nothing.
+pub(super) fn booking_of(run: &Run, ending: Ending) -> Option<Kind> {
+    let kind = match ending {
+        Ending::Succeeded => return Some(Kind::Served),
+        // The newer row holds the window.
+        Ending::Merged { .. } => return None,
+        // The former cluster may have done the work.
+        Ending::Skipped(Reason::Restored) | Ending::Cancelled(Reason::Restored) => {
+            return Some(Kind::BlurredOwing);
+        }
+        Ending::Failed(_) | Ending::TimedOut | Ending::Unknown(_) | Ending::Cancelled(Reason::Replaced) => {
+            Kind::Failed
+        }
+        Ending::Skipped(Reason::Paused) => Kind::Paused,
+        Ending::Skipped(Reason::Blackout) => Kind::Frozen,
+        Ending::Cancelled(_) | Ending::Skipped(Reason::MaxRuns) => Kind::Cancelled,
+        Ending::Skipped(_) | Ending::Expired => Kind::Missed,
+    };
+    match run.is_remedy() {
+        true => (run.attempt.0 > 0).then_some(Kind::Failed),
+        false => Some(kind),
+    }
+}
+
+impl Step<'_> {
+    /// Books the window of a run that has ended.
+    pub(super) fn book_ending(&mut self, id: RunId) {
+        let run = &self.state.runs[&id];
+        let Some(ending) = run.state.ending().filter(|_| self.state.knows_level_7()) else { return };
+        let (schedule, window, booking) = (run.schedule, run.window(), booking_of(run, ending));
+        let declared = &self.state.slots[&schedule].schedule;
+        if booking == Some(Kind::Served)
+            && declared.coverage().is_none()
+            && window.start >= declared.created_at
+        {
+            return;
+        }
+        let is_remedy = run.is_remedy() && !window.is_empty();
+        let own = Window::new(self.state.own_start(run), window.end);
+        let (created_at, is_deleted, now) = (declared.created_at, declared.is_deleted(), self.now);
+        if booking == Some(Kind::Served) && !window.is_empty() {
+            // The trigger of a one-off has served time beyond its instant.
+            self.state.hand_out(schedule, window.end);
+        }
+        self.state.change_coverage(schedule, |coverage| {
+            coverage.own_starts.remove(&id);
+            match booking {
+                Some(Kind::Served) => {
+                    let newest = coverage.stretches.iter().rev().find(|stretch| stretch.kind.is_debt());
+                    if !is_remedy || newest.is_some_and(|debt| debt.end <= window.end) {
+                        coverage.supersede();
+                    }
+                    coverage.book(created_at, window, Kind::Served, now);
+                }
+                // A deleted schedule has no remedy any more.
+                Some(kind) if is_deleted => {
+                    coverage.book(created_at, own, kind.dismissed().unwrap_or(kind), now)
+                }
+                Some(kind) => coverage.book(created_at, own, kind, now),
+                None => {}
+            }
+        });
+    }
+
+    /// Books the true ending of a run that was UNKNOWN. Without a success, its debt appears now.
+    pub(super) fn book_settled(&mut self, id: RunId) {
+        let run = &self.state.runs[&id];
+        let Some(ending) = run.state.ending().filter(|_| self.state.knows_level_7()) else { return };
+        if ending == Ending::Succeeded {
+            self.narrow_waiting(run.schedule, run.window());
+            return self.book_ending(id);
+        }
+        let never_began =
+            matches!(ending, Ending::Skipped(_)) && run.attempt.0 <= 1 && run.trigger != Trigger::Repeat;
+        let (schedule, window, now) = (run.schedule, run.window(), self.now);
+        let Some((own, _)) = self.state.periods(schedule).period_at(window.end) else { return };
+        let debt = if never_began { Kind::Missed } else { Kind::Failed };
+        self.state.change_coverage(schedule, |coverage| {
+            coverage.rename(own.within(window), now, |kind| (kind == Kind::Failed).then_some(debt));
+        });
+    }
+
+    /// Books a window outside the end of a run.
+    pub(super) fn book(&mut self, schedule: ScheduleId, window: Window, kind: Kind) {
+        let (created_at, now) = (self.state.slots[&schedule].schedule.created_at, self.now);
+        self.state.change_coverage(schedule, |coverage| coverage.book(created_at, window, kind, now));
+    }
+
+    /// Gives some stored periods of a schedule another kind.
+    pub(super) fn rename(
+        &mut self,
+        schedule: ScheduleId,
+        windows: &[Window],
+        to: impl Fn(Kind) -> Option<Kind>,
+    ) {
+        let now = self.now;
+        if self.state.slots[&schedule].schedule.coverage().is_some() {
+            self.state.change_coverage(schedule, |coverage| {
+                windows.iter().for_each(|window| coverage.rename(*window, now, &to));
+            });
+        }
+    }
+
+    /// Ends the debts whose nominal times lie in a window, by the word of a person.
+    pub(super) fn dismiss_debt(&mut self, key: &ScheduleKey, within: Window) -> Result<Outcome, Rejection> {
+        let id = self.state.find(key)?;
+        let debts: Vec<_> =
+            self.state.periods(id).ending_in(within).filter(|span| span.kind.is_debt()).collect();
+        let windows: Vec<_> = debts.iter().map(|debt| debt.window()).collect();
+        self.rename(id, &windows, Kind::dismissed);
+        // A failed trigger has no period. The dismissal answers it, too.
+        let counters = &self.state.slots[&id].schedule.counters;
+        let last = counters.last_failure.get().and_then(|(run, _)| self.state.run(run));
+        let has_failed =
+            counters.consecutive_failures > 0 && last.is_some_and(|run| within.has(run.nominal_at));
+        if has_failed {
+            self.schedule_mut(id).counters.consecutive_failures = 0;
+        }
+        if !debts.is_empty() {
+            self.schedule_mut(id);
+        }
+        self.settle(id);
+        let count = debts.iter().map(|debt| u64::from(debt.count)).sum();
+        Ok(Outcome::Dismissed { schedule: Box::new(self.state.slots[&id].schedule.clone()), count })
+    }
+
+    /// Blurs the time of a deleted schedule for the new one of its name, so that no backfill does it again.
+    pub(super) fn blur_predecessor(&mut self, id: ScheduleId) {
+        let schedule = &self.state.slots[&id].schedule;
+        let Some(former) = self.state.deleted_named(&schedule.key).next() else { return };
+        let periods = self.state.periods(former.id);
+        let Some(first) = periods.spans(Window::ALL).find(|span| span.kind != Kind::Before) else { return };
+        self.book(
+            id,
+            Window::new(first.start, periods.handed_until().min(schedule.handed_until)),
+            Kind::Blurred,
+        );
+    }
+}
+
+impl State {
+    /// Hands out the time up to an instant, and gives the start of that window.
+    pub(super) fn hand_out(&mut self, id: ScheduleId, until: UnixMillis) -> UnixMillis {
+        self.touch(BlockId::of_schedule(id));
+        let schedule = &mut self.slot_mut(id).schedule;
+        let start = schedule.handed_until.min(until);
+        schedule.handed_until = schedule.handed_until.max(until);
+        start
+    }
+
+    /// The start of the part of its window that a run answers for if it does not succeed.
+    pub(super) fn own_start(&self, run: &Run) -> UnixMillis {
+        let coverage = self.slots[&run.schedule].schedule.coverage();
+        coverage.and_then(|coverage| coverage.own_starts.get(&run.id).copied()).unwrap_or(run.window_start_at)
+    }
+
+    /// Changes the account of a schedule, and keeps it within its limit (COVER-4).
+    pub(super) fn change_coverage(&mut self, id: ScheduleId, change: impl FnOnce(&mut Coverage)) {
+        let max = if self.stretch_count > STRETCHES_IN_ALL_MAX { STRETCHES_SCARCE } else { STRETCHES_MAX };
+        self.touch(BlockId::of_schedule(id));
+        let mut former = 0;
+        self.slot_mut(id).schedule.change_coverage(|coverage| {
+            former = coverage.stretches.len();
+            change(coverage);
+            coverage.fold(max);
+        });
+        self.stretch_count -= former;
+        self.watch_coverage(id);
+    }
+
+    /// Blurs the unserved time of an UNKNOWN run whose row is dropped.
+    pub(super) fn blur_unknown(&mut self, run: &Run) {
+        let is_deleted = self.slots[&run.schedule].schedule.is_deleted();
+        let blurred = if is_deleted { Kind::Blurred } else { Kind::BlurredOwing };
+        let ended_at = run.state.ended_at().unwrap_or(run.created_at);
+        self.change_coverage(run.schedule, |coverage| {
+            coverage.rename(run.window(), ended_at, |kind| (kind != Kind::Dismissed).then_some(blurred));
+        });
+    }
+
+    // ---- readers
+
+    /// The time of a schedule, by state. Below feature level 7 it is computed from the rows.
+    ///
+    /// # Panics
+    /// If the schedule does not exist.
+    pub fn periods(&self, id: ScheduleId) -> Periods {
+        let schedule = &self.slots[&id].schedule;
+        let (first, handed_until) = match self.knows_level_7() {
+            true => (Coverage::default(), schedule.handed_until),
+            false => self.first_coverage(schedule),
+        };
+        let coverage = (schedule.coverage().unwrap_or(&first), handed_until);
+        Periods::of(schedule, coverage, self.active_runs(id), self.unknown_runs(id))
+    }
+
+    /// Schedules that may have debts, in order of creation. No other schedule has any.
+    pub fn unwell(&self) -> impl Iterator<Item = ScheduleId> + '_ {
+        let without_account = (!self.knows_level_7()).then(|| self.slots.iter()).into_iter().flatten();
+        let troubled = without_account.filter(|(_, slot)| slot.schedule.counters.has_trouble());
+        troubled.map(|(id, _)| id).chain(self.owing.iter().copied())
+    }
+
+    /// Unsettled UNKNOWN runs of a schedule, in order of creation.
+    pub fn unknown_runs(&self, id: ScheduleId) -> impl DoubleEndedIterator<Item = &Run> {
+        self.unknown_of
+            .range((id, RunId(0))..=(id, RunId(u64::MAX)))
+            .filter_map(|(_, run)| self.runs.get(run))
+    }
+
+    /// Reports whether a row must stay for a verdict: it is one of the newest UNKNOWN ones of its schedule.
+    pub fn awaits_verdict(&self, run: &Run) -> bool {
+        let newer = || self.unknown_of.range((run.schedule, run.id.next())..=(run.schedule, RunId(u64::MAX)));
+        run.state.is_unknown() && newer().nth(UNKNOWN_KEPT_MAX - 1).is_none()
+    }
+
+    /// The run that succeeded for the instant of a run, if the ledger has it. It may be that run itself.
+    pub fn served_by(&self, run: &Run) -> Option<&Run> {
+        self.runs_for(run).find(|other| other.state.ending() == Some(Ending::Succeeded))
+    }
+
+    /// The run that is not over and holds some of the window of a run. It may be that run itself.
+    pub fn held_by(&self, run: &Run) -> Option<&Run> {
+        self.active_runs(run.schedule).find(|other| match run.window().is_empty() {
+            true => other.nominal_at == run.nominal_at && other.window().is_empty(),
+            false => !other.window().within(run.window()).is_empty(),
+        })
+    }
+
+    /// The state of the window of a run, as a repeat finds it: work that is left goes first. A trigger has no window,
+    /// and gets a state only from its own row and its repeats.
+    pub fn state_of_window(&self, run: &Run) -> Option<Kind> {
+        if run.window().is_empty() {
+            let unknown =
+                || self.runs_for(run).any(|other| other.state.is_unknown()).then_some(Kind::Unknown);
+            let served = || self.served_by(run).map(|_| Kind::Served);
+            return self.held_by(run).map(|_| Kind::Open).or_else(served).or_else(unknown);
+        }
+        let rank = |kind: &Kind| match kind {
+            Kind::Failed | Kind::Missed => 5,
+            Kind::Paused | Kind::Frozen | Kind::Cancelled | Kind::Dismissed | Kind::Before => 4,
+            Kind::Open => 3,
+            Kind::Unknown => 2,
+            Kind::Blurred | Kind::BlurredOwing => 1,
+            Kind::Served => 0,
+        };
+        self.periods(run.schedule).spans(run.window()).map(|span| span.kind).max_by_key(rank)
+    }
+
+    /// The rows whose windows have the instant of a run. For a trigger: its own row and its repeats.
+    fn runs_for(&self, run: &Run) -> impl Iterator<Item = &Run> + use<'_> {
+        let (at, is_trigger) = (run.nominal_at, run.window().is_empty());
+        let rows = self.rows_from(run.schedule, at).take(LOOKED_AT_MAX);
+        rows.take_while(move |other| !is_trigger || other.nominal_at == at)
+            .filter(move |other| if is_trigger { other.window().is_empty() } else { other.window().has(at) })
+    }
+}

@@ -1,0 +1,86 @@
+//! The account of a schedule as the contract has it, with its states in words.
+
+use belfry_core::coverage::{Kind, Stretch, Window};
+use belfry_core::{Run, State};
+use belfry_proto::v1 as pb;
+use pb::period::{Cause, State as Wire};
+
+use crate::names;
+use crate::wire::timestamp;
+
+/// The state of a period in words.
+pub fn kind_in_words(kind: Kind) -> &'static str {
+    row(kind).2
+}
+
+/// Some periods in a row.
+pub fn stretch(stretch: &Stretch) -> pb::Period {
+    let count = if stretch.kind.has_periods() { stretch.count.into() } else { 0 };
+    pb::Period { count, ..period(stretch.window(), stretch.kind) }
+}
+
+/// One period.
+pub fn period(window: Window, kind: Kind) -> pb::Period {
+    let (state, cause, text) = row(kind);
+    pb::Period {
+        start_time: (window.start > Window::ALL.start).then(|| timestamp(window.start)),
+        end_time: Some(timestamp(window.end)),
+        state: state.into(),
+        cause: cause.into(),
+        count: kind.has_periods().into(),
+        owing: kind.is_debt(),
+        text: text.to_owned(),
+        ..Default::default()
+    }
+}
+
+/// A period that names a run.
+pub fn with_run(period: pb::Period, state: &State, run: Option<&Run>) -> pb::Period {
+    let Some((run, schedule)) = run.and_then(|run| Some((run, state.schedule(run.schedule)?))) else {
+        return period;
+    };
+    pb::Period {
+        run: names::run_name(&schedule.key, run),
+        actor: run.actor.to_string(),
+        run_time: Some(timestamp(run.state.ended_at().unwrap_or(run.created_at))),
+        ..period
+    }
+}
+
+/// The window of a run, with the run that served it or holds it. `None` for a trigger that has done nothing.
+pub fn of_run(state: &State, run: &Run) -> Option<pb::Period> {
+    let kind = state.state_of_window(run)?;
+    let other = match kind {
+        Kind::Served => state.served_by(run),
+        Kind::Open => state.held_by(run),
+        _unserved => None,
+    };
+    let mut found = with_run(period(run.window(), kind), state, other);
+    if other.is_some_and(|other| other.id != run.id) {
+        let verb = if kind == Kind::Served { "served by" } else { "held by" };
+        let id = found.run.rsplit('/').next().unwrap_or_default();
+        let asked =
+            if found.actor.is_empty() { String::new() } else { format!(", which {} asked for", found.actor) };
+        found.text = format!("{verb} the run {id}{asked}");
+    }
+    Some(found)
+}
+
+fn row(kind: Kind) -> (Wire, Cause, &'static str) {
+    match kind {
+        Kind::Served => (Wire::Served, Cause::Unspecified, "served"),
+        Kind::Open => (Wire::Open, Cause::Unspecified, "its run is not over"),
+        Kind::Unknown => {
+            (Wire::Unknown, Cause::Unspecified, "its run is UNKNOWN, and may have done the work")
+        }
+        Kind::Failed => (Wire::Owed, Cause::Failed, "owed: its run did not succeed"),
+        Kind::Missed => (Wire::Owed, Cause::Missed, "owed: no run began"),
+        Kind::Paused => (Wire::Excused, Cause::Paused, "excused by a pause"),
+        Kind::Frozen => (Wire::Excused, Cause::Frozen, "excused by a freeze"),
+        Kind::Cancelled => (Wire::Excused, Cause::Cancelled, "excused: its run was cancelled"),
+        Kind::Dismissed => (Wire::Excused, Cause::Dismissed, "excused: its debt was dismissed"),
+        Kind::Before => (Wire::Excused, Cause::Before, "never handed to a run"),
+        Kind::Blurred => (Wire::Blurred, Cause::Unspecified, "no details: it may have been served"),
+        Kind::BlurredOwing => (Wire::Blurred, Cause::Unspecified, "no details: some of it may be owed"),
+    }
+}

@@ -1,0 +1,215 @@
+//! The account of a schedule: reads it, lists its debts, and dismisses them.
+
+use std::collections::BTreeSet;
+
+use belfry_core::account::Right;
+use belfry_core::coverage::{Kind, Window};
+use belfry_core::run::{Ending, Series};
+use belfry_core::{Action, Outcome, Rejection, Schedule, ScheduleId, State, UnixMillis};
+use belfry_diagnosis::periods;
+use belfry_proto::v1 as pb;
+use belfry_schedule::Violations;
+
+use super::encode::{self, timestamp};
+use super::pages::{self, Place};
+use super::propose::request_key;
+use super::runs::{Scope, read_states};
+use super::{Api, Freshness};
+use crate::access::Caller;
+use crate::codec::normal::instant;
+use crate::errors::ApiError;
+use crate::names;
+use crate::selector::Selector;
+
+/// The feature level from which on schedules have accounts.
+const LEVEL: u32 = 7;
+
+/// Accounts and periods that are read for one page. It keeps the time short for which log entries wait.
+const READ_PER_PAGE_MAX: usize = 10_000;
+
+/// The owed periods that a caller asks for.
+struct Question {
+    scope: Scope,
+    selector: Selector,
+    within: Window,
+    /// Numbers of [`pb::run::State`]. Empty: all of them.
+    states: BTreeSet<i32>,
+}
+
+/// The position in a list of owed periods: at a schedule, after an instant.
+type Cursor = (ScheduleId, UnixMillis);
+
+impl Api {
+    pub(super) async fn coverage(
+        &self,
+        caller: &Caller,
+        request: pb::GetCoverageRequest,
+        freshness: Freshness,
+    ) -> Result<pb::Coverage, ApiError> {
+        let mut found = Violations::default();
+        let within = read_range(request.from_time, request.to_time, &mut found);
+        let key = found.take("name", names::parse_schedule(&request.name, self.name_max()));
+        let key = found.or(key)?;
+        let permit = caller.may(Right::View, &key.namespace)?;
+        self.barrier(&permit, freshness).await?;
+        let read =
+            self.0.replica.read(|state| state.schedule_named(&key).map(|found| state.periods(found.id)));
+        let read = read.ok_or(Rejection::ScheduleNotFound { key })?;
+        Ok(pb::Coverage {
+            periods: read.spans(within).map(|span| periods::stretch(&span)).collect(),
+            handed_until_time: Some(timestamp(read.handed_until())),
+            owed_count: read.debts().all.map_or(0, |owed| owed.count),
+        })
+    }
+
+    pub(super) async fn owed_periods(
+        &self,
+        caller: &Caller,
+        request: pb::ListOwedPeriodsRequest,
+        freshness: Freshness,
+    ) -> Result<pb::ListOwedPeriodsResponse, ApiError> {
+        let mut found = Violations::default();
+        let parent = found.take("parent", names::parse_schedules(&request.parent, self.name_max()));
+        let size = pages::size(request.page_size, self.0.limits.page_size_max, &mut found);
+        let selector = found.take("selector", Selector::parse(&request.selector)).unwrap_or_default();
+        let within = read_range(request.from_time, request.to_time, &mut found);
+        let states = read_states(&request.states, &mut found);
+        let list = format!("ListOwedPeriods {} {selector} {within:?} {states:?}", request.parent);
+        let cursor = match pages::place(&list, &request.page_token, &mut found) {
+            Some(Place::Row(schedule, after, _)) => (schedule, after),
+            Some(_of_another_list) => return Err(pages::foreign().into()),
+            None => (ScheduleId::default(), within.start),
+        };
+        let (namespace, name) = found.or(parent)?;
+        let permit = caller.may_on(Right::View, namespace)?;
+        self.barrier(&permit, freshness).await?;
+        self.needs_accounts("a list of owed periods")?;
+        let question = Question { scope: Scope::of(namespace, name), selector, within, states };
+        let (periods, next) = self.0.replica.read(|state| read_page(state, &question, cursor, size));
+        let token = |(schedule, after)| pages::token(&list, &Place::Row(schedule, after, Series::Timing));
+        Ok(pb::ListOwedPeriodsResponse { periods, next_page_token: next.map(token).unwrap_or_default() })
+    }
+
+    pub(super) async fn dismiss(
+        &self,
+        caller: &Caller,
+        mut request: pb::DismissDebtRequest,
+    ) -> Result<pb::DismissDebtResponse, ApiError> {
+        let mut found = Violations::default();
+        let request_key = request_key(&mut request, caller, &mut found);
+        self.check_words("", &request.reason, &request.actor, &mut found);
+        let within = read_range(request.from_time, request.to_time, &mut found);
+        let key = found.take("name", names::parse_schedule(&request.name, self.name_max()));
+        let key = found.or(key)?;
+        let permit = caller.may(Right::Run, &key.namespace)?;
+        self.barrier(&permit, Freshness::Linearizable).await?;
+        self.needs_accounts("the dismissal of a debt")?;
+        let count = |id: ScheduleId, within: Window| -> u64 {
+            let read = self.0.replica.read(|state| state.schedule(id).map(|_| state.periods(id)));
+            let spans = read.iter().flat_map(|read| read.ending_in(within));
+            spans.filter(|span| span.kind.is_debt()).map(|span| u64::from(span.count)).sum()
+        };
+        if request.validate_only {
+            let id = self.view(&key)?.schedule.id;
+            let dismissed_count = count(id, within);
+            let owed_count = count(id, Window::ALL).saturating_sub(dismissed_count);
+            return Ok(pb::DismissDebtResponse { dismissed_count, owed_count });
+        }
+        let (actor, reason) = (caller.signed(&request.actor).into(), request.reason.into());
+        let action = Action::DismissDebt { key, within, actor, reason };
+        let (id, dismissed_count) =
+            match self.propose(&permit, self.0.clock.now(), request_key, action).await? {
+                Outcome::Dismissed { schedule, count } => (schedule.id, count),
+                Outcome::Schedule(answered_before) => (answered_before.id, 0),
+                _other => return Err(ApiError::WrongOutcome),
+            };
+        Ok(pb::DismissDebtResponse { dismissed_count, owed_count: count(id, Window::ALL) })
+    }
+
+    /// Refuses a part of a request while some member has no accounts.
+    pub(super) fn needs_accounts(&self, what: &'static str) -> Result<(), ApiError> {
+        match self.0.replica.read(State::feature_level) {
+            level if level < LEVEL => Err(ApiError::FeatureLevel { what, level, needed: LEVEL }),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Reads the range [from_time, to_time). An end that is not given is open.
+fn read_range(
+    from: Option<prost_types::Timestamp>,
+    to: Option<prost_types::Timestamp>,
+    found: &mut Violations,
+) -> Window {
+    let mut read = |field: &str, time: Option<prost_types::Timestamp>, open: UnixMillis| {
+        let Some(time) = time else { return open };
+        found.take(field, instant(&time).ok_or("is not a time")).unwrap_or(open)
+    };
+    let (from, to) = (read("from_time", from, Window::ALL.start), read("to_time", to, Window::ALL.end));
+    if from >= to {
+        found.add("to_time", "is not after from_time");
+    }
+    Window::of_range(from, to)
+}
+
+/// Reads owed periods from a cursor on. Returns them with the cursor of the next page.
+fn read_page(
+    state: &State,
+    question: &Question,
+    from: Cursor,
+    size: usize,
+) -> (Vec<pb::Period>, Option<Cursor>) {
+    let (mut page, mut read) = (Vec::new(), 0);
+    for schedule in state.unwell().filter(|id| *id >= from.0).filter_map(|id| state.schedule(id)) {
+        let mut after = if schedule.id == from.0 { from.1 } else { question.within.start };
+        read += 1;
+        if read >= READ_PER_PAGE_MAX {
+            return (page, Some((schedule.id, after)));
+        }
+        if !question.has(schedule) {
+            continue;
+        }
+        let account = state.periods(schedule.id);
+        read += schedule.coverage().map_or(0, |coverage| coverage.stretches.len());
+        for span in
+            account.ending_in(Window::new(after, question.within.end)).filter(|span| span.kind.is_owed())
+        {
+            for window in span.periods() {
+                if question.wants(state, schedule.id, window.end, span.kind) {
+                    let period = periods::period(window, span.kind);
+                    let period = periods::with_run(period, state, state.debtor(schedule.id, window.end));
+                    page.push(pb::Period { schedule: names::schedule_name(&schedule.key), ..period });
+                }
+                (after, read) = (window.end, read + 1);
+                if page.len() == size || read >= READ_PER_PAGE_MAX {
+                    return (page, Some((schedule.id, after)));
+                }
+            }
+        }
+    }
+    (page, None)
+}
+
+impl Question {
+    fn has(&self, schedule: &Schedule) -> bool {
+        let is_in_scope = match &self.scope {
+            Scope::Schedule(key) => *key == schedule.key,
+            Scope::Namespace(namespace) => **namespace == *schedule.key.namespace,
+            Scope::Everything => true,
+        };
+        is_in_scope && !schedule.is_deleted() && self.selector.fits(&schedule.definition.labels)
+    }
+
+    /// Reports whether a run of a period ended in one of the states. A period without such a row goes by its kind.
+    fn wants(&self, state: &State, schedule: ScheduleId, nominal_at: UnixMillis, kind: Kind) -> bool {
+        use pb::run::State::{Expired, Failed, Skipped, TimedOut};
+        let has = |state: pb::run::State| self.states.contains(&state.into());
+        let mut rows = state.rows_from(schedule, nominal_at).take_while(|run| run.nominal_at == nominal_at);
+        let debtor = state.debtor(schedule, nominal_at).and_then(|run| run.state.ending());
+        let has_no_row = debtor.is_none_or(|ending| matches!(ending, Ending::Merged { .. }));
+        let by_kind = if kind == Kind::Failed { [Failed, TimedOut] } else { [Expired, Skipped] };
+        self.states.is_empty()
+            || rows.any(|run| has(encode::run_state(&run.state)))
+            || (has_no_row && by_kind.into_iter().any(has))
+    }
+}

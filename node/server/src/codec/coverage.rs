@@ -1,0 +1,50 @@
+//! Accounts of schedules, in their records.
+
+use std::sync::Arc;
+
+use belfry_core::coverage::{Coverage, Kind, Stretch};
+use belfry_core::{RunId, UnixMillis};
+use belfry_proto::internal as pb;
+
+use super::CodecError;
+
+pub(super) fn encode(coverage: &Coverage) -> pb::Coverage {
+    let mut reached = UnixMillis::default();
+    let stretch = |stretch: &Stretch| pb::coverage::Stretch {
+        gap_ms: stretch.start.0 - std::mem::replace(&mut reached, stretch.end).0,
+        first_ms: stretch.first.0 - stretch.start.0,
+        rest_ms: stretch.end.0 - stretch.first.0,
+        count: stretch.count,
+        kind: stretch.kind as u32,
+        latest: stretch.is_latest,
+        booked_unix_ms: stretch.booked_at.0,
+    };
+    pb::Coverage {
+        stretches: coverage.stretches.iter().map(stretch).collect(),
+        own_starts_unix_ms: coverage.own_starts.iter().map(|(run, start)| (run.0, start.0)).collect(),
+    }
+}
+
+pub(super) fn decode(stored: pb::Coverage) -> Result<Arc<Coverage>, CodecError> {
+    let mut coverage = Coverage::default();
+    let mut reached = UnixMillis::default();
+    for stretch in stored.stretches {
+        let [start, first, end] = [stretch.gap_ms, stretch.first_ms, stretch.rest_ms].map(|millis| {
+            reached.0 = reached.0.saturating_add(millis);
+            reached
+        });
+        let kind = Kind::from_number(stretch.kind);
+        let kind =
+            kind.ok_or(CodecError::Unknown { field: "kind of a stretch", value: stretch.kind.into() })?;
+        let (count, is_latest, booked_at) =
+            (stretch.count, stretch.latest, UnixMillis(stretch.booked_unix_ms));
+        coverage.stretches.push(Stretch { start, first, end, count, kind, is_latest, booked_at });
+    }
+    coverage.own_starts =
+        stored.own_starts_unix_ms.into_iter().map(|(run, at)| (RunId(run), UnixMillis(at))).collect();
+    // CODEC-2: the rules compute with these numbers.
+    match coverage.is_valid() {
+        true => Ok(Arc::new(coverage)),
+        false => Err(CodecError::Missing { message: "Coverage", field: "stretches in order" }),
+    }
+}
