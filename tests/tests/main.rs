@@ -2,6 +2,7 @@
 
 mod access;
 mod backlog;
+mod causes;
 mod comments;
 mod crash;
 mod docs;

@@ -1,7 +1,9 @@
-//! The work that a schedule has left undone.
+//! Reads from the account of a schedule which work is left undone.
 
-use belfry_core::run::{Ending, Report};
-use belfry_core::{Run, Schedule, State, UnixMillis};
+use belfry_core::coverage::{Kind, Periods, Stretch, Window};
+use belfry_core::definition::Owes;
+use belfry_core::run::{Ending, Report, Verdict};
+use belfry_core::{Rejection, Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 
@@ -23,7 +25,7 @@ pub(crate) enum Owing {
 }
 
 impl Owing {
-    /// The debt that the row of a run suggests. Only for answers of nodes that keep no account.
+    /// The debt that the row of a run suggests. For triggers, and for answers of older nodes.
     pub(crate) fn of(state: pb::run::State, reason: pb::run::Reason) -> Self {
         match (state, reason) {
             (_, pb::run::Reason::Restored) => Self::Blurred,
@@ -38,6 +40,8 @@ impl Owing {
 pub(crate) struct Unserved {
     pub(crate) schedule: String,
     pub(crate) is_deleted: bool,
+    /// False below feature level 7, where a repeat is the only remedy.
+    pub(crate) has_account: bool,
     pub(crate) cause: Cause,
     /// The instant of the period that stands for the others.
     pub(crate) at: UnixMillis,
@@ -61,6 +65,8 @@ pub(crate) struct Ended {
     pub(crate) state: pb::run::State,
     pub(crate) reason: pb::run::Reason,
     pub(crate) message: String,
+    /// True if it cannot be repeated, because the cluster has forgotten its definition.
+    pub(crate) is_forgotten: bool,
 }
 
 impl Unserved {
@@ -69,6 +75,7 @@ impl Unserved {
         Self {
             schedule: schedule.to_owned(),
             is_deleted: false,
+            has_account: true,
             cause: if owing == Owing::Failed { Cause::Failing } else { Cause::NotServed },
             at,
             owing,
@@ -82,22 +89,110 @@ impl Unserved {
     }
 
     /// The work for which a schedule needs a person.
-    pub(crate) fn pressing(state: &State, schedule: &Schedule) -> Option<Self> {
+    pub(crate) fn pressing(state: &State, schedule: &Schedule, periods: &Periods) -> Option<Self> {
+        let debts: Vec<_> = periods.spans(Window::ALL).filter(|span| periods.presses(span)).collect();
+        Self::of(state, schedule, &debts).or_else(|| Self::of_trigger(state, schedule))
+    }
+
+    /// Some debts, oldest first. The newest failure stands for them while the schedule fails, and else the newest debt.
+    pub(crate) fn of(state: &State, schedule: &Schedule, debts: &[Stretch]) -> Option<Self> {
+        let (oldest, newest) = (debts.first()?, debts.last()?);
+        let told = debts.iter().rfind(|debt| is_failing(schedule, debt)).unwrap_or(newest);
+        let one = Self::of_period(state, schedule, told, told.end);
+        let first_end = state.debtor(schedule.id, oldest.first).and_then(|run| run.state.ended_at());
+        Some(Self {
+            stretch: instants(told),
+            first: instants(oldest).0,
+            last: newest.end,
+            count: debts.iter().map(|debt| u64::from(debt.count)).sum(),
+            since: first_end.unwrap_or(oldest.booked_at),
+            ..one
+        })
+    }
+
+    /// The period of a debt that ends at `at`. Blurred time counts as one period.
+    pub(crate) fn of_period(state: &State, schedule: &Schedule, debt: &Stretch, at: UnixMillis) -> Self {
+        let owing = match debt.kind {
+            Kind::Failed => Owing::Failed,
+            Kind::Missed => Owing::Missed,
+            _blurred => Owing::Blurred,
+        };
+        let run = state.debtor(schedule.id, at).map(|run| Ended::of(state, schedule, run));
+        let is_settled_as_not_run = run.as_ref().is_some_and(|run| run.state == pb::run::State::Skipped);
+        let is_failing = is_failing(schedule, debt) && !is_settled_as_not_run;
+        let (first, last) = if owing == Owing::Blurred { instants(debt) } else { (at, at) };
+        Self {
+            has_account: state.knows_level_7(),
+            cause: if is_failing { Cause::Failing } else { Cause::NotServed },
+            stretch: (first, last),
+            first,
+            last,
+            ..Self::one(&names::schedule_name(&schedule.key), at, owing, run)
+        }
+    }
+
+    /// The last run of a schedule, if it is a trigger that failed. A success or a dismissal answers it.
+    fn of_trigger(state: &State, schedule: &Schedule) -> Option<Self> {
         let counters = &schedule.counters;
         let (last, since) = counters.last_failure.get().filter(|_| counters.consecutive_failures > 0)?;
-        let run = state
-            .run(last)
-            .filter(|run| matches!(run.state.ending(), Some(Ending::Failed(_) | Ending::TimedOut)))?;
+        let has_failed =
+            |run: &&Run| matches!(run.state.ending(), Some(Ending::Failed(_) | Ending::TimedOut));
+        let run = state.run(last).filter(has_failed).filter(|run| run.window().is_empty())?;
         let (name, ended) = (names::schedule_name(&schedule.key), Ended::of(state, schedule, run));
-        Some(Self { count: 0, since, ..Self::one(&name, run.nominal_at, Owing::Failed, Some(ended)) })
+        let one = Self::one(&name, run.nominal_at, Owing::Failed, Some(ended));
+        state.held_by(run).is_none().then_some(Self {
+            count: 0,
+            since,
+            has_account: state.knows_level_7(),
+            ..one
+        })
     }
+}
+
+/// Reads the account of a schedule. Adds the work that this takes to `looked_at`.
+pub(crate) fn periods(state: &State, schedule: &Schedule, looked_at: &mut usize) -> Periods {
+    // Below feature level 7 the account is made from the rows.
+    let is_computed = !state.knows_level_7() && schedule.counters.has_trouble();
+    *looked_at +=
+        if is_computed { usize::try_from(state.row_count(schedule.id)).unwrap_or_default() } else { 0 };
+    *looked_at += schedule.coverage().map_or(0, |coverage| coverage.stretches.len());
+    state.periods(schedule.id)
+}
+
+pub(crate) fn owes_each(schedule: &Schedule) -> bool {
+    schedule.definition.liveness.owes == Owes::Each
+}
+
+/// The debts that a report on a range counts, oldest first (REPORT-1).
+pub(crate) fn reported(schedule: &Schedule, periods: &Periods, range: Window) -> Vec<Stretch> {
+    let debts = periods.spans(Window::ALL).filter(|span| span.kind.is_debt());
+    let counted = |debt: Stretch| match owes_each(schedule) {
+        true => Some(debt),
+        false => debt.ending_in(range).or(range.has(debt.booked_at).then_some(debt)),
+    };
+    debts.filter_map(counted).collect()
+}
+
+/// Reports whether a debt is a failure after which no run has succeeded.
+fn is_failing(schedule: &Schedule, debt: &Stretch) -> bool {
+    let succeeded_at = schedule.counters.last_success.get().map(|(_, at)| at);
+    debt.kind == Kind::Failed && debt.is_latest && succeeded_at.is_none_or(|at| at <= debt.booked_at)
+}
+
+/// The first and the last instant of a debt. Blurred time may have an instant at any moment.
+fn instants(debt: &Stretch) -> (UnixMillis, UnixMillis) {
+    (if debt.kind.has_periods() { debt.first } else { debt.start.next() }, debt.end)
 }
 
 impl Ended {
     fn of(state: &State, schedule: &Schedule, run: &Run) -> Self {
         // The reason of a run that began is that of its late start.
         let reason = run.reason().filter(|_| run.state.lease().is_none() || run.resolution.is_some());
+        let nobody = Verdict { actor: "".into(), reason: "".into(), at: run.created_at };
+        let is_forgotten = run.generation != schedule.generation
+            && matches!(state.repeats_of(run.id, true, &nobody), Err(Rejection::DefinitionForgotten { .. }));
         Self {
+            is_forgotten,
             name: names::run_name(&schedule.key, run),
             state: names::run_state(&run.state),
             reason: reason.map_or(pb::run::Reason::Unspecified, names::reason),

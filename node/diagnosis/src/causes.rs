@@ -9,37 +9,28 @@ pub(crate) struct Traits {
     pub(crate) rank: u8,
     /// True if everything runs nevertheless.
     pub(crate) can_wait: bool,
-    pub(crate) bearing: Bearing,
-}
-
-/// The runs that a cause explains, beside those that its concern names.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Bearing {
-    None,
-    /// Runs that wait, and instants without a row.
-    Waiting,
-    /// Runs and instants whose period is owed.
-    Owed,
+    /// True if it explains why runs wait, or why instants have no row.
+    pub(crate) holds_up: bool,
 }
 
 /// Looks a cause up.
 pub(crate) fn traits(cause: Cause) -> Traits {
-    let (rank, can_wait, bearing) = match cause {
-        Cause::NoLeader => (0, false, Bearing::Waiting),
-        Cause::NoExecutor => (2, false, Bearing::Waiting),
-        Cause::UnknownOutcome => (3, false, Bearing::None),
-        Cause::PausedByFailures => (4, false, Bearing::Owed),
-        Cause::Failing => (5, false, Bearing::Owed),
-        Cause::NotServed => (6, false, Bearing::Owed),
-        Cause::CannotStart => (7, false, Bearing::Waiting),
-        Cause::PoolPaused | Cause::NoSlot | Cause::Overdue => (8, false, Bearing::Waiting),
-        Cause::SuccessMissed => (9, false, Bearing::Owed),
-        Cause::Ahead => (9, false, Bearing::Waiting),
-        Cause::Slow => (10, false, Bearing::Waiting),
-        Cause::NodeAway => (11, true, Bearing::None),
-        Cause::ClockOff => (12, true, Bearing::None),
-        Cause::LongPause => (13, true, Bearing::None),
-        Cause::Unspecified => (u8::MAX, false, Bearing::None),
+    let (rank, can_wait, holds_up) = match cause {
+        Cause::NoLeader => (0, false, true),
+        Cause::NoExecutor => (2, false, true),
+        Cause::UnknownOutcome => (3, false, false),
+        Cause::PausedByFailures => (4, false, false),
+        Cause::Failing => (5, false, false),
+        Cause::NotServed => (6, false, false),
+        Cause::CannotStart => (7, false, true),
+        Cause::PoolPaused | Cause::NoSlot | Cause::Overdue => (8, false, true),
+        Cause::SuccessMissed => (9, false, false),
+        Cause::Ahead => (9, false, true),
+        Cause::Slow => (10, false, true),
+        Cause::NodeAway => (11, true, false),
+        Cause::ClockOff => (12, true, false),
+        Cause::LongPause => (13, true, false),
+        Cause::Unspecified => (u8::MAX, false, false),
     };
-    Traits { rank, can_wait, bearing }
+    Traits { rank, can_wait, holds_up }
 }

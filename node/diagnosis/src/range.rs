@@ -1,23 +1,24 @@
 //! Counts the outcomes of the instants of one schedule, row by row, newest first.
 //!
-//! - REPORT-1: an instant is clean if it SUCCEEDED, if it is MERGED into a run that did, if a backfill or a
-//!   repeat made up for it, or if it was prevented on purpose: by a pause, a freeze, the end of `max_runs`, a cancel or a
-//!   deleted schedule. An instant that an operator resolved is clean, too. Triggered runs, backfills and repeats are
-//!   not expected, but one that is UNKNOWN is not clean until an operator resolves it.
-//! - REPORT-2: instants that the ledger no longer has are reported as dropped, never as clean.
+//! - REPORT-1: the account decides. An instant is clean if its time is served, by any run, or excused. A debt is not
+//!   clean if it lies or was booked in the range, and whatever the range is if the schedule owes each period. Triggered
+//!   runs, backfills and repeats are not expected, but one that is UNKNOWN is not clean until an operator settles it.
+//! - REPORT-2: retention changes counts, and never the verdict.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use belfry_core::coverage::{Kind as Time, Periods, Stretch, Window};
 use belfry_core::liveness::{Fault, Judgement, START_GRACE, overdue_at};
-use belfry_core::run::{Ending, Reason, RunState, Series};
+use belfry_core::run::{Ending, RunState, Series};
 use belfry_core::state::Merges;
 use belfry_core::{Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 use pb::discrepancy::Kind;
 
-use crate::account::Ended;
+use crate::account::{self, Ended};
 use crate::now::{self, Name, Suspect};
 use crate::run::facts::is_of_retry;
 use crate::{Owing, Unserved, names, steps, wire, words};
@@ -73,13 +74,25 @@ pub struct Tally {
     discrepancies: u64,
     told: Vec<pb::Discrepancy>,
     merges: Merges,
-    /// The instant that a backfill or a repeat has made up for.
-    made_good: Option<UnixMillis>,
+    periods: Periods,
+    /// The debts that count, oldest first.
+    debts: Vec<Stretch>,
+    /// The newest of their periods.
+    owed: Vec<pb::Discrepancy>,
 }
 
 impl Tally {
-    /// Begins the count of a schedule.
-    pub fn new(schedule: &Schedule, strictness: Strictness, now: UnixMillis) -> Self {
+    /// Begins the count of a schedule for the instants in `range`. Adds the rows that it looks at to `looked_at`.
+    pub fn new(
+        state: &State,
+        schedule: &Schedule,
+        range: Window,
+        strictness: Strictness,
+        now: UnixMillis,
+        looked_at: &mut usize,
+    ) -> Self {
+        let periods = account::periods(state, schedule, looked_at);
+        let debts = account::reported(schedule, &periods, range);
         Self {
             now,
             start_grace: start_grace(schedule),
@@ -95,8 +108,72 @@ impl Tally {
             discrepancies: 0,
             told: Vec::new(),
             merges: Merges::default(),
-            made_good: None,
+            periods,
+            debts,
+            owed: Vec::new(),
         }
+    }
+
+    /// Reports whether any debt counts.
+    pub fn has_debts(&self) -> bool {
+        !self.debts.is_empty()
+    }
+
+    /// Counts what no row of the range has to show: debts, and UNKNOWN runs of other instants. Once for each schedule.
+    /// The ledger has all rows from `ledger_start` on.
+    pub fn beyond_rows(
+        &mut self,
+        state: &State,
+        schedule: &Schedule,
+        range: Window,
+        ledger_start: Option<UnixMillis>,
+    ) {
+        self.discrepancies += self.debts.iter().map(|debt| u64::from(debt.count)).sum::<u64>();
+        let each = self
+            .debts
+            .iter()
+            .rev()
+            .flat_map(|debt| debt.periods().rev().map(move |period| (debt, period.end)));
+        self.owed = each.take(TOLD_MAX).map(|(debt, at)| owed(state, schedule, debt, at)).collect();
+        // One discrepancy has the steps for all debts.
+        if let Some(all) = Unserved::of(state, schedule, &self.debts) {
+            let told = self.owed.iter_mut().find(|one| wire::instant(one.nominal_time) == Some(all.at));
+            told.into_iter().for_each(|one| one.steps = steps::serve(&all));
+        }
+        let has_ended_inside = |run: &Run| run.state.ended_at().is_some_and(|at| range.has(at));
+        for run in state.unknown_runs(schedule.id).rev().filter(|run| !range.has(run.nominal_at)) {
+            if account::owes_each(schedule) || has_ended_inside(run) {
+                self.tell(|| discrepancy(state, schedule, run, run, Kind::NotSucceeded, None));
+            }
+        }
+        let Some(ledger_start) = ledger_start else { return };
+        self.discrepancies += u64::from(self.strictness.is_strict());
+        let dropped = range.within(Window::of_range(schedule.created_at.next(), ledger_start));
+        let debts =
+            self.debts.iter().filter(|debt| debt.kind.is_owed()).filter_map(|debt| debt.ending_in(dropped));
+        let periods: u64 = debts.map(|debt| u64::from(debt.count)).sum();
+        // Retention spares a few rows, which count by themselves.
+        let rows =
+            state.rows_from(schedule.id, dropped.start.next()).take_while(|run| dropped.has(run.nominal_at));
+        let is_spared = |run: &&Run| {
+            run.series() == Series::Timing
+                && self.debt_ending_at(run.nominal_at).is_some_and(|debt| debt.kind.is_owed())
+        };
+        let lost = periods.saturating_sub(rows.filter(is_spared).count() as u64);
+        self.expected += lost;
+        self.outcomes.bad += lost;
+    }
+
+    /// The debt that counts and has a period with this nominal time.
+    fn debt_ending_at(&self, at: UnixMillis) -> Option<&Stretch> {
+        let debt = self.debt_at(at)?;
+        let has_it = debt.kind.has_periods() && debt.ending_in(Window::of_range(at, at.next())).is_some();
+        (has_it || debt.end == at).then_some(debt)
+    }
+
+    /// The debt that counts and covers a moment.
+    fn debt_at(&self, at: UnixMillis) -> Option<&Stretch> {
+        self.debts.get(self.debts.partition_point(|debt| debt.end < at)).filter(|debt| debt.start < at)
     }
 
     /// Counts a row. Rows come newest first.
@@ -106,10 +183,6 @@ impl Tally {
             Series::Timing => {}
             Series::Manual | Series::Backfill(_) | Series::Repeat(_) => {
                 *self.beside.entry(wire).or_default() += 1;
-                // The rows of backfills and repeats come before the timing row of the same instant.
-                if run.is_for_instant() && wire == pb::run::State::Succeeded {
-                    self.made_good = Some(run.nominal_at);
-                }
                 // The run is not expected, but needs attention.
                 if wire == pb::run::State::Unknown {
                     self.tell(|| discrepancy(state, schedule, run, run, Kind::NotSucceeded, None));
@@ -120,12 +193,28 @@ impl Tally {
         self.expected += 1;
         *self.states.entry(wire).or_default() += 1;
         let late = self.count_lateness(run);
+        let time = self.periods.state_at(run.nominal_at);
         let standing = self.merges.standing(state, run).run.and_then(|id| state.run(id));
         let merged = matches!(run.state.ending(), Some(Ending::Merged { .. }));
-        let fate = match standing {
-            _ if self.made_good == Some(run.nominal_at) => Fate::Good,
-            Some(standing) => self.fate(state, schedule, standing),
-            None => Fate::Bad,
+        let has_succeeded = standing.is_some_and(|run| run.state.ending() == Some(Ending::Succeeded));
+        let fate = match time {
+            Some(Time::Served) => Fate::Good,
+            Some(Time::Failed | Time::Missed | Time::Unknown) => Fate::Bad,
+            _ if standing.is_some_and(|run| is_overdue(state, schedule, run, self.now)) => Fate::Bad,
+            _ if standing.is_some_and(|run| run.state.ending().is_none()) => Fate::Open,
+            Some(Time::Open) => Fate::Open,
+            // The row knows more than the account.
+            Some(Time::Blurred | Time::BlurredOwing | Time::Before) | None if has_succeeded => Fate::Good,
+            Some(Time::BlurredOwing) => Fate::Bad,
+            Some(
+                Time::Paused
+                | Time::Frozen
+                | Time::Cancelled
+                | Time::Dismissed
+                | Time::Blurred
+                | Time::Before,
+            )
+            | None => Fate::Wanted,
         };
         self.open += u64::from(fate == Fate::Open);
         let is_late = late.is_some_and(|late| late > self.start_grace);
@@ -142,7 +231,23 @@ impl Tally {
             (Fate::Bad | Fate::Wanted, _) => Kind::NotSucceeded,
         };
         self.outcomes.bad += 1;
-        self.tell(|| discrepancy(state, schedule, run, standing.unwrap_or(run), kind, late));
+        if self.debt_ending_at(run.nominal_at).is_some() {
+            return;
+        }
+        let debt = self.debt_at(run.nominal_at).copied();
+        let end = self.periods.period_at(run.nominal_at).map_or(run.nominal_at, |(period, _)| period.end);
+        self.tell(|| {
+            let one = discrepancy(state, schedule, run, standing.unwrap_or(run), kind, late);
+            match (debt, fate) {
+                (Some(debt), _) => with_steps(one, &Unserved::of_period(state, schedule, &debt, end)),
+                // Only the strict rules count it, and its time is served, excused or held (STEP-2).
+                (None, Fate::Good | Fate::Wanted | Fate::Open) => pb::Discrepancy {
+                    steps: vec![ask(&names::schedule_name(&schedule.key), run.nominal_at)],
+                    ..one
+                },
+                (None, Fate::Bad) => one,
+            }
+        });
     }
 
     /// Counts instants that have no row, newest first. They are newer than all rows.
@@ -168,6 +273,8 @@ impl Tally {
     /// Fills in the counts and the discrepancies of a report. An overdue start or a missed success of the present is
     /// added only if no instant of the range shows it.
     pub fn finish(mut self, wrong: WrongNow, report: pb::ScheduleReport) -> pb::ScheduleReport {
+        self.told.append(&mut self.owed);
+        self.told.sort_by_key(|one| Reverse(wire::instant(one.nominal_time)));
         let beyond = if self.discrepancies == 0 { wrong.beyond_range } else { None };
         // With `strict`, the run may be told already.
         let slow = wrong.slow.filter(|slow| self.told.iter().all(|told| told.run != slow.run));
@@ -210,11 +317,6 @@ impl Tally {
         report
     }
 
-    /// Counts a range whose rows the ledger has dropped.
-    pub fn dropped(&mut self) {
-        self.discrepancies += u64::from(self.strictness.is_strict());
-    }
-
     fn tell(&mut self, discrepancy: impl FnOnce() -> pb::Discrepancy) {
         self.discrepancies += 1;
         if self.told.len() < TOLD_MAX {
@@ -230,29 +332,6 @@ impl Tally {
         self.late += 1;
         self.lateness_max = self.lateness_max.max(lateness);
         Some(lateness)
-    }
-
-    /// Judges an instant (REPORT-1).
-    fn fate(&self, state: &State, schedule: &Schedule, run: &Run) -> Fate {
-        match &run.state {
-            RunState::Running(_) => Fate::Open,
-            RunState::Due { .. } if is_overdue(state, schedule, run, self.now) => Fate::Bad,
-            RunState::Due { .. } => Fate::Open,
-            RunState::Ended { ending, .. } => match ending {
-                Ending::Succeeded => Fate::Good,
-                _ if run.resolution.is_some() => Fate::Wanted,
-                Ending::Skipped(Reason::Paused | Reason::Blackout | Reason::MaxRuns)
-                | Ending::Cancelled(Reason::CancelRequested | Reason::ScheduleDeleted) => Fate::Wanted,
-                Ending::Skipped(_)
-                | Ending::Failed(_)
-                | Ending::TimedOut
-                | Ending::Unknown(_)
-                | Ending::Expired
-                | Ending::Cancelled(_)
-                // [`Merges`] judges merged instants by their run.
-                | Ending::Merged { .. } => Fate::Bad,
-            },
-        }
     }
 }
 
@@ -297,6 +376,7 @@ impl WrongNow {
             pb::Discrepancy {
                 message,
                 cause: Cause::Slow.into(),
+                steps: steps::running(&names::run_name(&schedule.key, run)),
                 ..discrepancy(state, schedule, run, run, Kind::Open, None)
             }
         });
@@ -309,12 +389,9 @@ pub fn complete(report: &mut pb::ScheduleReport) {
     let pb::ScheduleReport { schedule, discrepancies, paused, delete_time, .. } = report;
     for one in discrepancies.iter_mut().filter(|one| one.sentence.is_empty()) {
         one.sentence = words::discrepancy::sentence(one);
-        let (cause, steps) = by_kind(schedule, one, delete_time.is_some());
-        if one.cause() == Cause::Unspecified {
-            one.set_cause(cause);
-        }
         if one.steps.is_empty() {
-            one.steps = steps;
+            let (cause, steps) = by_kind(schedule, one, delete_time.is_some());
+            (one.cause, one.steps) = (cause.into(), steps);
         }
         let resume = Some(steps::resume(schedule)).filter(|resume| !one.steps.contains(resume));
         one.steps.extend(resume.filter(|_| *paused && delete_time.is_none()));
@@ -325,7 +402,7 @@ pub fn complete(report: &mut pb::ScheduleReport) {
 fn by_kind(schedule: &str, one: &pb::Discrepancy, is_deleted: bool) -> (Cause, Vec<pb::Step>) {
     use pb::run::{Reason, State};
     let at = wire::instant(one.nominal_time).unwrap_or_default();
-    let ask = || vec![steps::see_instant(schedule, at, "Ask about this instant")];
+    let ask = || vec![ask(schedule, at)];
     match one.kind() {
         Kind::Ahead if !is_deleted => (Cause::Ahead, steps::create_again(schedule)),
         Kind::NoRow => (Cause::Overdue, vec![steps::see_leader()]),
@@ -345,12 +422,35 @@ fn by_kind(schedule: &str, one: &pb::Discrepancy, is_deleted: bool) -> (Cause, V
             (state, reason) => {
                 let run = Some(Ended { name: one.run.clone(), ..Ended::default() });
                 let unserved = Unserved::one(schedule, at, Owing::of(state, reason), run);
-                (unserved.cause, steps::serve(&Unserved { is_deleted, count: 0, ..unserved }))
+                (unserved.cause, steps::serve(&Unserved { is_deleted, has_account: false, ..unserved }))
             }
         },
-        Kind::MergedIntoDropped => (Cause::NotServed, ask()),
+        Kind::MergedIntoDropped | Kind::Owed | Kind::Blurred => (Cause::NotServed, ask()),
         Kind::Ahead | Kind::Late | Kind::Open | Kind::Unspecified => (Cause::Unspecified, ask()),
     }
+}
+
+fn ask(schedule: &str, at: UnixMillis) -> pb::Step {
+    steps::see_instant(schedule, at, "Ask about this instant")
+}
+
+/// The discrepancy for the period of a debt that ends at `at`.
+fn owed(state: &State, schedule: &Schedule, debt: &Stretch, at: UnixMillis) -> pb::Discrepancy {
+    let one = match (state.debtor(schedule.id, at), debt.kind) {
+        (Some(run), _) => discrepancy(state, schedule, run, run, Kind::NotSucceeded, None),
+        (None, Time::Failed) => {
+            pb::Discrepancy { message: "its run did not succeed".into(), ..of_instant(Kind::Owed, at) }
+        }
+        (None, Time::Missed) => {
+            pb::Discrepancy { message: "no run began".into(), ..of_instant(Kind::Owed, at) }
+        }
+        (None, _) => of_instant(Kind::Blurred, at),
+    };
+    with_steps(one, &Unserved::of_period(state, schedule, debt, at))
+}
+
+fn with_steps(one: pb::Discrepancy, unserved: &Unserved) -> pb::Discrepancy {
+    pb::Discrepancy { cause: unserved.cause.into(), steps: steps::serve(unserved), ..one }
 }
 
 fn start_grace(schedule: &Schedule) -> Duration {

@@ -152,8 +152,8 @@ pub(crate) fn backfill(schedule: &str, (first, last): (UnixMillis, UnixMillis), 
     format!("belfry backfill create {} {}{flag} --reason …", short(schedule), range(first, last))
 }
 
-/// Runs one period that has no row.
-pub(crate) fn make_up(schedule: &str, at: UnixMillis, flag: &str, text: &str) -> Step {
+/// Runs one period whose run cannot be repeated.
+fn make_up(schedule: &str, at: UnixMillis, flag: &str, text: &str) -> Step {
     let step = act(Action::MakeUp, schedule, text, backfill(schedule, (at, at), flag));
     Step { time: Some(wire::timestamp(at)), ..step }
 }
@@ -163,6 +163,7 @@ pub(crate) fn serve(unserved: &Unserved) -> Vec<Step> {
     let Unserved { schedule, owing, first, last, count, at, .. } = unserved;
     let run = unserved.run.as_ref().map(|run| run.name.as_str());
     let mut steps: Vec<_> = run.filter(|_| *owing == Owing::Failed).map(see_output).into_iter().collect();
+    let is_forgotten = unserved.run.as_ref().is_some_and(|run| run.is_forgotten);
     if unserved.is_deleted {
         return steps;
     }
@@ -175,10 +176,11 @@ pub(crate) fn serve(unserved: &Unserved) -> Vec<Step> {
             "Belfry cannot tell which of this work was done. Check that first, and leave what was done out of the range",
             backfill(schedule, unserved.stretch, " --reprocess"),
         )),
-        Some(run) => steps.push(repeat(run, text)),
-        None => steps.push(make_up(schedule, *at, flag, text)),
+        Some(run) if !is_forgotten => steps.push(repeat(run, text)),
+        Some(_) if *count == 0 => steps.push(trigger(schedule, text)),
+        Some(_) | None => steps.push(make_up(schedule, *at, flag, text)),
     }
-    if *count == 0 {
+    if !unserved.has_account {
         return steps;
     }
     let all = counted(*count, "period", "periods");
@@ -188,6 +190,7 @@ pub(crate) fn serve(unserved: &Unserved) -> Vec<Step> {
         steps.push(advice(format!("Or run all {all}"), backfill(schedule, (*first, *last), flag)));
     }
     let text = match count {
+        0 => "If the work is no longer needed, dismiss the failure".to_owned(),
         1 => "If the work is no longer needed, dismiss the period".to_owned(),
         _ => format!("If the work is no longer needed, dismiss all {all}"),
     };

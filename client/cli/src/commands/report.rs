@@ -173,8 +173,8 @@ async fn report(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
         report.schedules.iter().filter_map(|one| Instant::of(one.ledger_start_time.as_ref())).collect();
     if let Some(latest) = pruned.iter().max() {
         warning(&format!(
-            "the ledger has dropped older rows of {} schedule(s) and knows all of them only from {latest} on: ask for less, or keep more (`[retention]` of the nodes, history of the schedule)",
-            pruned.len()
+            "the ledger has dropped rows of {} from before {latest}: the counts leave them out, unless they are owed",
+            counted(pruned.len() as u64, "schedule", "schedules")
         ));
     }
     if report.clean { Ok(()) } else { Err(Failure::silent(Exit::Failed)) }

@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::{Context, converse};
 use crate::exit::Failure;
 use crate::names;
-use crate::output::view::{ConcernView, Instant, RunView, StepView, enum_name};
+use crate::output::view::{ConcernView, Instant, PeriodView, RunView, StepView, enum_name};
 use crate::output::{Cell, Printer, Table, Tone};
 use crate::text;
 
@@ -47,6 +47,8 @@ struct Explanation {
     headline: String,
     concerns: Vec<ConcernView>,
     steps: Vec<StepView>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    period: Option<PeriodView>,
 }
 
 #[derive(Debug, Serialize)]
@@ -141,6 +143,7 @@ impl Explanation {
             time_zone: answer.time_zone,
             advice,
             headline: answer.headline,
+            period: answer.period.map(PeriodView::from),
             concerns: answer.concerns.into_iter().map(ConcernView::from).collect(),
             steps: answer.steps.into_iter().map(StepView::from).collect(),
         }

@@ -99,7 +99,7 @@ macro_rules! documented {
 }
 
 documented!(Account Backfill Calendar Change ClusterStatus Concern Discrepancy ExecutorStatus Member Namespace);
-documented!(Coverage DismissDebtResponse NodeStatus Pool Run Schedule ScheduleReport Step Timing);
+documented!(Coverage DismissDebtResponse NodeStatus Period Pool Run Schedule ScheduleReport Step Timing);
 
 /// The fields of a message, in the order of its documents.
 #[derive(Debug)]

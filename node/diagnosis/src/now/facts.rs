@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use belfry_core::coverage::{Stretch, Window};
 use belfry_core::liveness::{self, Fault};
 use belfry_core::run::RunState;
 use belfry_core::{Definition, Run, Schedule, ScheduleId, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
-use crate::range::is_overdue;
+use crate::range::{USUAL_RANGE, is_overdue};
 use crate::words::clipped;
-use crate::{Unserved, names};
+use crate::{Unserved, account, names};
 
 /// Rows of a schedule that are searched for the run that has waited longest.
 const ROWS_MAX: usize = 256;
@@ -201,6 +202,8 @@ impl Suspect {
         let is_unwatched = schedule.definition.liveness.disabled;
         let is_late =
             !judgement.is_well() || (is_unwatched && active.any(|run| is_overdue(state, schedule, run, now)));
+        let periods = account::periods(state, schedule, looked_at);
+        let reported = account::reported(schedule, &periods, last_day(now));
         Self {
             name,
             need: Need::of(schedule.definition_of(generation)),
@@ -214,9 +217,9 @@ impl Suspect {
                 reason: clipped(&pause.reason),
             }),
             not_started: None,
-            unserved: Unserved::pressing(state, schedule),
-            reported: None,
-            owes_each: false,
+            unserved: Unserved::pressing(state, schedule, &periods),
+            reported: Unserved::of(state, schedule, &reported),
+            owes_each: account::owes_each(schedule),
             failures_in_a_row: schedule.counters.consecutive_failures,
             is_late,
             slow,
@@ -229,6 +232,26 @@ impl Suspect {
     pub(super) fn has_waited(&self, now: UnixMillis) -> bool {
         self.waits.as_ref().is_some_and(|waits| waits.may_begin && now.since(waits.since) >= super::GRACE)
     }
+}
+
+/// Reports whether a schedule is worth judging although its timing has no fault. It reads no row.
+pub fn is_suspect(state: &State, schedule: &Schedule, now: UnixMillis) -> bool {
+    let Schedule { counters, pause, definition, .. } = schedule;
+    let counts = |debt: &Stretch| {
+        debt.is_latest || account::owes_each(schedule) || debt.booked_at > last_day(now).start
+    };
+    let mut stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches).rev();
+    let may_owe = stored.any(|stretch| stretch.kind.is_debt() && counts(stretch))
+        || (!state.knows_level_7() && counters.has_trouble());
+    // A run may wait for the executors of a former definition, or without alerts.
+    let may_wait = !schedule.rare().retired.is_empty()
+        || (definition.liveness.disabled && state.active_counts(schedule.id).0 > 0);
+    !schedule.is_deleted() && (may_owe || may_wait || counters.consecutive_failures > 0 || pause.is_some())
+}
+
+/// The range of the usual report. A clock that was set back does not hide what was booked before.
+fn last_day(now: UnixMillis) -> Window {
+    Window::of_range(now.minus(USUAL_RANGE), Window::ALL.end)
 }
 
 impl Unsettled {

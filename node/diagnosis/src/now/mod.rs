@@ -14,7 +14,7 @@ use std::cmp::Reverse;
 
 use belfry_proto::v1 as pb;
 
-pub use self::facts::{Facts, Name, Node, Suspect, Unsettled, has_majority, waits_since};
+pub use self::facts::{Facts, Name, Node, Suspect, Unsettled, has_majority, is_suspect, waits_since};
 pub(crate) use self::judge::greatest_concern;
 pub use self::judge::{GRACE, concerns};
 use crate::words::counted;

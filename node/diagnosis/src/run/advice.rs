@@ -3,11 +3,12 @@
 use belfry_core::UnixMillis;
 use belfry_proto::v1 as pb;
 use pb::fact::{Kind, Wait};
+use pb::period::{Cause as Excuse, State as Period};
 use pb::run::{Reason, State, Trigger};
 use pb::run_explanation::Finding;
 
 use crate::account::Ended;
-use crate::causes::{Bearing, traits};
+use crate::causes::traits;
 use crate::names::{self, last_segment, short};
 use crate::words::{self, time};
 use crate::{Owing, Unserved, steps, wire};
@@ -17,7 +18,7 @@ pub fn complete(answer: &mut pb::RunExplanation) {
     for fact in &mut answer.facts {
         fact.sentence = words::fact::sentence(fact);
     }
-    answer.headline = headline(answer);
+    answer.headline = headline(answer) + &of_period(answer).unwrap_or_default();
     let own = match (standing(answer), fact(answer, Kind::Deleted)) {
         (Some(run), Some(_)) => on_run_of_deleted(run),
         (Some(run), None) => on_run(answer, run),
@@ -29,7 +30,7 @@ pub fn complete(answer: &mut pb::RunExplanation) {
     let of_concerns = answer.concerns.iter().flat_map(|concern| &concern.steps).filter(is_new).cloned();
     let mut all: Vec<pb::Step> = Vec::new();
     for step in ahead.into_iter().flatten().chain(of_concerns).chain(own) {
-        if !all.iter().any(|known| is_same(known, &step)) {
+        if !all.iter().any(|known| includes(known, &step)) {
             all.push(step);
         }
     }
@@ -40,20 +41,24 @@ pub fn complete(answer: &mut pb::RunExplanation) {
 pub fn bears_on(concern: &pb::Concern, answer: &pb::RunExplanation) -> bool {
     let run = standing(answer);
     let is_named = run.is_some_and(|run| concern.runs.contains(&run.name));
-    is_named
-        || match traits(concern.cause()).bearing {
-            Bearing::None | Bearing::Owed => false,
-            Bearing::Waiting => {
-                answer.finding() == Finding::NoRow || run.is_some_and(|run| run.state() == State::Due)
-            }
-        }
+    let waits = answer.finding() == Finding::NoRow || run.is_some_and(|run| run.state() == State::Due);
+    let owed = answer.period.as_ref().filter(|period| period.owing);
+    let is_owed =
+        owed.is_some_and(|period| concern.steps.iter().any(|step| dismisses(step, period.end_time)));
+    is_named || is_owed || (waits && traits(concern.cause()).holds_up)
 }
 
-fn is_same(one: &pb::Step, other: &pb::Step) -> bool {
-    match one.action() {
-        // The dismissal of all periods includes that of one.
-        pb::step::Action::Dismiss => one.action == other.action,
-        _other if one.command.is_empty() => one.text == other.text,
+/// Reports whether a step dismisses the period of an instant.
+fn dismisses(step: &pb::Step, at: Option<prost_types::Timestamp>) -> bool {
+    let [first, at, last] = [step.first_time, at, step.time].map(wire::instant);
+    step.action() == pb::step::Action::Dismiss && first <= at && at <= last
+}
+
+/// Reports whether a step makes another one needless.
+fn includes(one: &pb::Step, other: &pb::Step) -> bool {
+    match other.action() {
+        pb::step::Action::Dismiss => dismisses(one, other.time),
+        _other if other.command.is_empty() => one.text == other.text,
         _other => one.command == other.command,
     }
 }
@@ -107,6 +112,20 @@ fn headline(answer: &pb::RunExplanation) -> String {
     }
 }
 
+/// A sentence on the period, unless the state of the run says it all.
+fn of_period(answer: &pb::RunExplanation) -> Option<String> {
+    let period = answer.period.as_ref()?;
+    let is_plain = match standing(answer).map(pb::Run::state) {
+        Some(State::Due | State::Running) => true,
+        Some(State::Succeeded) => !period.owing,
+        Some(State::Unknown) => period.state() == Period::Unknown,
+        Some(_) | None => false,
+    };
+    let verb =
+        if matches!(period.state(), Period::Served | Period::Owed | Period::Excused) { " is" } else { ":" };
+    (!is_plain).then(|| format!(" Its period{verb} {}.", period.text))
+}
+
 /// An instant in UTC, and in the zone of the schedule if that is another one.
 fn both_clocks(at: UnixMillis, zone: &str) -> String {
     let zone = belfry_timing::TimeZone::parse(zone).ok().filter(|_| zone != "UTC");
@@ -136,7 +155,7 @@ fn on_run(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
     let schedule = &answer.schedule;
     let resume = fact(answer, Kind::Paused).map(|_| steps::resume(schedule));
     let mut all = match run.state() {
-        State::Succeeded | State::Merged | State::Unspecified => return Vec::new(),
+        State::Succeeded | State::Merged | State::Unspecified => return on_debt(answer),
         State::Running => return steps::running(&run.name),
         State::Unknown => vec![steps::settle(&run.name, &run.executor_name)],
         State::Due => {
@@ -144,6 +163,7 @@ fn on_run(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
             [on_waiting(schedule, &answer.facts), older.unwrap_or_default()].concat()
         }
         State::Skipped if run.reason() == Reason::MaxRuns => vec![steps::allow_more_runs(schedule)],
+        _ if answer.period.as_ref().is_some_and(is_answered) => return Vec::new(),
         State::Failed | State::TimedOut | State::Expired | State::Skipped | State::Cancelled => {
             let freeze = fact(answer, Kind::FreezeEnds).filter(|_| run.reason() == Reason::Blackout);
             let freeze = freeze.map(|freeze| steps::see_freeze(schedule, &freeze.text));
@@ -154,14 +174,39 @@ fn on_run(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
     all
 }
 
+/// Reports whether a period calls for no run: it is served, held, dismissed, or waits to be settled (STEP-2).
+fn is_answered(period: &pb::Period) -> bool {
+    let is_given_up =
+        period.cause() == Excuse::Dismissed || (period.state() == Period::Blurred && !period.owing);
+    is_given_up || matches!(period.state(), Period::Served | Period::Open | Period::Unknown)
+}
+
 /// The steps for a run that ended without success.
 fn on_ended(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
-    let at = wire::instant(run.nominal_time).unwrap_or_default();
-    let ended = Ended { name: run.name.clone(), ..Ended::default() };
-    steps::serve(&Unserved {
-        count: 0,
-        ..Unserved::one(&answer.schedule, at, Owing::of(run.state(), run.reason()), Some(ended))
-    })
+    match &answer.period {
+        Some(period) if period.owing => on_debt(answer),
+        Some(_) => vec![steps::repeat(&run.name, "If its work is wanted all the same, run it")],
+        // A trigger has no period, and an older node sends none.
+        None => {
+            let at = wire::instant(run.nominal_time).unwrap_or_default();
+            let ended = Some(Ended { name: run.name.clone(), ..Ended::default() });
+            let one = Unserved::one(&answer.schedule, at, Owing::of(run.state(), run.reason()), ended);
+            steps::serve(&Unserved { has_account: false, ..one })
+        }
+    }
+}
+
+/// The steps for the period of an explanation, if it is a debt.
+fn on_debt(answer: &pb::RunExplanation) -> Vec<pb::Step> {
+    let Some(period) = answer.period.as_ref().filter(|period| period.owing) else { return Vec::new() };
+    let [start, at] = [period.start_time, period.end_time].map(|at| wire::instant(at).unwrap_or_default());
+    let (owing, first) = match period.cause() {
+        Excuse::Failed => (Owing::Failed, at),
+        Excuse::Missed => (Owing::Missed, at),
+        _blurred => (Owing::Blurred, start.next()),
+    };
+    let run = (!period.run.is_empty()).then(|| Ended { name: period.run.clone(), ..Ended::default() });
+    steps::serve(&Unserved { stretch: (first, at), first, ..Unserved::one(&answer.schedule, at, owing, run) })
 }
 
 /// The steps by which a waiting run gives way to one with the present definition of its schedule.
@@ -227,6 +272,7 @@ fn on_finding(answer: &pb::RunExplanation) -> Vec<pb::Step> {
         Finding::NotYet => fact(answer, Kind::Paused).map(|_| steps::resume(schedule)).into_iter().collect(),
         Finding::NoRow => vec![steps::see_leader()],
         Finding::AfterSchedule => vec![steps::see_runs(schedule)],
-        Finding::Dropped | Finding::BeforeSchedule | Finding::Row | Finding::Unspecified => Vec::new(),
+        Finding::Dropped | Finding::BeforeSchedule => on_debt(answer),
+        Finding::Row | Finding::Unspecified => Vec::new(),
     }
 }

@@ -3,8 +3,10 @@
 mod advice;
 pub mod facts;
 pub mod holders;
+mod period;
 
 #[cfg(test)]
 mod tests;
 
 pub use advice::{bears_on, complete, wait};
+pub use period::{covering, period};

@@ -18,6 +18,8 @@ pub fn what(discrepancy: &pb::Discrepancy) -> String {
         Kind::Open => format!("{state}: not over"),
         Kind::SuccessMissed => "SUCCESS MISSED".to_owned(),
         Kind::Ahead => "AHEAD of the clock".to_owned(),
+        Kind::Owed => "OWED".to_owned(),
+        Kind::Blurred => "BLURRED".to_owned(),
         Kind::Unspecified => format!("kind {}", discrepancy.kind),
     }
 }
@@ -30,6 +32,8 @@ pub fn why(discrepancy: &pb::Discrepancy) -> String {
         Kind::MergedIntoDropped => Some("the ledger has dropped the run that covered it"),
         Kind::SuccessMissed => Some("instants have come since the last success, and none succeeded"),
         Kind::Ahead => Some("a clock was ahead, so nothing starts before that time"),
+        Kind::Owed => Some("the ledger has no row of it"),
+        Kind::Blurred => Some("the account has no details of it"),
         Kind::Overdue if message.is_some() => None,
         Kind::Overdue => reason_in_words(discrepancy.reason).or(Some("no executor has begun it yet")),
         Kind::NotSucceeded | Kind::MergedIntoUnsuccessful | Kind::Late | Kind::Open | Kind::Unspecified => {
@@ -52,6 +56,8 @@ pub(crate) fn sentence(discrepancy: &pb::Discrepancy) -> String {
         Kind::Open => format!("The run is still {state}"),
         Kind::SuccessMissed => "The schedule has not succeeded in time".to_owned(),
         Kind::Ahead => "The ledger is ahead of the clock".to_owned(),
+        Kind::Owed => "The period is owed".to_owned(),
+        Kind::Blurred => "Some of the time up to then may be owed".to_owned(),
         Kind::Unspecified => "The instant is not clean".to_owned(),
     };
     match why(discrepancy) {

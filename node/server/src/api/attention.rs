@@ -1,8 +1,8 @@
 //! `GetAttention`: what needs a person now, by cause.
 //!
 //! The call looks only at schedules that may have a fault: those that the last round of [`liveness`](crate::liveness)
-//! noted, and those with runs that wait. It judges them anew, so that a mended one is gone at once. Its cost does not
-//! depend on the number of schedules that sleep.
+//! noted, those with debts, and those with runs that wait. It judges them anew, so that a mended one is gone at once.
+//! Its cost does not depend on the number of schedules that sleep.
 
 use std::collections::BTreeSet;
 
@@ -102,6 +102,7 @@ impl Api {
                     }
                 };
                 suspects.extend(self.waiting(&question));
+                suspects.extend(self.0.replica.read(|state| owing(state, &question)));
                 suspects
             }
         };
@@ -274,6 +275,14 @@ fn count(state: &State, question: &Question<'_>) -> u64 {
             own.map(|namespace| state.schedules_in(namespace)).sum()
         }
     }
+}
+
+/// Schedules with debts that count. Beyond the limit, a new debt is found by the next round of liveness.
+fn owing(state: &State, question: &Question<'_>) -> Vec<ScheduleId> {
+    let schedules = state.unwell().take(LOOKED_AT_MAX).filter_map(|id| state.schedule(id));
+    let counts =
+        |schedule: &&Schedule| question.is_about(schedule) && now::is_suspect(state, schedule, question.now);
+    schedules.filter(counts).map(|schedule| schedule.id).collect()
 }
 
 /// Reports whether an instant in question has been without its row for too long. Behind a long backlog any may be.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use belfry_core::account::Right;
+use belfry_core::coverage::Window;
 use belfry_core::liveness::Fault;
 use belfry_core::run::Series;
 use belfry_core::{Definition, DrawnId, ScheduleId, ScheduleKey, State, UnixMillis, ledger, liveness};
@@ -270,13 +271,17 @@ fn begin(
     };
     let there =
         schedule.created_at < question.to && schedule.rare().deleted_at.is_none_or(|at| at >= question.from);
-    if !inside || !there || !question.selector.fits(&schedule.definition.labels) {
+    if !inside || !question.selector.fits(&schedule.definition.labels) {
         return None;
     }
-    let mut tally = Tally::new(schedule, question.strictness, question.now);
+    let range = Window::of_range(question.from, question.to);
+    let mut tally = Tally::new(state, schedule, range, question.strictness, question.now, steps);
+    if !there && !tally.has_debts() {
+        return None;
+    }
     let ledger_start = ledger::starts_at(state, id).filter(|start| *start > question.from);
-    if whole && ledger_start.is_some() {
-        tally.dropped();
+    if whole {
+        tally.beyond_rows(state, schedule, range, ledger_start);
     }
     // Needed on the first page of a schedule only.
     let next_fire_at = schedule.next_fire_at.filter(|next| whole && *next <= question.now);
@@ -413,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn what_somebody_resolved_is_clean() {
+    fn a_run_that_is_settled_as_not_run_is_not_clean() {
         let (mut state, mut index) = (frozen(1, 1), 1000);
         let mut apply = |state: &mut State, action| {
             index += 1;
@@ -440,8 +445,9 @@ mod tests {
         let resolution = Resolution::DidNotRun;
         apply(&mut state, Action::ResolveRun { run, resolution, actor, reason });
         let resolved = report_on(&state, now);
-        let outcomes = pb::schedule_report::Outcomes { skipped: 2, ..Default::default() };
-        assert_eq!((resolved.discrepancy_count, resolved.outcomes), (0, Some(outcomes)));
+        let outcomes = pb::schedule_report::Outcomes { skipped: 1, bad: 1, ..Default::default() };
+        assert_eq!((resolved.discrepancy_count, resolved.outcomes), (1, Some(outcomes)));
+        assert_eq!(resolved.discrepancies[0].cause(), pb::concern::Cause::NotServed);
     }
 
     fn seconds(first: i64, from: i64, until: i64) -> Vec<i64> {

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arcstr::ArcStr;
 use belfry_core::liveness::{Fault, Finding, judge};
-use belfry_core::{Definition, DrawnId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
+use belfry_core::{Definition, DrawnId, ScheduleId, ScheduleKey, State, UnixMillis};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
@@ -99,7 +99,7 @@ pub(super) fn judge_slice(state: &State, from: ScheduleId, now: UnixMillis) -> S
         }
         let judgement = judge(state, id, now, &mut looked_at);
         let Some(schedule) = state.schedule(id) else { continue };
-        if is_noted(schedule) {
+        if belfry_diagnosis::now::is_suspect(state, schedule, now) {
             slice.noted.push((id, schedule.key.namespace.clone()));
         }
         if judgement.is_well() {
@@ -119,13 +119,6 @@ pub(super) fn judge_slice(state: &State, from: ScheduleId, now: UnixMillis) -> S
         slice.unwell.insert(id, Condition { key, uid, definition, troubles, found_at: now });
     }
     slice
-}
-
-/// Reports whether a schedule may need a person although its timing has no fault: its last run failed, it is paused, or a
-/// run waits for the executors of a former definition.
-fn is_noted(schedule: &Schedule) -> bool {
-    let has_failed = schedule.counters.consecutive_failures > 0;
-    !schedule.is_deleted() && (has_failed || schedule.pause.is_some() || !schedule.rare().retired.is_empty())
 }
 
 /// The present problems. Clones share them.

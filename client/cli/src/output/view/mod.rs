@@ -42,6 +42,7 @@ pub(crate) type ConcernView = View<pb::Concern>;
 pub(crate) type DiscrepancyView = View<pb::Discrepancy>;
 pub(crate) type ExecutorView = View<pb::ExecutorStatus>;
 pub(crate) type NamespaceView = View<pb::Namespace>;
+pub(crate) type PeriodView = View<pb::Period>;
 pub(crate) type PoolView = View<pb::Pool>;
 pub(crate) type ScheduleView = View<pb::Schedule>;
 pub(crate) type StepView = View<pb::Step>;
@@ -55,6 +56,7 @@ pub(crate) trait Shown: Documented {
 
 impl Shown for pb::Concern {}
 impl Shown for pb::Discrepancy {}
+impl Shown for pb::Period {}
 impl Shown for pb::Step {}
 
 impl<T: Shown> From<T> for View<T> {

@@ -158,7 +158,7 @@ impl Step<'_> {
         self.state.touch(BlockId::of_schedule(id));
         self.tell_of(id, ScheduleChange::Changed);
         let until = pause.as_ref().and_then(|pause| pause.until);
-        if pause.is_none() && self.state.knows_level_6() {
+        if pause.is_none() && self.state.knows_level_6() && !self.state.keeps_failed_trigger(id) {
             // A person has looked at the failures before the pause: they count no more.
             self.state.slot_mut(id).schedule.counters.consecutive_failures = 0;
         }
@@ -173,6 +173,16 @@ impl Step<'_> {
 }
 
 impl State {
+    /// Reports whether the count of failures outlasts a pause. It is the only record that a failed trigger is not yet
+    /// answered, so it starts again only where `pause_after_failures` needs that.
+    fn keeps_failed_trigger(&self, id: ScheduleId) -> bool {
+        let schedule = &self.slots[&id].schedule;
+        let last = schedule.counters.last_failure.get().and_then(|(run, _)| self.run(run));
+        self.knows_level_7()
+            && schedule.definition.policies.pause_after_failures.is_none()
+            && last.is_some_and(|run| run.window().is_empty())
+    }
+
     /// The pause of a schedule with one more hold. Below feature level 7 the hold replaces the former one.
     pub fn pause_with(&self, id: ScheduleId, hold: Hold) -> Result<Pause, Rejection> {
         let schedule = &self.slots[&id].schedule;

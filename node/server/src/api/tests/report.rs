@@ -96,7 +96,8 @@ async fn what_nobody_began_is_overdue_and_so_is_what_was_merged_into_it() {
     assert!(all[1].paused);
     let unclean =
         report(&alone, pb::ReportRunsRequest { only_discrepancies: true, ..on(ALL) }).await.unwrap();
-    assert_eq!(unclean, [all[0].clone(), all[2].clone()]);
+    let counts = |one: &pb::ScheduleReport| (one.schedule.clone(), one.discrepancy_count);
+    assert_eq!(unclean.iter().map(counts).collect::<Vec<_>>(), [counts(&all[0]), counts(&all[2])]);
     // Instants before all that were clean.
     let now = crate::clock::Clock::now(&*alone.clock).0 / 1000;
     let past = pb::ReportRunsRequest {

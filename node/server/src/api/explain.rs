@@ -1,7 +1,5 @@
 //! `ExplainRun`: why a run is where it is, or why there is none.
 
-mod made_up;
-
 use belfry_core::account::Right;
 use belfry_core::definition::Definition;
 use belfry_core::run::{Reason, RunState, Series};
@@ -58,6 +56,7 @@ struct Reading {
     /// The last instant with a row, where that lies in the future.
     ahead_until: Option<UnixMillis>,
     found: Option<Found>,
+    period: Option<pb::Period>,
 }
 
 impl Api {
@@ -83,8 +82,13 @@ impl Api {
         let reading = match subject {
             Subject::Run(key, run) => {
                 let read = |state: &State| {
-                    let run = runs::find(state, &key, run)?;
-                    read(state, &self.0.timings, run.schedule, run.nominal_at, Some(run), now)
+                    if let Some(run) = runs::find(state, &key, run) {
+                        return read(state, &self.0.timings, run.schedule, run.nominal_at, Some(run), now);
+                    }
+                    // The account still knows the instant of a dropped row.
+                    let id = state.schedule_named(&key).filter(|_| run.series == Series::Timing)?.id;
+                    let reading = read(state, &self.0.timings, id, run.nominal_at, None, now)?;
+                    (finding(&reading, false, now) == Finding::Dropped).then_some(reading)
                 };
                 self.0.replica.read(read).ok_or(ApiError::RunNotFound { name: request.name })?
             }
@@ -151,6 +155,11 @@ impl Api {
             time: Some(encode::timestamp(time)),
             ..Default::default()
         };
+        let is_handed_out =
+            reading.period.as_ref().is_some_and(|period| period.cause() != pb::period::Cause::Before);
+        let has_period =
+            has_row || (is_handed_out && matches!(finding, Finding::Dropped | Finding::BeforeSchedule));
+        explanation.period = reading.period.filter(|_| has_period);
         let mut pause = reading.pause;
         match reading.found {
             Some(found) => {
@@ -326,6 +335,7 @@ fn read(
         pause: schedule.pause.as_deref().map(facts::paused),
         ahead_until: liveness::ahead_until(schedule, now),
         found,
+        period: story::period(state, schedule, time, run),
     })
 }
 
@@ -342,7 +352,7 @@ fn found(state: &State, run: &Run, now: UnixMillis) -> Option<Found> {
         merged.run = names::run_name(&schedule.key, into);
         merged.count = merges;
     }
-    let stands_for = match made_up::by(state, run, standing).or(standing) {
+    let stands_for = match story::covering(state, run).or(standing) {
         Some(into) if into.id != run.id => {
             let name = names::run_name(&schedule.key, into);
             let of_into = facts::of(state, schedule, into, now).into_iter();

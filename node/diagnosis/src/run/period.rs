@@ -1,0 +1,42 @@
+//! The state of an explained run or instant in the account.
+
+use belfry_core::coverage::{Kind, Window};
+use belfry_core::run::{Ending, Trigger};
+use belfry_core::{Run, RunId, Schedule, State, UnixMillis};
+use belfry_proto::v1 as pb;
+
+use crate::periods;
+
+/// The run that has served the window of a run that is over, or that holds it now.
+pub fn covering<'a>(state: &'a State, run: &Run) -> Option<&'a Run> {
+    run.state.ending().filter(|ending| *ending != Ending::Succeeded)?;
+    match state.state_of_window(run)? {
+        Kind::Served => state.served_by(run),
+        Kind::Open => state.held_by(run),
+        _unserved => None,
+    }
+}
+
+/// The period of a run, or the one around an instant without a row. An owed period names the run that left the debt,
+/// and blurred time is given whole.
+pub fn period(state: &State, schedule: &Schedule, at: UnixMillis, run: Option<&Run>) -> Option<pb::Period> {
+    let window_start_at = Window::of_range(at, at.next()).start;
+    let moment = Run { window_start_at, ..Run::due(RunId::default(), schedule, at, Trigger::Timer, at) };
+    let subject = run.unwrap_or(&moment);
+    let account = state.periods(schedule.id);
+    let owed = account.spans(subject.window()).filter(|span| span.kind.is_owed()).last();
+    if let Some((window, kind)) = owed.and_then(|span| account.period_at(span.end)) {
+        return Some(periods::with_run(
+            periods::period(window, kind),
+            state,
+            state.debtor(schedule.id, window.end),
+        ));
+    }
+    let found = periods::of_run(state, subject)?;
+    let whole = account.spans(Window::ALL).find(|span| span.kind.is_blurred() && span.window().has(at));
+    Some(match (whole.filter(|_| found.state() == pb::period::State::Blurred), run) {
+        (Some(whole), _) => periods::stretch(&whole),
+        (None, Some(_)) => found,
+        (None, None) => pb::Period { start_time: None, ..found },
+    })
+}

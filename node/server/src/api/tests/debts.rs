@@ -1,0 +1,264 @@
+//! The judge reads the account: attention, the report and explanations agree on what is served and what is owed.
+
+use std::time::Duration;
+
+use belfry_core::command::{Action, Command, Prune};
+use belfry_proto::v1::account::Right;
+use pb::concern::Cause;
+use pb::period::State as Period;
+use pb::step::Action as Do;
+
+use super::access::Guarded;
+use super::hand::Hand;
+use super::report::{minutely, pass, start};
+use super::*;
+
+const NAME: &str = "namespaces/team/schedules/invoices";
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// A node with a schedule that fires every minute, and an executor with one slot.
+struct Desk {
+    alone: Alone,
+    hand: Hand,
+}
+
+impl Desk {
+    async fn start(change: impl FnOnce(&mut pb::Schedule)) -> Self {
+        let alone = start().await;
+        let mut schedule = minutely(&alone, "team", "invoices", &[]).await;
+        change(&mut schedule);
+        let request = pb::UpdateScheduleRequest { schedule: Some(schedule), ..Default::default() };
+        alone.schedules().update_schedule(request).await.unwrap();
+        let hand = Hand::dial(&alone, "bill", 1).await;
+        Self { alone, hand }
+    }
+
+    /// Ends the next run that is offered, and returns its name.
+    async fn work(&mut self, succeeds: bool) -> String {
+        let grants = self.hand.take(1).await;
+        let leases = self.hand.begin(&grants).await;
+        if succeeds {
+            self.hand.succeed(&leases).await
+        } else {
+            self.hand.fail(&leases, "no space left").await
+        }
+        self.hand.give_credit(1).await;
+        grants[0].run.clone()
+    }
+
+    async fn next_minute(&mut self, succeeds: bool) -> String {
+        pass(&self.alone, MINUTE).await;
+        self.work(succeeds).await
+    }
+
+    async fn attention(&self) -> pb::Attention {
+        let request = pb::GetAttentionRequest { parent: "namespaces/-".into(), ..Default::default() };
+        self.alone.runs().get_attention(request).await.unwrap().into_inner()
+    }
+
+    /// The causes that need a person, and the all-clear, which must agree with the report (CLEAR-1).
+    async fn verdict(&self) -> (Vec<Cause>, bool) {
+        let (attention, report) = (self.attention().await, self.report(None).await);
+        let is_clean = report.discrepancy_count == 0 && attention.urgent_count == 0;
+        assert_eq!(attention.all_clear, is_clean, "{attention:#?} {report:#?}");
+        (attention.concerns.iter().map(pb::Concern::cause).collect(), attention.all_clear)
+    }
+
+    /// The report on the last seconds, or on the last day.
+    async fn report(&self, seconds: Option<i64>) -> pb::ScheduleReport {
+        let from_time =
+            seconds.map(|seconds| belfry_schedule::timestamp(self.alone.clock.now().0 - seconds * 1000));
+        let request = pb::ReportRunsRequest { parent: NAME.into(), from_time, ..Default::default() };
+        self.alone.runs().report_runs(request).await.unwrap().into_inner().schedules.remove(0)
+    }
+
+    async fn why(&self, name: &str) -> pb::RunExplanation {
+        let request = pb::ExplainRunRequest { name: name.into(), at: String::new() };
+        self.alone.runs().explain_run(request).await.unwrap().into_inner()
+    }
+
+    /// Makes the call that a step stands for, as the dashboard does.
+    async fn take(&self, steps: &[pb::Step], action: Do) {
+        let step = steps.iter().find(|step| step.action() == action).unwrap_or_else(|| panic!("{steps:#?}"));
+        let (name, reason) = (step.subject.clone(), "the step says so".to_owned());
+        match action {
+            Do::RepeatRun => {
+                let request =
+                    pb::RepeatRunRequest { name, reason, unless_served: true, ..Default::default() };
+                self.alone.runs().repeat_run(request).await.unwrap();
+            }
+            Do::MakeUp => {
+                let request =
+                    pb::MakeUpRequest { name, reason, nominal_time: step.time, ..Default::default() };
+                self.alone.schedules().make_up(request).await.unwrap();
+            }
+            Do::Dismiss => {
+                let to_time = step
+                    .time
+                    .map(|last| belfry_schedule::timestamp(belfry_schedule::instant(&last).unwrap() + 1));
+                let request = pb::DismissDebtRequest {
+                    name,
+                    reason,
+                    from_time: step.first_time,
+                    to_time,
+                    ..Default::default()
+                };
+                self.alone.schedules().dismiss_debt(request).await.unwrap();
+            }
+            other => panic!("{other:?} is not taken here"),
+        }
+    }
+
+    async fn pause_and_resume(&self) {
+        let pause = pb::PauseScheduleRequest { name: NAME.into(), reason: "x".into(), ..Default::default() };
+        self.alone.schedules().pause_schedule(pause).await.unwrap();
+        let resume = pb::ResumeScheduleRequest { name: NAME.into(), ..Default::default() };
+        self.alone.schedules().resume_schedule(resume).await.unwrap();
+    }
+
+    /// Drops the oldest rows, as retention does.
+    async fn drop_rows(&self, count: usize) {
+        let replica = self.alone.replica();
+        let runs =
+            replica.read(|state| state.runs_from(Default::default()).take(count).map(|run| run.id).collect());
+        let action = Action::Prune(Prune { runs, ..Default::default() });
+        let command = Command { now: self.alone.clock.now(), request: None, note: None, action };
+        replica.propose(&command).await.unwrap().1.outcome.unwrap();
+    }
+}
+
+fn actions(steps: &[pb::Step]) -> Vec<Do> {
+    steps.iter().map(pb::Step::action).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failure_outlasts_a_resume_and_a_trigger_until_its_period_is_served() {
+    let mut desk = Desk::start(|_| {}).await;
+    assert_eq!(desk.verdict().await, (vec![], true));
+    let failed = desk.next_minute(false).await;
+    desk.pause_and_resume().await;
+    assert_eq!(desk.verdict().await, (vec![Cause::Failing], false));
+    assert_eq!(actions(&desk.attention().await.concerns[0].steps), [Do::Inspect, Do::RepeatRun, Do::Dismiss]);
+
+    // The schedule works again, and the period is still not served.
+    desk.alone.trigger(NAME).await;
+    desk.work(true).await;
+    assert_eq!(desk.verdict().await, (vec![], false));
+    let attention = desk.attention().await;
+    assert_eq!(attention.summary, "1 period of 1 schedule is not served.");
+    assert_eq!(desk.why(&failed).await.steps, attention.past_concerns[0].steps);
+
+    desk.take(&attention.past_concerns[0].steps, Do::RepeatRun).await;
+    let repeat = desk.work(true).await;
+    assert_eq!(desk.verdict().await, (vec![], true));
+    let served = desk.why(&failed).await;
+    assert_eq!((served.stands_for.unwrap().name, served.steps), (repeat, vec![]));
+    desk.alone.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failed_trigger_counts_until_it_is_dismissed() {
+    let mut desk = Desk::start(|_| {}).await;
+    desk.alone.trigger(NAME).await;
+    desk.work(false).await;
+    desk.pause_and_resume().await;
+    assert_eq!(desk.verdict().await, (vec![Cause::Failing], false));
+    desk.take(&desk.why(NAME).await.steps, Do::Dismiss).await;
+    assert_eq!(desk.verdict().await, (vec![], true));
+    desk.alone.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn report_2_dropped_rows_change_no_verdict() {
+    let each = pb::Liveness { owes: pb::Owes::Each.into(), ..Default::default() };
+    let mut desk = Desk::start(|schedule| schedule.liveness = Some(each)).await;
+    let mut runs = Vec::new();
+    for succeeds in [true, false, true, false, true, true] {
+        runs.push(desk.next_minute(succeeds).await);
+    }
+    desk.drop_rows(3).await;
+    assert_eq!(desk.verdict().await, (vec![Cause::NotServed], false));
+    let report = desk.report(None).await;
+    assert_eq!((report.discrepancy_count, report.outcomes.unwrap().bad, report.expected_count), (2, 2, 4));
+    assert_eq!(report.discrepancies[1].kind(), pb::discrepancy::Kind::Owed);
+    assert_eq!(desk.report(Some(30)).await.discrepancy_count, 2, "each period is owed, whatever the range");
+
+    let served = desk.why(&runs[0]).await;
+    assert!(served.headline.ends_with("Its period is served.") && served.steps.is_empty(), "{served:#?}");
+    let owed = desk.why(&runs[1]).await;
+    assert_eq!((owed.period.unwrap().state(), owed.concerns[0].cause()), (Period::Owed, Cause::NotServed));
+    desk.take(&owed.steps, Do::MakeUp).await;
+    let made_up = desk.work(true).await;
+    assert_eq!(desk.why(&runs[1]).await.period.unwrap().run, made_up);
+
+    desk.take(&desk.report(None).await.discrepancies[0].steps, Do::Dismiss).await;
+    assert_eq!(desk.verdict().await, (vec![], true));
+    assert_eq!(desk.why(&runs[3]).await.steps, []);
+    desk.alone.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn report_1_a_window_is_clean_once_any_run_has_served_it() {
+    let mut desk = Desk::start(|schedule| {
+        schedule.policies.get_or_insert_default().set_window_policy(pb::WindowPolicy::SinceSuccess);
+    })
+    .await;
+    let failed = desk.next_minute(false).await;
+    let next = desk.next_minute(true).await;
+    assert_eq!(desk.verdict().await, (vec![], true));
+    let served = desk.why(&failed).await;
+    assert_eq!((served.stands_for.unwrap().name, served.steps), (next, vec![]));
+    desk.alone.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn report_1_the_repeat_of_a_merged_run_serves_all_of_its_instants() {
+    let mut desk = Desk::start(|_| {}).await;
+    pass(&desk.alone, 3 * MINUTE).await;
+    desk.work(false).await;
+    let report = desk.report(None).await;
+    assert_eq!((report.discrepancy_count, report.outcomes.unwrap().bad), (3, 3));
+    desk.take(&report.discrepancies[2].steps, Do::RepeatRun).await;
+    desk.work(true).await;
+    assert_eq!(desk.verdict().await, (vec![], true));
+    desk.alone.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn report_1_a_failed_backfill_counts_in_the_range_in_which_it_was_booked() {
+    let mut desk = Desk::start(|_| {}).await;
+    let long_ago = desk.alone.clock.now().0 - 40 * 24 * 3_600_000;
+    let [start_time, end_time] = [long_ago, long_ago + 60_000].map(|at| Some(belfry_schedule::timestamp(at)));
+    let backfill =
+        Some(pb::Backfill { start_time, end_time, reason: "history".into(), ..Default::default() });
+    let request = pb::CreateBackfillRequest { parent: NAME.into(), backfill, ..Default::default() };
+    let mut backfills = pb::backfill_service_client::BackfillServiceClient::new(desk.alone.channel.clone());
+    backfills.create_backfill(request).await.unwrap();
+    let failed = desk.work(false).await;
+    assert_eq!(desk.verdict().await, (vec![Cause::Failing], false));
+    assert_eq!(desk.report(None).await.discrepancies[0].run, failed);
+    desk.next_minute(true).await;
+    assert_eq!(desk.report(Some(30)).await.discrepancy_count, 0, "only the latest period is owed");
+    desk.alone.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_account_gets_the_report_and_the_verdict_on_all_of_its_namespaces() {
+    let guarded = Guarded::start().await;
+    let ben = guarded.account("ben", &[("aaa", Right::View), ("shop", Right::View)], &[]).await;
+    let nobody = guarded.account("nobody", &[], &[]).await;
+    for namespace in ["aaa", "bank", "shop"] {
+        guarded.schedules_by(&guarded.statement()).create_schedule(creation(namespace, "x")).await.unwrap();
+    }
+    let all = pb::ReportRunsRequest { parent: "namespaces/-/schedules/-".into(), ..Default::default() };
+    let mut runs = RunServiceClient::new(guarded.by(&ben));
+    let report = runs.report_runs(all.clone()).await.unwrap().into_inner();
+    let names: Vec<_> = report.schedules.iter().map(|one| one.schedule.as_str()).collect();
+    assert_eq!(names, ["namespaces/aaa/schedules/x", "namespaces/shop/schedules/x"]);
+    let request = pb::GetAttentionRequest { parent: "namespaces/-".into(), ..Default::default() };
+    let attention = runs.get_attention(request).await.unwrap().into_inner();
+    assert_eq!((attention.all_clear, attention.schedule_count), (true, 2));
+    let refused = RunServiceClient::new(guarded.by(&nobody)).report_runs(all).await.unwrap_err();
+    assert_eq!(refused.code(), Code::PermissionDenied);
+    guarded.alone.stop().await;
+}
