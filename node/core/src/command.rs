@@ -706,7 +706,9 @@ pub enum Rejection {
         state: Option<Kind>,
     },
     /// A schedule that owes each period has debts.
-    #[error("{key} owes {count} period(s): make up for them, dismiss them, or delete it with `dismiss` (--dismiss)")]
+    #[error(
+        "{key} owes {count} period(s): make up for them, dismiss them, or delete it with `dismiss` (--dismiss)"
+    )]
     Owing {
         /// The schedule.
         key: ScheduleKey,

@@ -402,7 +402,8 @@ impl Life {
             missed,
             actor: "ops".into(),
         });
-        loop {
+        for _ in 0..500 {
+            self.apply(Action::ExpireStarts(self.state.start_deadlines().map(|(_, id)| id).collect()));
             self.settle();
             self.begin();
             self.end(0);
@@ -422,7 +423,8 @@ impl Life {
             }
         }
         self.dismiss(Window::ALL);
-        assert_eq!(self.periods().debts().all, None);
+        let left = (self.periods().debts().all, self.state.active_runs(ID).map(brief).collect::<Vec<_>>());
+        assert_eq!(left, (None, vec![]));
     }
 }
 

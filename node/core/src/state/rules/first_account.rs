@@ -85,7 +85,11 @@ impl State {
         if let Some(starts_at) = starts_at {
             let first = self.rows_from(id, starts_at).find(|run| run.series() == Series::Timing);
             let blurred = Window::new(created_at, first.map_or(handed_until, |run| run.window_start_at));
-            let kind = if failed_at > succeeded_at { Kind::BlurredOwing } else { Kind::Blurred };
+            let has_succeeded =
+                self.rows_from(id, starts_at).any(|run| run.state.ending() == Some(Ending::Succeeded));
+            // The failures in a row reach back into the dropped time.
+            let kind =
+                if failed_at > succeeded_at && !has_succeeded { Kind::BlurredOwing } else { Kind::Blurred };
             book(&mut coverage, blurred, kind, failed_at.unwrap_or(created_at));
         }
         for Entry { window, kind, ended_at, is_resume } in self.entries(schedule, starts_at) {
