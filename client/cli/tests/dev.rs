@@ -470,3 +470,67 @@ fn check_oversized(dev: &Dev, folder: &Path) {
         dev.check_refused(2, line, &words);
     }
 }
+
+#[test]
+fn remedies_given_twice_do_each_period_once() {
+    let folder = tempfile::tempdir().unwrap();
+    let dev = Dev::start(&folder.path().join("data"));
+    let (mended, witness) = (folder.path().join("mended"), folder.path().join("witness"));
+    let command =
+        format!("test -e {} && echo $BELFRY_NOMINAL_TIME >> {}", mended.display(), witness.display());
+    let create = ["schedule", "create", "pay", "--cron", "0 0 1 1 *", "--label", "team=a", "--owes", "each"];
+    dev.json(&[&create[..], &["--command", &command]].concat());
+    let backfill = ["backfill", "create", "pay", "--from", "2020-01-01T00:00", "--to", "2023-01-01T00:00"];
+    let backfill = [&backfill[..], &["--reason", "history", "--wait"]].concat();
+    assert_eq!(dev.run(&backfill).code, Some(8));
+    assert_eq!(dev.json(&["schedule", "coverage", "pay"])["owed_count"], 3);
+    assert_eq!(dev.run(&["report", "pay"]).code, Some(1));
+    assert!(dev.run(&["schedule", "delete", "pay"]).stderr.contains("owes 3 period(s)"));
+
+    std::fs::write(&mended, "").unwrap();
+    let dismissed =
+        dev.json(&["schedule", "dismiss", "pay", "--to", "2021-01-01T00:00", "--reason", "paid by hand"]);
+    assert_eq!((&dismissed["dismissed_count"], &dismissed["owed_count"]), (&1.into(), &2.into()));
+    let repeat = ["run", "repeat", "-l", "team=a", "--since", "20000d", "--reason", "mended", "--yes"];
+    assert!(dev.run(&repeat).stderr.contains("repeated 2 of 2"));
+    assert!(dev.run(&repeat).stderr.contains("no such runs to repeat"));
+    assert_eq!(dev.run(&[&backfill[..], &["--failed"]].concat()).code, Some(0));
+    // A trigger waits behind the repeats.
+    dev.json(&["schedule", "trigger", "pay", "--wait"]);
+    let worked = std::fs::read_to_string(&witness).unwrap();
+    assert_eq!(worked.lines().count(), 3, "{worked}");
+    assert!(worked.starts_with("2021-01-01T00:00:00Z\n2022-01-01T00:00:00Z\n"), "{worked}");
+    assert_eq!(dev.run(&["report", "pay"]).code, Some(0));
+}
+
+#[test]
+fn the_resume_of_a_team_leaves_the_hold_of_a_colleague() {
+    let folder = tempfile::tempdir().unwrap();
+    let dev = Dev::start(folder.path());
+    for name in ["dunning", "letters"] {
+        dev.json(&[
+            "schedule",
+            "create",
+            name,
+            "--cron",
+            "@yearly",
+            "--label",
+            "team=b",
+            "--command",
+            "true",
+        ]);
+    }
+    dev.json(&["schedule", "pause", "dunning", "--reason", "legal hold"]);
+    let paused = dev.run(&["schedule", "pause", "-l", "team=b", "--reason", "upgrade", "--yes"]);
+    assert!(paused.stderr.contains("dunning is also paused by"), "{}", paused.stderr);
+    let resumed = dev.run(&["schedule", "resume", "-l", "team=b", "--missed", "coalesce", "--yes"]);
+    assert!(
+        resumed.code == Some(0) && resumed.stderr.contains("dunning stays paused by"),
+        "{}",
+        resumed.stderr
+    );
+    let state = |name| dev.json(&["schedule", "get", name])["state"].clone();
+    assert_eq!([state("dunning"), state("letters")], ["PAUSED", "ACTIVE"]);
+    assert!(dev.run(&["schedule", "resume", "dunning"]).stderr.contains("legal hold"));
+    assert_eq!(state("dunning"), "ACTIVE");
+}

@@ -357,7 +357,8 @@ impl Life {
         self.apply(Action::RaiseFeatureLevel(7));
         let before = self.periods();
         let excused = before.parts(Window::ALL, |kind| kind.is_excused() || kind == Kind::Blurred);
-        self.excused.extend(excused.into_iter().flat_map(seconds));
+        let widened = self.state.active_runs(ID).map(Run::window);
+        self.excused.extend(excused.into_iter().chain(widened).flat_map(seconds));
     }
 
     fn check(&self, seed: u64, is_upgraded: bool) {

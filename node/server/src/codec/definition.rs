@@ -502,9 +502,25 @@ mod tests {
         let newer: Vec<_> = fields.difference(&known).copied().collect();
         assert_eq!(
             newer,
-            ["Quartz allow_never", "Quartz expression", "Rule quartz"],
+            [
+                "Liveness owes",
+                "Quartz allow_never",
+                "Quartz expression",
+                "Rule quartz",
+                "owes OWES_EACH",
+                "owes OWES_LATEST",
+                "owes OWES_UNSPECIFIED"
+            ],
             "these came after feature level 6: let `define` refuse a new one below its level, and name it here"
         );
+    }
+
+    #[test]
+    fn owing_each_period_needs_feature_level_7() {
+        let mut owing = schedule(vec![at(1)]);
+        owing.liveness.get_or_insert_default().set_owes(pb::Owes::Each);
+        assert_eq!(define(owing.clone(), 6).unwrap_err().needed, 7);
+        assert_eq!(define(owing, 7).unwrap().liveness.owes, Owes::Each);
     }
 
     #[test]

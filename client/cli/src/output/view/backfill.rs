@@ -89,7 +89,10 @@ impl BackfillView {
             format!("{} not started", self.not_started_count),
         ];
         if self.present_count > 0 {
-            parts.push(format!("{} left alone because they ran", self.present_count));
+            parts.push(format!(
+                "{} left alone because they ran, are under way or were cancelled",
+                self.present_count
+            ));
         }
         parts.join(", ")
     }

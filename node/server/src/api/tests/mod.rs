@@ -5,6 +5,7 @@ mod attention;
 mod audit;
 mod batch;
 mod clocks;
+mod coverage;
 mod debts;
 mod edge;
 mod executors;

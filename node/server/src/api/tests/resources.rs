@@ -287,7 +287,8 @@ async fn a_backfill_is_counted_made_and_cancelled() {
     let created = alone.create_hourly(|_| {}).await;
     alone.clock.step_ms(3 * HOUR_MS);
     alone.rows(3).await;
-    let start = created.create_time.unwrap();
+    // A run that waits holds the time since the creation.
+    let start = prost_types::Timestamp { seconds: created.create_time.unwrap().seconds - 4 * 3600, nanos: 0 };
     let end = prost_types::Timestamp { seconds: start.seconds + 3 * 3600, nanos: 0 };
     let request = pb::CreateBackfillRequest {
         parent: NAME.into(),

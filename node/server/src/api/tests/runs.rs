@@ -30,7 +30,7 @@ async fn a_triggered_run_is_found_by_its_name() {
     let id = run.name.rsplit('/').next().unwrap();
     assert_eq!(run.idempotency_key, format!("{}-{id}", schedule.uid));
     let read = alone.runs().get_run(pb::GetRunRequest { name: run.name.clone() }).await.unwrap().into_inner();
-    assert_eq!(read, run);
+    assert_eq!(pb::Run { period: None, ..read }, run);
     assert_eq!(alone.get(NAME).await.status.unwrap().due_count, 1);
 
     let missing = format!("{NAME}/runs/20200101T000000Z");
