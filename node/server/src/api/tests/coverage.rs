@@ -117,9 +117,10 @@ async fn a_backfill_keeps_its_timing_and_names_the_time_before_the_creation() {
     let alone = start().await;
     pass(&alone, Duration::from_secs(7)).await;
     let created = minutely(&alone, "team", "invoices", &[]).await;
-    let now = alone.clock.now().0;
+    let created_at = belfry_schedule::instant(&created.create_time.unwrap()).unwrap();
     let request = |include_partial| {
-        let [start_time, end_time] = [now - 120_000, now + 1].map(|at| Some(belfry_schedule::timestamp(at)));
+        let [start_time, end_time] =
+            [created_at - 120_000, created_at + 1].map(|at| Some(belfry_schedule::timestamp(at)));
         let backfill = pb::Backfill {
             start_time,
             end_time,
@@ -149,7 +150,7 @@ async fn a_backfill_keeps_its_timing_and_names_the_time_before_the_creation() {
     alone.schedules().update_schedule(edit(created.timing)).await.unwrap();
     assert_eq!(backfills.create_backfill(request(true)).await.unwrap().into_inner().left_out, []);
     let rest = work(&mut hand, true).await;
-    assert_eq!((rest.window_start_unix_ms, rest.nominal_unix_ms), (last.nominal_unix_ms, now));
+    assert_eq!((rest.window_start_unix_ms, rest.nominal_unix_ms), (last.nominal_unix_ms, created_at));
     assert_eq!(states(&alone).await, [(Period::Served, 0)]);
     alone.stop().await;
 }
