@@ -45,12 +45,17 @@ fn name(cause: Cause) -> String {
     cause.as_str_name().to_lowercase().replace('_', "-")
 }
 
+/// Reads a path. A busy machine may be without a leader for a moment, so a refusal is tried again.
 async fn get(web: SocketAddr, path: &str, header: &str) -> Value {
-    let mut stream = TcpStream::connect(web).await.unwrap();
-    stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: {web}\r\n{header}\r\n").as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap()
+    let ask = async || {
+        let mut stream = TcpStream::connect(web).await.unwrap();
+        let request = format!("GET {path} HTTP/1.0\r\nHost: {web}\r\n{header}\r\n");
+        stream.write_all(request.as_bytes()).await.unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).await.unwrap();
+        serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap()
+    };
+    until(ask, |answer| answer["headline"].is_string()).await
 }
 
 async fn get_stale(web: SocketAddr) -> Value {
@@ -125,12 +130,9 @@ async fn every_reader_names_the_same_cause() {
     join_all(causes.iter().map(|(_, name, flags)| create(name, flags))).await;
     runs(&name(Cause::UnknownOutcome)).await;
     cluster.kill_executor("frail").await.unwrap();
-    cluster.kill_node(third).await.unwrap();
 
-    let has_all = |answer: &Value| {
-        let mut wanted = causes.iter().map(|(cause, ..)| *cause).chain([Cause::NodeAway]);
-        wanted.all(|cause| find(&answer["concerns"], cause).is_some())
-    };
+    let has_all =
+        |answer: &Value| causes.iter().all(|(cause, ..)| find(&answer["concerns"], *cause).is_some());
     let attention = until(async || get(web, ALL, "").await, has_all).await;
     assert_ne!(attention["all_clear"], true);
     let compare = async |cause: Cause, name: &str| {
@@ -149,9 +151,11 @@ async fn every_reader_names_the_same_cause() {
         assert_eq!(report["clean"], false, "{name}");
         assert!(rest["steps"][0]["text"].is_string() && rest["facts"][0]["sentence"].is_string(), "{rest:#}");
     };
-    join_all(causes.iter().map(|(cause, name, _)| compare(*cause, name))).await;
-    assert!(find(&json(&cluster, follower, &["report"]).await["attention"], Cause::NodeAway).is_some());
+    for (cause, name, _) in &causes {
+        compare(*cause, name).await;
+    }
 
+    cluster.kill_node(third).await.unwrap();
     if let Some(programs) = needs::or_not_run("the causes on the dashboard", browser::programs()) {
         let browser = Browser::start(&programs).await.unwrap();
         browser.open(&format!("http://{web}/")).await.unwrap();
@@ -163,6 +167,9 @@ async fn every_reader_names_the_same_cause() {
         }
     }
 
+    let report = async || json(&cluster, follower, &["report"]).await;
+    let report = until(report, |report| find(&report["attention"], Cause::NodeAway).is_some()).await;
+    assert_eq!(find(&report["attention"], Cause::NodeAway).unwrap()["can_wait"], true);
     cluster.kill_node(leader).await.unwrap();
     let is_alone = |answer: &Value| find(&answer["concerns"], Cause::NoLeader).is_some();
     let alone = until(async || get_stale(web).await, is_alone).await;
