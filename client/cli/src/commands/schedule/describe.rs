@@ -59,7 +59,9 @@ async fn judgement(
     let request = pb::GetAttentionRequest { parent: parent.clone(), ..Default::default() };
     let concerns = attention::read(client, request).await?;
     let mut lines: Vec<_> = concerns.iter().flatten().map(|concern| attention::item(concern, now)).collect();
-    let mut steps = belfry_diagnosis::schedule::steps(schedule);
+    // The advice for a completed schedule is to delete it, which would dismiss its debts.
+    let is_left_out = schedule.state() == pb::schedule::State::Completed && !lines.is_empty();
+    let mut steps = if is_left_out { Vec::new() } else { belfry_diagnosis::schedule::steps(schedule) };
     let last = runs.iter().find(|run| run.has_succeeded() || run.is_unsuccessful());
     if let Some(last) = last.filter(|_| concerns.is_none()) {
         let run = Some(pb::Run::clone(last));
