@@ -2,8 +2,8 @@
 //!
 //! It is the Job controller and the only node, too. The image of a pod's first container determines its
 //! behaviour: `exit-N` ends at once with that code, `works` goes on until [`ApiServer::finish`] or until its
-//! Job is deleted, `stubborn` also after that until [`ApiServer::kill`], `out-of-memory` is killed, and
-//! `missing` cannot be pulled.
+//! Job is deleted, `stubborn` also after that until [`ApiServer::kill`], `out-of-memory` is killed,
+//! `missing` cannot be pulled, `rejected` is refused by its node, and `over-quota` gets no pod.
 //!
 //! [`ApiServer::started`] has an item for each pod that began to work, so it shows the real runs.
 
@@ -169,6 +169,28 @@ impl ApiServer {
             working.iter().for_each(|job| {
                 world.end(job, exit_code, if exit_code == 0 { "Completed" } else { "Error" })
             });
+        });
+    }
+
+    /// Begins to evict the pods that are at work. They go on until [`ApiServer::finish`] or [`ApiServer::finish_and_remove`].
+    pub fn evict(&self) {
+        self.change(|world| {
+            for key in world.working() {
+                let pod = world.pods.get_mut(&pod_of(&key)).expect("the Job has a pod");
+                pod["status"]["conditions"] =
+                    json!([{"type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI"}]);
+                world.put("MODIFIED", &key, world.jobs[&key].clone());
+            }
+        });
+    }
+
+    /// Ends all pods that are at work with exit code 0 and removes them at once, as after an eviction.
+    pub fn finish_and_remove(&self) {
+        self.change(|world| {
+            for key in world.working() {
+                world.end(&key, 0, "Completed");
+                world.pods.remove(&pod_of(&key));
+            }
         });
     }
 
@@ -468,7 +490,11 @@ impl World {
         if job["spec"]["manualSelector"] != true {
             labels["job-name"] = key.1.as_str().into();
         }
-        self.start(&key, labels, &image);
+        match image.as_str() {
+            "over-quota" => {}
+            "rejected" => self.reject(&key, &labels),
+            _ => self.start(&key, labels, &image),
+        }
         match image.strip_prefix("exit-").and_then(|code| code.parse().ok()) {
             Some(code) => self.end(&key, code, if code == 0 { "Completed" } else { "Error" }),
             None if image == "out-of-memory" => self.end(&key, 137, "OOMKilled"),
@@ -493,6 +519,18 @@ impl World {
             },
         });
         self.pods.insert(pod_of(job), pod);
+    }
+
+    /// Gives a Job a pod that the kubelet does not admit.
+    fn reject(&mut self, key: &Key, labels: &Value) {
+        let pod = json!({
+            "metadata": {"name": pod_of(key).1, "namespace": key.0, "labels": labels},
+            "status": {"phase": "Failed", "reason": "OutOfcpu", "message": "Pod was rejected"},
+        });
+        self.pods.insert(pod_of(key), pod);
+        let mut job = self.jobs[key].clone();
+        job["status"] = json!({"failed": 1, "conditions": [{"type": "Failed", "status": "True"}]});
+        self.put("MODIFIED", key, job);
     }
 
     /// Jobs whose pods are at work.

@@ -6,6 +6,7 @@ mod causes;
 mod comments;
 mod crash;
 mod docs;
+mod endings;
 mod executor_access;
 mod failover;
 mod faults;

@@ -9,26 +9,31 @@
 //! 200 must not be sent again because its body has no end, or because the run was cancelled.
 //!
 //! STOCK-3: no redirect is followed, because a redirected POST would be a second request, perhaps as a GET.
-//! Nothing is tried again, because the schedule's retry policy decides that.
+//! A request that was sent is not sent again, because the schedule's retry policy decides that.
 //!
 //! For the same reason each request has a connection of its own. The server may have closed a kept one, or
 //! its machine may be gone. That shows only after the request was sent, and then it may have arrived or not.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use belfry_sdk::executor::{Handler, OUTPUT_TAIL_BYTES, Outcome, RunContext};
+use belfry_sdk::executor::{Cancellation, Handler, OUTPUT_TAIL_BYTES, Outcome, RunContext};
 use belfry_sdk::pb;
 use bytes::Bytes;
 use prost::Message as _;
 use reqwest::header::{CONTENT_LENGTH, HeaderMap, HeaderName, HeaderValue, LOCATION, TRANSFER_ENCODING};
 use reqwest::{Client, ClientBuilder, Method, NoProxy, Proxy, Response, StatusCode, Url};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
+use tower::util::MapFutureLayer;
 
 use crate::innermost;
 use crate::secrets::{self, SecretError, Secrets};
 
 /// Limit of connecting. The attempt timeout limits the rest.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time after which a run says that it waits for its connection.
+const CONNECT_IS_SLOW: Duration = Duration::from_secs(1);
 const STANDARD_METHODS: [Method; 7] =
     [Method::GET, Method::HEAD, Method::POST, Method::PUT, Method::PATCH, Method::DELETE, Method::OPTIONS];
 /// The wait for the body ends this long before the attempt timeout, so that the status is reported in time.
@@ -77,18 +82,65 @@ impl HttpHandler {
     async fn try_run(&self, run: &RunContext) -> Result<Outcome, HttpError> {
         let client = self.client.as_ref().map_err(|cause| HttpError::NoClient { cause: cause.clone() })?;
         let call = Call::read(run, self.secrets.as_ref())?;
-        let request = client.request(call.method, call.url.clone()).headers(call.headers).body(call.body);
-        tokio::select! {
+        let only_reads = [Method::GET, Method::HEAD].contains(&call.method);
+        let host = call.url.authority().rsplit('@').next().unwrap_or_default().to_owned();
+        let request = client.request(call.method, call.url).headers(call.headers).body(call.body);
+        let dial = Arc::new(Dial { run: run.clone(), host, is_under_way: AtomicBool::new(false) });
+        let (is_unsent, cause) = tokio::select! {
             biased;
-            response = request.send() => {
-                let response = response.map_err(|error| HttpError::of(&call.url, &error))?;
-                Ok(judge(response, &call.success_codes, run).await)
-            }
+            response = DIAL.scope(Arc::clone(&dial), request.send()) => match response {
+                Ok(response) => return Ok(judge(response, &call.success_codes, run).await),
+                Err(error) => (error.is_connect(), innermost(&error)),
+            },
             () = run.cancelled.cancelled() => {
-                Ok(Outcome::cancelled("no answer yet, the request may have been carried out"))
+                let is_unsent = dial.is_under_way.load(Ordering::Acquire);
+                if !is_unsent && run.cancellation() != Some(Cancellation::Draining) {
+                    return Ok(Outcome::cancelled("no answer yet, the request may have been carried out"));
+                }
+                (is_unsent, "the executor stopped waiting".to_owned())
             }
-        }
+        };
+        // STOCK-4
+        let host = &dial.host;
+        Ok(if is_unsent {
+            Outcome::NotStarted { message: format!("could not connect to {host}, nothing was sent: {cause}") }
+        } else if only_reads {
+            Outcome::failed(format!("no answer from {host}: {cause}"))
+        } else {
+            run.unanswered(format!("no answer from {host}, the request may have been carried out: {cause}"))
+        })
     }
+}
+
+tokio::task_local! {
+    /// The connection that the request of this task needs.
+    static DIAL: Arc<Dial>;
+}
+
+/// The making of a request's connection, TLS included.
+struct Dial {
+    run: RunContext,
+    host: String,
+    /// True proves that nothing was sent yet.
+    is_under_way: AtomicBool,
+}
+
+/// Makes a connection, and keeps the [`Dial`] of the request up to date.
+async fn watched<C, E>(connect: impl Future<Output = Result<C, E>>) -> Result<C, E> {
+    let Ok(dial) = DIAL.try_with(Arc::clone) else { return connect.await };
+    dial.is_under_way.store(true, Ordering::Release);
+    let mut connect = std::pin::pin!(connect);
+    let connection = match timeout(CONNECT_IS_SLOW, &mut connect).await {
+        Ok(connection) => connection?,
+        Err(_) => {
+            dial.run.blocked(format!("could not connect to {} yet, nothing was sent", dial.host));
+            let connection = connect.await?;
+            dial.run.progress(format!("connected to {}", dial.host));
+            connection
+        }
+    };
+    dial.is_under_way.store(false, Ordering::Release);
+    Ok(connection)
 }
 
 impl Default for HttpHandler {
@@ -130,6 +182,7 @@ fn client_settings(proxies: &[Proxy]) -> ClientBuilder {
     let settings = proxies.iter().cloned().fold(Client::builder().no_proxy(), ClientBuilder::proxy);
     settings
         .connect_timeout(CONNECT_TIMEOUT)
+        .connector_layer(MapFutureLayer::new(watched))
         .pool_max_idle_per_host(0)
         .redirect(reqwest::redirect::Policy::none())
         .retry(reqwest::retry::never())
@@ -137,7 +190,7 @@ fn client_settings(proxies: &[Proxy]) -> ClientBuilder {
         .user_agent(concat!("belfry/", env!("CARGO_PKG_VERSION")))
 }
 
-/// The reason why a request got no answer.
+/// The reason why a request cannot be made.
 #[derive(Debug, thiserror::Error)]
 enum HttpError {
     #[error("the payload is not an HTTP request: {0}")]
@@ -158,15 +211,10 @@ enum HttpError {
     Secret(#[from] SecretError),
     #[error("this executor cannot make HTTP requests: {cause}")]
     NoClient { cause: String },
-    #[error("could not connect to {host}, nothing was sent: {cause}")]
-    NotConnected { host: String, cause: String },
-    #[error("no answer from {host}, the request may have been carried out: {cause}")]
-    NoAnswer { host: String, cause: String },
 }
 
 impl HttpError {
-    /// A wrong target fails for good. A failure that depends on this executor or on the server
-    /// may be tried again.
+    /// A wrong target fails for good. A failure that depends on this executor may be tried again.
     fn outcome(&self) -> Outcome {
         let failed = Outcome::failed(self.to_string());
         match self {
@@ -176,16 +224,8 @@ impl HttpError {
             | Self::Header { .. }
             | Self::Framing { .. }
             | Self::SuccessCode { .. } => failed.non_retryable(),
-            Self::Secret(_) | Self::NoClient { .. } | Self::NotConnected { .. } | Self::NoAnswer { .. } => {
-                failed
-            }
+            Self::Secret(_) | Self::NoClient { .. } => failed,
         }
-    }
-
-    fn of(url: &Url, error: &reqwest::Error) -> Self {
-        let host = url.authority().rsplit('@').next().unwrap_or_default().to_owned();
-        let cause = innermost(error);
-        if error.is_connect() { Self::NotConnected { host, cause } } else { Self::NoAnswer { host, cause } }
     }
 }
 
@@ -350,7 +390,7 @@ fn whole_characters(body: &[u8]) -> &[u8] {
 
 #[cfg(test)]
 mod tests {
-    use belfry_sdk::executor::{Cancellation, RunName};
+    use belfry_sdk::executor::RunName;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::{TcpListener, TcpStream};
 

@@ -21,8 +21,9 @@
 //! - STOCK-1: a run that was cancelled leaves no process of its group behind.
 //! - STOCK-2: a command that cannot be started is a failed run with a message that says why, never a dead
 //!   executor. If only this machine has no room for it now, the run goes back instead.
-//! - STOCK-3: a request is sent once. No redirect is followed, and nothing is tried again. The status decides
-//!   as soon as it is known.
+//! - STOCK-3: an attempt sends its request once. No redirect is followed. The status decides as soon as it is known.
+//! - STOCK-4: an ending says what happened. Work that provably never began is handed back, the program's own result
+//!   decides about work that ended, and all other work is reported as unknown.
 
 mod command;
 mod container;

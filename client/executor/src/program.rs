@@ -39,6 +39,9 @@ impl Handler for ProgramHandler {
                 };
             }
             let message = format!("cannot start {}: {cause}", self.program.display());
+            if cause.kind() == std::io::ErrorKind::ExecutableFileBusy {
+                return Outcome::NotStarted { message };
+            }
             run.output.line(&message);
             Outcome::failed(message)
         })

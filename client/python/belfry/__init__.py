@@ -20,6 +20,8 @@ from belfry.errors import (
     OutcomeUnknown,
     PermissionDenied,
     ResourceExhausted,
+    ResultUnknown,
+    Unanswered,
     Unauthenticated,
     Unreachable,
 )
@@ -47,6 +49,7 @@ __all__ = [
     "OutcomeUnknown",
     "PermissionDenied",
     "ResourceExhausted",
+    "ResultUnknown",
     "Run",
     "RunInfo",
     "RunState",
@@ -56,6 +59,7 @@ __all__ = [
     "Summary",
     "Trial",
     "Triggered",
+    "Unanswered",
     "Unauthenticated",
     "Unreachable",
 ]

@@ -10,7 +10,7 @@ from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from typing import Any
 
-from belfry.errors import Cancelled, NoRetry, NotStarted
+from belfry.errors import Cancelled, NoRetry, NotStarted, ResultUnknown, Unanswered
 from belfry.run import Run, current, decode
 
 Outcome = tuple[str, "int | None", str]
@@ -155,5 +155,7 @@ def _outcome(error: BaseException, run: Run) -> Outcome:
     run._attempt.write("".join(lines))
     if isinstance(error, NoRetry):
         return ("failed for good", None, message)
+    if isinstance(error, ResultUnknown):
+        return ("unanswered" if isinstance(error, Unanswered) else "unknown", None, message)
     kind = type(error).__qualname__
     return ("failed", None, f"{kind}: {message}" if message else kind)

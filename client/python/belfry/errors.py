@@ -14,7 +14,21 @@ class NoRetry(Exception):
 
 
 class NotStarted(Exception):
-    """Raise it in a handler that has had no effect at all: the run goes to another executor."""
+    """Raise it in a handler that has had no effect at all.
+
+    The same attempt is offered again after a back-off, and fails once it has waited for its attempt timeout.
+    """
+
+
+class ResultUnknown(Exception):
+    """Raise it in a handler whose work may or may not be done: the run is UNKNOWN, or what ``on_unknown`` says."""
+
+
+class Unanswered(ResultUnknown):
+    """Raise it if a request with the run's idempotency key got no answer.
+
+    The retries of the schedule apply. After the last attempt it is as :class:`ResultUnknown`.
+    """
 
 
 class BelfryError(Exception):

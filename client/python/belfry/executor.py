@@ -51,7 +51,7 @@ class Trial:
     """The result of :meth:`Executor.trial`."""
 
     result: str
-    """``succeeded``, ``failed``, ``failed for good``, ``cancelled`` or ``not started``."""
+    """``succeeded``, ``failed``, ``failed for good``, ``cancelled``, ``not started``, ``unknown`` or ``unanswered``."""
     message: str
     output: str
     progress: str | None

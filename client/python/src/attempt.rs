@@ -290,6 +290,8 @@ impl Attempt {
             "failed for good" => Outcome::FailedForGood { exit_code, message },
             "cancelled" => Outcome::Cancelled { exit_code, message },
             "not started" => Outcome::NotStarted { message },
+            "unknown" => self.run()?.unknown(message),
+            "unanswered" => self.run()?.unanswered(message),
             _ => return Err(PyValueError::new_err(format!("result: {result:?} is none"))),
         };
         let Begun { stage, ending, .. } = self.begun()?;

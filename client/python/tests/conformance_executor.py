@@ -1,4 +1,4 @@
-"""The executor of the conformance suite in Python: the five handlers that docs/protocol.md describes."""
+"""The executor of the conformance suite in Python: the handlers that docs/protocol.md describes."""
 
 import asyncio
 import os
@@ -67,6 +67,26 @@ def compute(run: belfry.Run, payload: bytes) -> None:
         end = time.monotonic() + int(payload) / 1000
         while time.monotonic() < end:
             pass
+
+
+@executor.handler("blocked")
+def blocked(run: belfry.Run, payload: bytes) -> None:
+    if not Path(payload.decode()).exists():
+        raise belfry.NotStarted("the file is missing")
+    with told(run, payload):
+        pass
+
+
+@executor.handler("unknown")
+def unknown(run: belfry.Run, payload: bytes) -> None:
+    with told(run, payload):
+        raise belfry.ResultUnknown(payload.decode())
+
+
+@executor.handler("unanswered")
+async def unanswered(run: belfry.Run, payload: bytes) -> None:
+    with told(run, payload):
+        raise belfry.Unanswered(payload.decode())
 
 
 def end_with_the_judge() -> None:

@@ -79,6 +79,10 @@ def test_exceptions_are_failures_with_type_and_message() -> None:
             raise belfry.NoRetry("there is no customer 7")
         if kind == "not started":
             raise belfry.NotStarted("the disk is full")
+        if kind == "unknown":
+            raise belfry.ResultUnknown("the connection broke during the commit")
+        if kind == "unanswered":
+            raise belfry.Unanswered("the bank did not answer")
         raise KeyError(kind)
 
     executor = executor_with(work)
@@ -88,7 +92,8 @@ def test_exceptions_are_failures_with_type_and_message() -> None:
     assert failed.output.count("File") == 1, "it shows the code of the handler alone"
     assert executor.trial("work", "no retry").result == "failed for good"
     assert executor.trial("work", "no retry").message == "there is no customer 7"
-    assert executor.trial("work", "not started").result == "not started"
+    for result in ("not started", "unknown", "unanswered"):
+        assert executor.trial("work", result).result == result
     assert executor.trial("work", "exit").message == "SystemExit: 3"
 
 

@@ -458,6 +458,21 @@ pub enum AttemptResult {
     NotStarted,
     /// It ended on request.
     Cancelled,
+    /// The work could not begin, because something that it needs is away. Feature level 7.
+    Blocked,
+    /// The work could not begin on this executor. Feature level 7.
+    BlockedHere,
+    /// The work began, and its result is unknown. Feature level 7.
+    Unknown,
+    /// A request with the idempotency key got no answer, and may be repeated. Feature level 7.
+    Unanswered,
+}
+
+impl AttemptResult {
+    /// Reports whether the work may or may not be done.
+    pub fn is_unknown(self) -> bool {
+        matches!(self, Self::Unknown | Self::Unanswered)
+    }
 }
 
 /// An event in the life of a run.
@@ -669,7 +684,9 @@ fn settled(result: AttemptResult) -> Option<Ending> {
         // The cluster has no request to cancel this run. So it did not do its work.
         AttemptResult::Failed | AttemptResult::Cancelled => Some(Ending::Failed(None)),
         AttemptResult::TimedOut => Some(Ending::TimedOut),
-        AttemptResult::NotStarted => None,
+        // Stored rows have no reason of their own for this. `Report::is_unknown` tells it from a silent executor.
+        AttemptResult::Unknown | AttemptResult::Unanswered => Some(Ending::Unknown(Reason::LeaseLost)),
+        AttemptResult::NotStarted | AttemptResult::Blocked | AttemptResult::BlockedHere => None,
     }
 }
 
@@ -745,6 +762,21 @@ pub struct Report {
     pub output_bytes: u64,
     /// The file with the whole output. `None` below feature level 6.
     pub output_file: Option<Box<OutputFile>>,
+    /// The last attempt that began has no known result, by the word of its executor. Set by the state machine.
+    pub is_unknown: bool,
+    /// The wait of a run whose work could not begin. Set by the state machine.
+    pub blocked: Option<Box<Blocked>>,
+}
+
+/// The wait of an attempt whose work could not begin.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Blocked {
+    /// Begin of the first try.
+    pub since: UnixMillis,
+    /// Tries so far.
+    pub tries: u32,
+    /// End of the back-off. The leader offers the run from then on.
+    pub next_try_at: UnixMillis,
 }
 
 /// A file on the machine of an executor.
@@ -762,6 +794,11 @@ impl Report {
     /// Reports whether there is nothing to keep.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// The wait of the run, if its work could not begin.
+    pub fn blocked(&self) -> Option<Blocked> {
+        self.blocked.as_deref().copied()
     }
 
     /// Rough size in memory.

@@ -435,6 +435,10 @@ impl World {
                     "timed-out" => AttemptResult::TimedOut,
                     "not-started" => AttemptResult::NotStarted,
                     "cancelled" => AttemptResult::Cancelled,
+                    "blocked" => AttemptResult::Blocked,
+                    "blocked-here" => AttemptResult::BlockedHere,
+                    "unknown" => AttemptResult::Unknown,
+                    "unanswered" => AttemptResult::Unanswered,
                     other => panic!("unknown result {other}"),
                 },
                 ended_ago: words.seconds("ended-ago").unwrap_or_default(),
@@ -497,8 +501,14 @@ impl World {
     fn rows(&self, name: &str) -> String {
         let said = |run: &Run| self.state.report(run.id).and_then(|report| report.exit_code);
         let said = |run| said(run).map_or(String::new(), |code| format!(", exit code {code}"));
+        let blocked = |run: &Run| {
+            let blocked = self.state.blocked(run.id);
+            blocked.map_or(String::new(), |it| {
+                format!(", blocked since {}, next try at {}", show(it.since), show(it.next_try_at))
+            })
+        };
         let rows = self.state.rows(self.schedules[name]);
-        rows.map(|run| format!("  {}{}\n", render_run(run), said(run))).collect()
+        rows.map(|run| format!("  {}{}{}\n", render_run(run), said(run), blocked(run))).collect()
     }
 
     /// The time since the first window by state, and the debts.
@@ -621,6 +631,7 @@ fn policies(words: &Words<'_>) -> Policies {
     let window = |seconds| words.seconds("window").unwrap_or(Duration::from_secs(seconds));
     Policies {
         start_deadline: words.seconds("deadline"),
+        attempt_timeout: words.seconds("timeout").unwrap_or(Policies::default().attempt_timeout),
         overlap: match option("overlap").unwrap_or("hold-one") {
             "hold-one" => OverlapPolicy::HoldOne,
             "skip" => OverlapPolicy::Skip,

@@ -203,10 +203,11 @@ fn action() -> impl Strategy<Value = Action> {
             let begins = vec![Begin { run, attempt: AttemptNo(attempt) }];
             Action::Begin(vec![BeginGroup { executor: executor.into(), executor_name: "host".into(), begins }])
         }),
-        8 => (run(), token(), 0..5u8, 0..3u64).prop_map(|(run, token, result, ago)| {
+        8 => (run(), token(), 0..9u8, 0..3u64).prop_map(|(run, token, result, ago)| {
             let result = [
                 AttemptResult::Succeeded, AttemptResult::Failed, AttemptResult::TimedOut, AttemptResult::NotStarted,
-                AttemptResult::Cancelled,
+                AttemptResult::Cancelled, AttemptResult::Blocked, AttemptResult::BlockedHere, AttemptResult::Unknown,
+                AttemptResult::Unanswered,
             ][usize::from(result)];
             let report = Report { exit_code: Some(1), ..Report::default() };
             let (ended_ago, retryable) = (Duration::from_secs(ago), Retryable::Perhaps);

@@ -156,6 +156,8 @@ fn a_chatty_schedule_pushes_out_its_own_output_alone() {
         message: "m".into(),
         output_tail: vec![b'x'; bytes].into(),
         output_dropped: false,
+        is_unknown: false,
+        blocked: None,
         output_bytes: 0,
         output_file: None,
     };

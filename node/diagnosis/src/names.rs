@@ -10,7 +10,7 @@
 use std::fmt;
 
 use belfry_core::liveness::Fault;
-use belfry_core::run::{Ending, Reason, RunState, Series};
+use belfry_core::run::{Ending, Reason, Report, RunState, Series};
 use belfry_core::{BackfillId, Run, RunId, Schedule, ScheduleKey, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_schedule::names::{SegmentError, WILDCARD, check_segment};
@@ -194,6 +194,13 @@ pub(crate) fn last_segment(name: &str) -> &str {
 /// Returns the idempotency key of a run. All attempts of a run share it, and no other run has it.
 pub fn idempotency_key(schedule: &Schedule, run: &Run) -> String {
     RunIds::default().idempotency_key(schedule, run)
+}
+
+/// The reason of a run as the contract has it. Its report tells an executor that does not know the result from a
+/// silent one.
+pub fn reason_of(run: &Run, report: Option<&Report>) -> Option<pb::run::Reason> {
+    let is_reported = run.state.is_unknown() && report.is_some_and(|report| report.is_unknown);
+    if is_reported { Some(pb::run::Reason::ResultUnknown) } else { run.reason().map(reason) }
 }
 
 /// Converts a reason to the contract.

@@ -487,7 +487,7 @@ fn discrepancy(
         nominal_time: Some(wire::timestamp(run.nominal_at)),
         run: names::run_name(&schedule.key, standing),
         state: names::run_state(&standing.state).into(),
-        reason: standing.reason().map_or(pb::run::Reason::Unspecified, names::reason).into(),
+        reason: names::reason_of(standing, state.report(standing.id)).unwrap_or_default().into(),
         message: message.chars().take(MESSAGE_CHARS_MAX).collect(),
         lateness: late.map(wire::duration),
         ..Default::default()

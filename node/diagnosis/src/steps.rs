@@ -14,6 +14,10 @@ use crate::names::{self, short};
 use crate::words::{counted, time};
 use crate::{Owing, Unserved, wire};
 
+/// The remedy for a run whose work cannot begin.
+pub(crate) const REMOVE_OBSTACLE: &str =
+    "Fix what the message names. The run is tried again until its attempt timeout is over";
+
 /// Advice that no single call carries out.
 pub(crate) fn advice(text: impl Into<String>, command: impl Into<String>) -> Step {
     Step { text: text.into(), command: command.into(), ..Step::default() }

@@ -1,4 +1,4 @@
-//! The executor of the conformance suite on the Rust SDK: the five handlers that `docs/protocol.md` describes.
+//! The executor of the conformance suite on the Rust SDK: the handlers that `docs/protocol.md` describes.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -57,6 +57,14 @@ async fn main() -> Result<(), ExecutorError> {
             })
         })
         .handler("stubborn", |run| told(run, async |_, file| exists(file).await))
+        .handler("blocked", |run: RunContext| async {
+            if !Path::new(&*String::from_utf8_lossy(&run.payload)).exists() {
+                return Outcome::NotStarted { message: "the file is missing".to_owned() };
+            }
+            told(run, async |_, _| Outcome::Succeeded).await
+        })
+        .handler("unknown", |run| told(run, async |run, payload| run.unknown(payload)))
+        .handler("unanswered", |run| told(run, async |run, payload| run.unanswered(payload)))
         .handler("compute", |run| {
             told(run, async |_, millis| {
                 let millis = millis.to_owned();

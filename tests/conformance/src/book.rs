@@ -87,6 +87,13 @@ impl Book {
         id
     }
 
+    /// Forgets the lease of an attempt that was handed back. Its next Begin gets a new one.
+    pub(crate) fn handed_back(&mut self, id: AttemptId) {
+        if let Some(token) = self.attempts.remove(&id).and_then(|attempt| attempt.token) {
+            self.by_token.remove(&token);
+        }
+    }
+
     /// Notes a new stream.
     pub(crate) fn dialled(&mut self, first: Option<pb::executor_message::Message>) -> Result<(), Breach> {
         let Some(pb::executor_message::Message::Hello(hello)) = first else {
@@ -242,8 +249,10 @@ pub(crate) fn words(report: &pb::Completion) -> String {
     let code = exit_code.map_or(String::new(), |code| format!(" code {code}"));
     let message: String = message.chars().take(80).collect();
     let bytes = report.output_tail.len();
+    let detail = Some(report.detail()).filter(|detail| *detail != pb::completion::Detail::Unspecified);
+    let detail = detail.map_or(String::new(), |detail| format!(" {}", detail.as_str_name()));
     format!(
-        "{}{code} {message:?} (run {run_id}, token {fencing_token}, {bytes} bytes of output, {ended_ago_ms} ms ago)",
+        "{}{detail}{code} {message:?} (run {run_id}, token {fencing_token}, {bytes} bytes of output, {ended_ago_ms} ms ago)",
         report.result().as_str_name()
     )
 }

@@ -19,7 +19,7 @@ const SDK: &str = env!("CARGO_BIN_EXE_conformance-executor");
 const BARE: &str = env!("CARGO_BIN_EXE_bare-executor");
 
 /// For each rule a scenario that notices when it is broken.
-const NOTICED: [(&str, &str); 30] = [
+const NOTICED: [(&str, &str); 32] = [
     ("DIAL-1", "redirected"),
     ("DIAL-2", "leadership_moves"),
     ("DIAL-3", "leadership_moves"),
@@ -41,6 +41,8 @@ const NOTICED: [(&str, &str); 30] = [
     ("RESULT-4", "completion_lost"),
     ("RESULT-5", "completion_refused"),
     ("RESULT-6", "ignores_cancel"),
+    ("RESULT-7", "blocked"),
+    ("RESULT-8", "result_unknown"),
     ("OUTPUT-1", "output_on_request"),
     ("TIMEOUT-1", "attempt_timeout"),
     ("CANCEL-1", "older_token"),

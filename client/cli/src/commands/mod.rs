@@ -185,7 +185,7 @@ fn drive(conversation: Pin<Box<dyn Future<Output = Result<(), Failure>> + '_>>) 
 
 /// The signals that tell this process to end. They replace the default handlers.
 pub(crate) fn signals() -> Result<Signals, Failure> {
-    Signals::listen().map_err(|error| cannot_start(&error))
+    Signals::listen().and_then(Signals::with_hangup).map_err(|error| cannot_start(&error))
 }
 
 /// A failure of the system at start.

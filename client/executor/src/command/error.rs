@@ -76,10 +76,11 @@ impl CommandError {
         }
     }
 
-    /// Returns true if the user of the command, or this machine, had no room for another process or file.
-    /// That passes, and other machines may have room.
+    /// Returns true if the user of the command, or this machine, had no room for another process or file, or
+    /// if the program is being written. That passes.
     pub(super) fn is_of_the_moment(&self) -> bool {
-        matches!(self, Self::UserIsFull { .. }) || self.is_of_the_machine()
+        matches!(self, Self::UserIsFull { .. } | Self::Start { errno: Some(Errno::ETXTBSY), .. })
+            || self.is_of_the_machine()
     }
 
     /// Returns true if this machine had no room for another process or file of any user.

@@ -46,8 +46,8 @@ use crate::secrets::{self, Secrets};
 /// 10 s that the runtime waits.
 pub(crate) const KILL_AFTER: Duration = Duration::from_secs(5);
 
-/// Time for which the executor takes no runs when its machine cannot start a process. The leader waits as
-/// long before it offers the run again.
+/// Time for which the executor takes no runs when its machine cannot start a process. Meanwhile the leader
+/// offers the run to another one.
 pub(crate) const HOLD_OFFERS_FOR: Duration = Duration::from_secs(1);
 
 /// Runs a program as the process of a run: its output is the run's, and a cancelled run ends it. If this
@@ -352,6 +352,12 @@ mod tests {
         let error = not_started("postgres", Errno::EAGAIN).await;
         assert!(error.is_of_the_moment() && !error.is_of_the_machine(), "{error}");
         assert!(not_started("postgres", Errno::EMFILE).await.is_of_the_machine());
+    }
+
+    #[tokio::test]
+    async fn a_program_that_is_being_replaced_is_tried_again() {
+        let error = not_started("", Errno::ETXTBSY).await;
+        assert!(error.is_of_the_moment() && !error.is_of_the_machine(), "{error}");
     }
 
     #[test]

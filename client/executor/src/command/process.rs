@@ -104,7 +104,7 @@ async fn watch(
     let cancelled = !matches!(stop, Stop::NotAsked);
     if cancelled || matches!(exit, Some(Err(_))) {
         // STOCK-1: this also reaches processes that cannot be seen, because /proc is hidden. A run of unknown
-        // end counts as failed, so nothing of it may go on beside the next attempt.
+        // end may be tried again, so nothing of it may go on beside the next attempt.
         group.signal(Signal::SIGKILL);
     }
     group.release();
@@ -117,7 +117,7 @@ async fn watch(
     }
     match exit.expect("the loop ends after the process") {
         Ok(status) => outcome(status, cancelled),
-        Err(error) => Outcome::failed(format!("nothing tells how the command ended: {error}")),
+        Err(error) => run.unknown(format!("the exit status of the command cannot be read: {error}")),
     }
 }
 

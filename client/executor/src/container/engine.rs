@@ -16,6 +16,28 @@ const ASK_EVERY: Duration = Duration::from_secs(5);
 /// Longest time without an answer to them. A restart of the daemon takes less.
 const SILENT_MAX: Duration = Duration::from_secs(30);
 
+/// The events that the daemon of docker keeps. It forgets them when it restarts.
+const EVENTS_KEPT: usize = 256;
+/// The exit code of a container whose end the daemon has missed.
+const LOST: i32 = 255;
+/// Parts of the refusals of `create` that waiting does not mend, as docker and podman word them.
+const LASTING: [&str; 14] = [
+    "not found",
+    "manifest unknown",
+    "name unknown",
+    "no matching manifest",
+    "short-name",
+    "access denied",
+    "access to the resource is denied",
+    "unauthorized",
+    "no basic auth credentials",
+    "invalid reference",
+    "invalid argument",
+    "is invalid",
+    "no command",
+    "in use",
+];
+
 /// The program that starts containers.
 #[derive(Clone, Debug)]
 pub(super) struct Engine {
@@ -64,9 +86,24 @@ pub enum EngineError {
 }
 
 impl EngineError {
+    /// Returns true if a later `create` may succeed, as after a registry was away or busy. A refusal in unknown words
+    /// counts as such: the run waits and says why, and is not lost.
+    pub(super) fn may_pass(&self) -> bool {
+        let Self::Refused { words, .. } = self else { return false };
+        let words = words.to_lowercase();
+        !LASTING.iter().any(|lasting| words.contains(lasting))
+    }
+
     fn says_absent(&self) -> bool {
         matches!(self, Self::Refused { words, .. } if words.to_lowercase().contains("no such container"))
     }
+}
+
+/// Returns true if a message of the program says that it had no connection to the daemon of docker, or lost it.
+pub(super) fn says_daemon_is_away(words: &str) -> bool {
+    let words = words.to_lowercase();
+    let parts = ["connect to the docker daemon", "connect to the docker api", "error during connect"];
+    parts.iter().any(|part| words.contains(part)) || words.trim_end_matches('"').ends_with(" eof")
 }
 
 /// The progress of a container.
@@ -93,6 +130,11 @@ impl State {
     const ABSENT: Self =
         Self { phase: Phase::Absent, exit_code: 0, out_of_memory: false, error: String::new() };
     const FORMAT: &str = "{{.State.Status}} {{.State.ExitCode}} {{.State.OOMKilled}} {{.State.Error}}";
+
+    /// Returns true if the exit code could also be that of a container that the engine has stopped or lost.
+    pub(super) fn may_hide_a_stop(&self) -> bool {
+        self.phase == Phase::Ended && matches!(self.exit_code, 0 | LOST)
+    }
 
     fn read(text: &str) -> Option<Self> {
         let mut words = text.trim().splitn(4, ' ');
@@ -199,6 +241,30 @@ impl Engine {
         }
     }
 
+    /// Returns true if the engine has told a container that has ended to stop, by `docker stop` or at the end of its
+    /// daemon. The state of the container does not show that. After an error the question is still open.
+    pub(super) async fn has_stopped(&self, name: &str, daemon_was_away: bool) -> Result<bool, EngineError> {
+        let (outlives_daemon, events) = match self.events().await {
+            Ok(known) => known,
+            Err(error) if says_daemon_is_away(&error.to_string()) => return Err(error),
+            // podman has no daemon, and does not know the question.
+            Err(_) => return Ok(daemon_was_away),
+        };
+        let (was_signalled, daemon_is_new) = read_events(&events, name);
+        Ok(was_signalled || (daemon_is_new || daemon_was_away) && !outlives_daemon)
+    }
+
+    /// Asks whether containers outlive the daemon (`live-restore`), and for the events that it keeps.
+    async fn events(&self) -> Result<(bool, String), EngineError> {
+        let info =
+            self.call_within(["info", "--format={{.LiveRestoreEnabled}} {{.SystemTime}}"], "info").await?;
+        let (outlives_daemon, now) = info.trim().split_once(' ').unwrap_or_default();
+        let format = "--format={{.Actor.Attributes.name}} {{.Action}} {{.Actor.Attributes.signal}}";
+        let events =
+            self.call_within(["events", "--since=1", &format!("--until={now}"), format], "events").await?;
+        Ok((outlives_daemon == "true", events))
+    }
+
     /// Kills and removes a container. After an error the container may still run.
     pub(super) async fn remove(&self, name: &str) -> Result<(), EngineError> {
         // Without the kill, podman waits 10 seconds. The kill fails if the container has ended,
@@ -250,6 +316,16 @@ impl Engine {
     }
 }
 
+/// Reads whether a container got a signal to stop, and whether the daemon is newer than the container.
+fn read_events(events: &str, name: &str) -> (bool, bool) {
+    let own = || events.lines().filter_map(|event| event.strip_prefix(name)?.strip_prefix(' '));
+    // SIGHUP, SIGUSR1 and SIGUSR2 ask a program to reload or to report.
+    let stops =
+        |event: &str| event.strip_prefix("kill ").is_some_and(|signal| !["1", "10", "12"].contains(&signal));
+    let is_forgotten = !own().any(|event| event.starts_with("create"));
+    (own().any(stops), is_forgotten && events.lines().count() < EVENTS_KEPT)
+}
+
 /// A command that reads no input and gets no signals from the terminal.
 fn quiet(program: &str) -> Command {
     let mut command = Command::new(program);
@@ -282,5 +358,30 @@ mod tests {
         let never = state(Phase::NeverStarted, 127, false, "exec: no file");
         assert_eq!(State::read("created 127 false exec: no file\n"), never);
         assert_eq!(State::read("<no value>"), None);
+    }
+
+    #[test]
+    fn container_5_events_tell_of_a_stop_and_of_a_new_daemon() {
+        let read = |events: &str| read_events(events, "c-1");
+        assert_eq!(
+            read("c-1 create <no value>\nc-1 kill 1\nc-12 kill 15\nc-1 die <no value>"),
+            (false, false)
+        );
+        assert_eq!(read("c-1 create <no value>\nc-1 kill 15"), (true, false));
+        assert_eq!(read("c-12 create <no value>"), (false, true));
+        assert_eq!(read(&"db exec_die <no value>\n".repeat(EVENTS_KEPT)), (false, false), "a busy daemon");
+    }
+
+    #[test]
+    fn a_registry_that_is_away_is_waited_for_and_an_unknown_image_is_not() {
+        let may_pass = |words: &str| {
+            EngineError::Refused { program: String::new(), call: "create", words: words.to_owned() }
+                .may_pass()
+        };
+        assert!(may_pass("received unexpected HTTP status: 503 Service Unavailable"));
+        assert!(may_pass("toomanyrequests: pull rate limit"));
+        assert!(may_pass("dial tcp 127.0.0.1:5998: connect: connection refused"));
+        assert!(!may_pass("manifest for x:1 not found: manifest unknown"));
+        assert!(!may_pass("pull access denied for x, repository does not exist"));
     }
 }

@@ -20,6 +20,8 @@
 //!   attempt would begin beside it. The run is left instead, and becomes UNKNOWN.
 //! - CONTAINER-4: containers that former attempts left on this machine are killed and removed before a
 //!   new one is made.
+//! - CONTAINER-5: exit code 0 is no success if the engine had told the container to stop. Many programs answer SIGTERM
+//!   with it, however far they are.
 
 mod engine;
 mod removal;
@@ -30,15 +32,12 @@ use belfry_sdk::executor::{Handler, Outcome, RunContext};
 use belfry_sdk::pb;
 use bytes::Bytes;
 use prost::Message as _;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
-use crate::command::{KILL_AFTER, supervise};
-use engine::{CALL_MAX, Engine, EngineError, Phase, State};
+use crate::command::{HOLD_OFFERS_FOR, KILL_AFTER, supervise};
+use engine::{CALL_MAX, Engine, EngineError, Phase, State, says_daemon_is_away};
 use removal::{Container, Containers};
 
-/// Time that a run waits here for an engine that does not answer. A restart of the daemon takes less. After
-/// it the run goes to another executor.
-const ENGINE_AWAY_MAX: Duration = Duration::from_secs(30);
 /// Time between two tries.
 const TRY_AGAIN: Duration = Duration::from_secs(1);
 
@@ -98,8 +97,7 @@ impl ContainerHandler {
                 return Err(self.engine.not_called(error).into());
             }
         };
-        // The container was started. Whatever fails from here on, the run must not be offered
-        // again as not started.
+        // From here on only the engine can tell that the container was not started.
         let outcome = self.follow(&wanted.name, run, &mut container, let_go).await;
         container.remove().await;
         Ok(outcome)
@@ -114,13 +112,13 @@ impl ContainerHandler {
         mut let_go: Outcome,
     ) -> Outcome {
         while !matches!(let_go, Outcome::Cancelled { .. }) {
-            let state = tokio::select! {
+            let (state, was_stopped) = tokio::select! {
                 state = self.state(name, run) => state,
                 () = run.cancelled.cancelled() => break,
             };
             if state.phase != Phase::Running {
                 container.may_run(state.phase == Phase::NeverStarted);
-                return judge(state, &run.output.bytes());
+                return judge(state, was_stopped, run);
             }
             run.progress("the engine let go of the container, which goes on");
             tokio::select! {
@@ -139,12 +137,24 @@ impl ContainerHandler {
         }
     }
 
-    /// The state of the container. Asks until the engine answers.
-    async fn state(&self, name: &str, run: &RunContext) -> State {
+    /// The state of the container, and whether the engine has stopped it (CONTAINER-5). Asks until the engine answers.
+    async fn state(&self, name: &str, run: &RunContext) -> (State, bool) {
+        let mut daemon_was_away = false;
         loop {
-            match self.engine.state(name).await {
-                Ok(state) => return state,
-                Err(error) => run.progress(format!("it is not known how the container is: {error}")),
+            let known = match self.engine.state(name).await {
+                Ok(state) if state.may_hide_a_stop() => self
+                    .engine
+                    .has_stopped(name, daemon_was_away)
+                    .await
+                    .map(|was_stopped| (state, was_stopped)),
+                known => known.map(|state| (state, false)),
+            };
+            match known {
+                Ok(known) => return known,
+                Err(error) => {
+                    daemon_was_away |= says_daemon_is_away(&error.to_string());
+                    run.progress(format!("the state of the container is not known: {error}"));
+                }
             }
             sleep(TRY_AGAIN).await;
         }
@@ -153,63 +163,36 @@ impl ContainerHandler {
     /// Makes the container, for which the engine may pull the image. `None` if the run was told
     /// to end meanwhile.
     async fn create(&self, wanted: &Wanted, run: &RunContext) -> Result<Option<Container>, ContainerError> {
-        let give_up_at = Instant::now() + ENGINE_AWAY_MAX;
-        // A first attempt has no former containers.
-        let mut former = (run.attempt > 1).then_some(run.fencing_token);
-        loop {
-            if let Some(below) = former
-                && !self.remove_former(run, below, give_up_at).await?
-            {
-                return Ok(None);
-            }
-            let container = self.containers.add(&self.engine, &wanted.name, run);
-            let created = tokio::select! {
-                created = self.engine.create(&wanted.arguments) => created,
-                // The engine may have made the container by now. It is removed.
-                () = run.cancelled.cancelled() => return Ok(None),
-            };
-            match created {
-                Ok(()) => return Ok(Some(container)),
-                Err(error @ EngineError::Away { .. }) if Instant::now() < give_up_at => {
-                    container.was_not_made();
-                    run.progress(error.to_string());
-                    sleep(TRY_AGAIN).await;
-                    // The engine may have made the container nevertheless. Remove it before the next try.
-                    former = Some(run.fencing_token.saturating_add(1));
-                }
-                // The engine may still make the container.
-                Err(error @ EngineError::Away { .. }) => return Err(error.into()),
-                Err(error) => {
-                    // CONTAINER-1: the name may belong to a container that was started before.
-                    container.was_not_made();
-                    return Err(error.into());
-                }
+        if !self.remove_former(run).await? {
+            return Ok(None);
+        }
+        let container = self.containers.add(&self.engine, &wanted.name, run);
+        let created = tokio::select! {
+            created = self.engine.create(&wanted.arguments) => created,
+            // The engine may have made the container by now. It is removed.
+            () = run.cancelled.cancelled() => return Ok(None),
+        };
+        match created {
+            Ok(()) => Ok(Some(container)),
+            // The engine may still make the container.
+            Err(error @ EngineError::Away { .. }) => Err(error.into()),
+            Err(error) => {
+                // CONTAINER-1: the name may belong to a container that was started before.
+                container.was_not_made();
+                Err(error.into())
             }
         }
     }
 
-    /// Kills and removes the run's containers of leases before `below` (CONTAINER-4). Returns false if the
-    /// run was told to end meanwhile.
-    async fn remove_former(
-        &self,
-        run: &RunContext,
-        below: u64,
-        give_up_at: Instant,
-    ) -> Result<bool, ContainerError> {
-        let names = loop {
-            match self.engine.labelled(&label(run)).await {
-                Ok(names) => break names,
-                Err(error @ EngineError::Away { .. }) if Instant::now() < give_up_at => {
-                    run.progress(error.to_string());
-                }
-                Err(error) => return Err(error.into()),
-            }
-            tokio::select! {
-                () = sleep(TRY_AGAIN) => {}
-                () = run.cancelled.cancelled() => return Ok(false),
-            }
+    /// Kills and removes the run's containers of former leases (CONTAINER-4). A first attempt may have some, too, if it
+    /// was handed back. Returns false if the run was told to end meanwhile.
+    async fn remove_former(&self, run: &RunContext) -> Result<bool, ContainerError> {
+        let label = label(run);
+        let names = tokio::select! {
+            names = self.engine.labelled(&label) => names?,
+            () = run.cancelled.cancelled() => return Ok(false),
         };
-        for name in names.iter().filter(|name| token(name).is_some_and(|token| token < below)) {
+        for name in names.iter().filter(|name| token(name).is_some_and(|token| token < run.fencing_token)) {
             let removed = async {
                 while let Err(error) = self.engine.remove(name).await {
                     run.progress(format!("the container {name} of a former attempt may still run: {error}"));
@@ -237,9 +220,11 @@ impl Handler for ContainerHandler {
                 let message = error.to_string();
                 match &error {
                     ContainerError::Engine(EngineError::Away { .. } | EngineError::NoRoom { .. }) => {
-                        tracing::warn!(run = %run.run, message, "the run goes to another executor");
+                        tracing::warn!(run = %run.run, message, "the run is handed back");
+                        run.hold_offers(HOLD_OFFERS_FOR);
                         Outcome::NotStarted { message }
                     }
+                    ContainerError::Engine(error) if error.may_pass() => Outcome::NotStarted { message },
                     ContainerError::Engine(_) => {
                         run.output.line(&message);
                         Outcome::failed(message)
@@ -355,26 +340,32 @@ fn label(run: &RunContext) -> String {
     format!("belfry.idempotency-key={}", run.idempotency_key)
 }
 
-/// The outcome for the end of a container. If the engine remembers no error, its last message
+/// The outcome for the end of a container (STOCK-4). If the engine remembers no error, its last message
 /// is in the output.
-fn judge(state: State, output: &[u8]) -> Outcome {
+fn judge(state: State, was_stopped: bool, run: &RunContext) -> Outcome {
     let State { phase, exit_code, out_of_memory, error } = state;
     let failed = |message| Outcome::Failed { exit_code: Some(exit_code), message };
     match phase {
         Phase::NeverStarted if error.is_empty() => {
-            let output = String::from_utf8_lossy(output);
-            let words = output.lines().last().unwrap_or("nothing says why");
-            Outcome::failed(format!("the container could not start: {words}"))
+            let output = run.output.text();
+            let words = output.lines().last().unwrap_or("the engine gave no reason");
+            let message = format!("the container could not start: {words}");
+            if says_daemon_is_away(words) { Outcome::NotStarted { message } } else { Outcome::failed(message) }
         }
         Phase::NeverStarted => failed(format!("the container could not start: {error}")),
-        Phase::Running => Outcome::failed("the container is still running"),
-        Phase::Absent => {
-            Outcome::failed("nothing tells how the container ended: it was removed, and not by this executor")
+        Phase::Running => run.unknown("the container is still running"),
+        Phase::Absent => run.unknown("the container was removed before its exit code was read"),
+        Phase::Ended if was_stopped => run.unknown(format!(
+            "the container was stopped from outside, or its daemon restarted: exit code {exit_code} does not say whether its work is done"
+        )),
+        // The engine sets the flag if any process in the container was killed, such as a worker that its parent replaces.
+        Phase::Ended if exit_code == 0 => {
+            let message = if out_of_memory { "a process in the container was killed for lack of memory" } else { "" };
+            Outcome::SucceededWith { exit_code, message: message.to_owned() }
         }
         Phase::Ended if out_of_memory => failed(format!(
             "exit code {exit_code}: the container was killed, because it took more memory than there was for it"
         )),
-        Phase::Ended if exit_code == 0 => Outcome::SucceededWith { exit_code, message: String::new() },
         Phase::Ended => failed(format!("exit code {exit_code}")),
     }
 }
@@ -459,7 +450,9 @@ mod tests {
     fn the_end_of_a_container_is_told_in_words() {
         let message = |phase, exit_code, out_of_memory, error: &str| {
             let state = State { phase, exit_code, out_of_memory, error: error.to_owned() };
-            match judge(state, b"Pulling\nno program nope\n") {
+            let run = RunContext::trial();
+            run.output.write(b"Pulling\nno program nope\n");
+            match judge(state, false, &run) {
                 Outcome::Failed { message, .. } => message,
                 other => panic!("{other:?}"),
             }

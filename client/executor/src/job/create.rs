@@ -105,7 +105,7 @@ impl Creation<'_> {
                         "a former attempt had succeeded after all: nothing was started again".to_owned();
                     return Err(Outcome::SucceededWith { exit_code: 0, message });
                 }
-                Ok(Former::Ending) => self.run.progress("waits for the end of the former attempt's pods"),
+                Ok(Former::Ending) => self.run.blocked("waits for the end of the former attempt's pods"),
                 Err(error @ ApiError::Refused { .. }) => return Err(refused(&error)),
                 Err(error) if tries.last() > NOT_NOW_FOR => return Err(self.not_now(Some(&error))),
                 Err(error) => tracing::info!(namespace, %error, "cannot look for Jobs of former attempts"),
@@ -136,7 +136,7 @@ impl Creation<'_> {
             let its_pods: Vec<_> = pods.iter().filter(is_of_it).cloned().collect();
             match stage(&job, &its_pods) {
                 Stage::Over(Outcome::SucceededWith { .. }) => return Ok(Former::Succeeded),
-                Stage::Over(_) => {}
+                Stage::Over(_) | Stage::NeverBegan(_) | Stage::Unknown(_) => {}
                 Stage::Waits(_) if seem_done(&its_pods) => former = Former::Ending,
                 Stage::Waits(_) | Stage::Works { .. } => {
                     tracing::warn!(
@@ -199,6 +199,7 @@ impl Creation<'_> {
                 Err(Hitch::Absent) => Duration::ZERO,
                 Err(Hitch::Again(error)) => {
                     tracing::info!(namespace, job = name, %error, "the Job is not known to be created: trying again");
+                    self.run.blocked(format!("its Job is not created yet: {error}"));
                     let retry_after = error.retry_after();
                     latest = Some(error);
                     retry_after
@@ -206,7 +207,7 @@ impl Creation<'_> {
             };
             let is_open = sent.unanswered.is_some();
             if is_open && tries.last() > LOOK_FOR {
-                return Err(Outcome::failed(format!(
+                return Err(self.run.unknown(format!(
                     "it is not known whether its Job was created: see `kubectl -n {namespace} get job {name}`"
                 )));
             }
@@ -257,7 +258,7 @@ impl Creation<'_> {
                 "there is a Job {namespace}/{name} that is not of this run: delete it"
             )))),
             // The Job may have run.
-            Ok((None, _)) if sent.was_there => Err(Hitch::Over(Outcome::failed(place.was_deleted()))),
+            Ok((None, _)) if sent.was_there => Err(Hitch::Over(self.run.unknown(place.was_deleted()))),
             Ok((None, _)) if sent_at.elapsed() > UNDER_WAY_FOR => {
                 Err(Hitch::Over(not_created("the API server did not answer, and has none")))
             }

@@ -3,7 +3,8 @@
 //! ```text
 //!  look ◄──changed, or a while──┐
 //!   │ ├──goes on────────────────┘
-//!   │ └──over──► logs ──► outcome
+//!   │ ├──over──► logs ──► outcome
+//!   │ └──over, and never began──► delete, Job gone ──► handed back
 //!   └─told to end──► logs, delete, pods gone ──► outcome
 //! ```
 //!
@@ -13,13 +14,13 @@
 use std::time::Duration;
 
 use belfry_sdk::executor::{Cancellation, Outcome, RunContext};
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::api::{Api, ApiError};
 use super::manifest::{Place, pods_of};
 use super::objects::{Job, Pod};
 use super::tries::Tries;
-use super::verdict::{Stage, Wait, seem_done, stage};
+use super::verdict::{Stage, Wait, cut_short, seem_done, stage};
 use super::waits::Waits;
 
 /// Time between two looks at a pod that does not start. It changes without its Job, and the run
@@ -44,6 +45,34 @@ pub(super) struct Follower<'a> {
     pub(super) place: &'a Place,
     /// The time for ending the attempt if no cancel sets it.
     pub(super) end_within: Duration,
+    /// Before this instant a create may be under way, which would start the Job again after a deletion.
+    pub(super) removable_at: Instant,
+}
+
+/// The facts of earlier looks. Kubernetes removes the pods that it evicts.
+#[derive(Default)]
+struct Memory {
+    waits: Waits,
+    has_begun: bool,
+    /// The stage if the Job turns out complete and its pods are gone.
+    cut_short: Option<Stage>,
+}
+
+impl Memory {
+    /// Adds a look, and returns the stage that follows from all of them.
+    fn add(&mut self, seen: &Seen, place: &Place) -> Stage {
+        self.has_begun |= seen.pods.iter().any(Pod::has_begun);
+        if let Some(latest) = seen.pods.last() {
+            self.cut_short = cut_short(latest);
+        }
+        match (seen.stage(place), &self.cut_short) {
+            (Stage::Over(Outcome::SucceededWith { .. }), Some(stage)) if seen.pods.is_empty() => {
+                stage.clone()
+            }
+            (Stage::NeverBegan(why), _) if self.has_begun => Stage::Over(Outcome::failed(why)),
+            (stage, _) => stage,
+        }
+    }
 }
 
 /// The Job and its pods at one look.
@@ -60,7 +89,7 @@ impl Seen {
             None if self.pods.iter().any(Pod::is_active) => {
                 Stage::Waits(Wait::new("its Job was deleted", "its pods are ending"))
             }
-            None => Stage::Over(Outcome::failed(place.was_deleted())),
+            None => Stage::Unknown(place.was_deleted()),
         }
     }
 }
@@ -85,41 +114,64 @@ pub(super) fn patience(run: &RunContext, end_within: Duration) -> Duration {
 impl Follower<'_> {
     /// Waits for the end of the Job, or ends it.
     pub(super) async fn to_the_end(&self) -> Outcome {
-        let mut waits = Waits::default();
+        let mut memory = Memory::default();
         let mut tries = Tries::new();
         loop {
             let seen = tokio::select! {
                 seen = self.look() => seen,
-                () = self.run.cancelled.cancelled() => return self.end(&waits).await,
+                () = self.run.cancelled.cancelled() => return self.end(&mut memory).await,
             };
             let change = match &seen {
                 Ok(seen) => {
-                    match seen.stage(self.place) {
-                        Stage::Over(outcome) => {
-                            self.run.extend();
-                            let time_left = self.run.time_left().saturating_sub(REPORT_WITHIN);
-                            self.keep_logs(&seen.pods, LOGS_FOR.min(time_left)).await;
-                            return outcome;
-                        }
+                    match memory.add(seen, self.place) {
+                        Stage::Over(outcome) => return self.with_logs(seen, outcome).await,
+                        Stage::Unknown(why) => return self.with_logs(seen, self.run.unknown(why)).await,
+                        Stage::NeverBegan(why) => return self.hand_back(why).await,
                         Stage::Works { place } => {
-                            waits = Waits::default();
+                            memory.waits = Waits::default();
                             self.run.progress(place);
                         }
-                        Stage::Waits(wait) => self.run.progress(waits.note(wait)),
+                        Stage::Waits(wait) if memory.has_begun || wait.is_usual() => {
+                            self.run.progress(memory.waits.note(wait))
+                        }
+                        Stage::Waits(wait) => self.run.blocked(memory.waits.note(wait)),
                     }
                     Some(&seen.version)
                 }
                 Err(error) => {
-                    self.run.progress(waits.note(Wait::new("its state is not known", &error.to_string())));
+                    self.run
+                        .progress(memory.waits.note(Wait::new("its state is not known", &error.to_string())));
                     None
                 }
             };
             tokio::select! {
                 () = self.changed(change, &mut tries) => {}
-                () = sleep(LOOK_EVERY), if waits.is_waiting() && change.is_some() => {}
-                () = self.run.cancelled.cancelled() => return self.end(&waits).await,
+                () = sleep(LOOK_EVERY), if memory.waits.is_waiting() && change.is_some() => {}
+                () = self.run.cancelled.cancelled() => return self.end(&mut memory).await,
             }
         }
+    }
+
+    /// Reads the logs of a Job that is over, and returns its outcome.
+    async fn with_logs(&self, seen: &Seen, outcome: Outcome) -> Outcome {
+        self.run.extend();
+        let time_left = self.run.time_left().saturating_sub(REPORT_WITHIN);
+        self.keep_logs(&seen.pods, LOGS_FOR.min(time_left)).await;
+        outcome
+    }
+
+    /// Removes a Job that is over and never began. The next try of the attempt needs its name (JOB-1).
+    async fn hand_back(&self, why: String) -> Outcome {
+        let message = format!("its pod never started: {why}");
+        self.run.blocked(&message);
+        let removed = async {
+            sleep_until(self.removable_at).await;
+            delete(self.api.clone(), self.place.clone(), pods_of(self.run)).await;
+            self.gone().await;
+        };
+        // A try that still finds the Job comes to this point again.
+        self.run.cancelled.run_until_cancelled(removed).await;
+        Outcome::NotStarted { message }
     }
 
     /// Completes when it is time for another look.
@@ -142,7 +194,7 @@ impl Follower<'_> {
     }
 
     /// Deletes the Job and waits until its pods are gone, as far as the time allows.
-    async fn end(&self, waits: &Waits) -> Outcome {
+    async fn end(&self, memory: &mut Memory) -> Outcome {
         let Place { namespace, name } = self.place;
         if self.run.cancellation() == Some(Cancellation::Draining) {
             // JOB-7
@@ -152,11 +204,16 @@ impl Follower<'_> {
         }
         let patience = patience(self.run, self.end_within);
         let until = Instant::now() + patience;
+        let mut never_began = false;
         if let Ok(Ok(seen)) = timeout(patience / 2, self.look()).await {
             // The logs are deleted with the pods.
             self.keep_logs(&seen.pods, LAST_LOGS_FOR).await;
-            if let Stage::Over(outcome) = seen.stage(self.place) {
-                return before_its_end(outcome);
+            match memory.add(&seen, self.place) {
+                Stage::Over(outcome) => return before_its_end(outcome),
+                Stage::Unknown(why) => return self.run.unknown(why),
+                Stage::NeverBegan(_) | Stage::Waits(_) | Stage::Works { .. } => {
+                    never_began = !memory.has_begun
+                }
             }
         }
         // Use a task, so that the deletion goes on after the run.
@@ -166,18 +223,26 @@ impl Follower<'_> {
         if let Ok(Deletion::Needless(outcome)) = deletion {
             return before_its_end(outcome);
         }
-        let fate = if !matches!(deletion, Ok(Deletion::Done)) {
+        let is_deleted = matches!(deletion, Ok(Deletion::Done));
+        let is_gone = is_deleted && timeout_at(until, self.gone()).await.is_ok();
+        let fate = if !is_deleted {
             format!(
                 "its Job could not be deleted in time and may go on; this executor tries for 10 minutes: `kubectl -n {namespace} delete job {name}`"
             )
-        } else if timeout_at(until, self.gone()).await.is_err() {
+        } else if !is_gone {
             format!("its Job {namespace}/{name} is being deleted, and its pods were not gone in time")
         } else {
             "its Job and its pods are gone".to_owned()
         };
-        match waits.to_string() {
-            words if words.is_empty() => Outcome::cancelled(fate),
-            words => Outcome::cancelled(format!("{fate}; before that: {words}")),
+        let message = match memory.waits.to_string() {
+            words if words.is_empty() => fate,
+            words => format!("{fate}; before that: {words}"),
+        };
+        let is_timeout = matches!(self.run.cancellation(), Some(Cancellation::AttemptTimeout { .. }));
+        if is_timeout && never_began && is_gone {
+            Outcome::NotStarted { message }
+        } else {
+            Outcome::cancelled(message)
         }
     }
 
@@ -264,7 +329,7 @@ async fn delete_once(api: &Api, place: &Place, labels: &str) -> Result<Option<De
     match seen.stage(place) {
         Stage::Over(outcome @ Outcome::SucceededWith { .. }) => Ok(Some(Deletion::Needless(outcome))),
         Stage::Waits(_) if seem_done(&seen.pods) => Ok(None),
-        Stage::Over(_) | Stage::Waits(_) | Stage::Works { .. } => {
+        Stage::Over(_) | Stage::NeverBegan(_) | Stage::Unknown(_) | Stage::Waits(_) | Stage::Works { .. } => {
             api.delete(&place.namespace, &place.name).await.map(|()| Some(Deletion::Done))
         }
     }

@@ -77,7 +77,7 @@ pub(super) struct Place {
 }
 
 impl Place {
-    /// The message of a run that failed because its Job is gone.
+    /// The message of a run whose Job is gone.
     pub(super) fn was_deleted(&self) -> String {
         let Self { namespace, name } = self;
         format!("somebody deleted its Job {namespace}/{name}, which may have done some of its work")

@@ -126,10 +126,12 @@ impl JobHandler {
 /// Deletes a Job once the cluster knows how it ended. Until then the Job is the only proof.
 ///
 /// A Job that has succeeded too late stays. The cluster knows only a timeout, and the next attempt finds that
-/// nothing is left to do.
+/// nothing is left to do. After a hand-back the name belongs to the Job of the next try.
 fn remove_once_reported(run: &RunContext, outcome: &Outcome, api: Arc<Api>, place: Place, created: Created) {
     let is_late = matches!(run.cancellation(), Some(Cancellation::AttemptTimeout { .. }));
-    if is_late && matches!(outcome, Outcome::SucceededWith { .. }) {
+    if is_late && matches!(outcome, Outcome::SucceededWith { .. })
+        || matches!(outcome, Outcome::NotStarted { .. })
+    {
         return;
     }
     let reported = run.reported();
@@ -158,7 +160,8 @@ impl Handler for JobHandler {
             Ok(created) => created,
             Err(outcome) => return outcome,
         };
-        let outcome = Follower { api, run: &run, place: &manifest.place, end_within }.to_the_end().await;
+        let (place, removable_at) = (&manifest.place, created.removable_at);
+        let outcome = Follower { api, run: &run, place, end_within, removable_at }.to_the_end().await;
         if !manifest.keeps_itself {
             remove_once_reported(&run, &outcome, Arc::clone(&self.api), manifest.place, created);
         }

@@ -46,6 +46,8 @@ pub(super) struct JobSpec {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct JobStatus {
+    /// The number of its pods that have failed. Some may be gone.
+    pub(super) failed: usize,
     #[serde(deserialize_with = "or_default")]
     pub(super) conditions: Vec<Condition>,
 }
@@ -89,8 +91,9 @@ pub(super) struct PodStatus {
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
+#[serde(rename_all = "camelCase", default)]
 pub(super) struct Container {
+    pub(super) restart_count: u32,
     pub(super) name: String,
     pub(super) image: String,
     pub(super) state: ContainerState,
@@ -132,6 +135,22 @@ impl Pod {
     /// Returns true if a container in the pod may still be at work.
     pub(super) fn is_active(&self) -> bool {
         !matches!(self.status.phase.as_str(), "Succeeded" | "Failed")
+    }
+
+    /// Returns true if a container of the pod is at work, or may have been.
+    pub(super) fn has_begun(&self) -> bool {
+        let has_begun = |container: &Container| {
+            container.state.running.is_some()
+                || container.state.terminated.is_some()
+                || container.restart_count > 0
+        };
+        matches!(self.status.phase.as_str(), "Running" | "Succeeded" | "Unknown")
+            || self.containers().any(has_begun)
+    }
+
+    /// The condition that says that Kubernetes ends the pod, or has ended it.
+    pub(super) fn disruption(&self) -> Option<&Condition> {
+        self.status.conditions.iter().find(|it| it.kind == "DisruptionTarget" && it.status == "True")
     }
 
     /// The containers, in the order in which they start.

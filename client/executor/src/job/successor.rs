@@ -199,17 +199,20 @@ impl Handler for LeftJobs {
             return Outcome::failed("its Job has another name than its attempt");
         };
         let JobHandler { api, end_within, .. } = &self.handler;
-        let follower = Follower { api, run: &run, place, end_within: *end_within };
+        // The executor may have died while one of its creates was under way.
+        let created = Created::after(Some(Instant::now()));
+        let follower =
+            Follower { api, run: &run, place, end_within: *end_within, removable_at: created.removable_at };
         let outcome = follower.to_the_end().await;
         let (reported, settled, noted) = (run.reported(), self.settled.clone(), place.clone());
+        // The next try of an attempt that is handed back has a Job of the same name.
+        let is_over = !matches!(outcome, Outcome::NotStarted { .. });
         tokio::spawn(async move {
-            if reported.await {
+            if is_over && reported.await {
                 settled.lock().insert(noted);
             }
         });
         if *is_to_be_removed {
-            // The executor may have died while one of its creates was under way.
-            let created = Created::after(Some(Instant::now()));
             remove_once_reported(&run, &outcome, Arc::clone(api), place.clone(), created);
         }
         outcome

@@ -9,6 +9,8 @@ use super::objects::{Condition, Container, Job, Pod, Terminated};
 
 /// Longest text of Kubernetes or of a container in a message.
 const WORDS_MAX: usize = 300;
+/// The cause of a wait without an obstacle.
+const STARTING: &str = "its pod is starting";
 
 /// The stage that a Job has reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,7 +22,12 @@ pub(super) enum Stage {
         /// The pod and its node.
         place: String,
     },
+    /// It is over, and its programs have a result.
     Over(Outcome),
+    /// It is over, and none of its containers has started. The text says why.
+    NeverBegan(String),
+    /// It is over, and its work may or may not be done. The text says why.
+    Unknown(String),
 }
 
 /// The obstacle that keeps a Job from working.
@@ -36,6 +43,11 @@ impl Wait {
     pub(super) fn new(cause: &str, details: &str) -> Self {
         Self { cause: cause.to_owned(), details: one_line(details) }
     }
+
+    /// Returns true if the pod is on its ordinary way, as during the pull of a large image.
+    pub(super) fn is_usual(&self) -> bool {
+        [STARTING, "ContainerCreating"].contains(&self.cause.as_str())
+    }
 }
 
 pub(super) fn stage(job: &Job, pods: &[Pod]) -> Stage {
@@ -45,9 +57,10 @@ pub(super) fn stage(job: &Job, pods: &[Pod]) -> Stage {
             Stage::Waits(Wait::new("the Job is over and a pod of it is ending", &pod.metadata.name))
         }
         (Some(condition), None) if condition.kind == "Complete" => {
-            Stage::Over(Outcome::SucceededWith { exit_code: 0, message: String::new() })
+            let cut = pods.iter().filter(|pod| pod.status.phase == "Succeeded").find_map(cut_short);
+            cut.unwrap_or(Stage::Over(Outcome::SucceededWith { exit_code: 0, message: String::new() }))
         }
-        (Some(condition), None) => Stage::Over(failure(condition, pods)),
+        (Some(condition), None) => failure(job, condition, pods),
         (None, Some(pod)) => at_work(pod),
         (None, None) if pods.is_empty() => {
             Stage::Waits(Wait::new("no pod yet", "`kubectl describe job` shows why"))
@@ -56,6 +69,13 @@ pub(super) fn stage(job: &Job, pods: &[Pod]) -> Stage {
             Stage::Waits(Wait::new("its pods have ended", "Kubernetes has not said yet what that means"))
         }
     }
+}
+
+/// The stage of a complete Job if Kubernetes has told this pod of it to end. Many programs answer SIGTERM with exit
+/// code 0, however far they are.
+pub(super) fn cut_short(pod: &Pod) -> Option<Stage> {
+    let why = disruption(pod.disruption()?);
+    Some(Stage::Unknown(format!("{why}; exit code 0 does not say whether its work is done")))
 }
 
 /// Returns true if the pods of a Job seem to have done its work. Kubernetes confirms that a moment later, or
@@ -94,19 +114,37 @@ fn at_work(pod: &Pod) -> Stage {
         None if pod.containers().any(|container| container.state.running.is_some()) => {
             Stage::Works { place: format!("pod {} on {}", pod.metadata.name, pod.spec.node_name) }
         }
-        None => Stage::Waits(Wait::new("its pod is starting", &pod.metadata.name)),
+        None => Stage::Waits(Wait::new(STARTING, &pod.metadata.name)),
     }
 }
 
-fn failure(condition: &Condition, pods: &[Pod]) -> Outcome {
+fn failure(job: &Job, condition: &Condition, pods: &[Pod]) -> Stage {
     if condition.reason == "DeadlineExceeded" {
-        return Outcome::TimedOut { message: "the activeDeadlineSeconds of its Job passed".to_owned() };
+        return Stage::Over(Outcome::TimedOut {
+            message: "the activeDeadlineSeconds of its Job passed".to_owned(),
+        });
     }
     let (exit_code, message) = pods.iter().rev().find_map(why_failed).unwrap_or_else(|| {
         let words = if condition.message.is_empty() { &condition.reason } else { &condition.message };
         (None, one_line(words))
     });
-    Outcome::Failed { exit_code, message }
+    if pods.last().is_some_and(is_lost) {
+        Stage::Unknown(message)
+    } else if pods.len() >= job.status.failed.max(1) && pods.iter().all(was_turned_away) {
+        Stage::NeverBegan(message)
+    } else {
+        Stage::Over(Outcome::Failed { exit_code, message })
+    }
+}
+
+/// Returns true if the node of a pod is gone. Its last status may be out of date.
+fn is_lost(pod: &Pod) -> bool {
+    pod.status.reason == "NodeLost" || pod.disruption().is_some_and(|it| it.reason == "DeletionByPodGC")
+}
+
+/// Returns true if a pod was refused by its node, preempted or evicted before any of its containers started.
+fn was_turned_away(pod: &Pod) -> bool {
+    !pod.has_begun() && !is_lost(pod) && (!pod.status.reason.is_empty() || pod.disruption().is_some())
 }
 
 /// The reason why a pod failed: an action on the pod, or else the exit of its container.
@@ -122,8 +160,7 @@ fn why_failed(pod: &Pod) -> Option<(Option<i32>, String)> {
         Some((container, ended))
     });
     let exit_code = failed.map(|(_, ended)| ended.exit_code);
-    let disrupted = status.conditions.iter().find(|it| it.kind == "DisruptionTarget" && it.status == "True");
-    if let Some(condition) = disrupted {
+    if let Some(condition) = pod.disruption() {
         return Some((exit_code, disruption(condition)));
     }
     if !status.reason.is_empty() {
@@ -211,7 +248,7 @@ mod tests {
         with_sidecar["status"]["initContainerStatuses"] =
             json!([{"name": "proxy", "state": {"terminated": {"exitCode": 137, "reason": "Error"}}}]);
         assert_eq!(failed(with_sidecar), (Some(3), "container main: exit code 3".to_owned()));
-        let mut evicted = pod("Failed", json!({}));
+        let mut evicted = pod("Failed", json!({"running": {}}));
         evicted["status"]["reason"] = json!("Evicted");
         evicted["status"]["message"] = json!("The node was low on resource: memory.");
         assert_eq!(failed(evicted), (None, "Evicted: The node was low on resource: memory.".to_owned()));
@@ -223,6 +260,29 @@ mod tests {
         assert_eq!(none, Stage::Over(Outcome::failed("words")));
         let late = of(Some(("Failed", "DeadlineExceeded")), json!([]));
         assert!(matches!(late, Stage::Over(Outcome::TimedOut { .. })));
+    }
+
+    #[test]
+    fn stock_4_an_ending_says_what_happened() {
+        let disrupted = |mut pod: Value, reason: &str| {
+            pod["status"]["conditions"] =
+                json!([{"type": "DisruptionTarget", "status": "True", "reason": reason}]);
+            pod
+        };
+        let of_failed = |pods: Value| of(Some(("Failed", "BackoffLimitExceeded")), pods);
+        let waiting = || pod("Failed", json!({"waiting": {}}));
+        let preempted = disrupted(waiting(), "PreemptionByScheduler");
+        assert!(
+            matches!(of_failed(json!([preempted])), Stage::NeverBegan(why) if why.starts_with("preempted"))
+        );
+        let worked = pod("Failed", json!({"terminated": {"exitCode": 1}}));
+        assert!(matches!(of_failed(json!([worked, preempted])), Stage::Over(Outcome::Failed { .. })));
+        let gone = disrupted(waiting(), "DeletionByPodGC");
+        assert_eq!(of_failed(json!([gone])), Stage::Unknown("its node is gone".to_owned()));
+        // A pod that replaced an evicted one has done the work.
+        let (evicted, done) = (disrupted(worked, "EvictionByEvictionAPI"), pod("Succeeded", json!({})));
+        let replaced = of(Some(("Complete", "")), json!([evicted, done]));
+        assert!(matches!(replaced, Stage::Over(Outcome::SucceededWith { .. })));
     }
 
     #[test]

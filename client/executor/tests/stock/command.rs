@@ -414,14 +414,16 @@ async fn a_run_whose_end_is_unknown_leaves_nothing_behind() {
         working_directory: folder.path().to_str().unwrap().to_owned(),
         ..shell("echo $$ >pid; sh -c 'exec 3>alive; echo up >&3; sleep 600' & wait")
     };
-    let ended = tokio::spawn(CommandHandler::new().run_owned(run(&target)));
+    let run = run(&target);
+    let ended = tokio::spawn(CommandHandler::new().run_owned(run.clone()));
     alive.started.await.unwrap();
     let leader = std::fs::read_to_string(folder.path().join("pid")).unwrap().trim().parse().unwrap();
     // The handler is on this thread too, so it cannot read the status first.
     kill(Pid::from_raw(leader), Signal::SIGKILL).unwrap();
     waitpid(Pid::from_raw(leader), None).unwrap();
     let Outcome::Failed { exit_code: None, message } = ended.await.unwrap() else { panic!() };
-    assert!(message.starts_with("nothing tells how the command ended"), "{message}");
+    assert!(message.starts_with("the exit status of the command cannot be read"), "{message}");
+    assert_eq!(run.detail(), pb::completion::Detail::Unknown);
     alive.gone.await.unwrap();
 }
 

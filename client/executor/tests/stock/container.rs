@@ -6,6 +6,7 @@ use std::time::Duration;
 use belfry_executor::ContainerHandler;
 use belfry_sdk::executor::{Cancellation, Handler as _, Outcome, RunContext};
 use belfry_sdk::pb;
+use belfry_sdk::pb::completion::Detail;
 use tempfile::TempDir;
 
 use crate::command::Alive;
@@ -90,10 +91,25 @@ async fn what_cannot_start_says_why() {
 
 #[tokio::test]
 async fn a_daemon_that_restarts_only_delays_the_run() {
+    for (fault, detail) in [("away", Detail::BlockedHere), ("leaves", Detail::Unspecified)] {
+        let docker = Docker::install();
+        docker.set(fault);
+        let run = in_image("backup:3", shell("true"));
+        let (outcome, _) = docker.outcome(run.clone()).await;
+        assert!(matches!(outcome, Outcome::NotStarted { .. }), "{fault}: {outcome:?}");
+        assert_eq!((run.detail(), docker.containers().len()), (detail, 0), "{fault}");
+        let (outcome, _) = docker.outcome(in_image("backup:3", shell("true"))).await;
+        assert!(matches!(outcome, Outcome::SucceededWith { .. }), "{fault}: {outcome:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_container_that_the_engine_has_lost_has_no_known_result() {
     let docker = Docker::install();
-    docker.set("away");
-    let (outcome, _) = docker.outcome(in_image("backup:3", shell("true"))).await;
-    assert!(matches!(outcome, Outcome::SucceededWith { .. }), "{outcome:?}");
+    docker.set("loses");
+    let run = in_image("backup:3", shell("true"));
+    let (outcome, _) = docker.outcome(run.clone()).await;
+    assert_eq!(run.detail(), Detail::Unknown, "{outcome:?}");
 }
 
 #[tokio::test]

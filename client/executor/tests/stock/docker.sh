@@ -26,7 +26,6 @@ ps)
     done
     ;;
 create)
-    [ ! -e "$home/away" ] || refuse "Cannot connect to the Docker daemon. Is the docker daemon running?"
     variables=() entrypoint=() labels=()
     while [[ $1 == --* ]]; do
         case $1 in
@@ -54,6 +53,15 @@ start | attach)
     if [ -e "$home/restarts" ]; then
         mv "$home/restarts" "$home/silent"
         echo "running 0 false " >"$home/$name/state"
+        refuse "error waiting for container: unexpected EOF"
+    fi
+    # The daemon goes away before the container has started, or loses it.
+    if [ -e "$home/leaves" ]; then
+        mv "$home/leaves" "$home/silent"
+        refuse "Cannot connect to the Docker daemon. Is the docker daemon running?"
+    fi
+    if [ -e "$home/loses" ]; then
+        rm -r "${home:?}/$name"
         refuse "error waiting for container: unexpected EOF"
     fi
     # shellcheck disable=SC1090 # written by create

@@ -1,9 +1,12 @@
 //! The handler `http`.
 
+use std::time::Duration;
+
 use belfry_executor::HttpHandler;
 use belfry_sdk::UnixMillis;
-use belfry_sdk::executor::{Handler as _, Outcome, RunContext};
+use belfry_sdk::executor::{Cancellation, Handler as _, Outcome, RunContext};
 use belfry_sdk::pb;
+use belfry_sdk::pb::completion::Detail;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::task::JoinHandle;
@@ -204,32 +207,51 @@ async fn says_that_nothing_was_sent_when_nobody_listens() {
     socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let host = socket.local_addr().unwrap();
     let target = pb::HttpTarget { url: format!("http://name:secret@{host}/"), ..Default::default() };
-    let Outcome::Failed { exit_code: None, message } = outcome(&target).await.0 else { panic!("it failed") };
+    let Outcome::NotStarted { message } = outcome(&target).await.0 else { panic!("it never began") };
     assert!(message.starts_with(&format!("could not connect to {host}, nothing was sent: ")), "{message}");
     assert!(message.contains("refused") && !message.contains("secret"), "{message}");
 }
 
 #[tokio::test]
 async fn says_that_the_request_may_have_been_carried_out_when_the_answer_is_lost() {
-    let server = Server::answering("").await;
-    let target = pb::HttpTarget { url: server.url, ..Default::default() };
-    let Outcome::Failed { exit_code: None, message } = outcome(&target).await.0 else { panic!("it failed") };
-    assert!(message.contains("may have been carried out"), "{message}");
+    for (method, detail) in
+        [("POST", Detail::Unanswered), ("DELETE", Detail::Unanswered), ("get", Detail::Unspecified)]
+    {
+        let server = Server::answering("").await;
+        let run = run(&pb::HttpTarget { url: server.url, method: method.to_owned(), ..Default::default() });
+        let Outcome::Failed { exit_code: None, message } = outcome_of(run.clone()).await.0 else {
+            panic!("it failed")
+        };
+        assert_eq!(run.detail(), detail, "{method}");
+        assert_eq!(message.contains("may have been carried out"), detail == Detail::Unanswered, "{message}");
+    }
+}
+
+/// The outcome of a request that is told to end once the server has read its first bytes, and the detail.
+async fn told_to_end(scheme: &str, cancellation: Cancellation) -> (Outcome, Detail) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("{scheme}://{}/", listener.local_addr().unwrap());
+    let run = run(&pb::HttpTarget { url, ..Default::default() });
+    let ((outcome, _), _open) = tokio::join!(outcome_of(run.clone()), async {
+        let (mut open, _) = listener.accept().await.unwrap();
+        open.read_u8().await.unwrap();
+        run.cancel_trial(cancellation);
+        open
+    });
+    (outcome, run.detail())
 }
 
 #[tokio::test]
-async fn stops_waiting_when_it_is_cancelled() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}/", listener.local_addr().unwrap());
-    let run = run(&pb::HttpTarget { url, ..Default::default() });
-    let cancel = run.cancelled.clone();
-    let (outcome, ()) = tokio::join!(outcome_of(run), async {
-        let _open = listener.accept().await.unwrap();
-        cancel.cancel();
-        cancel.cancelled().await;
-    });
-    let expected = "no answer yet, the request may have been carried out";
-    assert_eq!(outcome.0, Outcome::cancelled(expected));
+async fn a_request_that_is_told_to_end_says_whether_it_was_sent() {
+    let timeout = Cancellation::AttemptTimeout { timeout: Duration::from_secs(1) };
+    let expected = Outcome::cancelled("no answer yet, the request may have been carried out");
+    assert_eq!(told_to_end("http", timeout.clone()).await.0, expected);
+    assert_eq!(told_to_end("http", Cancellation::Draining).await.1, Detail::Unanswered);
+    // The server does not answer the handshake of TLS.
+    for cancellation in [timeout, Cancellation::Draining] {
+        let (outcome, _) = told_to_end("https", cancellation).await;
+        assert!(matches!(outcome, Outcome::NotStarted { .. }), "{outcome:?}");
+    }
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use belfry_executor::{ClusterAccess, JobHandler};
 use belfry_sdk::executor::{Cancellation, Handler as _, Outcome, RunContext, RunName};
+use belfry_sdk::pb::completion::Detail;
 use belfry_tests::kubernetes::{ApiServer, Fault};
 use serde_json::{Value, json};
 
@@ -265,15 +266,63 @@ async fn what_a_lost_attempt_has_done_is_not_done_again() {
 }
 
 #[tokio::test]
-async fn a_job_that_somebody_deletes_has_failed() {
+async fn a_pod_that_its_node_refuses_is_tried_again_as_the_same_attempt() {
     let server = ApiServer::start().await.unwrap();
-    let (ended, ()) = tokio::join!(outcome(&server, run("works")), async {
+    let first = run("rejected");
+    let message = "its pod never started: OutOfcpu: Pod was rejected".to_owned();
+    assert_eq!(outcome(&server, first.clone()).await, Outcome::NotStarted { message });
+    assert!(server.jobs().is_empty(), "its name is free");
+    first.report_trial();
+    assert_eq!((outcome(&server, run("exit-0")).await, server.started().len()), (SUCCESS, 1));
+    assert_eq!(server.calls().iter().filter(|call| *call == "delete job").count(), 1);
+}
+
+#[tokio::test]
+async fn a_job_without_a_started_pod_at_its_timeout_never_began() {
+    for (image, never_began) in [("over-quota", true), ("missing", true), ("works", false)] {
+        let server = ApiServer::start().await.unwrap();
+        let run = run(image);
+        let (ended, ()) = tokio::join!(outcome(&server, run.clone()), async {
+            server.until(|server| server.calls().contains(&"watch jobs".to_owned())).await;
+            run.cancel_trial(Cancellation::AttemptTimeout { timeout: Duration::from_secs(3600) });
+        });
+        assert_eq!(matches!(ended, Outcome::NotStarted { .. }), never_began, "{image}: {ended:?}");
+        assert!(server.jobs().is_empty());
+    }
+}
+
+#[tokio::test]
+async fn an_evicted_pod_that_ends_with_0_is_no_success() {
+    for is_removed in [false, true] {
+        let server = ApiServer::start().await.unwrap();
+        let run = run("works");
+        let watches = |server: &ApiServer| server.calls().iter().filter(|call| *call == "watch jobs").count();
+        let (ended, ()) = tokio::join!(outcome(&server, run.clone()), async {
+            server.until(|server| watches(server) == 1).await;
+            server.evict();
+            server.until(|server| watches(server) == 2).await;
+            if is_removed { server.finish_and_remove() } else { server.finish(0) }
+        });
+        assert!(
+            matches!(&ended, Outcome::Failed { message, .. } if message.starts_with("evicted")),
+            "{ended:?}"
+        );
+        assert_eq!(run.detail(), Detail::Unknown);
+    }
+}
+
+#[tokio::test]
+async fn a_job_that_somebody_deletes_has_no_known_result() {
+    let server = ApiServer::start().await.unwrap();
+    let run = run("works");
+    let (ended, ()) = tokio::join!(outcome(&server, run.clone()), async {
         server.until(|server| server.calls().contains(&"watch jobs".to_owned())).await;
         server.delete_all();
     });
     assert!(
         matches!(ended, Outcome::Failed { message, .. } if message.starts_with("somebody deleted its Job"))
     );
+    assert_eq!(run.detail(), Detail::Unknown);
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use super::observer::Observed;
 use super::output::OutputTail;
 use super::stop::Cancellation;
 use crate::pb;
-use crate::pb::completion::Result as RunResult;
+use crate::pb::completion::{Detail, Result as RunResult};
 use crate::time::{UnixMillis, after};
 
 /// The time that a cancelled handler has to stop: twice the 5 s between SIGTERM and
@@ -29,6 +30,8 @@ pub(super) const ABORT_AFTER: Duration = Duration::from_secs(10);
 /// Longest wait for the copy of an output. With [`ABORT_AFTER`] it stays below the default lease, after which the
 /// leader gives up an attempt that has passed its timeout.
 const COPY_TIME_MAX: Duration = Duration::from_secs(10);
+/// Wait before a blocked run is handed back to a cluster that has no back-off for it.
+const HAND_BACK_AFTER: Duration = Duration::from_secs(1);
 /// Limit of a message in the contract.
 const MESSAGE_BYTES_MAX: usize = 1024;
 
@@ -69,7 +72,12 @@ pub(super) async fn carry_out(lease: Lease, abort_after: Duration, span: Span) {
         // The outcome is settled: a slow copy does not use up the time of the attempt.
         Box::pin(until_closed(copy, COPY_TIME_MAX.min(lease_duration / 2))).await;
     }
-    let completion = completion(run_id, fencing_token, outcome, &output);
+    let mut completion = completion(run_id, fencing_token, outcome, &output);
+    completion.set_detail(detail(completion.result(), told.detail()));
+    if completion.detail() == Detail::Blocked && !told.shared.knows_details.load(Ordering::Relaxed) {
+        // Only a cancel or the end of the executor cuts the wait short.
+        let _ = Box::pin(timeout(HAND_BACK_AFTER, told.stop.asked_to())).await;
+    }
     if let Some(observed) = observed {
         let result = if told.is_left() { RunResult::Unspecified } else { completion.result() };
         observed.end(result, ended_at);
@@ -99,7 +107,32 @@ async fn within_its_time(lease: Lease, told: &Told, output: OutputTail, abort_af
         Poll::Ready(outcome) => Some(outcome),
         Poll::Pending => Box::pin(until_told(&mut user_code, told, abort_after)).await,
     };
-    reported(told.stop.cancellation().as_ref(), ended)
+    let cancellation = told.stop.cancellation();
+    if matches!(ended, Some(Outcome::NotStarted { .. })) {
+        told.choose(obstacle(cancellation.as_ref(), told.detail()));
+    }
+    reported(cancellation.as_ref(), ended)
+}
+
+/// The detail of a handler's report that its work has not begun. `chosen` is the detail that it has set.
+fn obstacle(cancellation: Option<&Cancellation>, chosen: Detail) -> Detail {
+    match cancellation {
+        None if chosen == Detail::BlockedHere => Detail::BlockedHere,
+        None | Some(Cancellation::AttemptTimeout { .. }) => Detail::Blocked,
+        // The run did not wait for anything: it was told to end.
+        Some(Cancellation::Requested { .. } | Cancellation::Draining) => Detail::Unspecified,
+    }
+}
+
+/// The chosen detail if it fits the result.
+fn detail(result: RunResult, chosen: Detail) -> Detail {
+    let fits = match chosen {
+        Detail::Unspecified => false,
+        Detail::Blocked => matches!(result, RunResult::NotStarted | RunResult::Failed),
+        Detail::BlockedHere => result == RunResult::NotStarted,
+        Detail::Unknown | Detail::Unanswered => result == RunResult::Failed,
+    };
+    if fits { chosen } else { Detail::Unspecified }
 }
 
 /// The outcome of user code, or `None` if it did not end in time.
@@ -140,6 +173,8 @@ fn reported(cancellation: Option<&Cancellation>, ended: Option<Outcome>) -> Outc
     let separator = if last_words.is_empty() { "" } else { ": " };
     let message = format!("{cancellation}{separator}{last_words}");
     match (cancellation, ended) {
+        // No work was cut short.
+        (Cancellation::AttemptTimeout { .. }, Outcome::NotStarted { .. }) => Outcome::failed(message),
         (Cancellation::AttemptTimeout { .. }, _) => Outcome::TimedOut { message },
         // Nothing has happened and nothing shall: the run must not be offered again.
         (Cancellation::Requested { .. }, Outcome::Cancelled { .. } | Outcome::NotStarted { .. }) => {
@@ -210,6 +245,7 @@ fn completion(run_id: u64, fencing_token: u64, outcome: Outcome, output: &Output
         output_bytes,
         output_file,
         non_retryable,
+        detail: Detail::Unspecified.into(),
         // Set when the completion is sent.
         ended_ago_ms: 0,
     }
@@ -313,6 +349,54 @@ mod tests {
         let completion = said(&told);
         assert_eq!(completion.result(), pb::completion::Result::Cancelled);
         assert_eq!(completion.message, "cancelled: by ann: wrong data, before it began");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_ending_says_whether_the_work_never_began_or_has_no_known_result() {
+        let not_started = || Outcome::NotStarted { message: "the bank is away".to_owned() };
+        let timeout = Cancellation::AttemptTimeout { timeout: Duration::from_secs(2) };
+        type Code = fn(&RunContext) -> Option<Outcome>;
+        let blocked: Code = |_| None;
+        let full: Code = |run| {
+            run.hold_offers(Duration::ZERO);
+            None
+        };
+        let unanswered: Code = |run| Some(run.unanswered("no answer"));
+        let after_all: Code = |run| {
+            let _ = run.unknown("lost");
+            Some(Outcome::Succeeded)
+        };
+        for (code, cancellation, expected) in [
+            (blocked, None, (RunResult::NotStarted, Detail::Blocked)),
+            (full, None, (RunResult::NotStarted, Detail::BlockedHere)),
+            (blocked, Some(timeout.clone()), (RunResult::Failed, Detail::Blocked)),
+            (blocked, Some(Cancellation::Draining), (RunResult::NotStarted, Detail::Unspecified)),
+            (blocked, Some(requested()), (RunResult::Cancelled, Detail::Unspecified)),
+            (|run| Some(run.unknown("lost")), None, (RunResult::Failed, Detail::Unknown)),
+            (unanswered, None, (RunResult::Failed, Detail::Unanswered)),
+            (unanswered, Some(Cancellation::Draining), (RunResult::Failed, Detail::Unanswered)),
+            (unanswered, Some(timeout), (RunResult::TimedOut, Detail::Unspecified)),
+            (after_all, None, (RunResult::Succeeded, Detail::Unspecified)),
+        ] {
+            let (lease, told) = lease(move |run: RunContext| {
+                cancellation.iter().for_each(|cancellation| run.cancel_trial(cancellation.clone()));
+                ready(code(&run).unwrap_or_else(not_started))
+            });
+            carry_out(lease, ABORT_AFTER, Span::none()).await;
+            let completion = said(&told);
+            assert_eq!((completion.result(), completion.detail()), expected, "{}", completion.message);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_blocked_run_waits_here_only_if_the_cluster_has_no_back_off() {
+        for (knows_details, waits_for) in [(true, Duration::ZERO), (false, HAND_BACK_AFTER)] {
+            let (lease, told) = lease(|_: RunContext| ready(Outcome::NotStarted { message: String::new() }));
+            told.shared.knows_details.store(knows_details, Ordering::Relaxed);
+            let began_at = Instant::now();
+            carry_out(lease, ABORT_AFTER, Span::none()).await;
+            assert_eq!(began_at.elapsed(), waits_for);
+        }
     }
 
     /// A log that panics when a span ends.

@@ -1,7 +1,7 @@
 //! The context of a run, which its handler receives.
 
 use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::claim::Claim;
 use super::deadline::Deadline;
+use super::handler::Outcome;
 use super::input;
 use super::output::OutputTail;
 use super::progress::Note;
@@ -22,6 +23,7 @@ use super::result::NonRetryable;
 use super::shared::Shared;
 use super::stop::{Cancellation, Stop};
 use crate::pb;
+use crate::pb::completion::Detail;
 use crate::time::{UnixMillis, after};
 
 /// The resource name of a run: `namespaces/{namespace}/schedules/{schedule}/runs/{run}`.
@@ -141,6 +143,8 @@ pub struct RunContext {
 pub(super) struct Told {
     run_id: u64,
     left: AtomicBool,
+    /// The [`Detail`] that the handler has chosen for its outcome.
+    detail: AtomicI32,
     pub(super) stop: Stop,
     pub(super) note: Note,
     pub(super) deadline: Deadline,
@@ -162,6 +166,7 @@ impl Told {
         Self {
             run_id,
             left: AtomicBool::new(false),
+            detail: AtomicI32::new(0),
             stop: Stop::new(),
             note: Note::default(),
             deadline: Deadline::new(now, timeout),
@@ -175,6 +180,15 @@ impl Told {
     /// Returns true if another process is to report the attempt.
     pub(super) fn is_left(&self) -> bool {
         self.left.load(Ordering::Acquire)
+    }
+
+    /// The detail that the handler has chosen. It counts only with an outcome that it fits.
+    pub(super) fn detail(&self) -> Detail {
+        Detail::try_from(self.detail.load(Ordering::Acquire)).unwrap_or_default()
+    }
+
+    pub(super) fn choose(&self, detail: Detail) {
+        self.detail.store(detail.into(), Ordering::Release);
     }
 }
 
@@ -288,6 +302,50 @@ impl RunContext {
         }
     }
 
+    /// Notes that the work has not begun, and what it waits for. The cluster reports a wait of more than 10 seconds.
+    /// The next call of [`RunContext::progress`] ends the wait.
+    ///
+    /// This is for a wait that must go on within the attempt. Prefer [`Outcome::NotStarted`], which frees the slot.
+    pub fn blocked(&self, note: impl AsRef<str>) {
+        if self.told.note.write_blocked(note.as_ref()) {
+            self.told.shared.noted.notify_one();
+        }
+    }
+
+    /// The outcome of work that began and whose result is not known. The run becomes UNKNOWN, or what the schedule's
+    /// `--on-unknown` says. A cluster below feature level 7 takes it for a failure.
+    ///
+    /// ```
+    /// # use belfry_sdk::executor::{Outcome, RunContext};
+    /// # async fn commit() -> std::io::Result<()> { Ok(()) }
+    /// async fn handler(run: RunContext) -> Outcome {
+    ///     match commit().await {
+    ///         Ok(()) => Outcome::Succeeded,
+    ///         Err(error) => run.unknown(format!("the connection broke during the commit: {error}")),
+    ///     }
+    /// }
+    /// ```
+    #[must_use = "the handler must return this outcome"]
+    pub fn unknown(&self, message: impl Into<String>) -> Outcome {
+        self.told.choose(Detail::Unknown);
+        Outcome::failed(message)
+    }
+
+    /// The outcome of a request that carried the idempotency key and got no answer. The schedule's retries apply,
+    /// because the receiver can recognise a repetition. After the last attempt it is as [`RunContext::unknown`].
+    #[must_use = "the handler must return this outcome"]
+    pub fn unanswered(&self, message: impl Into<String>) -> Outcome {
+        self.told.choose(Detail::Unanswered);
+        Outcome::failed(message)
+    }
+
+    /// The detail that [`RunContext::unknown`], [`RunContext::unanswered`] or [`RunContext::hold_offers`] has added to
+    /// the outcome. For tests of handlers.
+    #[must_use]
+    pub fn detail(&self) -> Detail {
+        self.told.detail()
+    }
+
     /// The latest note about the progress of the run.
     #[must_use]
     pub fn latest_progress(&self) -> Option<String> {
@@ -350,9 +408,12 @@ impl RunContext {
     /// Makes this executor take no runs, of any handler, for this long. Runs that have begun go on.
     ///
     /// This is for an attempt that cannot begin because its machine has no room now. It also returns
-    /// [`Outcome::NotStarted`](super::Outcome::NotStarted): the run then goes to another executor, and does
+    /// [`Outcome::NotStarted`]: the run then goes to another executor, and does
     /// not come back here at once.
     pub fn hold_offers(&self, hold_for: Duration) {
+        if self.told.detail() == Detail::Unspecified {
+            self.told.choose(Detail::BlockedHere);
+        }
         self.told.shared.hold_offers(after(Instant::now(), hold_for));
     }
 

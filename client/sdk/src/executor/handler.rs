@@ -31,6 +31,8 @@ where
 }
 
 /// The outcome of an attempt. Messages are for people, and at most 1 KiB of each is kept.
+///
+/// [`RunContext::unknown`] and [`RunContext::unanswered`] make the outcome of work whose result is not known.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// The run did its work.
@@ -69,7 +71,8 @@ pub enum Outcome {
         /// One line that says what the run waited for.
         message: String,
     },
-    /// The run has had no effect at all, and may be offered to another executor.
+    /// The work could not begin, and the run has had no effect at all. The same attempt is offered again after a
+    /// back-off, and fails once it has waited for its attempt timeout.
     NotStarted {
         /// One line that says why it did not start.
         message: String,

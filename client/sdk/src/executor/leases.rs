@@ -389,7 +389,8 @@ impl Leases {
 
     /// Takes the completion of a run that was started.
     pub(super) fn ended(&mut self, completion: pb::Completion, ended_at: Instant) {
-        let began = completion.result() != pb::completion::Result::NotStarted;
+        let began = completion.result() != pb::completion::Result::NotStarted
+            && completion.detail() != pb::completion::Detail::Blocked;
         let run_id = completion.run_id;
         if let Some(Phase::Running { attempt, slot, told, .. }) = self.keep(completion, ended_at) {
             self.running -= 1;
@@ -661,7 +662,7 @@ impl Leases {
                 && let Some(text) = told.note.take_new()
             {
                 let (run_id, fencing_token) = (place.run_id, *fencing_token);
-                notes.push(pb::ProgressNote { run_id, fencing_token, text });
+                notes.push(pb::ProgressNote { run_id, fencing_token, text, blocked: told.note.is_blocked() });
             }
         }
         (!notes.is_empty()).then_some(Message::Progress(pb::Progress { notes }))

@@ -51,7 +51,7 @@ const REPLACED: &str = "this node is of a cluster that a restore has replaced, a
 /// An event of the connection.
 pub(super) enum Event {
     /// A leader welcomed this executor. `outbound` takes the messages for it.
-    Opened { outbound: mpsc::Sender<pb::ExecutorMessage>, attempt_max_ms: u64 },
+    Opened { outbound: mpsc::Sender<pb::ExecutorMessage>, attempt_max_ms: u64, knows_details: bool },
     /// The leader sent a message.
     Said(Reply),
     /// The keep-alive interval has passed.
@@ -113,6 +113,7 @@ struct Session {
     inbound: Streaming<pb::ExecutorReply>,
     /// The longest time that an attempt may take in all.
     attempt_max_ms: u64,
+    knows_details: bool,
     lineage: Lineage,
     keep_alive: Interval,
     /// Keep-alive intervals since the last message of the leader.
@@ -148,8 +149,9 @@ impl Link {
                     self.outage = None;
                     tracing::info!(address = %session.address, "connected to the leader");
                     let (outbound, attempt_max_ms) = (session.outbound.clone(), session.attempt_max_ms);
+                    let knows_details = session.knows_details;
                     self.state = LinkState::Up(Box::new(session));
-                    Event::Opened { outbound, attempt_max_ms }
+                    Event::Opened { outbound, attempt_max_ms, knows_details }
                 }
                 Err(lost) => Event::Lost(lost),
             },
@@ -309,6 +311,7 @@ async fn open(
         outbound,
         inbound,
         attempt_max_ms,
+        knows_details: welcome.knows_details,
         lineage: Lineage { origin: welcome.origin_cluster_id, restored_unix_ms: welcome.restored_unix_ms },
         keep_alive,
         silent_intervals: 0,

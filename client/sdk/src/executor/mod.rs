@@ -148,7 +148,11 @@ impl Executor {
     ///
     /// From then on these signals do not end the process by themselves.
     pub async fn run_until_signal(self) -> Result<Summary, ExecutorError> {
-        let mut signals = Signals::listen().map_err(|cause| ExecutorError::Signals { cause })?;
+        self.run_until(Signals::listen().map_err(|cause| ExecutorError::Signals { cause })?).await
+    }
+
+    /// Runs as [`Executor::run_until_signal`] does, with signals of the caller's choice.
+    pub async fn run_until(self, mut signals: Signals) -> Result<Summary, ExecutorError> {
         let shutdown = CancellationToken::new();
         let mut running = std::pin::pin!(self.run(shutdown.clone().cancelled_owned()));
         loop {

@@ -24,19 +24,34 @@ pub(super) struct Note {
 #[derive(Debug, Default)]
 struct Latest {
     text: Option<String>,
+    /// The text says why the work has not begun.
+    is_blocked: bool,
     is_new: bool,
 }
 
 impl Note {
     /// Stores a note. Returns whether it differs from the former one.
     pub(super) fn write(&self, text: &str) -> bool {
+        self.store(text, false)
+    }
+
+    /// Stores a note that says why the work has not begun. Returns whether it differs from the former one.
+    pub(super) fn write_blocked(&self, text: &str) -> bool {
+        self.store(text, true)
+    }
+
+    fn store(&self, text: &str, is_blocked: bool) -> bool {
         let text = one_line(text, NOTE_BYTES_MAX);
         let mut latest = self.lock();
-        let is_other = latest.text.as_ref() != Some(&text);
+        let is_other = latest.text.as_ref() != Some(&text) || latest.is_blocked != is_blocked;
         if is_other {
-            *latest = Latest { text: Some(text), is_new: true };
+            *latest = Latest { text: Some(text), is_blocked, is_new: true };
         }
         is_other
+    }
+
+    pub(super) fn is_blocked(&self) -> bool {
+        self.lock().is_blocked
     }
 
     pub(super) fn text(&self) -> Option<String> {

@@ -15,6 +15,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -235,7 +236,8 @@ impl Runtime {
 
     fn take(&mut self, event: Event) -> Result<(), ExecutorError> {
         match event {
-            Event::Opened { outbound, attempt_max_ms } => {
+            Event::Opened { outbound, attempt_max_ms, knows_details } => {
+                self.shared.knows_details.store(knows_details, Ordering::Relaxed);
                 self.summary.sessions += 1;
                 self.leases.reconnected(attempt_max_ms);
                 self.questions.forget();

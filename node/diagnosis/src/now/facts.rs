@@ -16,6 +16,10 @@ use crate::{Unserved, account, names};
 /// Rows of a schedule that are searched for the run that has waited longest.
 const ROWS_MAX: usize = 256;
 
+/// A blocked run counts as blocked for this long into its next try. Most tries that fail take less, and the stock
+/// handlers name the obstacle of a longer one.
+const TRY_FOR: Duration = Duration::from_secs(3);
+
 /// Everything that the judgement knows.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
@@ -216,7 +220,7 @@ impl Suspect {
                 actor: pause.actor.clone(),
                 reason: clipped(&pause.reason),
             }),
-            not_started: None,
+            not_started: not_started(state, schedule, now),
             unserved: Unserved::pressing(state, schedule, &periods),
             reported: Unserved::of(state, schedule, &reported),
             owes_each: account::owes_each(schedule),
@@ -225,6 +229,16 @@ impl Suspect {
             slow,
             success_missed_at: judgement.get(Fault::SuccessMissed).map(|missed| missed.at),
             ahead_until: judgement.get(Fault::Ahead).map(|ahead| ahead.at),
+        }
+    }
+
+    /// Adds a running attempt whose executor says that its work has not begun. Only the leader hears that.
+    pub fn add_obstacle(&mut self, state: &State, schedule: &Schedule, run: &Run, obstacle: &str) {
+        let RunState::Running(lease) = &run.state else { return };
+        let since = state.blocked(run.id).map_or(lease.begun_at, |blocked| blocked.since);
+        if self.not_started.as_ref().is_none_or(|known| since < known.since) {
+            self.not_started =
+                Some(NotStarted { run: named(schedule, run), since, message: clipped(obstacle) });
         }
     }
 
@@ -280,6 +294,18 @@ fn longest_waiting(state: &State, id: ScheduleId) -> Option<(UnixMillis, &Run)> 
         state.active_runs(id).take(ROWS_MAX).filter(|run| matches!(run.state, RunState::Due { .. }));
     let waiting = waiting.map(|run| (waits_since(state, run), run));
     waiting.min_by_key(|(since, run)| (!state.waits_for_executor(run), *since))
+}
+
+/// The run that executors have tried to start for the longest time.
+fn not_started(state: &State, schedule: &Schedule, now: UnixMillis) -> Option<NotStarted> {
+    let is_tried = |run: &&Run| match &run.state {
+        RunState::Running(lease) => now.since(lease.begun_at) < TRY_FOR,
+        RunState::Due { .. } | RunState::Ended { .. } => state.ready().contains(&run.id),
+    };
+    let tried = state.active_runs(schedule.id).take(ROWS_MAX).filter(is_tried);
+    let (since, run) =
+        tried.filter_map(|run| Some((state.blocked(run.id)?.since, run))).min_by_key(|(since, _)| *since)?;
+    Some(NotStarted { run: named(schedule, run), since, message: clipped(&state.report(run.id)?.message) })
 }
 
 fn limit(state: &State, schedule: &Schedule, definition: &Definition) -> Option<Limit> {

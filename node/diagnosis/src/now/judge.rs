@@ -352,6 +352,12 @@ fn greatest(suspect: &Suspect, executors: Executors<'_>, now: UnixMillis) -> Opt
     };
     let not_started = || {
         let wait = suspect.not_started.as_ref().filter(|wait| now.since(wait.since) >= GRACE)?;
+        // Without an executor, or in a paused pool, the run is not tried any more.
+        let is_paused =
+            suspect.waits.as_ref().is_some_and(|waits| matches!(waits.limit, Some(Limit::PoolPaused { .. })));
+        if suspect.has_waited(now) && (is_paused || no_executor(&suspect.need, executors).is_some()) {
+            return None;
+        }
         Some((Why::CannotStart { schedule: name() }, Some(wait.run.clone()), wait.since))
     };
     if let Some(pause) = &suspect.pause {

@@ -148,8 +148,7 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
             return each(&|name, suspect| [serve(suspect), vec![steps::resume(name)]].concat());
         }
         Why::CannotStart { .. } | Why::Alike { cause: Cause::CannotStart, .. } => {
-            let text = "Fix what the message names. The run is tried again until its attempt timeout is over";
-            return runs().map(|run| vec![steps::inspect(run, text, "why")]).collect();
+            return runs().map(|run| vec![steps::inspect(run, steps::REMOVE_OBSTACLE, "why")]).collect();
         }
         Why::Unserved { .. } | Why::Alike { .. } => {
             let mut groups: Vec<Vec<_>> = each(&|_, suspect| serve(suspect));

@@ -160,7 +160,10 @@ fn on_run(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
         State::Unknown => vec![steps::settle(&run.name, &run.executor_name)],
         State::Due => {
             let older = fact(answer, Kind::OlderDefinition).map(|_| on_older_definition(schedule, run));
-            [on_waiting(schedule, &answer.facts), older.unwrap_or_default()].concat()
+            let blocked =
+                fact(answer, Kind::Blocked).map(|_| vec![steps::advice(steps::REMOVE_OBSTACLE, "")]);
+            [on_waiting(schedule, &answer.facts), blocked.unwrap_or_default(), older.unwrap_or_default()]
+                .concat()
         }
         State::Skipped if run.reason() == Reason::MaxRuns => vec![steps::allow_more_runs(schedule)],
         _ if answer.period.as_ref().is_some_and(is_answered) => return Vec::new(),

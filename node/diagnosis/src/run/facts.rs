@@ -63,6 +63,7 @@ pub fn in_order(facts: Vec<pb::Fact>) -> Vec<pb::Fact> {
             | Kind::Recorded
             | Kind::StandsFor
             | Kind::Held
+            | Kind::Blocked
             | Kind::Paused
             | Kind::Begun
             | Kind::CancelAsked
@@ -90,6 +91,7 @@ pub fn in_order(facts: Vec<pb::Fact>) -> Vec<pb::Fact> {
 pub fn of(state: &State, schedule: &Schedule, run: &Run, now: UnixMillis) -> Vec<pb::Fact> {
     let mut facts = origin(schedule, run);
     facts.extend(kept_waiting(state, schedule, run));
+    facts.extend(blocked(state, run));
     facts.extend(outdated(schedule, run));
     if let Some(cancel) = run.cancel.as_deref() {
         let (actor, text) = (cancel.verdict.actor.to_string(), cancel.verdict.reason.to_string());
@@ -150,7 +152,9 @@ fn kept_waiting(state: &State, schedule: &Schedule, run: &Run) -> Vec<pb::Fact> 
         RunState::Ended { ending: Ending::Merged { reason, .. }, lease: None, .. } => Some(*reason),
         RunState::Ended { lease: None, .. } => None,
     };
-    let held = held.filter(|reason| !is_of_retry(*reason));
+    // A run that an executor has handed back has the reason NO_EXECUTOR. Its own fact says more.
+    let is_blocked = state.blocked(run.id).is_some();
+    let held = held.filter(|reason| !(is_of_retry(*reason) || is_blocked && *reason == Reason::NoExecutor));
     let mut facts: Vec<_> = held
         .map(|reason| pb::Fact { reason: names::reason(reason).into(), ..fact(Kind::Held) })
         .into_iter()
@@ -187,6 +191,13 @@ fn kept_waiting(state: &State, schedule: &Schedule, run: &Run) -> Vec<pb::Fact> 
         (None, []) => facts.push(waits_for("waits for the runs before it".to_owned(), Wait::Run)),
     }
     facts
+}
+
+/// The fact that executors took a run and could not begin its work.
+fn blocked(state: &State, run: &Run) -> Option<pb::Fact> {
+    let report = state.report(run.id)?;
+    let (blocked, text) = (report.blocked()?, report.message.chars().take(TEXT_CHARS_MAX).collect());
+    Some(pb::Fact { text, count: blocked.tries, ..at(Kind::Blocked, blocked.since) })
 }
 
 /// True for the reasons why an attempt follows another one. They say nothing about when the run began.
@@ -236,10 +247,10 @@ fn outcome(state: &State, schedule: &Schedule, run: &Run) -> Vec<pb::Fact> {
         RunState::Ended { ending, at: ended_at, lease } => {
             // The fact `Held` has the reason of a late begin.
             let is_of_end = !matches!(ending, Ending::Succeeded | Ending::Failed(None) | Ending::TimedOut);
-            let reason = run.state.reason().filter(|_| is_of_end);
+            let reason = names::reason_of(run, Some(&report)).filter(|_| is_of_end);
             let ended = pb::Fact {
                 state: names::run_state(&run.state).into(),
-                reason: reason.map_or(pb::run::Reason::Unspecified, names::reason).into(),
+                reason: reason.unwrap_or_default().into(),
                 text,
                 exit_code,
                 duration: lease.as_ref().map(|lease| wire::duration(ended_at.since(lease.begun_at))),

@@ -61,6 +61,10 @@ pub(crate) fn sentence(fact: &pb::Fact) -> String {
             "{executor} began attempt {}, {late} after its scheduled time (fencing token {}).",
             fact.attempt, fact.fencing_token
         ),
+        Kind::Blocked => format!(
+            "Its work could not start in {}{says}.",
+            super::counted(fact.count.into(), "try", "tries")
+        ),
         Kind::CancelAsked => format!("{actor} asked to cancel it{says}."),
         Kind::AttemptEnded => format!("Attempt {} ended{exit}{says}; another one follows.", fact.attempt),
         Kind::Ended => {

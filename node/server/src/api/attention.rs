@@ -4,10 +4,10 @@
 //! noted, those with debts, and those with runs that wait. It judges them anew, so that a mended one is gone at once.
 //! Its cost does not depend on the number of schedules that sleep.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use belfry_core::account::Right;
-use belfry_core::{RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
+use belfry_core::{Run, RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
 use belfry_diagnosis::now::{self, Facts, Name, Node, Suspect, Unsettled};
 use belfry_diagnosis::range::ROW_GRACE;
 use belfry_proto::v1 as pb;
@@ -174,7 +174,8 @@ impl Api {
 
     /// Judges schedules, in slices so that no lock is held for long.
     fn suspects(&self, question: &Question<'_>, mut ids: BTreeSet<ScheduleId>) -> Vec<Suspect> {
-        let mut suspects = Vec::new();
+        let (mut suspects, obstacles) = (Vec::new(), self.obstacles());
+        ids.extend(obstacles.keys());
         while !ids.is_empty() {
             self.0.replica.read(|state| {
                 let mut looked_at = 0;
@@ -187,11 +188,33 @@ impl Api {
                         continue;
                     };
                     let name = question.name(schedule);
-                    suspects.push(Suspect::of(state, schedule, name, question.now, &mut looked_at));
+                    let mut suspect = Suspect::of(state, schedule, name, question.now, &mut looked_at);
+                    if let Some((run, obstacle)) = obstacles.get(&id)
+                        && let Some(run) = state.run(*run)
+                    {
+                        suspect.add_obstacle(state, schedule, run, obstacle);
+                    }
+                    suspects.push(suspect);
                 }
             });
         }
         suspects
+    }
+
+    /// For each schedule, the oldest running attempt whose work has not begun, with its obstacle.
+    fn obstacles(&self) -> BTreeMap<ScheduleId, (RunId, String)> {
+        let mut obstacles = BTreeMap::new();
+        for slice in self.0.leader.obstacles().chunks(STEPS_PER_SLICE) {
+            self.0.replica.read(|state| {
+                for (id, token, obstacle) in slice {
+                    let is_held = |run: &&Run| run.state.lease().is_some_and(|lease| lease.token == *token);
+                    if let Some(run) = state.run(*id).filter(is_held) {
+                        obstacles.entry(run.schedule).or_insert_with(|| (*id, obstacle.clone()));
+                    }
+                }
+            });
+        }
+        obstacles
     }
 
     /// The newest runs with an unknown outcome, and whether these are all.

@@ -208,8 +208,11 @@ fn ledger_complete_at(schedule: &Schedule, now: UnixMillis) -> UnixMillis {
 pub(super) fn run(view: RunView, output: Output) -> pb::Run {
     let RunView { run, schedule, merged_into, repeated_by, report } = view;
     let lease = run.state.lease();
-    let report = report.unwrap_or_default();
-    let reason = run.reason().map_or(pb::run::Reason::Unspecified, names::reason).into();
+    // The obstacle of the former try may be gone.
+    let is_outdated = |report: &Report| report.blocked.is_some() && matches!(run.state, RunState::Running(_));
+    let report = report.filter(|report| !is_outdated(report)).unwrap_or_default();
+    let reason = names::reason_of(&run, Some(&report)).unwrap_or_default().into();
+    let next_try_at = report.blocked().map(|blocked| blocked.next_try_at);
     let mut encoded = pb::Run {
         name: names::run_name(&schedule.key, &run),
         schedule_uid: schedule.uid.to_string(),
@@ -241,7 +244,8 @@ pub(super) fn run(view: RunView, output: Output) -> pb::Run {
         resolution: run.resolution.as_deref().map(verdict),
         next_attempt_time: match &run.state {
             RunState::Due { retry: Some(retry), .. } => Some(timestamp(retry.not_before)),
-            RunState::Due { retry: None, .. } | RunState::Running(_) | RunState::Ended { .. } => None,
+            RunState::Due { retry: None, .. } => next_try_at.map(timestamp),
+            RunState::Running(_) | RunState::Ended { .. } => None,
         },
         backfill: match run.trigger {
             Trigger::Backfill(id) => id.to_string(),

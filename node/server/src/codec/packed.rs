@@ -42,9 +42,12 @@ const ENDED_AGO: u64 = 128;
 const OUTPUT_BYTES: u64 = 256;
 /// Feature level 6.
 const OUTPUT_FILE: u64 = 512;
+/// Feature level 7: a fourth bit of the result.
+const DETAILED: u64 = 1024;
+const RESULT: u64 = 7 | DETAILED;
 /// A newer release set bits beyond these (CODEC-3).
 const KNOWN_BITS: u64 =
-    7 | HAS_EXIT_CODE | HAS_MESSAGE | HAS_OUTPUT | NEVER_AGAIN | ENDED_AGO | OUTPUT_BYTES | OUTPUT_FILE;
+    RESULT | HAS_EXIT_CODE | HAS_MESSAGE | HAS_OUTPUT | NEVER_AGAIN | ENDED_AGO | OUTPUT_BYTES | OUTPUT_FILE;
 
 /// A packed fire. One with details has a field of its own in the command, so that older builds refuse it
 /// instead of misreading it.
@@ -219,7 +222,7 @@ pub fn decode_complete(blob: &Bytes) -> Result<Vec<Completion>, CodecError> {
         if word & !KNOWN_BITS != 0 {
             return Err(CodecError::Unknown { field: "completion flags", value: word });
         }
-        let result = result_of(word & 7).ok_or_else(|| input.malformed())?;
+        let result = result_of(word & RESULT).ok_or_else(|| input.malformed())?;
         let retryable = if word & NEVER_AGAIN == 0 { Retryable::Perhaps } else { Retryable::Never };
         let mut report = Report::default();
         if word & HAS_EXIT_CODE != 0 {
@@ -252,16 +255,24 @@ fn result_number(result: AttemptResult) -> u64 {
         AttemptResult::TimedOut => 3,
         AttemptResult::NotStarted => 4,
         AttemptResult::Cancelled => 5,
+        AttemptResult::Blocked => DETAILED | 1,
+        AttemptResult::BlockedHere => DETAILED | 2,
+        AttemptResult::Unknown => DETAILED | 3,
+        AttemptResult::Unanswered => DETAILED | 4,
     }
 }
 
 fn result_of(number: u64) -> Option<AttemptResult> {
-    match number {
-        1 => Some(AttemptResult::Succeeded),
-        2 => Some(AttemptResult::Failed),
-        3 => Some(AttemptResult::TimedOut),
-        4 => Some(AttemptResult::NotStarted),
-        5 => Some(AttemptResult::Cancelled),
+    match (number & DETAILED != 0, number & !DETAILED) {
+        (false, 1) => Some(AttemptResult::Succeeded),
+        (false, 2) => Some(AttemptResult::Failed),
+        (false, 3) => Some(AttemptResult::TimedOut),
+        (false, 4) => Some(AttemptResult::NotStarted),
+        (false, 5) => Some(AttemptResult::Cancelled),
+        (true, 1) => Some(AttemptResult::Blocked),
+        (true, 2) => Some(AttemptResult::BlockedHere),
+        (true, 3) => Some(AttemptResult::Unknown),
+        (true, 4) => Some(AttemptResult::Unanswered),
         _ => None,
     }
 }
@@ -454,6 +465,8 @@ mod tests {
             message: "killed".into(),
             output_tail: Bytes::from_static(b"\xff\x00 raw"),
             output_dropped: false,
+            is_unknown: false,
+            blocked: None,
             output_bytes: 70_000,
             output_file: Some(Box::new(OutputFile {
                 host: "web-7".into(),
@@ -467,6 +480,10 @@ mod tests {
             AttemptResult::TimedOut,
             AttemptResult::NotStarted,
             AttemptResult::Cancelled,
+            AttemptResult::Blocked,
+            AttemptResult::BlockedHere,
+            AttemptResult::Unknown,
+            AttemptResult::Unanswered,
         ];
         let completions: Vec<_> = results
             .into_iter()
@@ -487,8 +504,8 @@ mod tests {
     #[test]
     fn codec_3_an_unknown_flag_is_an_error() {
         // One completion of run 1 by token 1, succeeded, with a flag of a future release.
-        let blob = Bytes::from_static(&[1, 1, 2, 2, 0x81, 8]);
-        assert!(matches!(decode_complete(&blob), Err(CodecError::Unknown { value: 1025, .. })));
+        let blob = Bytes::from_static(&[1, 1, 2, 2, 0x81, 16]);
+        assert!(matches!(decode_complete(&blob), Err(CodecError::Unknown { value: 2049, .. })));
     }
 
     proptest! {

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use arcstr::ArcStr;
 use belfry_core::answer::{Answer, Subject};
 use belfry_core::run::{
-    Cancellation, Ending, Lease, OutputFile, Reason, Repeated, Report, Retrying, Run, RunState, Series,
-    Trigger, Verdict,
+    Blocked, Cancellation, Ending, Lease, OutputFile, Reason, Repeated, Report, Retrying, Run, RunState,
+    Series, Trigger, Verdict,
 };
 use belfry_core::schedule::{Counters, Hold, LastRun, Pause, Rare, Schedule};
 use belfry_core::state::{BlockKind, Record, Restore, Totals};
@@ -670,16 +670,46 @@ fn encode_report(id: RunId, report: &Report) -> pb::Report {
         output_file: report.output_file.as_deref().map(|OutputFile { host, path, missing_bytes }| {
             pb::OutputFile { host: host.clone(), path: path.clone(), missing_bytes: *missing_bytes }
         }),
+        is_unknown: report.is_unknown,
+        blocked: report.blocked().map(|it| pb::Blocked {
+            since: it.since.0,
+            tries: it.tries,
+            next_try_at: it.next_try_at.0,
+        }),
     }
 }
 
 fn decode_report(report: pb::Report) -> (RunId, Report) {
-    let pb::Report { run, exit_code, message, output_tail, output_dropped, output_bytes, output_file } =
-        report;
+    let pb::Report {
+        run,
+        exit_code,
+        message,
+        output_tail,
+        output_dropped,
+        output_bytes,
+        output_file,
+        is_unknown,
+        blocked,
+    } = report;
+    let blocked = blocked.map(|pb::Blocked { since, tries, next_try_at }| {
+        Box::new(Blocked { since: UnixMillis(since), tries, next_try_at: UnixMillis(next_try_at) })
+    });
     let output_file = output_file.map(|pb::OutputFile { host, path, missing_bytes }| {
         Box::new(OutputFile { host, path, missing_bytes })
     });
-    (RunId(run), Report { exit_code, message, output_tail, output_dropped, output_bytes, output_file })
+    (
+        RunId(run),
+        Report {
+            exit_code,
+            message,
+            output_tail,
+            output_dropped,
+            output_bytes,
+            output_file,
+            is_unknown,
+            blocked,
+        },
+    )
 }
 
 fn encode_answer(sequence: u64, answer: &Answer) -> pb::Answer {

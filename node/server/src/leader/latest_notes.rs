@@ -16,6 +16,14 @@ use belfry_core::{FencingToken, RunId, State};
 /// Runs with a stored note. Notes about further runs are dropped.
 const RUNS_MAX: usize = 100_000;
 
+/// The progress of an attempt.
+#[derive(Clone, Debug)]
+pub(super) struct Progress {
+    pub(super) text: String,
+    /// The work has not begun, and the text says what it waits for.
+    pub(super) is_blocked: bool,
+}
+
 /// The latest note about each run.
 #[derive(Debug)]
 pub(super) struct LatestNotes<T>(Mutex<HashMap<RunId, (FencingToken, T)>>);
@@ -39,6 +47,14 @@ impl<T: Clone> LatestNotes<T> {
     pub(super) fn of(&self, run: RunId, token: FencingToken) -> Option<T> {
         let notes = self.notes();
         notes.get(&run).filter(|(of, _)| *of == token).map(|(_, word)| word.clone())
+    }
+
+    /// The parts that `part` takes of the latest notes, in the order of their runs.
+    pub(super) fn pick<P>(&self, part: impl Fn(&T) -> Option<P>) -> Vec<(RunId, FencingToken, P)> {
+        let picked = |(run, (token, note)): (&RunId, &(FencingToken, T))| Some((*run, *token, part(note)?));
+        let mut parts: Vec<_> = self.notes().iter().filter_map(picked).collect();
+        parts.sort_unstable_by_key(|(run, ..)| *run);
+        parts
     }
 
     /// Forgets the notes about runs that are over.

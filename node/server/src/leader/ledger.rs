@@ -200,7 +200,8 @@ pub(super) fn ready_run(state: &State, now: UnixMillis, id: RunId, needs: &mut N
         Trigger::Resume | Trigger::Repeat if state.waits_elsewhere(run) => Class::OnTime,
         Trigger::Backfill(_) | Trigger::Resume | Trigger::Repeat => Class::Backfill,
     };
-    let wait = run.not_before().since(now);
+    let next_try_at = state.blocked(id).map(|blocked| blocked.next_try_at);
+    let wait = run.not_before().max(next_try_at.unwrap_or_default()).since(now);
     Some(ReadyRun {
         id,
         need: needs.of(definition),

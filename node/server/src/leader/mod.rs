@@ -131,7 +131,7 @@ struct Shared {
     limits: LeaderLimits,
     liveness: expiry::LastHeard,
     /// The latest progress note of each running attempt.
-    progress: latest_notes::LatestNotes<String>,
+    progress: latest_notes::LatestNotes<latest_notes::Progress>,
     /// The extended deadline of each attempt that asked for more time, by the leader's clock.
     extended: latest_notes::LatestNotes<UnixMillis>,
     /// The output of running attempts, for readers.
@@ -326,7 +326,14 @@ impl Leader {
 
     /// The latest progress note of an attempt. Returns `None` if there is none or this node does not lead.
     pub fn progress(&self, run: RunId, token: FencingToken) -> Option<String> {
-        self.current()?.shared.progress.of(run, token)
+        Some(self.current()?.shared.progress.of(run, token)?.text)
+    }
+
+    /// The attempts whose executors say that their work has not begun, with the obstacle of each. Empty if this node
+    /// does not lead.
+    pub fn obstacles(&self) -> Vec<(RunId, FencingToken, String)> {
+        let obstacle = |progress: &latest_notes::Progress| progress.is_blocked.then(|| progress.text.clone());
+        self.current().map_or_else(Vec::new, |reign| reign.shared.progress.pick(obstacle))
     }
 
     /// The extended deadline of an attempt. Returns `None` if it was not extended or this node does not lead.

@@ -26,7 +26,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::commit::{BeginBatch, CompletionBatch, ENTRY_BYTES_MAX};
 use super::dispatch::{Executor, SessionId};
 use super::dispatch_loop::Event;
-use super::latest_notes::lease_of;
+use super::latest_notes::{Progress, lease_of};
 use super::{Leader, Reign};
 use crate::access::{Caller, Guard, Purpose};
 use crate::errors::{self, ApiError};
@@ -307,6 +307,7 @@ async fn serve(
             keep_alive_ms: u32::try_from(reign.shared.limits.keep_alive.as_millis()).unwrap_or(u32::MAX),
             term: reign.term,
             attempt_max_ms: u64::try_from(ATTEMPT_MAX.as_millis()).expect("a day fits"),
+            knows_details: reign.shared.replica.read(State::knows_level_7),
         }));
         // Questions come after the welcome, which is the first message.
         reign.shared.tails.joined(&id, session, sends_output.then(|| outbox.clone()));
@@ -431,8 +432,12 @@ async fn handle(
                 return None;
             }
             let received_at = reign.shared.clock.now();
-            let mut completions =
-                completions.completions.into_iter().map(completion).collect::<Option<Vec<_>>>()?;
+            let mut completions = completions.completions;
+            let is_detailed = completions.iter().any(|completion| completion.detail != 0);
+            if is_detailed && !reign.shared.replica.read(State::knows_level_7) {
+                completions.iter_mut().for_each(|completion| completion.detail = 0);
+            }
+            let mut completions = completions.into_iter().map(completion).collect::<Option<Vec<_>>>()?;
             let refused = mandate.keep_own(reign, executor, &mut completions, |completion| completion.run);
             refuse_completions(outbox, &refused);
             let runs: Vec<_> = completions.iter().map(|completion| completion.run).collect();
@@ -482,8 +487,8 @@ fn note(reign: &Reign, executor: &ArcStr, notes: Vec<pb::ProgressNote>) {
         });
     });
     for note in notes {
-        let text = clipped(note.text, PROGRESS_BYTES_MAX);
-        reign.shared.progress.note(RunId(note.run_id), FencingToken(note.fencing_token), text);
+        let progress = Progress { text: clipped(note.text, PROGRESS_BYTES_MAX), is_blocked: note.blocked };
+        reign.shared.progress.note(RunId(note.run_id), FencingToken(note.fencing_token), progress);
     }
 }
 
@@ -551,15 +556,19 @@ fn in_parts(completions: Vec<Completion>) -> Vec<Vec<Completion>> {
 
 /// Reads a completion and cuts its texts to the size that is kept. Returns `None` if it has no result.
 fn completion(completion: pb::Completion) -> Option<Completion> {
-    use pb::completion::Result as Wire;
-    let result = match completion.result() {
-        Wire::Succeeded => AttemptResult::Succeeded,
-        Wire::Failed => AttemptResult::Failed,
-        Wire::TimedOut => AttemptResult::TimedOut,
-        Wire::NotStarted => AttemptResult::NotStarted,
+    use pb::completion::{Detail, Result as Wire};
+    let result = match (completion.result(), completion.detail()) {
+        (Wire::NotStarted | Wire::Failed, Detail::Blocked) => AttemptResult::Blocked,
+        (Wire::NotStarted, Detail::BlockedHere) => AttemptResult::BlockedHere,
+        (Wire::Failed, Detail::Unknown) => AttemptResult::Unknown,
+        (Wire::Failed, Detail::Unanswered) => AttemptResult::Unanswered,
+        (Wire::Succeeded, _) => AttemptResult::Succeeded,
+        (Wire::Failed, _) => AttemptResult::Failed,
+        (Wire::TimedOut, _) => AttemptResult::TimedOut,
+        (Wire::NotStarted, _) => AttemptResult::NotStarted,
         // Executors report this only after a request to cancel, which every member then understands.
-        Wire::Cancelled => AttemptResult::Cancelled,
-        Wire::Unspecified => return None,
+        (Wire::Cancelled, _) => AttemptResult::Cancelled,
+        (Wire::Unspecified, _) => return None,
     };
     let output = completion.output_tail;
     let tail_from = output.len().saturating_sub(OUTPUT_TAIL_BYTES_MAX);
@@ -573,9 +582,9 @@ fn completion(completion: pb::Completion) -> Option<Completion> {
             exit_code: completion.exit_code,
             message: clipped(completion.message, MESSAGE_BYTES_MAX),
             output_tail: output.slice(tail_from..),
-            output_dropped: false,
             output_bytes: completion.output_bytes,
             output_file: completion.output_file.and_then(|file| output_file(*file)),
+            ..Report::default()
         }
         .detached(),
     })

@@ -66,8 +66,8 @@ pub(super) fn of_run(state: &State, run: &Run) -> Option<Event> {
     if let Some(executor) = executor {
         document["executor"] = executor.into();
     }
-    if let Some(reason) = run.reason() {
-        document["reason"] = names::reason_name(reason).into();
+    if let Some(reason) = names::reason_of(run, state.report(run.id)) {
+        document["reason"] = reason.as_str_name().into();
     }
     if let Some(report) = state.report(run.id) {
         document["exit_code"] = report.exit_code.into();

@@ -51,7 +51,7 @@ pub(super) fn of(state: &State, run: &Run, attempt_ended_at: UnixMillis, sample:
             attribute("belfry.merged_count", i64::from(run.merged_count)),
         ];
         root.attributes.extend(of_schedule(&schedule.key, run.generation.0));
-        let reason = run.reason().map(names::reason_name);
+        let reason = names::reason_of(run, report).map(|reason| reason.as_str_name());
         root.attributes.extend(reason.map(|reason| attribute("belfry.reason", reason)));
         spans.push(root);
     }

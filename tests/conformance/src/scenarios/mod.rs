@@ -42,6 +42,8 @@ scenarios! {
     runs::fails: "a failure arrives with its exit code and its message",
     runs::long_texts: "long outputs and messages are cut",
     runs::second_attempt: "another attempt of the same run starts",
+    runs::blocked: "work that cannot begin is handed back, and the same attempt starts later",
+    runs::result_unknown: "work without a known result is not reported as a plain failure",
     runs::output_on_request: "an executor that offers it sends output while the code runs",
     offers::unknown_handler: "an offer for a handler that is not there is declined",
     offers::full: "the slots limit what runs",

@@ -1,7 +1,8 @@
 //! Runs without any fault.
 
 use belfry_proto::v1 as pb;
-use pb::completion::Result::{Failed, Succeeded};
+use pb::completion::Detail;
+use pb::completion::Result::{Failed, NotStarted, Succeeded};
 use pb::executor_reply::Message as Reply;
 
 use crate::book::words;
@@ -47,6 +48,43 @@ pub(super) async fn second_attempt(stage: &mut Stage) -> Result<(), Breach> {
     let second = stage.offer(second).await?;
     stage.reported(second, Succeeded).await?;
     stage.until("BEGIN-2", "the code starts once for each attempt", |book| book.of(second).began == 1).await
+}
+
+/// True if the executor offers a handler that is optional.
+fn offers(stage: &Stage, handler: &str) -> bool {
+    stage.book.hello.handlers.iter().any(|offered| offered == handler)
+}
+
+pub(super) async fn blocked(stage: &mut Stage) -> Result<(), Breach> {
+    if !offers(stage, "blocked") {
+        return Ok(());
+    }
+    let grant = stage.grant_waiting("blocked");
+    let id = stage.offer(grant.clone()).await?;
+    let report = stage.reported(id, NotStarted).await?;
+    let says_so = report.detail() == Detail::Blocked && !report.message.is_empty();
+    check("RESULT-7", says_so, "the detail BLOCKED, and a message", words(&report))?;
+    stage.release(id);
+    stage.book.handed_back(id);
+    stage.offer(grant).await?;
+    stage
+        .until("RESULT-7", "the same attempt starts when it is offered again", |book| book.of(id).began == 1)
+        .await?;
+    stage.reported(id, Succeeded).await.map(|_| ())
+}
+
+pub(super) async fn result_unknown(stage: &mut Stage) -> Result<(), Breach> {
+    for (handler, detail) in [("unknown", Detail::Unknown), ("unanswered", Detail::Unanswered)] {
+        if offers(stage, handler) {
+            let grant = stage.grant(handler, "the line broke");
+            let id = stage.offer(grant).await?;
+            let report = stage.reported(id, Failed).await?;
+            let says_so = report.detail() == detail && report.message.contains("the line broke");
+            let expected = format!("the detail {}, and the message", detail.as_str_name());
+            check("RESULT-8", says_so, expected, words(&report))?;
+        }
+    }
+    Ok(())
 }
 
 pub(super) async fn output_on_request(stage: &mut Stage) -> Result<(), Breach> {

@@ -22,8 +22,14 @@ impl Stage {
         let keep_alive_ms = u32::try_from(millis(self.manners.keep_alive)).unwrap_or(u32::MAX);
         let (term, attempt_max_ms) = (self.book.streams.into(), millis(ATTEMPT_MAX));
         let (origin_cluster_id, restored_unix_ms) = ("judge".to_owned(), self.manners.restored_unix_ms);
-        let welcome =
-            pb::Welcome { keep_alive_ms, term, attempt_max_ms, origin_cluster_id, restored_unix_ms };
+        let welcome = pb::Welcome {
+            keep_alive_ms,
+            term,
+            attempt_max_ms,
+            origin_cluster_id,
+            restored_unix_ms,
+            knows_details: true,
+        };
         self.say(Reply::Welcome(welcome));
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use belfry_proto::v1 as pb;
-use pb::completion::Result as Ending;
+use pb::completion::{Detail, Result as Ending};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -73,7 +73,14 @@ pub(crate) async fn carry_out(
     };
     let message = if broken == "RESULT-2" { String::new() } else { message };
     let (message, output) = if broken == "RESULT-3" { (message, payload) } else { cut(message, payload) };
+    let detail = match (result, grant.handler.as_str()) {
+        _ if broken == "RESULT-8" => Detail::Unspecified,
+        (Ending::Failed, "unknown") => Detail::Unknown,
+        (Ending::Failed, "unanswered") => Detail::Unanswered,
+        _ => Detail::Unspecified,
+    };
     pb::Completion {
+        detail: detail.into(),
         run_id: grant.run_id,
         fencing_token: token,
         result: result.into(),
@@ -110,6 +117,7 @@ async fn handler(
     println!("began {} {token}", grant.run);
     let outcome = match grant.handler.as_str() {
         "fail" => (Ending::Failed, Some(3), payload),
+        "unknown" | "unanswered" => (Ending::Failed, None, payload),
         "wait" => tokio::select! {
             () = exists(&payload) => succeeded(),
             _ = ending.wait_for(|is_ending| *is_ending) => (Ending::Cancelled, None, "told to end".to_owned()),

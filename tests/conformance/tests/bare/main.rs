@@ -27,7 +27,8 @@ const SLOTS: u32 = 8;
 const GRACE: Duration = Duration::from_secs(10);
 /// Time in which code ends that was told to. Then it is aborted.
 const ABORT_AFTER: Duration = Duration::from_secs(1);
-const HANDLERS: [&str; 5] = ["succeed", "fail", "wait", "stubborn", "compute"];
+const HANDLERS: [&str; 8] =
+    ["succeed", "fail", "wait", "stubborn", "compute", "blocked", "unknown", "unanswered"];
 /// Least number of started attempts that are remembered.
 const REMEMBERED_MIN: usize = 10_000;
 const FOR_EVER: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -319,6 +320,16 @@ impl Executor {
             let result = result.into();
             return self
                 .ended(run_id, pb::Completion { run_id, fencing_token, result, ..Default::default() });
+        }
+        if grant.handler == "blocked"
+            && !std::path::Path::new(&*String::from_utf8_lossy(&grant.payload)).exists()
+        {
+            let (result, message) = (Ending::NotStarted.into(), "the file is missing".to_owned());
+            let mut report = pb::Completion { run_id, fencing_token, result, message, ..Default::default() };
+            if !self.breaks("RESULT-7") {
+                report.set_detail(pb::completion::Detail::Blocked);
+            }
+            return self.ended(run_id, report);
         }
         if self.started[0].len() == REMEMBERED_MIN {
             self.started[1] = std::mem::take(&mut self.started[0]);

@@ -291,7 +291,7 @@ async fn serve(executor: Executor, args: &ServeArgs) -> Result<(), Failure> {
         );
     }
     tracing::info!(executor_id = executor.id(), pool = args.pool, slots = args.slots, "executor starts");
-    match executor.run_until_signal().await {
+    match executor.run_until(crate::commands::signals()?).await {
         Ok(summary) => ended(&summary),
         Err(ExecutorError::Interrupted) => Err(Failure::silent(Exit::Interrupted)),
         Err(error) => {

@@ -155,6 +155,16 @@ impl Step<'_> {
         // The attempt may have ended long ago, while there was no leader to report to.
         let begun_at = run.state.lease().map_or(self.now, |lease| lease.begun_at);
         let ended_at = self.now.minus(completion.ended_ago).max(begun_at).min(self.now);
+        let completion = self.weigh(run, ended_at, completion);
+        if completion.result.is_unknown() && unknown_since.is_some() {
+            // The row stays UNKNOWN, and gets the words of its executor.
+            if run.state.lease().is_none_or(|lease| lease.token != completion.token) {
+                return CompletionResult::Refused;
+            }
+            self.state.drop_report(id);
+            self.state.keep_report(id, completion.report.detached());
+            return CompletionResult::Repeated;
+        }
         let event = self.completion_event(ended_at, run, &completion);
         if self.transition_at(id, &event, ended_at).is_err() {
             return CompletionResult::Refused;
@@ -199,13 +209,19 @@ impl Step<'_> {
                     None => RunEvent::Complete(token, completion.result),
                 }
             }
+            (result, _) if result.is_unknown() => self.unknown_event(run, ended_at, completion),
             (result, _) => RunEvent::Complete(token, result),
         }
     }
 
     /// The earliest begin of the next attempt, if the policy wants one after an attempt that ended with
     /// `code`.
-    fn next_attempt_at(&self, ended_at: UnixMillis, run: &Run, code: Option<i32>) -> Option<UnixMillis> {
+    pub(super) fn next_attempt_at(
+        &self,
+        ended_at: UnixMillis,
+        run: &Run,
+        code: Option<i32>,
+    ) -> Option<UnixMillis> {
         let schedule = &self.state.slots[&run.schedule].schedule;
         let retry = &schedule.definition_of(run.generation).policies.retry;
         let useless = code.is_some_and(|code| retry.non_retryable_codes.contains(&code));
@@ -267,6 +283,7 @@ impl Step<'_> {
             if self.transition(loss.run, &event).is_err() {
                 continue;
             }
+            self.state.drop_outdated_report(loss.run);
             self.end_lease(loss.run, &lease, schedule, generation);
             if self.state.runs[&loss.run].state.ended_at().is_some() {
                 self.state.leave_place(loss.run);

@@ -235,6 +235,7 @@ impl Step<'_> {
             let reason = self.state.why_not_begun(&self.state.runs[&older]);
             self.hold(older, reason);
         }
+        self.state.pass_wait_on(older, newer);
         self.end_waiting(older, &RunEvent::Merge(newer));
     }
 

@@ -20,6 +20,7 @@ mod requests;
 mod restoration;
 mod schedules;
 mod triggers;
+mod unfinished;
 mod verdicts;
 mod windows;
 mod zones;

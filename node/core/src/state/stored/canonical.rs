@@ -144,7 +144,14 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
         Record::Change(_, change) => out
             .unless_default(70, change.actor.as_str(), Canonical::text)
             .unless_default(71, change.reason.as_str(), Canonical::text),
-        Record::Run(_) | Record::Report(..) | Record::Answer(..) => out,
+        Record::Report(_, report) => out
+            .unless_default(100, report.is_unknown, |out, is_unknown| out.number(is_unknown.into()))
+            .unless_default(101, report.blocked(), |out, blocked| {
+                out.option(blocked, |out, it| {
+                    out.signed(it.since.0).number(it.tries.into()).signed(it.next_try_at.0)
+                })
+            }),
+        Record::Run(_) | Record::Answer(..) => out,
     }
 }
 

@@ -213,3 +213,44 @@ async fn callers_learn_names_of_their_own_namespaces_alone() {
     assert!(!format!("{told:?}").contains("bank"), "{told:?}");
     guarded.alone.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn work_that_cannot_begin_is_a_cause_after_ten_seconds() {
+    let alone = start().await;
+    let lease_duration = Some(prost_types::Duration { seconds: 3600, nanos: 0 });
+    let policies = Some(pb::Policies { lease_duration, ..Default::default() });
+    let schedule = Some(pb::Schedule { policies, ..schedule() });
+    let request = pb::CreateScheduleRequest { schedule, ..creation("team", "charge") };
+    let name = alone.schedules().create_schedule(request).await.unwrap().into_inner().name;
+    let run = alone.trigger(&name).await.name;
+    let mut hand = Hand::dial(&alone, "bill", 1).await;
+    let grants = hand.take(1).await;
+    let lease = hand.begin(&grants).await[0];
+    hand.hand_back(&lease, pb::completion::Detail::Blocked, "the bank is away").await;
+    // A hand-back for another reason keeps the wait and its message.
+    let grants = hand.take(1).await;
+    let lease = hand.begin(&grants).await[0];
+    hand.hand_back(&lease, pb::completion::Detail::Unspecified, "the executor is draining").await;
+
+    alone.clock.step_ms(11_000);
+    let told = until(&alone, &[(Cause::CannotStart, &name, 1)]).await;
+    assert_eq!(told.concerns[0].text, "team/charge cannot start: the bank is away");
+    let request = pb::ExplainRunRequest { name: run, ..Default::default() };
+    let why = alone.runs().explain_run(request).await.unwrap().into_inner();
+    assert_eq!(why.concerns[0].cause(), Cause::CannotStart);
+    let says = |fact: &pb::Fact| fact.sentence == "Its work could not start in 1 try: the bank is away.";
+    assert!(why.facts.iter().any(says), "{why:#?}");
+    assert!(why.steps.iter().any(|step| step.text.starts_with("Fix what the message names")), "{why:#?}");
+
+    // The next try waits within its attempt, and then gets on.
+    let grants = hand.take(1).await;
+    assert_eq!(grants[0].attempt, 1);
+    let lease = hand.begin(&grants).await[0];
+    alone.clock.step_ms(11_000);
+    until(&alone, &[]).await;
+    hand.note(&lease, "no pod yet", true).await;
+    let told = until(&alone, &[(Cause::CannotStart, &name, 1)]).await;
+    assert_eq!(told.concerns[0].text, "team/charge cannot start: no pod yet");
+    hand.note(&lease, "pod p on n1", false).await;
+    until(&alone, &[]).await;
+}

@@ -162,6 +162,27 @@ impl Hand {
         self.say(Message::Outputs(pb::Outputs { outputs })).await;
     }
 
+    /// Hands a run back before its work has begun.
+    pub(super) async fn hand_back(&mut self, lease: &Lease, detail: pb::completion::Detail, message: &str) {
+        let completion = pb::Completion {
+            run_id: lease.run_id,
+            fencing_token: lease.fencing_token,
+            result: pb::completion::Result::NotStarted.into(),
+            detail: detail.into(),
+            message: message.to_owned(),
+            ..Default::default()
+        };
+        self.say(Message::Completions(pb::Completions { completions: vec![completion] })).await;
+        assert!(matches!(self.hear_answer().await, Reply::CompletionAcks(_)));
+    }
+
+    /// Says what the work of a running attempt waits for, or with `blocked` false how far it is.
+    pub(super) async fn note(&self, lease: &Lease, text: &str, blocked: bool) {
+        let Lease { run_id, fencing_token } = *lease;
+        let notes = vec![pb::ProgressNote { run_id, fencing_token, text: text.to_owned(), blocked }];
+        self.say(Message::Progress(pb::Progress { notes })).await;
+    }
+
     /// Reports a run as succeeded with the end of an output of `output_bytes`.
     pub(super) async fn succeed_with(&self, lease: &Lease, output_tail: &'static str, output_bytes: u64) {
         let completion = pb::Completion {

@@ -1,0 +1,112 @@
+//! Attempts without a result of their own: the work could not begin, or its executor does not know how it ended.
+//!
+//! The report of a run has the facts, so that they survive a change of the leader. Both kinds of completion exist
+//! from feature level 7 on.
+//!
+//! - BLOCKED-1: a try that could not begin costs no attempt. Between two tries the run is DUE and holds no slot, so a
+//!   cancel, a start deadline and the death of an executor affect it as they affect any waiting run.
+//! - BLOCKED-2: the attempt fails at its first try after it has waited for its attempt timeout. A run that another
+//!   one is merged into takes over the wait, so that a schedule with a short period fails, too.
+//! - BLOCKED-3: an attempt that never began does not settle the unknown result of the attempt before it.
+
+use std::time::Duration;
+
+use crate::command::{Completion, Retryable};
+use crate::definition::UnknownOutcomePolicy;
+use crate::ids::{RunId, UnixMillis};
+use crate::run::{AttemptResult, Blocked, Reason, Report, Run, RunEvent, RunState};
+use crate::state::State;
+use crate::state::step::Step;
+
+/// Shortest and longest wait between two tries. The longest is the most that a run is late after its service is back.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(15);
+
+impl Step<'_> {
+    /// The completion as the ledger takes it. A blocked try becomes a hand-back, or the end of its attempt.
+    pub(super) fn weigh(&self, run: &Run, ended_at: UnixMillis, mut completion: Completion) -> Completion {
+        let report = &mut completion.report;
+        match (completion.result, &run.state) {
+            (AttemptResult::Blocked | AttemptResult::BlockedHere, RunState::Running(lease)) => {
+                let former = self.state.report(run.id);
+                let (blocked, is_unknown) = former.map_or((None, false), |it| (it.blocked(), it.is_unknown));
+                let since = blocked.map_or(lease.begun_at, |blocked| blocked.since);
+                let definition = self.state.slots[&run.schedule].schedule.definition_of(run.generation);
+                let give_up_at = since.plus(definition.policies.attempt_timeout);
+                // BLOCKED-3
+                report.is_unknown = is_unknown;
+                completion.result = if ended_at < give_up_at || run.cancel.is_some() {
+                    let tries = blocked.map_or(1, |blocked| blocked.tries.saturating_add(1));
+                    let pause = pause_after(completion.result, tries, ended_at.since(since));
+                    let next_try_at = ended_at.plus(pause).min(give_up_at);
+                    report.blocked = Some(Box::new(Blocked { since, tries, next_try_at }));
+                    AttemptResult::NotStarted
+                } else if is_unknown {
+                    let words = "an earlier attempt may have done the work, and the last one never began: ";
+                    report.message.insert_str(0, words);
+                    AttemptResult::Unanswered
+                } else {
+                    report.message.insert_str(0, "it could not begin within its attempt timeout: ");
+                    AttemptResult::Failed
+                };
+            }
+            (AttemptResult::NotStarted, RunState::Running(_)) => {
+                // A hand-back for another reason, such as a drain, changes nothing about the obstacle or the doubt.
+                let former = self.state.report(run.id).filter(|it| it.blocked.is_some() || it.is_unknown);
+                if let Some(former) = former {
+                    report.clone_from(former);
+                }
+            }
+            (result, _) => report.is_unknown = result.is_unknown(),
+        }
+        completion
+    }
+
+    /// The event for a completion whose result is unknown.
+    pub(super) fn unknown_event(&self, run: &Run, ended_at: UnixMillis, completion: &Completion) -> RunEvent {
+        let definition = self.state.slots[&run.schedule].schedule.definition_of(run.generation);
+        let policy = definition.policies.unknown_outcome;
+        let may_repeat =
+            completion.result == AttemptResult::Unanswered || policy == UnknownOutcomePolicy::Retry;
+        let is_wanted = may_repeat && completion.retryable == Retryable::Perhaps;
+        match self.next_attempt_at(ended_at, run, None).filter(|_| is_wanted) {
+            Some(at) => RunEvent::Retry(completion.token, at, Reason::RetryBackoff),
+            None if policy == UnknownOutcomePolicy::Fail => {
+                RunEvent::Complete(completion.token, AttemptResult::Failed)
+            }
+            None => RunEvent::Complete(completion.token, completion.result),
+        }
+    }
+}
+
+impl State {
+    /// The wait of a run whose last try could not begin. A run that is RUNNING has one during its next try.
+    pub fn blocked(&self, id: RunId) -> Option<Blocked> {
+        self.report(id)?.blocked()
+    }
+
+    /// Gives the wait of a run to the one that it is merged into (BLOCKED-2). An edit may have removed the obstacle.
+    pub(super) fn pass_wait_on(&mut self, older: RunId, newer: RunId) {
+        let Some(report) = self.report(older).filter(|report| report.blocked.is_some()) else { return };
+        if self.runs[&older].generation == self.runs[&newer].generation && self.report(newer).is_none() {
+            let (message, blocked) = (report.message.clone(), report.blocked.clone());
+            self.keep_report(newer, Report { message, blocked, ..Report::default() });
+        }
+    }
+
+    /// Drops a report that says nothing of a later lease, which is lost. "Nothing was sent" would be false.
+    pub(super) fn drop_outdated_report(&mut self, id: RunId) {
+        if self.report(id).is_some_and(|report| report.blocked.is_some() || report.is_unknown) {
+            self.drop_report(id);
+        }
+    }
+}
+
+/// The wait after a try. It is as long as the wait so far, and thus doubles.
+///
+/// An executor that is the obstacle takes no offers for a moment. So every other try follows at once, and goes to another
+/// executor if there is one.
+fn pause_after(result: AttemptResult, tries: u32, waited: Duration) -> Duration {
+    let goes_elsewhere = result == AttemptResult::BlockedHere && !tries.is_multiple_of(2);
+    if goes_elsewhere { Duration::ZERO } else { waited.clamp(PAUSE_MIN, PAUSE_MAX) }
+}
