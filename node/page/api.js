@@ -1,10 +1,12 @@
 // The API of the node that served this page: the same that curl gets. Addresses are relative, so any prefix of a proxy
 // works.
 
-/** @import { Caller } from "./types" */
+/** @import { Caller, Schedule } from "./types" */
 
 /** Longest time for an answer, in milliseconds: somewhat longer than the node gives its own calls. */
 const PATIENCE = 12_000;
+/** Longest time for the leader's answer, after which the asked node answers itself. An election takes 2 s at most. */
+const LEADER_PATIENCE = 4_000;
 /** Time after a change in which reads go through the leader, so that its author sees it. */
 const OWN_CHANGE = 3_000;
 /** Time after which a stream that failed is opened again. */
@@ -21,6 +23,11 @@ export class Refused extends Error {
   }
 }
 
+/** A call without an answer of the node: the node, the network or a proxy between them failed. */
+export class Unanswered extends Error {}
+
+const STALE = { "belfry-consistency": "stale" };
+
 let changedAt = -OWN_CHANGE;
 /** @type {Caller | undefined} */
 let caller;
@@ -32,16 +39,29 @@ let caller;
  * @param {Record<string, any>} [query] - Lists become repeated parameters, and empty values none.
  * @returns {Promise<any>}
  */
-export async function read(path, query = {}) {
-  const address = withQuery(path, query);
-  if (performance.now() - changedAt < OWN_CHANGE) {
-    try {
-      return await call("GET", address);
-    } catch (error) {
-      if (!(error instanceof Refused) || error.code < 500) throw error;
-    }
+export const read = (path, query = {}) => look("GET", withQuery(path, query));
+
+/**
+ * Reads from the leader, which alone knows the executors. If no leader answers, the asked node does, and the answer
+ * has `is_stale`.
+ *
+ * @param {string} path
+ * @returns {Promise<any>}
+ */
+export const readLatest = (path) => fromLeader("GET", path);
+
+/** @param {string} method @param {string} path @param {object} [body] */
+const look = (method, path, body) =>
+  (performance.now() - changedAt < OWN_CHANGE ? fromLeader(method, path, body) : call(method, path, body, STALE));
+
+/** @param {string} method @param {string} path @param {object} [body] */
+async function fromLeader(method, path, body) {
+  try {
+    return await call(method, path, body, {}, LEADER_PATIENCE);
+  } catch (error) {
+    if (error instanceof Refused && error.code < 500) throw error;
+    return { ...await call(method, path, body, STALE), is_stale: true };
   }
-  return call("GET", address, undefined, { "belfry-consistency": "stale" });
 }
 
 /** @param {string} path @param {Record<string, any>} query */
@@ -58,7 +78,20 @@ export function withQuery(path, query) {
  * @param {object} body
  * @returns {Promise<any>}
  */
-export const ask = (path, body) => call("POST", path, body, { "belfry-consistency": "stale" });
+export const ask = (path, body) => look("POST", path, body);
+
+/**
+ * Reads schedules by their names. Deleted ones are left out.
+ *
+ * @param {string[]} names
+ * @param {{ recent_count?: number, with_words?: boolean }} more
+ * @returns {Promise<Schedule[]>}
+ */
+export async function readSchedules(names, more) {
+  /** @type {{ results?: { schedule?: Schedule }[] }} */
+  const { results = [] } = names.length ? await ask("v1/schedules:batchGet", { names, ...more }) : {};
+  return results.flatMap(({ schedule }) => schedule ?? []);
+}
 
 /**
  * Changes something.
@@ -75,16 +108,18 @@ export async function change(method, path, body) {
 }
 
 /** @param {string} method @param {string} path @param {object} [body] @param {Record<string, string>} [headers] */
-async function call(method, path, body, headers = {}) {
+async function call(method, path, body, headers = {}, patience = PATIENCE) {
   const response = await fetch(path, {
     method,
     headers: body ? { ...headers, "content-type": "application/json" } : headers,
     body: body && JSON.stringify(body),
-    signal: AbortSignal.timeout(PATIENCE),
-  });
-  const answer = await response.json().catch(() => ({}));
-  if (response.ok) return answer;
-  throw new Refused(answer.error ?? { code: response.status, message: `the answer was ${response.status}` });
+    signal: AbortSignal.timeout(patience),
+  }).catch(() => Promise.reject(new Unanswered("The node does not answer")));
+  // A proxy answers with a page of its own, also with the status 200. That must not pass for an empty answer.
+  const answer = await response.json().catch(() => undefined);
+  if (response.ok && answer) return answer;
+  if (answer?.error?.message) throw new Refused(answer.error);
+  throw new Unanswered(`The answer did not come from a node (status ${response.status})`);
 }
 
 /** An id for a request that may be sent twice and is carried out once. `randomUUID` exists on https and localhost only. */
@@ -100,13 +135,6 @@ export async function identify() {
 export function viewable() {
   const own = Object.keys(caller?.account?.namespaces ?? {});
   return isAdmin() || own.includes("*") ? ["-"] : own.sort();
-}
-
-/** The namespaces that the lists show: `namespaces/-`, or the chosen one. */
-export function parent() {
-  const all = viewable();
-  const chosen = localStorage.getItem("namespace") ?? "";
-  return `namespaces/${all.includes(chosen) ? chosen : (all[0] ?? "-")}`;
 }
 
 /** @returns {string} The name of the account. Empty if the cluster asks nobody who they are. */

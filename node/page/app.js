@@ -1,9 +1,9 @@
 // The shell around the pages: the address, the clock, the alarm that nothing fires, and the login.
 //
-// - PAGE-1: a page that cannot be loaded keeps what it showed, and says since when that is old.
+// - PAGE-1: content older than 15 s is greyed, says its age, and has no verdict. The cause of the delay does not matter.
 // - PAGE-2: a hidden page asks for nothing.
 
-import { Refused, accountName, change, follow, identify, parent, read, viewable } from "./api.js";
+import { Refused, Unanswered, accountName, change, follow, identify, read } from "./api.js";
 import { clusterPage } from "./cluster.js";
 import { CHANGED } from "./dialogs.js";
 import { h, patch } from "./dom.js";
@@ -26,11 +26,17 @@ const PULSE = 5_000;
 const LINE = 20;
 /** A page asks at most this part of the time: a slow answer is a costly one. */
 const SHARE = 0.05;
+/** Age at which content is greyed, in milliseconds: three missed loads. */
+const OLD = 15_000;
+/** Longest pause between two loads. Two slow answers fit beside it before the content is old. */
+const PAUSE_MAX = 8_000;
 
 /** @type {Cluster | undefined} */
 let cluster;
-let answeredAt = now();
 let isLost = false;
+let isPulsing = false;
+/** Looks at the age of the page that is shown. */
+let age = () => {};
 /** Ends what the page before has begun. */
 let leave = () => {};
 
@@ -54,14 +60,22 @@ function pageFor(shell) {
 /** Opens the page that the address names. */
 function open() {
   leave();
+  /** @type {HTMLDialogElement} */ (byId("dialog")).close();
   const [path, query] = location.hash.replace(/^#\/?/, "").split("?");
   /** @type {Shell} */
-  const shell = { path, query: new URLSearchParams(query), get cluster() { return cluster; }, redraw, reload };
+  const shell = { path, query: new URLSearchParams(query), get cluster() { return isLost ? undefined : cluster; }, isOld: false, redraw, reload };
   const page = pageFor(shell);
   let [isOpen, isLoaded, isDrawn, timer, stream] = [true, false, false, 0, { path: "", close: () => {} }];
+  /** The start of the load whose content is shown. The wall clock goes on while a laptop sleeps. */
+  let loadedAt = 0;
+  /** The reason why the last load failed. */
+  let trouble = "";
+  const isOld = () => isLoaded && page.every < Infinity && Math.abs(Date.now() - loadedAt) > OLD;
 
   function redraw() {
     if (!isOpen || !isLoaded) return;
+    shell.isOld = isOld();
+    showAge(shell.isOld ? now() - (Date.now() - loadedAt) : undefined, trouble);
     if (!isDrawn) main.replaceChildren();
     const isReadAbove = (/** @type {Element} */ one) => one.scrollHeight - one.scrollTop - one.clientHeight > LINE;
     const left = new Set([...main.querySelectorAll(".output")].filter(isReadAbove));
@@ -76,19 +90,22 @@ function open() {
   }
   async function reload() {
     clearTimeout(timer);
-    const begin = performance.now();
+    const begin = Date.now();
+    let pause = page.every;
     try {
       await page.load();
       if (!isOpen) return;
       if (!isLoaded) performance.mark("shown");
-      isLoaded = true;
+      [isLoaded, loadedAt, trouble] = [true, begin, ""];
+      pause = Math.max(pause, Math.min(PAUSE_MAX, (Date.now() - begin) / SHARE));
       redraw();
       listen();
     } catch (error) {
+      trouble = /** @type {Error} */ (error).message;
       if (isOpen) fail(error, isLoaded);
+      if (shell.isOld) redraw();
     }
     clearTimeout(timer);
-    const pause = Math.max(page.every, (performance.now() - begin) / SHARE);
     if (isOpen && !document.hidden && pause < Infinity) timer = setTimeout(reload, pause);
   }
   function listen() {
@@ -97,16 +114,25 @@ function open() {
     stream.close();
     stream = wanted ? { path: wanted.path, close: follow(wanted.path, wanted.receive, wanted.revision) } : { path: "", close: () => {} };
   }
-  const again = () => document.hidden || reload();
+  age = () => {
+    if (isOld() !== shell.isOld) redraw();
+  };
+  const again = () => {
+    age();
+    if (!document.hidden) reload();
+  };
   document.addEventListener("visibilitychange", again);
   addEventListener(CHANGED, again);
   leave = () => {
     isOpen = false;
+    showAge(undefined, "");
     clearTimeout(timer);
     stream.close();
     document.removeEventListener("visibilitychange", again);
     removeEventListener(CHANGED, again);
   };
+  // The former page has no age any more, so it must not stay while this one loads.
+  const slow = setTimeout(() => isOpen && !isLoaded && patch(main, [h("p.soft", {}, "Loading…")]), 1_000);
   showZone(() => page.zone);
   for (const one of document.querySelectorAll("nav a")) {
     const isHere = one.getAttribute("href") === `#/${path.startsWith("namespaces") ? "schedules" : path}`;
@@ -115,13 +141,22 @@ function open() {
   }
   if (document.activeElement !== find) find.value = shell.query.get("filter") ?? "";
   scrollTo(0, 0);
-  return reload();
+  return reload().finally(() => clearTimeout(slow));
+}
+
+/** PAGE-1. @param {number | undefined} loadedAt - Absent: the content is fresh. @param {string} trouble */
+function showAge(loadedAt, trouble) {
+  main.classList.toggle("old", loadedAt !== undefined);
+  patch(byId("age"), loadedAt === undefined ? [] : [
+    h("b", {}, "This page is out of date. It was loaded ", h("time", { datetime: new Date(loadedAt).toISOString(), "aria-live": "off" }, away(loadedAt)), "."),
+    h("span", {}, trouble && `${trouble}. `, "The page keeps trying."),
+  ]);
 }
 
 /** Says why a page cannot be shown. @param {any} error @param {boolean} isShown */
 function fail(error, isShown) {
   if (error.code === 401) return logIn();
-  if (!(error instanceof Refused)) return lose();
+  if (!(error instanceof Refused || error instanceof Unanswered)) reportError(error);
   performance.mark("shown");
   if (!isShown) patch(main, [h("h1", {}, error.code === 404 ? "There is no such page" : "This cannot be shown"), h("p", {}, error.message)]);
 }
@@ -129,22 +164,20 @@ function fail(error, isShown) {
 // ---- the cluster: on every page
 
 async function pulse() {
-  if (document.hidden) return;
+  if (document.hidden || isPulsing) return;
+  isPulsing = true;
   try {
     const answer = await read("v1/cluster");
-    cluster = answer;
+    [cluster, isLost] = [answer, false];
     setClock(answer.now);
-    answeredAt = now();
-    isLost = false;
     alarm();
+    // Rights may have changed.
+    await identify();
   } catch (error) {
-    if (!(error instanceof Refused)) lose();
+    isLost = error instanceof Unanswered;
+    alarm();
   }
-}
-
-function lose() {
-  isLost = true;
-  alarm();
+  isPulsing = false;
 }
 
 function alarm() {
@@ -153,7 +186,7 @@ function alarm() {
 
 /** @returns {string[]} */
 function alarmInWords() {
-  if (isLost) return ["This node does not answer.", `The page shows what it knew at ${clock(answeredAt)}. It tries again by itself.`];
+  if (isLost) return ["This node does not answer.", "Other nodes serve the same pages."];
   if (!cluster || cluster.writable) return [];
   const silent = (cluster.nodes ?? []).filter((node) => node.answers === false).map((node) => node.node_id);
   const who = silent.length ? `Node ${silent.join(" and node ")} ${silent.length > 1 ? "do" : "does"} not answer.` : "No majority of the nodes answers.";
@@ -205,19 +238,11 @@ function logIn() {
   token.focus();
 }
 
-/** The account below each page, and its namespaces to choose from. */
+/** The account below each page. */
 function who() {
   const name = accountName();
-  if (!name) return;
-  const onchange = (/** @type {Event} */ event) => {
-    localStorage.setItem("namespace", /** @type {HTMLSelectElement} */ (event.target).value);
-    open();
-  };
   const logOut = () => change("POST", "logout").then(() => location.reload());
-  const all = viewable();
-  patch(byId("who"), [`You are ${name}.`,
-    all.length > 1 && h("label", {}, "Lists show ", h("select", { onchange }, all.map((one) => h("option", { selected: parent() === `namespaces/${one}` }, one)))),
-    h("button", { onclick: logOut }, "Log out")]);
+  if (name) patch(byId("who"), [`You are ${name}.`, h("button", { onclick: logOut }, "Log out")]);
 }
 
 async function start() {
@@ -256,5 +281,9 @@ byId("skip").onclick = () => main.focus();
 document.addEventListener("visibilitychange", pulse);
 addEventListener("hashchange", open);
 setInterval(pulse, PULSE);
-setInterval(() => document.hidden || tick(), 1_000);
+setInterval(() => {
+  if (document.hidden) return;
+  age();
+  tick();
+}, 1_000);
 start().catch(logIn);

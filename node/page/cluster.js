@@ -1,6 +1,6 @@
 // Cluster: its nodes, its executors by pool, the limits of pools and namespaces, and the load of the coming hour.
 
-import { isAdmin, parent, read } from "./api.js";
+import { isAdmin, read, viewable } from "./api.js";
 import { drain } from "./dialogs.js";
 import { h } from "./dom.js";
 import { away, clock, count, millis, span } from "./words.js";
@@ -9,6 +9,8 @@ import { away, clock, count, millis, span } from "./words.js";
 
 /** Silence after which a node is worth a word, in milliseconds. Nodes answer every second. */
 const SILENT = 3_000;
+/** Most namespaces of an account whose forecasts are read. */
+const FORECASTS = 20;
 
 /** @param {Shell} shell @returns {Page} */
 export function clusterPage(shell) {
@@ -33,18 +35,18 @@ export function clusterPage(shell) {
         read("v1/executors").then((found) => found.executors ?? []).catch(() => undefined),
         read("v1/pools", { page_size: 200 }).catch(() => ({})),
         read("v1/namespaces", { page_size: 200 }).catch(() => ({})),
-        read(`v1/${parent()}:forecast`).catch(() => ({})),
+        Promise.all(viewable().slice(0, FORECASTS).map((namespace) => read(`v1/namespaces/${namespace}:forecast`))).catch(() => []),
       ]);
-      cluster = shell.cluster ?? await read("v1/cluster");
+      cluster = await read("v1/cluster");
       const [found, limited, named, fires] = await rest;
-      [executors, pools, namespaces, forecast] = [found, limited.pools ?? [], named.namespaces ?? [], fires];
+      [executors, pools, namespaces, forecast] = [found, limited.pools ?? [], named.namespaces ?? [], together(fires)];
     },
     draw() {
-      const { nodes = [], version, cluster_id: id } = shell.cluster ?? cluster;
+      const { nodes = [], version, cluster_id: id } = cluster;
       return [
         h("div.head", {}, h("h1", {}, "Cluster"), h("p.soft.health", {}, `Belfry ${version} · ${id}`)),
         h("h2", {}, "Nodes"),
-        table("nodes", ["Node", "Address", "State", "Behind", "Clock"], nodes.map((node) => nodeRow(node, shell.cluster ?? cluster))),
+        table("nodes", ["Node", "Address", "State", "Behind", "Clock"], nodes.map((node) => nodeRow(node, cluster))),
         h("h2", {}, "The coming hour"),
         forecast.pools ? hour(forecast, minute, (at) => { if (at !== minute) { minute = at; shell.redraw(); } }) : h("p.soft", {}, "This node cannot tell."),
         h("h2", {}, "Executors"),
@@ -56,6 +58,17 @@ export function clusterPage(shell) {
       ];
     },
   };
+}
+
+/** Adds up the forecasts of several namespaces. @param {Forecast[]} all @returns {Forecast} */
+function together(all) {
+  /** @type {Map<string, number[]>} */
+  const sums = new Map();
+  for (const { pool, counts = [] } of all.flatMap(({ pools = [] }) => pools)) {
+    sums.set(pool, counts.map((fires, minute) => fires + (sums.get(pool)?.[minute] ?? 0)));
+  }
+  const partial = viewable().length > FORECASTS || all.some(({ partial }) => partial);
+  return { from_time: all[0]?.from_time, partial, pools: all.length ? [...sums].map(([pool, counts]) => ({ pool, counts })) : undefined };
 }
 
 /** @param {number | undefined} used @param {number | undefined} most */
@@ -75,7 +88,7 @@ function nodeRow(node, { applied_index: applied = 0, clock_offset_max_ms: most =
     h("b", {}, id),
     node.api_address,
     isAway ? h("b.bad", {}, `does not answer${silent > SILENT ? `, since ${span(silent)}` : ""}`) : [node.leader ? h("b", {}, "leads") : node.voter ? "follows" : "learns", id === asked && h("span.soft", {}, " · shows this page")],
-    behind === undefined ? "" : behind ? count(behind, "entry", "entries") : "no",
+    behind === undefined ? !node.leader && h("span.soft", {}, "the leader knows") : behind ? count(behind, "entry", "entries") : "no",
     ahead === undefined ? "" : h(Math.abs(ahead) > most ? "b.bad" : "span", {}, Math.abs(ahead) < 10 ? "right" : `${span(ahead)} ${ahead > 0 ? "ahead" : "behind"}`),
   ];
 }
@@ -93,18 +106,18 @@ function byPool(executors, pools, forecast) {
       h("h3", {}, name, h("span.soft", {}, slots ? ` ${running} of ${count(slots, "slot")} in use` : "",
         limits?.slots ? ` · at most ${limits.slots} at once` : "", limits?.rate ? ` · at most ${limits.rate.count} starts in ${span(millis(limits.rate.per))}` : "")),
       limits?.pause && h("p.notice.wait", {}, h("b", {}, `Paused${limits.pause.actor ? ` by ${limits.pause.actor}` : ""}: `), limits.pause.reason),
-      members.length ? h("ul.executors", {}, members.map(executorLine)) : h("p.wait", {}, "No executor is connected: its runs wait. ", h("code", {}, `belfry executor --pool ${name}`), " starts one."));
+      members.length ? h("ul.executors", {}, members.map((one) => executorLine(one, members))) : h("p.wait", {}, "No executor is connected: its runs wait. ", h("code", {}, `belfry executor --pool ${name}`), " starts one."));
   });
 }
 
-/** @param {Executor} executor */
-function executorLine(executor) {
+/** @param {Executor} executor @param {Executor[]} members - All executors of its pool. */
+function executorLine(executor, members) {
   const { executor_id: id, display_name: name, running = 0, slots = 0, handlers = [], draining, version } = executor;
   return h("li", { "data-key": id },
     h("b", {}, name || id),
     h("meter", { min: 0, max: slots || 1, value: running, "aria-label": "slots in use" }), h("span", {}, `${running} of ${slots}`),
     h("span.soft", {}, `${handlers.join(", ")} · ${version ?? ""}`),
-    draining ? h("span.wait", {}, "drains") : isAdmin() && h("button", { onclick: () => drain(executor) }, "Drain…"));
+    draining ? h("span.wait", {}, "drains") : isAdmin() && h("button", { onclick: () => drain(executor, members) }, "Drain…"));
 }
 
 /** The fires of each minute as bars. @param {Forecast} forecast @param {string | undefined} chosen @param {(minute: string) => void} choose */

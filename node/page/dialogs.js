@@ -3,12 +3,14 @@
 // - ACT-1: a dialog has one request id. So a double click, or a second try after a lost answer, is carried out once.
 // - ACT-2: a change names the version (etag) that its author has seen. After a change by another person it is refused.
 // - ACT-3: the dialog names its schedule, because a list may have moved under the finger.
+// - ACT-4: only a red button does work twice, and its dialog says who did the work before.
+// - ACT-5: a pause adds a hold, and a resume lifts the holds of one reason. Other holds stay as they are.
 
-import { accountName, change, read, requestId } from "./api.js";
+import { Unanswered, accountName, change, readLatest, requestId } from "./api.js";
 import { h, patch } from "./dom.js";
-import { away, count, dayAndClock, link, now, scheduleOf, short } from "./words.js";
+import { away, count, dayAndClock, link, now, plain, scheduleOf, short } from "./words.js";
 
-/** @import { Child, Executor, Run, Schedule } from "./types" */
+/** @import { Attention, Child, Executor, Pause, Period, Pool, Run, Schedule } from "./types" */
 /** @typedef {Record<string, string>} Values */
 
 /**
@@ -25,6 +27,8 @@ import { away, count, dayAndClock, link, now, scheduleOf, short } from "./words.
  * @property {string} title
  * @property {string} button - What it does, not "OK".
  * @property {boolean} [isGrave] - Work may be done twice, or is ended.
+ * @property {boolean} [isBarred] - It cannot be done now, and `about` says why.
+ * @property {boolean} [isUnsigned] - The call takes no name of its author.
  * @property {(values: Values) => Child[]} [about] - What will happen, for the values so far.
  * @property {Field[]} [fields]
  * @property {(values: Values, id: string, progress: (text: string) => void) => Promise<Child[]>} send - Gives what is said when it is done.
@@ -39,7 +43,7 @@ const byId = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.
 let askedAt = 0;
 
 /** @param {Question} question */
-function ask({ title, button, isGrave, about = () => [], fields = [], send }) {
+function ask({ title, button, isGrave, isBarred, isUnsigned, about = () => [], fields = [], send }) {
   const id = requestId();
   askedAt = now();
   const dialog = /** @type {HTMLDialogElement} */ (byId("dialog"));
@@ -48,8 +52,8 @@ function ask({ title, button, isGrave, about = () => [], fields = [], send }) {
   const go = h(`button.${isGrave ? "grave" : "main"}`, {}, button);
   const values = () => /** @type {Values} */ (Object.fromEntries(new FormData(form)));
   const form = h("form", { method: "dialog", oninput: () => patch(what, about(values())) },
-    h("h2", {}, title), what, fields.map(control), accountName() ? [] : control(ACTOR), wrong,
-    h("div.do", {}, h("button", { type: "button", onclick: () => dialog.close() }, "Leave it as it is"), go));
+    h("h2", {}, title), what, !isBarred && [fields.map(control), !accountName() && !isUnsigned && control(ACTOR)], wrong,
+    h("div.do", {}, h("button", { type: "button", onclick: () => dialog.close() }, "Leave it as it is"), !isBarred && go));
   form.onsubmit = async (/** @type {Event} */ event) => {
     event.preventDefault();
     const given = values();
@@ -68,6 +72,7 @@ function ask({ title, button, isGrave, about = () => [], fields = [], send }) {
   };
   patch(dialog, []);
   dialog.append(form);
+  dialog.close();
   dialog.showModal();
   patch(what, about(values()));
 }
@@ -75,8 +80,7 @@ function ask({ title, button, isGrave, about = () => [], fields = [], send }) {
 /** @param {any} error */
 function inWords(error) {
   if (error.code === 409) return `${error.message}. Another person was faster: look at the page behind this, and decide again.`;
-  const isLost = error instanceof TypeError || error.name === "TimeoutError";
-  return isLost ? "There is no answer. Press again: it is carried out once, even if the first try has arrived." : error.message;
+  return error instanceof Unanswered ? "There is no answer. Press again: it is carried out once, even if the first try has arrived." : error.message;
 }
 
 /** @param {Field} field */
@@ -117,6 +121,38 @@ const HOW_LONG = {
 /** The end of a pause, counted from the time at which the dialog was opened: a second try is the same request (ACT-1). @param {string} hours */
 const end = (hours) => (hours ? new Date(askedAt + Number(hours) * 3_600_000).toISOString() : undefined);
 
+/** @param {Schedule} schedule @returns {Pause[]} A leader of an older release knows one pause, and no holds. */
+export const holdsOf = ({ status, pause }) => status?.holds ?? (pause ? [pause] : []);
+
+/** @param {Pause} hold @returns {Child[]} */
+export const holdInWords = ({ actor, reason, pause_time: since, until }) => [
+  h("b", {}, `Paused${actor ? ` by ${actor}` : ""}${since ? ` ${away(since)}` : ""}: `), reason,
+  h("span.soft", {}, ` · ${until ? `ends ${away(until)}` : "until a person resumes it"}`),
+];
+
+/** The lines that a dialog lists. */
+const NAMED = 10;
+
+/** @param {Child[]} lines */
+const listed = (lines) => [h("ul.names", {}, lines.slice(0, NAMED).map((line) => h("li", {}, line))),
+  lines.length > NAMED && h("p", {}, `and ${lines.length - NAMED} more`)];
+
+/** Lists the holds that a change leaves alone (ACT-5). @param {Schedule[]} schedules @param {string} [lifted] - The reason of those that go. */
+function staying(schedules, lifted) {
+  const lines = schedules.flatMap((schedule) => holdsOf(schedule).filter(({ reason }) => reason !== lifted)
+    .map((hold) => [schedules.length > 1 && `${short(schedule.name)} · `, holdInWords(hold)]));
+  return lines.length > 0 && h("div.notice.wait", {}, h("p", {}, lines.length > 1 ? "These pauses stay as they are:" : "This pause stays as it is:"), listed(lines));
+}
+
+/** The feature level from which on a second pause leaves the first one alone. */
+const HOLDS_LEVEL = 7;
+
+/** ACT-5, during an upgrade. @param {Schedule[]} schedules */
+async function mayAddHolds(schedules) {
+  if (!schedules.some(({ pause }) => pause) || (await readLatest("v1/cluster")).feature_level >= HOLDS_LEVEL) return;
+  throw new Error("Until all nodes are upgraded, a second pause would replace the first. Leave out the schedules that are paused.");
+}
+
 /** @param {Schedule} schedule */
 export const pause = (schedule) => ask({
   title: `Pause ${short(schedule.name)}`,
@@ -130,9 +166,11 @@ export const pause = (schedule) => ask({
     return [
       h("p", {}, until ? `Skips ${skipped ? many : "nothing"} until ${dayAndClock(until)}.` : "Skips every instant until a person resumes it.",
         schedule.status?.running_count ? " The run that is running goes on." : ""),
+      staying([schedule]),
     ];
   },
   async send({ reason, actor, hours }, request_id) {
+    await mayAddHolds([schedule]);
     await change("POST", `v1/${schedule.name}:pause`, { reason, actor, until: end(hours), etag: schedule.etag, request_id });
     return [`${short(schedule.name)} is paused`];
   },
@@ -144,74 +182,144 @@ const MISSED = {
   choices: [["MISSED_SKIP", "stays skipped"], ["MISSED_COALESCE", "gets one run for all of it"], ["MISSED_FIRE_ALL", "gets a run each, one after the other"]],
 };
 
-/** @param {Schedule} schedule */
-export const resume = (schedule) => ask({
-  title: `Resume ${short(schedule.name)}`,
-  button: "Resume",
-  fields: [MISSED],
-  about: () => [h("p", {}, `${count(schedule.pause?.skipped_count ?? 0, "instant was", "instants were")} skipped.`,
-    schedule.pause?.reason && ` It was paused with the reason: ${schedule.pause.reason}`)],
-  async send({ missed, actor }, request_id) {
-    await change("POST", `v1/${schedule.name}:resume`, { missed, actor, etag: schedule.etag, request_id });
-    return [`${short(schedule.name)} goes on`];
+/** @param {Schedule[]} schedules - At least one. */
+export const pauseMany = (schedules) => ask({
+  title: `Pause ${count(schedules.length, "schedule")}`,
+  button: `Pause ${schedules.length === 1 ? "it" : schedules.length}`,
+  fields: [reason("storage is being moved"), HOW_LONG],
+  about: () => [listed(schedules.map(({ name }) => short(name))), staying(schedules)],
+  async send({ reason, actor, hours }, id, progress) {
+    await mayAddHolds(schedules);
+    await changeEach("pause", schedules, () => ({ reason, actor, until: end(hours) }), id, progress);
+    return [`${count(schedules.length, "schedule")} paused`];
   },
 });
 
-/** @param {Schedule} schedule */
-export const trigger = (schedule) => ask({
-  title: `Run ${short(schedule.name)} now`,
-  button: "Run now",
-  about: () => [h("p", {}, schedule.status?.running_count
-    ? "It is running at the moment. The new run waits until that one has ended."
-    : "One run beside the timing, which stays as it is.")],
-  async send({ actor }, request_id) {
-    const run = await change("POST", `v1/${schedule.name}:trigger`, { actor, request_id });
-    return [`${short(schedule.name)} runs. `, h("a", { href: link(run.name) }, "See how it goes")];
-  },
-});
-
-/** Reads a schedule or a run as it is now, and asks about it. @param {string} name @param {(resource: any) => void} question */
-export const about = async (name, question) => {
-  try {
-    question(await read(`v1/${name}`));
-  } catch (error) {
-    say([inWords(error)]);
-  }
-};
+/** Lifts the holds of one reason (ACT-5). @param {Schedule[]} schedules - At least one. */
+export function resume(schedules) {
+  const holds = schedules.flatMap(holdsOf);
+  /** @type {Map<string, Pause[]>} */
+  const byReason = new Map();
+  for (const hold of holds) byReason.set(hold.reason ?? "", [...byReason.get(hold.reason ?? "") ?? [], hold]);
+  const reasons = [...byReason].sort((one, other) => other[1].length - one[1].length);
+  // Nothing is chosen for the reader, unless there is one schedule with one reason.
+  const only = schedules.length === 1 && reasons.length === 1 ? reasons[0][0] : undefined;
+  /** @type {[string, string][]} */
+  const choices = reasons.slice(0, NAMED).map(([reason, alike]) => [reason,
+    `${reason} (by ${[...new Set(alike.map(({ actor }) => actor || "Belfry"))].slice(0, NAMED).join(", ")}${schedules.length > 1 ? `, ${count(alike.length, "schedule")}` : ""})`]);
+  const [one] = schedules;
+  ask({
+    title: `Resume ${schedules.length > 1 ? count(schedules.length, "schedule") : short(one.name)}`,
+    button: "Resume",
+    isBarred: !holds.length,
+    fields: only === undefined ? [{ name: "hold", label: "Which pause is over?", isOpen: true, choices }, MISSED] : [MISSED],
+    about: ({ hold = only, missed = "MISSED_SKIP" }) => [
+      !holds.length && h("p", {}, "Nothing here is paused."),
+      only !== undefined && holds.map((hold) => h("p", {}, holdInWords(hold))),
+      schedules.length === 1 && one.pause && h("p", {}, `${count(one.pause.skipped_count ?? 0, "instant was", "instants were")} skipped.`),
+      hold !== undefined && staying(schedules, hold),
+      missed !== "MISSED_SKIP" && reasons.length > 1 && h("p", {}, "A schedule that stays paused makes up for nothing yet."),
+    ],
+    async send({ hold = only, missed, actor }, id, progress) {
+      const held = schedules.filter((schedule) => holdsOf(schedule).some(({ reason = "" }) => reason === hold));
+      const stays = (/** @type {Schedule} */ schedule) => holdsOf(schedule).some(({ reason = "" }) => reason !== hold);
+      // Skipped instants are made up for when the last hold goes. The etag says that no other one has come.
+      await changeEach("resume", held, (schedule) => (stays(schedule) ? { actor, reason: hold } : { actor, missed }), id, progress);
+      const [free, left] = [held.filter((schedule) => !stays(schedule)).length, schedules.filter(stays).length];
+      return [[free && `${count(free, "schedule")} resumed`, left && `${count(left, "schedule stays", "schedules stay")} paused`].filter(Boolean).join(", ")];
+    },
+  });
+}
 
 /** Calls under way at once for a change of many schedules. */
 const SIDE_BY_SIDE = 4;
-/** The names that a dialog lists. */
-const NAMED = 10;
 
 /**
- * Pauses or resumes many schedules, one by one: each has its own result.
+ * Changes schedules one by one: each has its own result.
  *
  * @param {"pause" | "resume"} verb
- * @param {Schedule[]} schedules - At least one.
+ * @param {Schedule[]} schedules
+ * @param {(schedule: Schedule) => object} bodyOf
+ * @param {string} id
+ * @param {(text: string) => void} progress
  */
-export const changeMany = (verb, schedules) => ask({
-  title: `${verb === "pause" ? "Pause" : "Resume"} ${count(schedules.length, "schedule")}`,
-  button: `${verb === "pause" ? "Pause" : "Resume"} ${schedules.length === 1 ? "it" : schedules.length}`,
-  fields: verb === "pause" ? [reason("storage is being moved"), HOW_LONG] : [MISSED],
-  about: () => [h("ul.names", {}, schedules.slice(0, NAMED).map(({ name }) => h("li", {}, short(name)))),
-    schedules.length > NAMED && h("p", {}, `and ${schedules.length - NAMED} more`)],
-  async send({ reason, actor, hours, missed }, id, progress) {
-    const body = verb === "pause" ? { reason, actor, until: end(hours) } : { actor, missed };
-    /** @type {string[]} */
-    const refused = [];
-    const queue = [...schedules.entries()];
-    const work = async () => {
-      for (let next = queue.shift(); next; next = queue.shift()) {
-        const [index, { name, etag }] = next;
-        progress(`${schedules.length - queue.length} of ${schedules.length}`);
-        await change("POST", `v1/${name}:${verb}`, { ...body, etag, request_id: `${id}-${index}` })
-          .catch((error) => refused.push(`${short(name)}: ${error.message}`));
-      }
-    };
-    await Promise.all(Array.from({ length: SIDE_BY_SIDE }, work));
-    if (refused.length) throw new Error(`${refused.length} of ${schedules.length} were refused. ${refused.slice(0, NAMED).join(". ")}`);
-    return [`${count(schedules.length, "schedule")} ${verb === "pause" ? "paused" : "resumed"}`];
+async function changeEach(verb, schedules, bodyOf, id, progress) {
+  /** @type {string[]} */
+  const refused = [];
+  const queue = [...schedules.entries()];
+  const work = async () => {
+    for (let next = queue.shift(); next; next = queue.shift()) {
+      const [index, schedule] = next;
+      if (schedules.length > 1) progress(`${schedules.length - queue.length} of ${schedules.length}`);
+      await change("POST", `v1/${schedule.name}:${verb}`, { ...bodyOf(schedule), etag: schedule.etag, request_id: `${id}-${index}` })
+        .catch((error) => (schedules.length > 1 ? refused.push(`${short(schedule.name)}: ${error.message}`) : Promise.reject(error)));
+    }
+  };
+  await Promise.all(Array.from({ length: SIDE_BY_SIDE }, work));
+  if (refused.length) throw new Error(`${refused.length} of ${schedules.length} were refused. ${refused.slice(0, NAMED).join(". ")}`);
+}
+
+/** @param {Schedule} schedule */
+export async function trigger(schedule) {
+  const { name, pool, status = {} } = schedule;
+  /** @type {[Attention, { executors?: Executor[] }, { runs?: Run[] }]} */
+  const [{ concerns = [] }, { executors = [] }, { runs = [] }] =
+    await Promise.all([readLatest(`v1/${name}:attention`), readLatest("v1/executors"), readLatest(`v1/${name}/runs?page_size=${NAMED}`)]);
+  const has = (/** @type {string} */ cause) => concerns.some((concern) => concern.cause === cause);
+  const before = runs.find((run) => run.trigger === "MANUAL");
+  ask({
+    title: `Run ${short(name)} now`,
+    button: has("UNKNOWN_OUTCOME") || schedule.pause ? "Run it anyway" : "Run now",
+    isGrave: has("UNKNOWN_OUTCOME") || Boolean(schedule.pause),
+    about: () => [
+      h("p", {}, status.running_count ? "It is running at the moment. The new run waits until that one has ended." : "This starts one extra run. The timing stays as it is."),
+      before && h("p", {}, "It was run by hand before: ", whoRan(before)),
+      holdsOf(schedule).map((hold) => h("p.notice.wait", {}, holdInWords(hold))),
+      concerns.filter(({ can_wait }) => !can_wait).map(({ text }) => h("p.notice.wait", {}, text)),
+      !has("NO_EXECUTOR") && !executors.some((one) => one.pool === pool && !one.draining) && h("p.notice.wait", {}, `Pool ${pool} has no executor, so the run will wait.`),
+    ],
+    async send({ actor }, request_id) {
+      return started(await change("POST", `v1/${name}:trigger`, { actor, request_id }));
+    },
+  });
+}
+
+/** @param {Run} run @returns {Child[]} */
+const started = ({ name }) => [`A run of ${short(scheduleOf(name))} is queued. `, h("a", { href: link(name) }, "See how it goes")];
+
+/** Reads a resource from the leader, and asks about it. @param {string} name @param {(resource: any) => unknown} question */
+export const about = async (name, question) => {
+  try {
+    await question(await readLatest(`v1/${name}`));
+  } catch (error) {
+    say([/** @type {Error} */ (error).message]);
+  }
+};
+
+// ---- owed periods
+
+/** The node refuses a period that is not owed, so this does nothing twice. @param {string} name @param {string} time */
+export const makeUp = (name, time) => ask({
+  title: `Run ${short(name)} of ${dayAndClock(time)} again`,
+  button: "Run it again",
+  about: () => [h("p", {}, "This starts a new run for that period. If an earlier run began, a part of the work may be done already.")],
+  fields: [reason("the disk has space again")],
+  async send({ reason, actor }, request_id) {
+    return started(await change("POST", `v1/${name}:makeUp`, { nominal_time: time, reason, actor, request_id }));
+  },
+});
+
+/** Gives up the owed periods from `first` to `last`, both included. @param {string} name @param {string} first @param {string} last */
+export const dismiss = (name, first, last) => ask({
+  title: `Dismiss the owed work of ${short(name)}`,
+  button: "Dismiss it",
+  about: () => [h("p", {}, first === last ? `The period of ${dayAndClock(last)} is` : `The owed periods from ${dayAndClock(first)} to ${dayAndClock(last)} are`,
+    " excused without a run. The work stays undone, and is not reported any more.")],
+  fields: [reason("it was done by hand")],
+  async send({ reason, actor }, request_id) {
+    const range = { from_time: first, to_time: new Date(Date.parse(last) + 1).toISOString() };
+    const { owed_count: owed } = await change("POST", `v1/${name}:dismiss`, { ...range, reason, actor, request_id });
+    return [`It is dismissed${owed ? `. ${count(owed, "period is", "periods are")} still owed` : ""}`];
   },
 });
 
@@ -225,7 +333,7 @@ export const resolve = (run) => ask({
   title: `What became of ${title(run)}?`,
   button: "Put it on record",
   about: () => [
-    h("p", {}, `Its executor${run.executor_name ? ` ${run.executor_name}` : ""} vanished ${run.end_time ? away(run.end_time) : ""}. Look where its work leaves traces. It used this key:`),
+    h("p", {}, `Check whether its work was done${run.executor_name ? ` on ${run.executor_name}` : ""}. It used this key:`),
     h("p", {}, h("code", {}, run.idempotency_key)),
   ],
   fields: [
@@ -253,31 +361,78 @@ export const cancel = (run) => ask({
   },
 });
 
-/** @param {Run} run */
-export const repeat = (run) => ask({
-  title: `Run ${title(run)} again`,
-  button: run.begin_time ? "Do it twice" : "Run it again",
-  isGrave: Boolean(run.begin_time),
-  about: () => [h("p", {}, "A new run for the same instant and the same period."),
-    run.begin_time
-      ? h("p.grave", {}, "This run had begun. Make sure that its work may be done twice: the new one has another idempotency key.")
-      : h("p", {}, "This run never began, so nothing is done twice.")],
-  fields: [reason("the disk has space again")],
-  async send({ reason, actor }, request_id) {
-    const again = await change("POST", `v1/${run.name}:repeat`, { reason, actor, request_id });
-    return ["It runs again. ", h("a", { href: link(again.name) }, "See how it goes")];
-  },
-});
+/** @param {Run} run @returns {Child[]} As in: `anna started a run 5 min ago (succeeded).` */
+const whoRan = ({ name, actor, create_time: time, state }) =>
+  [`${actor || "Belfry"} started `, h("a", { href: link(name) }, "a run"), time && ` ${away(time)}`, ` (${plain(state)}).`];
 
-// ---- executors
+/** The node's words name the run that served a period, or holds it. @param {Period} period @returns {Child[]} */
+export const periodInWords = ({ text, run, run_time: time }) =>
+  ["Its period: ", run ? h("a", { href: link(run) }, text) : text, time && ` (${away(time)})`];
 
-/** @param {Executor} executor */
-export const drain = (executor) => ask({
-  title: `Drain ${executor.display_name ?? executor.executor_id}`,
-  button: "Drain it",
-  about: () => [h("p", {}, `It takes no more runs, and ends once ${executor.running ? `its ${count(executor.running, "run")} ended` : "this is done"}.`)],
-  async send() {
-    await change("POST", "v1/executors:drain", { executor_id: executor.executor_id });
-    return [`${executor.display_name ?? "The executor"} takes no more runs`];
+/** ACT-4. @param {Run} run */
+export async function repeat(run) {
+  const { name, period, begin_time: begun, repeated_by: repeatedBy } = run;
+  /** @type {Run | undefined} */
+  const before = repeatedBy && repeatedBy !== period?.run ? await readLatest(`v1/${repeatedBy}`) : undefined;
+  // A trigger that has done nothing has no period. Neither has any run if the leader is of an older release.
+  const isIdleTrigger = run.window_start_time === run.nominal_time && run.state !== "SUCCEEDED" && run.state !== "UNKNOWN" && !before;
+  const isUndone = period ? period.state === "OWED" || period.state === "EXCUSED" : isIdleTrigger;
+  ask({
+    title: `Run ${title(run)} again`,
+    button: isUndone ? "Run it again" : period?.state === "SERVED" ? "Do it twice" : "Run it anyway",
+    isGrave: !isUndone,
+    isBarred: period?.state === "OPEN",
+    about: () => [
+      period && h(isUndone ? "p" : "p.grave", {}, periodInWords(period)),
+      before && h("p", {}, "It was repeated before: ", whoRan(before)),
+      period?.state !== "OPEN" && h("p", {}, isUndone
+        ? ["This starts a new run for the same period.", (begun || period?.cause === "FAILED") && " An earlier run began, so a part of the work may be done already."]
+        : "Make sure that its work may be done twice: the new run has another idempotency key."),
+    ],
+    fields: [reason("the disk has space again")],
+    async send({ reason, actor }, request_id) {
+      try {
+        return started(await change("POST", `v1/${name}:repeat`, { reason, actor, request_id, unless_served: isUndone || undefined }));
+      } catch (error) {
+        // Another person was faster. The new dialog names them.
+        if (/** @type {{ reason?: string }} */ (error).reason === "NOT_OWED") await about(name, repeat);
+        throw error;
+      }
+    },
+  });
+}
+
+// ---- executors and pools
+
+/** @param {Executor} executor @param {Executor[]} members - All executors of its pool. */
+export function drain(executor, members) {
+  const { executor_id, display_name: name = executor_id, pool, running, handlers = [] } = executor;
+  const others = members.filter((one) => one.executor_id !== executor_id && !one.draining);
+  const lost = handlers.filter((handler) => !others.some((one) => one.handlers?.includes(handler)));
+  ask({
+    title: `Drain ${name}`,
+    button: "Drain it",
+    isGrave: lost.length > 0,
+    isUnsigned: true,
+    about: () => [
+      h("p", {}, running ? `It takes no more runs, and exits when it has finished its ${count(running, "run")}.` : "It takes no more runs, and exits."),
+      lost.length > 0 && h("p.grave", {}, `It is the last executor of pool ${pool}${others.length ? ` with ${lost.join(", ")}` : ""}. Runs will wait until another one is started.`),
+    ],
+    async send() {
+      await change("POST", "v1/executors:drain", { executor_id });
+      return [`${name} takes no more runs`];
+    },
+  });
+}
+
+/** @param {Pool} pool */
+export const resumePool = ({ name, etag, description, slots, rate, pause = {} }) => ask({
+  title: `Resume pool ${name.replace("pools/", "")}`,
+  button: "Resume",
+  isUnsigned: true,
+  about: () => [h("p", {}, holdInWords({ ...pause, pause_time: pause.time })), h("p", {}, "The runs that wait for it begin.")],
+  async send(_, id) {
+    await change("PUT", `v1/${name}?request_id=${id}`, { etag, description, slots, rate });
+    return ["The pool is resumed"];
   },
 });

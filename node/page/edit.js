@@ -1,4 +1,4 @@
-// The form for a schedule: the usual fields, and beside them what the change means. The rest is for `belfry schedule edit`.
+// The form for a schedule: the usual fields, and beside them what the change means. The rest is for `belfry schedule set`.
 
 import { change, read, requestId, withQuery } from "./api.js";
 import { say } from "./dialogs.js";
@@ -78,11 +78,11 @@ export function editPage({ path, query, redraw }) {
             isNew && field("Name", "name", "", { required: true, placeholder: "billing/invoice-mail", pattern: "[\\w.\\-]+(/[\\w.\\-]+)?" }),
             when || isNew || query.has("when")
               ? field("Fires", "when", when, { required: true, placeholder: "0 9 * * MON-FRI, or 15m" })
-              : h("p.soft", {}, "Its timing takes more than a line: ", h("code", {}, `belfry schedule edit ${short(name)}`), " changes it."),
+              : h("p.soft", {}, "Its timing takes more than a line: ", h("code", {}, `belfry schedule set ${short(name)}`), " changes it."),
             field("By the clocks of", "zone", zone, { required: true, list: "zones" }),
             h("datalist", { id: "zones" }, ["UTC", ...Intl.supportedValuesOf("timeZone")].map((value) => h("option", { value }))),
             targetField(target, name),
-            field("Pool", "pool", pool || "default", { required: true }),
+            field("Pool", "pool", pool, { required: !isNew, placeholder: isNew && "the default pool" }),
             field("Labels", "labels", labelsInLine(labels), { placeholder: "team=billing tier=1" }),
             field("Description", "description", description, {}),
             wrong && h("p.wrong", { role: "alert" }, wrong),
@@ -109,7 +109,7 @@ const field = (label, name, value, more) =>
 function targetField(target, name) {
   if (target?.http) return field("Asks for", "url", target.http.url, { type: "url", required: true });
   if (!target || target.command?.shell) return h("label", {}, "Runs", h("textarea", { name: "command", rows: 4, required: true, spellcheck: "false", placeholder: "pg_dump shop > /backup/shop.sql" }, target?.command?.shell));
-  return h("p.soft", {}, h("code", {}, `belfry schedule edit ${short(name)}`), " changes what it runs.");
+  return h("p.soft", {}, h("code", {}, `belfry schedule set ${short(name)}`), " changes what it runs.");
 }
 
 /** @param {import("./timing.js").Other} other @param {string} zone @param {boolean} isNew @returns {Child[]} */

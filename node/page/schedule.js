@@ -1,14 +1,16 @@
-// A schedule: when it fires next, how its last hundred runs went, how late they were, and what happens if it fired
+// A schedule: its troubles, its account, how its last hundred runs went, when it fires next, and what happens if it fired
 // otherwise.
 
-import { may, read, withQuery } from "./api.js";
-import { pause, resume, trigger } from "./dialogs.js";
+import { Refused, may, read, readLatest, readSchedules, withQuery } from "./api.js";
+import { card, doubts } from "./concerns.js";
+import { account } from "./coverage.js";
+import { about, holdInWords, holdsOf, pause, resume, trigger } from "./dialogs.js";
 import { h } from "./dom.js";
 import { instants, largeStrip, legend } from "./strip.js";
 import { difference, editable, fireLine, preview as previewOf, withRule } from "./timing.js";
-import { away, count, dayAndClock, link, now, policiesInWords, short, targetInWords, textIn, timingInWords, zoneName } from "./words.js";
+import { away, count, dayAndClock, link, now, short, textIn, zoneName } from "./words.js";
 
-/** @import { Backfill, Fire, Page, Preview, Run, Schedule, Shell, Target } from "./types" */
+/** @import { Attention, Backfill, Coverage, Fire, Page, Preview, Run, Schedule, Shell, Target } from "./types" */
 
 const RUNS = 100;
 /** Instants to come that the list has. */
@@ -24,6 +26,10 @@ export function schedulePage({ path: name, redraw }) {
   let runs = [];
   /** @type {Backfill[]} */
   let backfills = [];
+  /** @type {Attention} */
+  let attention = {};
+  /** @type {Coverage} */
+  let coverage = {};
   /** @type {Preview} */
   let preview = {};
   let previewed = "";
@@ -80,21 +86,21 @@ export function schedulePage({ path: name, redraw }) {
   return {
     title: short(name),
     get zone() { return schedule?.timing.time_zone || "UTC"; },
-    every: 10_000,
+    every: 8_000,
     async load() {
-      /** @type {Error | undefined} */
-      let missing;
-      const [one, rows, open] = await Promise.all([
-        read(`v1/${name}`).catch((error) => {
-          if (error.code !== 404) throw error;
-          missing = error;
-        }),
+      const [[one], rows, open, judged] = await Promise.all([
+        readSchedules([name], { with_words: true }),
         read(`v1/${name}/runs`, { page_size: RUNS }),
         read(`v1/${name}/backfills`).catch(() => ({})),
+        readLatest(`v1/${name}:attention`).catch(unlessDeleted),
       ]);
-      schedule = one;
-      runs = rows.runs ?? [];
-      if (missing && !runs.length) throw missing;
+      if (!one && !rows.runs) throw new Refused({ code: 404, message: `There is no schedule ${short(name)}.` });
+      // The account reaches back as far as the bars do, and to the oldest debt.
+      const starts = [rows.runs?.at(-1)?.window_start_time, one?.status?.oldest_owed_time].flatMap((time) => (time ? Date.parse(time) : []));
+      const from = rows.next_page_token && new Date(Math.min(now(), ...starts) - 1).toISOString();
+      // An older node behind the same address does not know this call.
+      coverage = await read(`v1/${name}:coverage`, { from_time: from }).catch((error) => (error.code === 400 ? {} : unlessDeleted(error)));
+      [schedule, runs, attention] = [one, rows.runs ?? [], judged];
       revision ||= rows.revision ?? 0;
       backfills = (open.backfills ?? []).filter((/** @type {Backfill} */ { state }) => state === "RUNNING" || state === "PAUSED");
       if (schedule) await describe(schedule);
@@ -106,6 +112,7 @@ export function schedulePage({ path: name, redraw }) {
       if (!schedule) return [title, h("p.notice", {}, h("b", {}, "Deleted. "), "The ledger keeps its runs for a while."), history("UTC", [])];
 
       const { timing, status = {}, labels = {} } = schedule;
+      const words = status.words ?? {};
       const zone = timing.time_zone || "UTC";
       const next = (status.next_times ?? []).map((time) => ({ time }));
       const isToCome = (/** @type {Fire} */ { time }) => Date.parse(time) > now();
@@ -115,12 +122,15 @@ export function schedulePage({ path: name, redraw }) {
       return [
         h("div.head", {}, title, may("RUN", name) && buttons(schedule)),
         schedule.description && h("p.sentence", {}, schedule.description),
-        h("p.sentence", {}, preview.description ?? timingInWords(timing)),
+        h("p.sentence", {}, preview.description ?? words.timing),
         h("p.labels.soft", {}, Object.entries(labels).map(([key, value]) => h("span", {}, `${key}=${value}`))),
         notices(schedule, backfills),
+        doubts(attention),
+        h("div.concerns", {}, attention.concerns?.map((concern) => card(concern, undefined, name))),
         history(zone, fires),
+        account(name, coverage),
         h("div.columns", {},
-          h("section", {}, h("h2", {}, "Fires next"), h("p.soft", {}, `by the clocks of ${zoneName(zone)}`),
+          h("section", {}, h("h2", {}, "Fires next"), h("p.soft", {}, `in ${zoneName(zone)} time`),
             warnings.map((text) => h("p.wait", {}, text)),
             h("ol.fires", {}, fires.filter(isToCome).slice(0, LISTED).map((fire) => fireLine(fire, zone, away(fire.time)))),
             !fires.length && !warnings.length && h("p", {}, schedule.state === "PAUSED" ? "Not while it is paused." : "Never.")),
@@ -131,14 +141,16 @@ export function schedulePage({ path: name, redraw }) {
             }),
             h("div", { role: "status" }, difference(other, zone)),
             other.answer && may("EDIT", name) && h("p", {}, h("a", { href: withQuery(`${link(name)}/edit`, { when: other.text }) }, "Change it to this"))),
-          h("section", {}, h("h2", {}, "What it does"), h("pre", {}, targetInWords(schedule.target)), details(schedule.target),
-            h("p.soft", {}, `in pool ${schedule.pool || "default"} · ${outcomes(status)}`)),
-          h("section", {}, h("h2", {}, "By which rules"),
-            h("dl", {}, policiesInWords(schedule.policies ?? {}, schedule.liveness?.warn_after).map(([question, answer]) => [h("dt", {}, question), h("dd", {}, answer)])))),
+          h("section", {}, h("h2", {}, "What it does"), h("pre", {}, words.target), h("p", {}, words.circumstances?.join(", ")), values(schedule.target),
+            h("p.soft", {}, outcomes(status))),
+          h("section", {}, h("h2", {}, "Settings"), h("dl", {}, words.settings?.map(({ label, text }) => [h("dt", {}, label), h("dd", {}, text)])))),
       ];
     },
   };
 }
+
+/** @param {Refused} error */
+const unlessDeleted = (error) => (error.code === 404 ? {} : Promise.reject(error));
 
 /** @param {NonNullable<Schedule["status"]>} status */
 const outcomes = ({ succeeded_count: well = 0, unsuccessful_count: others = 0 }) =>
@@ -147,15 +159,15 @@ const outcomes = ({ succeeded_count: well = 0, unsuccessful_count: others = 0 })
 /** @param {Schedule} schedule */
 const buttons = (schedule) => h("div.do", {},
   may("EDIT", schedule.name) && h("a.button", { href: `${link(schedule.name)}/edit` }, "Change"),
-  h("button", { onclick: () => trigger(schedule) }, "Run now…"),
-  schedule.state === "PAUSED" ? h("button", { onclick: () => resume(schedule) }, "Resume…") : h("button", { onclick: () => pause(schedule) }, "Pause…"));
+  h("button", { onclick: () => about(schedule.name, trigger) }, "Run now…"),
+  h("button", { onclick: () => pause(schedule) }, "Pause…"),
+  schedule.state === "PAUSED" && h("button", { onclick: () => resume([schedule]) }, "Resume…"));
 
 /** The reasons for which it does not fire, or fires more. @param {Schedule} schedule @param {Backfill[]} backfills */
-function notices({ state, pause = {}, status = {}, timing }, backfills) {
+function notices(schedule, backfills) {
+  const { state, status = {}, timing } = schedule;
   return [
-    state === "PAUSED" && h("p.notice.wait", {},
-      h("b", {}, `Paused${pause.actor ? ` by ${pause.actor}` : ""} ${pause.pause_time ? away(pause.pause_time) : ""}: `), pause.reason,
-      h("span.soft", {}, ` · ${pause.until ? `goes on ${away(pause.until)}` : "until a person resumes it"} · ${count(pause.skipped_count ?? 0, "instant")} skipped`)),
+    holdsOf(schedule).map((hold) => h("p.notice.wait", {}, holdInWords(hold))),
     state === "COMPLETED" && h("p.notice", {}, h("b", {}, "Completed. "), "No instant is left, so it runs only by hand."),
     status.freeze && h("p.notice.wait", {}, h("b", {}, `Frozen by calendar ${status.freeze.calendar}`), status.freeze.end_time && ` until ${dayAndClock(status.freeze.end_time, timing.time_zone || "UTC")}`),
     backfills.map((one) => h("p.notice", {}, h("b", {}, `Backfill ${one.name.split("/").at(-1)} ${one.state === "PAUSED" ? "is paused" : "runs"}: `), one.reason,
@@ -163,17 +175,11 @@ function notices({ state, pause = {}, status = {}, timing }, backfills) {
   ];
 }
 
-/** The parts of a target that one line does not have. @param {Target} target */
-function details({ command, http, container, handler }) {
-  const one = command ?? container?.command;
-  /** @type {[string, string | undefined][]} */
+/** The values that a target carries. Its words only name them. @param {Target} target */
+function values({ command, http, container, handler }) {
   const rows = [
-    ...Object.entries(one?.environment ?? {}),
-    ...Object.entries(one?.secrets ?? {}).map(([key, secret]) => /** @type {[string, string]} */ ([key, `the secret ${secret}`])),
+    ...Object.entries((command ?? container?.command)?.environment ?? {}),
     ...Object.entries(http?.headers ?? {}),
-    ...Object.entries(http?.secret_headers ?? {}).map(([key, secret]) => /** @type {[string, string]} */ ([key, `the secret ${secret}`])),
-    ["in the folder", one?.working_directory],
-    ["as user", one?.user],
     ["body", textIn(http, "body")],
     ["payload", textIn(handler, "payload")],
   ];

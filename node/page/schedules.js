@@ -1,10 +1,10 @@
 // Schedules: finds some of up to a million, and shows how all of them do. The node filters, sorts and pages.
 
-import { may, parent, read, withQuery } from "./api.js";
-import { changeMany, say } from "./dialogs.js";
+import { may, read, viewable, withQuery } from "./api.js";
+import { holdsOf, pauseMany, resume, say } from "./dialogs.js";
 import { h } from "./dom.js";
 import { legend, strip } from "./strip.js";
-import { away, coming, count, link, now, short, timingInWords } from "./words.js";
+import { away, coming, count, link, now, short } from "./words.js";
 
 /** @import { Page, Schedule, Shell } from "./types" */
 
@@ -42,9 +42,9 @@ export function schedulesPage({ query, redraw }) {
     let token = "";
     try {
       do {
-        const page = await read(`v1/${parent()}/schedules`, { filter, page_size: 500, page_token: token });
-        for (const schedule of page.schedules ?? []) if (chosen.size < CHANGED_MAX) chosen.set(schedule.name, schedule);
-        token = page.next_page_token ?? "";
+        const page = await list({ filter, page_size: 500 }, token);
+        for (const schedule of page.schedules) if (chosen.size < CHANGED_MAX) chosen.set(schedule.name, schedule);
+        token = page.next;
       } while (token && chosen.size < CHANGED_MAX);
       if (token) say([`These are the first ${CHANGED_MAX}. Narrow the filter for the others.`]);
     } catch (error) {
@@ -62,9 +62,9 @@ export function schedulesPage({ query, redraw }) {
       let token = query.get("from") ?? "";
       // The node looks at so many schedules for a page, and few of them may fit.
       for (let pages = 0; pages < PAGES && found.length < ROWS && (token || !pages); pages++) {
-        const page = await read(`v1/${parent()}/schedules`, { filter, page_size: ROWS - found.length, recent_count: 60, page_token: token });
-        found.push(...(page.schedules ?? []));
-        token = page.next_page_token ?? "";
+        const page = await list({ filter, page_size: ROWS - found.length, recent_count: 60, with_words: true }, token);
+        found.push(...(page.schedules));
+        token = page.next;
       }
       [schedules, next] = [found, token];
       // The dialog names the versions that are on the screen.
@@ -87,11 +87,27 @@ export function schedulesPage({ query, redraw }) {
       chosen.size > 0 && h("div.chosen", { role: "region", "aria-label": "Chosen schedules" },
         h("b", {}, `${count(chosen.size, "schedule")} chosen`),
         next && chosen.size < CHANGED_MAX && h("button", { onclick: chooseMatching }, filter ? "Choose all that match" : "Choose all"),
-        h("button", { onclick: () => changeMany("pause", [...chosen.values()]) }, "Pause…"),
-        h("button", { onclick: () => changeMany("resume", [...chosen.values()]) }, "Resume…"),
+        h("button", { onclick: () => pauseMany([...chosen.values()]) }, "Pause…"),
+        h("button", { onclick: () => resume([...chosen.values()]) }, "Resume…"),
         h("button", { onclick: () => { chosen.clear(); redraw(); } }, "Choose none")),
     ],
   };
+}
+
+/**
+ * Reads one page of the schedules that the reader may view. Namespaces follow each other in order of name.
+ *
+ * @param {Record<string, any>} query
+ * @param {string} place - A namespace, a slash, and the node's token within it. Empty: the first page.
+ * @returns {Promise<{ schedules: Schedule[], next: string }>}
+ */
+async function list(query, place) {
+  const all = viewable();
+  const [namespace, token] = place ? place.split(/\/(.*)/) : all;
+  if (!all.includes(namespace)) return { schedules: [], next: "" };
+  const { schedules = [], next_page_token: more } = await read(`v1/namespaces/${namespace}/schedules`, { ...query, page_token: place && token });
+  const following = all[all.indexOf(namespace) + 1];
+  return { schedules, next: more ? `${namespace}/${more}` : following ? `${following}/` : "" };
 }
 
 /** @param {Record<string, string>} query */
@@ -112,15 +128,16 @@ function row(schedule, isChosen, toggle) {
   return h("tr", { "data-key": name, "aria-selected": isChosen && "true" },
     h("td.pick", {}, may("RUN", name) && h("input", { type: "checkbox", "aria-label": `Choose ${short(name)}`, checked: isChosen, onchange: toggle })),
     h("td.name", {}, h("a", { href: link(name) }, h("span.soft", {}, namespace, "/"), own)),
-    h("td.fires", {}, timingInWords(timing), zone && h("span.soft", {}, " ", zone.split("/").at(-1)?.replaceAll("_", " "))),
+    h("td.fires", {}, status.words?.timing, zone && h("span.soft", {}, " ", zone.split("/").at(-1)?.replaceAll("_", " "))),
     h("td.next", {}, nextInWords(schedule)),
     h("td.cells", {}, strip(status.recent)));
 }
 
 /** @param {Schedule} schedule */
-function nextInWords({ state, pause, status = {} }) {
+function nextInWords(schedule) {
+  const { state, status = {} } = schedule;
   const next = status.next_times?.[0];
-  if (state === "PAUSED") return h("span.wait", { title: pause?.reason }, "paused");
+  if (state === "PAUSED") return h("span.wait", { title: holdsOf(schedule).map(({ reason }) => reason).join("; ") }, "paused");
   if (state === "COMPLETED" || !next) return h("span.soft", {}, state === "COMPLETED" ? "completed" : "never");
   const isLate = Date.parse(next) < now() - 3_000;
   if (isLate) return h("span.bad", {}, "due ", h("time", { datetime: next }, away(next)));

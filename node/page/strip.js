@@ -80,11 +80,16 @@ export function strip(recent = "", most = 60) {
   }, cells(states, { pitch, height }));
 }
 
-/** @param {State} state @returns {any} The state in words, beside its cell. */
-export const badge = (state) =>
+/** Stretches of time in the form of a state. @param {State} state @param {{ left: number, width: number }[]} places @param {number} height */
+export const stretch = (state, places, height) => h(HOLLOW.has(state) ? `path.hollow.${state}` : `path.${state}`, {
+  d: places.flatMap(({ left, width }) => PIECES[state].map(([top, bottom]) => box(left, top * height, width, (bottom - top) * height))).join(""),
+});
+
+/** @param {State} state @param {string} [text] @returns {any} The state in words, beside its cell. */
+export const badge = (state, text = plain(state)) =>
   h(`span.state.${STATES[state].tone || "well"}`, {},
     h("svg.sign", { viewBox: "0 0 8 16", width: 8, height: 16, "aria-hidden": "true" }, cells([state], { pitch: 9.5, height: 16 })),
-    plain(state));
+    text);
 
 /** The meaning of the forms. */
 export const legend = () =>

@@ -9,10 +9,12 @@ export interface Verdict { actor?: string; reason?: string; time?: string }
 export interface Run {
   name: string;
   state: State;
-  reason?: string;
+  reason_text?: string;
   trigger?: string;
   nominal_time: string;
   scheduled_time: string;
+  window_start_time?: string;
+  create_time?: string;
   begin_time?: string;
   end_time?: string;
   merged_into?: string;
@@ -22,16 +24,33 @@ export interface Run {
   exit_code?: number;
   message?: string;
   output_tail?: string;
-  output_dropped?: boolean;
+  output_note?: string;
   output_file?: { host: string; path: string };
   idempotency_key?: string;
   fencing_token?: number;
   actor?: string;
   progress?: string;
   repeats?: string;
+  repeated_by?: string;
+  period?: Period;
   cancel?: Verdict;
   resolution?: Verdict;
 }
+
+export interface Period {
+  start_time?: string;
+  end_time: string;
+  state: "SERVED" | "OPEN" | "OWED" | "EXCUSED" | "UNKNOWN" | "BLURRED";
+  cause?: string;
+  count?: number;
+  owing?: boolean;
+  text?: string;
+  run?: string;
+  actor?: string;
+  run_time?: string;
+}
+
+export interface Coverage { periods?: Period[]; owed_count?: number }
 
 export interface Rule {
   cron?: { expression: string; resolved_expression?: string; allow_never?: boolean };
@@ -72,19 +91,6 @@ export interface Target {
   container?: { image: string; command?: Command };
 }
 
-export interface Policies {
-  overlap_policy?: string;
-  misfire_policy?: string;
-  unknown_outcome_policy?: string;
-  start_deadline?: string;
-  attempt_timeout?: string;
-  overlap_limit?: number;
-  misfire_window?: string;
-  misfire_limit?: number;
-  retry?: { max_attempts?: number; initial_backoff?: string };
-  pause_after_failures?: number;
-}
-
 export interface Status {
   next_times?: string[];
   due_count?: number;
@@ -96,6 +102,9 @@ export interface Status {
   consecutive_failures?: number;
   freeze?: { calendar: string; end_time?: string };
   recent?: string;
+  words?: { timing?: string; target?: string; circumstances?: string[]; settings?: { label: string; text: string }[] };
+  oldest_owed_time?: string;
+  holds?: Pause[];
 }
 
 export interface Pause { reason?: string; actor?: string; pause_time?: string; until?: string; skipped_count?: number }
@@ -108,9 +117,7 @@ export interface Schedule {
   description?: string;
   timing: Timing;
   target: Target;
-  policies?: Policies;
   pool?: string;
-  liveness?: { warn_after?: string };
   priority?: number;
   max_runs?: number;
   executor_labels?: Record<string, string>;
@@ -118,6 +125,8 @@ export interface Schedule {
   pause?: Pause;
   status?: Status;
 }
+
+export interface Step { text?: string; action?: string; subject?: string; time?: string; first_time?: string; command?: string }
 
 export interface Concern {
   cause: string;
@@ -129,6 +138,7 @@ export interface Concern {
   schedules?: string[];
   runs?: string[];
   can_wait?: boolean;
+  steps?: Step[];
 }
 
 export interface Attention {
@@ -137,6 +147,14 @@ export interface Attention {
   schedule_count?: number;
   next_time?: string;
   next_schedule?: string;
+  all_clear?: boolean;
+  headline?: string;
+  summary?: string;
+  unjudged?: string[];
+  urgent_count?: number;
+  past_concerns?: Concern[];
+  /** Set by `readLatest`. */
+  is_stale?: boolean;
 }
 
 export interface Fact {
@@ -144,15 +162,8 @@ export interface Fact {
   time?: string;
   run?: string;
   state?: State;
-  reason?: string;
-  actor?: string;
-  text?: string;
-  executor?: string;
-  executor_name?: string;
-  attempt?: number;
   duration?: string;
-  exit_code?: number;
-  count?: number;
+  sentence?: string;
 }
 
 export interface Explanation {
@@ -161,6 +172,9 @@ export interface Explanation {
   run?: Run;
   stands_for?: Run;
   facts?: Fact[];
+  concerns?: Concern[];
+  steps?: Step[];
+  unjudged?: string[];
 }
 
 export interface Fire { time: string; local_time?: string; note?: string }
@@ -218,6 +232,7 @@ export interface Cluster {
 
 export interface Pool {
   name: string;
+  etag?: string;
   description?: string;
   slots?: number;
   rate?: { count: number; per: string };
@@ -262,6 +277,8 @@ export interface Shell {
   path: string;
   query: URLSearchParams;
   cluster: Cluster | undefined;
+  /** True if the last load that succeeded is too old to be trusted. */
+  isOld: boolean;
   /** Draws the page anew, with the data that it has. */
   redraw(): void;
   /** Loads the page anew. */

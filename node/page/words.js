@@ -1,6 +1,6 @@
 // Times and states in words. One page shows the clocks of one zone, and names it.
 
-/** @import { Policies, Rule, Run, State, Target, Timing } from "./types" */
+/** @import { Run, State } from "./types" */
 
 /** @type {Record<State, { letter: string, tone: "" | "bad" | "unknown" | "wait" | "run", means: string }>} */
 export const STATES = {
@@ -9,7 +9,7 @@ export const STATES = {
   SUCCEEDED: { letter: "S", tone: "", means: "did its work" },
   FAILED: { letter: "F", tone: "bad", means: "ran, and did not do its work" },
   TIMED_OUT: { letter: "T", tone: "bad", means: "took too long, and was killed" },
-  UNKNOWN: { letter: "U", tone: "unknown", means: "may have done its work or not, because its executor vanished" },
+  UNKNOWN: { letter: "U", tone: "unknown", means: "may or may not have done its work" },
   SKIPPED: { letter: "K", tone: "", means: "never began, as the rules of its schedule say" },
   MERGED: { letter: "M", tone: "", means: "never began, and a newer run stands for it" },
   EXPIRED: { letter: "E", tone: "bad", means: "never began, because no executor took it before its deadline" },
@@ -19,37 +19,10 @@ export const STATES = {
 /** @param {string} name - As in `TIMED_OUT`. */
 export const plain = (name) => name.toLowerCase().replaceAll("_", " ");
 
-/** @type {Record<string, string>} */
-const REASONS = {
-  OVERLAP: "the run before it was still running",
-  PAUSED: "the schedule was paused",
-  CATCH_UP: "the cluster was away at its time and caught up afterwards",
-  NO_EXECUTOR: "no executor took it in time",
-  LEASE_LOST: "its executor fell silent",
-  ATTEMPT_TIMEOUT: "its executor did not end it within its time",
-  START_DEADLINE: "its start deadline passed",
-  SCHEDULE_DELETED: "the schedule was deleted",
-  BLACKOUT: "a freeze calendar covered its time",
-  MISFIRE: "it was missed, and its rules do not make up for it",
-  BUFFER_FULL: "too many runs waited already",
-  CANCEL_REQUESTED: "it was cancelled by hand",
-  REPLACED: "a newer run took its place",
-  RETRY_BACKOFF: "the attempt before it failed, and the next one waited",
-  MAX_RUNS: "the schedule had begun as many runs as it may",
-  RESOLVED: "its result was set by hand",
-  BACKFILL_CANCELLED: "its backfill was cancelled",
-  RESTORED: "the cluster was restored from a snapshot, and the former one may have run it",
-  POOL_FULL: "its pool had no free slot",
-  POOL_PAUSED: "its pool was paused",
-  NAMESPACE_FULL: "its namespace had as many runs as it may",
-};
-/** @param {string | undefined} reason */
-export const reasonInWords = (reason) => (reason ? (REASONS[reason] ?? plain(reason)) : "");
-
 /** @param {Run} run @returns {string} The reason for its state, in words. Empty if there is nothing to add. */
-export function why({ state, reason, message, cancel }) {
+export function why({ state, reason_text: reason = "", message, cancel }) {
   if (state === "CANCELLED" && cancel?.reason) return `${cancel.actor || "a person"} said: ${cancel.reason}`;
-  return message || (state === "UNKNOWN" || state === "MERGED" ? "" : reasonInWords(reason));
+  return message || reason;
 }
 
 /** @param {string} base64 @returns {string} */
@@ -155,62 +128,5 @@ export const dayAndClock = (at, zone) => `${day(at, zone)} ${clock(at, zone)}`;
 /** @param {string | undefined} zone @returns {string} `Europe/Berlin` */
 export const zoneName = (zone = shownZone()) => zone || Intl.DateTimeFormat().resolvedOptions().timeZone;
 
-// ---- schedules
-
-/** @param {string | undefined} duration */
-const long = (duration) => span(millis(duration));
-
-/** @param {Rule} rule */
-function ruleInWords(rule) {
-  if (rule.cron) return rule.cron.expression;
-  if (rule.quartz) return `quartz ${rule.quartz.expression}`;
-  if (rule.interval) return `every ${long(rule.interval.every)}`;
-  if (rule.fixed_delay) return `${long(rule.fixed_delay.delay)} after each run`;
-  if (rule.calendar) {
-    const { month_days = [], weekdays = [], times = [] } = rule.calendar;
-    return [...weekdays.map(({ day, nth }) => (nth ? `${day}#${nth}` : day)), ...month_days, "at", times.join(", ")].join(" ");
-  }
-  return `once, ${rule.at_time ?? rule.at_local_time}`;
-}
-
-/** @param {Timing} timing @returns {string} The rules as they were written. */
-export const timingInWords = (timing) => (timing.include ?? []).map(ruleInWords).join(" and ");
-
-/** @param {Target} target @returns {string} One line. */
-export function targetInWords({ command, http, handler, container }) {
-  const line = (/** @type {import("./types").Command | undefined} */ one) => one?.shell ?? one?.argv?.join(" ") ?? "";
-  if (http) return `${http.method || "POST"} ${http.url}`;
-  if (handler) return `handler ${handler.handler}`;
-  return container ? `${container.image} ${line(container.command)}` : line(command);
-}
-
-/** @param {Policies} policies @param {string} [warnAfter] @returns {[string, string][]} The rules that matter at night, as question and answer. */
-export function policiesInWords(policies, warnAfter) {
-  const { overlap_limit: limit, misfire_window: window, retry = {} } = policies;
-  const answers = {
-    OVERLAP_POLICY_SKIP: "the new one is skipped",
-    OVERLAP_POLICY_BUFFER_ALL: `up to ${limit || 100} wait, and run one after the other`,
-    OVERLAP_POLICY_ALLOW: `up to ${limit || 10} run at once`,
-    OVERLAP_POLICY_CANCEL_RUNNING: "the running one is cancelled",
-    MISFIRE_POLICY_SKIP: `skipped after ${window ? long(window) : "60 s"}`,
-    MISFIRE_POLICY_FIRE_ALL: "each of them runs, one at a time",
-    UNKNOWN_OUTCOME_POLICY_RETRY: "tried again: its work may be done twice",
-    UNKNOWN_OUTCOME_POLICY_PAUSE: "stays unknown, and the schedule is paused",
-    UNKNOWN_OUTCOME_POLICY_FAIL: "counts as failed",
-  };
-  const answer = (/** @type {string | undefined} */ policy, /** @type {string} */ usual) =>
-    /** @type {Record<string, string>} */ (answers)[policy ?? ""] ?? usual;
-  const attempts = retry.max_attempts ?? 1;
-  const failures = policies.pause_after_failures;
-  /** @type {[string, string][]} */
-  const warning = warnAfter ? [["Takes longer than", `${long(warnAfter)}: it is reported, and goes on`]] : [];
-  return [
-    ["Still running at its next time", answer(policies.overlap_policy, "the newest instant waits")],
-    ["Missed in an outage", answer(policies.misfire_policy, "one run stands for all of them")],
-    ["Its executor vanishes", answer(policies.unknown_outcome_policy, "stays unknown until a person decides")],
-    ["Fails", (attempts > 1 ? `tried ${attempts} times` : "not tried again") + (failures ? `; paused after ${failures} in a row` : "")],
-    ["Begins", policies.start_deadline ? `within ${long(policies.start_deadline)}, or expires` : "however late"],
-    ...warning,
-    ["Takes longer than", `${policies.attempt_timeout ? long(policies.attempt_timeout) : "60 min"}: it is killed`],
-  ];
-}
+/** @param {string} at @returns {string} As short as a button needs it: `03:00` today, else `Mon 2026-12-21 03:00`. */
+export const brief = (at) => (day(at) === day(now()) ? clock(at) : dayAndClock(at)).replace(/:00$/, "");

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { editable, withRule } from "./timing.js";
-import { away, clock, day, millis, now, policiesInWords, span, timingInWords, why } from "./words.js";
+import { away, brief, clock, day, millis, now, showZone, span } from "./words.js";
 
 test("lengths of time are as exact as people need them", () => {
   const lengths = [0, 7, 999, 1_000, 4_260, 9_990, 95_000, 119_000, 1_380_000, 7_199_000, 7_200_000, 172_800_000];
@@ -25,25 +25,15 @@ test("a page shows the clocks of one zone", () => {
   assert.equal(clock("2026-12-31T00:00:00Z", "UTC"), "00:00:00");
 });
 
-test("rules are told in words", () => {
-  const include = [{ cron: { expression: "0 3 * * *" } }, { interval: { every: "900s" } }, { calendar: { weekdays: [{ day: "MON", nth: 1 }], times: ["09:00"] } }];
-  assert.equal(timingInWords({ include }), "0 3 * * * and every 15 min and MON#1 at 09:00");
-  const rules = Object.fromEntries(policiesInWords({ retry: { max_attempts: 3 }, pause_after_failures: 5, start_deadline: "600s" }));
-  assert.equal(rules.Fails, "tried 3 times; paused after 5 in a row");
-  assert.equal(rules.Begins, "within 10 min, or expires");
+test("a button names the day of an instant unless it is today", () => {
+  showZone(() => "UTC");
+  assert.deepEqual(["2020-01-06T03:00:00Z", "2020-01-06T03:00:07Z"].map(brief), ["Mon 2020-01-06 03:00", "Mon 2020-01-06 03:00:07"]);
+  assert.match(brief(new Date(now()).toISOString()), /\d\d:\d\d$/);
 });
 
-test("a quartz rule is shown with its dialect, and keeps it through an edit", () => {
+test("a quartz rule keeps its dialect through an edit", () => {
   const include = [{ quartz: { expression: "0 0 9 ? * 2-6" } }];
-  assert.equal(timingInWords({ include }), "quartz 0 0 9 ? * 2-6");
   const edited = withRule({ include }, editable(include).replace("9", "10"));
   assert.deepEqual(edited.include, [{ quartz: { expression: "0 0 10 ? * 2-6" } }]);
   assert.deepEqual(withRule({ include }, "0 9 * * 1-5").include, [{ cron: { expression: "0 9 * * 1-5" } }]);
-});
-
-test("a state is explained once", () => {
-  assert.equal(why({ state: "UNKNOWN", reason: "LEASE_LOST" }), "");
-  assert.equal(why({ state: "SKIPPED", reason: "PAUSED" }), "the schedule was paused");
-  assert.equal(why({ state: "SKIPPED", reason: "OF_A_NEWER_RELEASE" }), "of a newer release");
-  assert.equal(why({ state: "CANCELLED", cancel: { actor: "anna", reason: "wrong data" } }), "anna said: wrong data");
 });

@@ -64,7 +64,10 @@ async fn serve(browser: TcpStream, node: SocketAddr) -> io::Result<()> {
         }
     }
     head += &format!("host: {node}\r\nconnection: close\r\n\r\n");
-    let mut upstream = TcpStream::connect(node).await?;
+    let Ok(mut upstream) = TcpStream::connect(node).await else {
+        let away = b"HTTP/1.1 502 Bad Gateway\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
+        return browser.write_all(away).await;
+    };
     upstream.write_all(head.as_bytes()).await?;
     copy_bidirectional(&mut browser, &mut upstream).await?;
     Ok(())

@@ -17,7 +17,8 @@
 //!
 //! - DOCS-1: every block of shell commands is run, or says above itself why not.
 //! - DOCS-2: every block of Rust stands in the file named above it, which is compiled (`<!-- from client/… -->`).
-//! - DOCS-3: every `belfry …` in the text is a command that exists, with flags that exist.
+//! - DOCS-3: every `belfry …` in the text is a command that exists, with flags that exist. That holds for the
+//!   dashboard and for the messages of the program, too.
 //! - DOCS-4: every metric named is one that a node or an executor exports. That holds for the alerts and the dashboard, too.
 //! - DOCS-5: every link to a file of the repository leads to a file and, with `#…`, to a heading in it.
 //! - DOCS-6: the reference of the configuration is generated. `BLESS=1` writes it.
@@ -385,25 +386,53 @@ fn the_commands_of_the_pages_work() {
 fn commands_in_the_text_exist() {
     let belfry = binary::belfry().unwrap();
     let mut helps: BTreeMap<Vec<String>, String> = BTreeMap::new();
-    for page in all_pages() {
-        for code in page.code() {
+    let pages =
+        all_pages().into_iter().map(|page| (page.path.clone(), page.code().map(str::to_owned).collect()));
+    for (path, codes) in
+        pages.chain(["node", "client"].into_iter().flat_map(|part| advice(&root().join(part))))
+    {
+        for code in codes {
             let Some(line) = code.strip_prefix("belfry ") else { continue };
+            // A message may fill something in right behind a word.
+            let line = line.replace('{', " {");
             let is_word = |word: &&str| word.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-');
-            let words = line.split(' ').take_while(|word| is_word(word) && !word.starts_with('-'));
+            let words = line.split_whitespace().take_while(|word| is_word(word) && !word.starts_with('-'));
             let words: Vec<_> = words.map(str::to_owned).collect();
             let help = helps.entry(words.clone()).or_insert_with(|| {
                 let output = Command::new(&belfry).args(&words).arg("--help").output().unwrap();
-                assert!(output.status.success(), "{}: DOCS-3: `{code}`", page.path.display());
+                assert!(output.status.success(), "{}: DOCS-3: `{code}`", path.display());
                 String::from_utf8(output.stdout).unwrap()
             });
             // Flags after a lone `--` belong to another program.
             let own = line.split(" -- ").next().unwrap();
             for flag in own.split([' ', '=', '|', '[', ']']).filter(|word| word.starts_with("--")) {
-                assert!(help.contains(flag), "{}: DOCS-3: {flag} in `{code}`", page.path.display());
+                assert!(help.contains(flag), "{}: DOCS-3: {flag} in `{code}`", path.display());
             }
         }
     }
     assert!(helps.len() > 10, "{:?}", helps.keys());
+}
+
+/// The commands that the sources below a folder show to users, by file. Comments and tests are left out.
+fn advice(path: &Path) -> Vec<(PathBuf, Vec<String>)> {
+    if ["tests", "tests.rs", "target", "node_modules"].iter().any(|name| path.ends_with(name)) {
+        return Vec::new();
+    }
+    if path.is_dir() {
+        return fs::read_dir(path).unwrap().flat_map(|item| advice(&item.unwrap().path())).collect();
+    }
+    if !path.extension().is_some_and(|end| end == "rs" || end == "js" || end == "html") {
+        return Vec::new();
+    }
+    let text = fs::read_to_string(path).unwrap();
+    let lines = text.split("#[cfg(test)]\nmod tests {").next().unwrap().lines();
+    let lines = lines.filter(|line| !line.trim_start().starts_with("//"));
+    let quoted = lines.flat_map(|line| line.split(['`', '"', '<', '>']).skip(1));
+    // `belfry dev` greets with its address.
+    let quoted = quoted.filter(|text| !text.starts_with("belfry on {}"));
+    // A long string goes on in the next line, behind a backslash.
+    let commands = quoted.filter(|text| text.starts_with("belfry ")).map(|text| text.trim_end_matches('\\'));
+    vec![(path.to_owned(), commands.map(|text| text.trim_end().to_owned()).collect())]
 }
 
 #[test]

@@ -6,8 +6,10 @@
 
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
 use belfry_tests::browser::{self, Browser};
-use belfry_tests::cluster::{Cluster, Ended, Setup};
+use belfry_tests::cluster::{Cluster, Ended, PATIENCE, Setup};
 use belfry_tests::prefix::PrefixProxy;
 use belfry_tests::{needs, secured};
 use serde_json::{Value, json};
@@ -17,6 +19,9 @@ const WEB: &str = "web = \"127.0.0.1:0\"\n";
 
 /// Markup that would run as script, in a form that fits into a command.
 const MARKUP: &str = "<img src=x onerror=window.harmed=1>";
+
+/// The sentence that must be earned.
+const ALL_CLEAR: &str = "Everything that was due has run";
 
 /// A cluster, and a browser to look at it.
 struct Site {
@@ -72,6 +77,114 @@ impl Site {
         self.browser.press(text).await.unwrap();
     }
 
+    async fn shows(&self, text: &str) -> bool {
+        self.run(&format!("return document.body.innerText.includes({})", json!(text))).await == true
+    }
+
+    /// Lets the open page load twice a second, as it does after a change.
+    async fn hurry(&self) {
+        self.run("setInterval(() => dispatchEvent(new Event('belfry-changed')), 500)").await;
+    }
+
+    /// Sets the clock of the open page 20 s ahead: all that it has loaded is old then.
+    async fn let_time_pass(&self) {
+        self.run("const before = Date.now; Date.now = () => before() + 20_000").await;
+    }
+
+    /// Waits until the page is grey, has no verdict, and says why (PAGE-1).
+    async fn is_old(&self, why: &str) {
+        self.browser
+            .wait("getComputedStyle(document.querySelector('main')).filter !== 'none'")
+            .await
+            .unwrap();
+        self.browser
+            .wait(&format!("document.querySelector('#age').innerText.includes({})", json!(why)))
+            .await
+            .unwrap();
+        self.browser
+            .wait("/loaded \\d+ s ago/.test(document.querySelector('#age').innerText)")
+            .await
+            .unwrap();
+        assert!(!self.shows(ALL_CLEAR).await && !self.shows("Nothing needs").await);
+    }
+
+    /// Waits for the card of a schedule that has a cause, and presses its button that begins with a text.
+    async fn press_on_card(&self, schedule: &str, text: &str) {
+        let row = format!(".concern [data-key$='/{schedule}'] button");
+        let all = format!("[...document.querySelectorAll({})]", json!(row));
+        let button = format!("{all}.find(one => one.innerText.startsWith({}))", json!(text));
+        self.browser
+            .wait(&format!("(button => (button?.click(), Boolean(button)))({button})"))
+            .await
+            .unwrap();
+    }
+
+    /// Waits for a dialog, and presses its main button.
+    async fn submit(&self) {
+        self.browser.wait("Boolean(document.querySelector('dialog[open] form'))").await.unwrap();
+        self.run("document.querySelector('dialog form').requestSubmit()").await;
+    }
+
+    /// Gives a reason in the dialog, and waits until the change is made.
+    async fn confirm(&self, reason: &str) {
+        self.fill("reason", reason).await;
+        self.submit().await;
+        self.browser.wait("!document.querySelector('dialog').open").await.unwrap();
+    }
+
+    async fn is_dialog_red(&self) -> bool {
+        self.run("return Boolean(document.querySelector('dialog[open] button.grave'))").await == true
+    }
+
+    /// Creates a daily schedule whose first instant is about to come, and returns the name of that run once it is in a state.
+    async fn daily(&self, name: &str, flags: &[&str], state: &str) -> String {
+        let seconds = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
+        for margin in [2, 10, 50] {
+            let at = seconds() + margin;
+            let cron = format!("{} {} {} * * *", at % 60, at / 60 % 60, at / 3600 % 24);
+            self.schedule(name, &[&["--cron", &cron], flags].concat()).await;
+            if seconds() < at {
+                break;
+            }
+            // The machine was slow, and the instant may have been missed.
+            self.cli(&["schedule", "delete", name, "--yes"]).await.ok().unwrap();
+        }
+        self.run_in(name, state).await
+    }
+
+    /// Waits until a schedule has a run in a state, and returns its name as commands take it.
+    async fn run_in(&self, name: &str, state: &str) -> String {
+        let found = async {
+            loop {
+                let listed =
+                    self.cli(&["run", "list", name, "--state", state, "-o", "name"]).await.ok().unwrap();
+                if let Some(run) = listed.lines().next() {
+                    return run.to_owned();
+                }
+                tokio::time::sleep(Duration::from_millis(200)).await;
+            }
+        };
+        tokio::time::timeout(PATIENCE, found).await.unwrap_or_else(|_| panic!("{name} is never {state}"))
+    }
+
+    /// A command that fails until [`Self::mend`], and else writes the window of its run into a file.
+    fn witnessed(&self, file: &str) -> String {
+        let folder = self.cluster.folder().display();
+        format!(
+            "cd {folder} && test -e mended && echo \"$BELFRY_WINDOW_START $BELFRY_NOMINAL_TIME\" >> {file}"
+        )
+    }
+
+    fn mend(&self) {
+        std::fs::write(self.cluster.folder().join("mended"), "").unwrap();
+    }
+
+    /// The number of runs that did the work of a period, by the file of [`Self::witnessed`].
+    fn periods_done(&self, file: &str) -> usize {
+        let text = std::fs::read_to_string(self.cluster.folder().join(file)).unwrap_or_default();
+        text.lines().filter_map(|line| line.split_once(' ')).filter(|(start, end)| start != end).count()
+    }
+
     async fn fill(&self, field: &str, text: &str) {
         self.browser.fill(field, text).await.unwrap();
     }
@@ -118,7 +231,14 @@ async fn every_page_tells_its_story_and_keeps_markup_as_text() {
     site.cli(&["schedule", "set", "mail", "--description", MARKUP]).await.ok().unwrap();
     site.schedule("backup", &["--cron", "30 2 * * *", "--tz", "Europe/Berlin", "--command", "true"]).await;
 
+    let odd =
+        ["--every", "150m", "--phase", "7m", "--exclude-cron", "0 9 * * SUN", "--attempt-timeout", "150m"];
+    site.schedule("odd", &[&odd[..], &["--command", "true"]].concat()).await;
+
+    site.open(1, "#/namespaces/default/schedules/odd").await;
+    site.see("ends within 2h30m").await;
     site.open(1, "#/schedules").await;
+    site.see("every 2h30m + 7m − 0 9 * * SUN").await;
     site.see("30 2 * * *").await;
     site.press("default/backup").await;
     site.see("Europe/Berlin").await;
@@ -195,8 +315,9 @@ async fn people_change_schedules_with_a_reason_and_not_over_each_other() {
     site.see("2 schedules chosen").await;
     site.press("Resume…").await;
     site.see("Resume 2 schedules").await;
+    site.run("document.querySelector('dialog [name=hold]').click()").await;
     site.run(pause).await;
-    site.see("2 schedules resumed").await;
+    site.see("1 schedule resumed").await;
     assert_eq!(site.get("a").await["state"], "ACTIVE");
     site.has_no_complaints().await;
 }
@@ -204,30 +325,44 @@ async fn people_change_schedules_with_a_reason_and_not_over_each_other() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn people_end_repeat_and_settle_runs() {
     let Some(mut site) = Site::start("the dashboard's questions about runs", 1).await else { return };
-    let send = "document.querySelector('dialog form').requestSubmit()";
     let by_hand = ["--cron", "0 0 30 2 *", "--allow-never", "--lease", "2s", "--command", "sleep 600"];
     site.schedule("long", &by_hand).await;
     site.open(1, "#/namespaces/default/schedules/long").await;
     site.press("Run now…").await;
-    site.run(send).await;
+    site.submit().await;
     site.press("See how it goes").await;
     site.see("worker-1 began attempt 1").await;
     site.press("End it…").await;
     site.fill("reason", "it works on the wrong data").await;
-    site.run(send).await;
+    site.submit().await;
     site.see("cancelled").await;
     site.see("it works on the wrong data").await;
 
     site.press("Run it again…").await;
-    site.see("Make sure that its work may be done twice").await;
+    site.see("a part of the work may be done already").await;
     site.fill("reason", "the data is right now").await;
-    site.run(send).await;
+    site.submit().await;
     site.press("See how it goes").await;
     site.see("worker-1 began attempt 1").await;
 
     site.cluster.kill_executor("worker-1").await.unwrap();
+    site.see("Its output was lost with its executor").await;
+    let lost = site.run_in("long", "unknown").await;
+    let logs = site.cli(&["run", "logs", &lost]).await;
+    assert!(
+        logs.stderr.contains("lost with its executor") && !logs.stderr.contains("no output"),
+        "{}",
+        logs.stderr
+    );
+
+    let run = site.run("return location.hash").await;
+    site.press("default/long").await;
+    site.press("Run now…").await;
+    site.see("Pool default has no executor").await;
+    assert!(site.is_dialog_red().await, "a run is not settled");
+    site.run(&format!("location.hash = {run}")).await;
     site.press("Settle it…").await;
-    site.run(send).await;
+    site.submit().await;
     assert_eq!(
         site.run("return document.querySelector('dialog').open").await,
         true,
@@ -235,7 +370,7 @@ async fn people_end_repeat_and_settle_runs() {
     );
     site.run("document.querySelector('dialog [value=DID_NOT_RUN]').click()").await;
     site.fill("reason", "the file is not there").await;
-    site.run(send).await;
+    site.submit().await;
     site.see("the file is not there").await;
     site.has_no_complaints().await;
 }
@@ -252,6 +387,10 @@ async fn the_page_works_while_no_node_leads() {
         // PAGE-4
         site.see("Nothing fires").await;
     }
+    site.open(1, "#/").await;
+    site.see("The leader did not answer").await;
+    site.see("Node 2").await;
+    assert!(!site.shows(ALL_CLEAR).await && !site.shows("Can wait until morning").await);
     site.open(1, "#/schedules").await;
     site.see("default/backup").await;
 
@@ -280,7 +419,9 @@ async fn people_find_schedules_and_executors() {
     assert_eq!(site.run("return location.hash").await, "#/schedules?filter=team%3Dops");
 
     site.open(1, "#/cluster").await;
-    site.see("worker-1").await;
+    site.press("Drain…").await;
+    site.see("It is the last executor of pool default").await;
+    assert!(site.is_dialog_red().await);
     site.has_no_complaints().await;
 }
 
@@ -315,12 +456,202 @@ async fn a_form_changes_schedules_and_makes_new_ones() {
 async fn the_first_page_says_what_needs_a_person() {
     let Some(site) = Site::start("the dashboard's first page", 1).await else { return };
     site.open(1, "#/").await;
-    site.see("Nothing needs you now").await;
+    site.see("There is no schedule yet").await;
+    site.hurry().await;
     site.ran("mail", "exit 75").await;
-    site.see("1 thing needs you").await;
+    site.see("1 thing needs").await;
     site.see("default/mail FAILED").await;
-    site.press("Why?").await;
-    site.see("It failed with exit code 75").await;
+    site.press("Look at its output").await;
+    site.see("It ended FAILED with exit code 75").await;
+    site.has_no_complaints().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lost_work_keeps_the_all_clear_away_until_it_is_done_or_dismissed() {
+    let Some(mut site) = Site::start("the dashboard's all-clear", 1).await else { return };
+    let (backup, payout) = (site.witnessed("backup"), site.witnessed("payout"));
+    let slow = format!("{payout} || sleep 600");
+    let expires = ["--pool", "empty", "--start-deadline", "1s", "--command", "true"];
+    let (fails, vanishes) = (["--command", &backup], ["--lease", "2s", "--command", &slow]);
+    tokio::join!(
+        site.daily("report", &expires, "expired"),
+        site.daily("backup", &fails, "failed"),
+        site.daily("payout", &vanishes, "running"),
+    );
+    site.cluster.kill_executor("worker-1").await.unwrap();
+    site.mend();
+    site.cluster.start_executor("worker-2", 4).unwrap();
+    // A pause does not wipe the failure.
+    site.cli(&["schedule", "pause", "backup", "--reason", "deploy"]).await.ok().unwrap();
+    site.cli(&["schedule", "resume", "backup"]).await.ok().unwrap();
+    site.open(1, "#/").await;
+    site.hurry().await;
+    site.see("3 things need").await;
+    site.run_in("payout", "unknown").await;
+    let failing = site.cli(&["schedule", "list", "state:failing", "-o", "name"]).await.ok().unwrap();
+    assert_eq!(failing.lines().count(), 3, "{failing}");
+
+    // A run that did nothing is still to be done.
+    site.press_on_card("payout", "Settle").await;
+    site.see("It used this key").await;
+    site.run("document.querySelector('dialog [value=DID_NOT_RUN]').click()").await;
+    site.confirm("the bank has no transfer").await;
+    site.press_on_card("payout", "Run").await;
+    assert!(site.shows("3 things need").await);
+    site.confirm("the executor is back").await;
+    site.see("2 things need").await;
+
+    site.press_on_card("report", "Dismiss").await;
+    site.confirm("the next one covers it").await;
+    site.see("1 thing needs").await;
+
+    // A trigger does no period's work, so the card has no button for one.
+    assert!(!site.shows("Run now").await);
+    site.cli(&["schedule", "trigger", "backup", "--wait"]).await.ok().unwrap();
+    site.see("Not served in the last day").await;
+    assert!(!site.shows(ALL_CLEAR).await);
+    site.press_on_card("backup", "Run").await;
+    site.confirm("the disk has space again").await;
+    site.see(ALL_CLEAR).await;
+    site.run_in("payout", "succeeded").await;
+    site.open(1, "#/namespaces/default/schedules/backup").await;
+    site.hurry().await;
+    site.browser
+        .wait("document.querySelector('.account svg')?.ariaLabel.endsWith('is served')")
+        .await
+        .unwrap();
+    assert_eq!((site.periods_done("backup"), site.periods_done("payout")), (1, 1));
+    site.has_no_complaints().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_shows_that_a_pool_has_no_executor() {
+    let Some(site) = Site::start("the dashboard at a follower", 3).await else { return };
+    let follower = site.cluster.wait_for_leader().await.unwrap() % 3 + 1;
+    site.schedule("export", &["--every", "1s", "--pool", "empty", "--command", "true"]).await;
+    site.open(follower, "#/").await;
+    site.hurry().await;
+    site.see("belfry executor --pool empty").await;
+    assert!(!site.shows(ALL_CLEAR).await && !site.shows("The leader did not answer").await);
+    site.open(follower, "#/namespaces/default/schedules/export").await;
+    site.see("belfry executor --pool empty").await;
+    site.has_no_complaints().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn old_content_is_grey_whatever_the_error() {
+    let Some(mut site) = Site::start("old content on the dashboard", 1).await else { return };
+    site.ran("mail", "true").await;
+    let proxy = PrefixProxy::start(site.cluster.web(1).await.unwrap()).await.unwrap();
+    site.browser.open(&proxy.page()).await.unwrap();
+    site.see(ALL_CLEAR).await;
+
+    // The answer takes 20 s. The page must not pause for twenty times as long after it.
+    site.cluster.stall_node(1).await.unwrap();
+    site.run("dispatchEvent(new Event('belfry-changed'))").await;
+    site.let_time_pass().await;
+    site.is_old("out of date").await;
+    site.cluster.wake_node(1).unwrap();
+    site.see(ALL_CLEAR).await;
+    assert!(!site.shows("out of date").await);
+
+    site.cluster.kill_node(1).await.unwrap();
+    site.let_time_pass().await;
+    site.hurry().await;
+    site.is_old("status 502").await;
+    site.has_no_complaints().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_account_sees_all_its_namespaces_while_it_may() {
+    let setup = Setup::new(1).secured();
+    let Some(site) = Site::start_by("the dashboard for two namespaces", setup).await else { return };
+    for (name, command) in [("aaa/mail", "true"), ("billing/payout", "exit 75"), ("shop/secret", "exit 1")] {
+        site.ran(name, command).await;
+    }
+    let token = site.account("anna", &["--run=aaa", "--run=billing"]).await;
+    site.browser.open(&format!("http://{}/", site.cluster.web(1).await.unwrap())).await.unwrap();
+    site.log_in(&token).await;
+    site.see("billing/payout FAILED").await;
+    assert!(
+        site.shows("In aaa, billing").await && !site.shows("secret").await && !site.shows(ALL_CLEAR).await
+    );
+    site.press("Schedules").await;
+    site.see("aaa/mail").await;
+    site.press("billing/payout").await;
+    site.see("Fires next").await;
+
+    site.cli(&["account", "set", "anna", "--no-access=aaa", "--no-access=billing"]).await.ok().unwrap();
+    site.let_time_pass().await;
+    site.hurry().await;
+    site.is_old("anna").await;
+    site.press("Now").await;
+    site.see("This account may not view any namespace").await;
+    assert!(!site.shows("Nothing needs").await && !site.shows("no schedule yet").await);
+    site.has_no_complaints().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_the_red_button_does_served_work_twice() {
+    let Some(site) = Site::start("the dashboard's question about a served run", 1).await else { return };
+    let run = site.daily("payout", &["--command", &site.witnessed("paid")], "failed").await;
+    site.mend();
+    site.open(1, "#/namespaces/default/schedules/payout").await;
+    site.see("1 period is owed").await;
+    site.press("Look at its output").await;
+    site.press("Run it again…").await;
+    site.fill("reason", "the bank is back").await;
+    assert!(!site.is_dialog_red().await);
+
+    // ACT-4: another person is faster.
+    site.cli(&["run", "repeat", &run, "--reason", "first", "--actor", "ben", "--wait"]).await.ok().unwrap();
+    site.submit().await;
+    site.see("which ben asked for").await;
+    assert!(site.is_dialog_red().await);
+    assert_eq!(site.periods_done("paid"), 1);
+
+    site.confirm("the first transfer bounced").await;
+    site.press("See how it goes").await;
+    site.see("It ended SUCCEEDED").await;
+    assert_eq!(site.periods_done("paid"), 2);
+    site.has_no_complaints().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pause_and_a_resume_of_many_leave_the_hold_of_another_person() {
+    let Some(site) = Site::start("the dashboard's holds", 1).await else { return };
+    for name in ["dunning", "mail"] {
+        site.schedule(name, &["--cron", "0 3 * * *", "--command", "true"]).await;
+    }
+    site.cli(&["schedule", "pause", "dunning", "--reason", "legal hold", "--actor", "ben"])
+        .await
+        .ok()
+        .unwrap();
+    let held = site.get("dunning").await["pause"].take();
+    site.open(1, "#/schedules").await;
+    site.run("document.querySelector('th input').click()").await;
+    site.press("Pause…").await;
+    site.see("default/dunning · Paused by ben").await;
+    site.confirm("deploy").await;
+    site.browser.wait("document.querySelectorAll('td.next [title*=deploy]').length === 2").await.unwrap();
+
+    // ACT-5
+    site.press("Resume…").await;
+    site.submit().await;
+    assert!(site.shows("Which pause is over?").await, "no reason is chosen for the reader");
+    site.run("document.querySelector('dialog [value=deploy]').click()").await;
+    site.submit().await;
+    site.see("1 schedule resumed, 1 schedule stays paused").await;
+    assert_eq!(site.get("mail").await["state"], "ACTIVE");
+    assert_eq!(site.get("dunning").await["pause"], held);
+
+    site.press("default/dunning").await;
+    site.press("Run now…").await;
+    site.browser
+        .wait("document.querySelector('dialog[open]')?.innerText.includes('legal hold')")
+        .await
+        .unwrap();
+    assert!(site.is_dialog_red().await);
     site.has_no_complaints().await;
 }
 
@@ -368,7 +699,7 @@ async fn a_proxy_serves_the_page_below_a_path() {
     site.log_in(&operator).await;
     site.press("default/mail").await;
     site.press("Run now…").await;
-    site.run("document.querySelector('dialog form').requestSubmit()").await;
+    site.submit().await;
     site.press("See how it goes").await;
     site.see("sent").await;
     assert_eq!(site.run("return location.pathname").await, belfry_tests::prefix::PREFIX);
@@ -386,7 +717,7 @@ async fn the_output_of_a_running_run_goes_on() {
     site.schedule("long", &["--cron", "0 0 30 2 *", "--allow-never", "--command", &command]).await;
     site.open(1, "#/namespaces/default/schedules/long").await;
     site.press("Run now…").await;
-    site.run("document.querySelector('dialog form').requestSubmit()").await;
+    site.submit().await;
     site.press("See how it goes").await;
     site.see(&format!("{MARKUP}\n1\n2\n")).await;
 

@@ -47,8 +47,8 @@ pub struct Subject<'a> {
     pub labels: &'a BTreeMap<String, String>,
     /// Its state.
     pub state: pb::schedule::State,
-    /// Runs in a row that did not succeed.
-    pub consecutive_failures: u32,
+    /// Its last run did not succeed, or it has a debt that needs a person.
+    pub is_failing: bool,
 }
 
 impl Filter {
@@ -78,6 +78,11 @@ impl Filter {
     /// True if there are no conditions.
     pub fn is_empty(&self) -> bool {
         self.parts.is_empty() && self.selector.is_empty() && self.states.is_empty()
+    }
+
+    /// True if the filter looks at [`Subject::is_failing`].
+    pub fn wants_failing(&self) -> bool {
+        self.states.contains(&Wanted::Failing)
     }
 
     /// True if the schedule meets all conditions.
@@ -139,7 +144,7 @@ impl Wanted {
             Self::Active => subject.state == pb::schedule::State::Active,
             Self::Paused => subject.state == pb::schedule::State::Paused,
             Self::Completed => subject.state == pb::schedule::State::Completed,
-            Self::Failing => subject.consecutive_failures > 0,
+            Self::Failing => subject.is_failing,
         }
     }
 }
@@ -156,7 +161,7 @@ mod tests {
             name: "pg-Backup",
             labels: &labels,
             state: pb::schedule::State::Paused,
-            consecutive_failures: 2,
+            is_failing: true,
         };
         for (text, expected) in [
             ("", true),

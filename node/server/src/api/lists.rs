@@ -127,7 +127,8 @@ fn read_slice(state: &State, question: &Question<'_>, from: &ScheduleKey, room: 
         if views.len() == room || looked_at == LOOKED_AT_PER_SLICE {
             return Slice { views, next: Some(schedule.key.clone()) };
         }
-        if question.filter.fits(subject(schedule)) {
+        let is_failing = question.filter.wants_failing() && is_failing(state, schedule);
+        if question.filter.fits(subject(schedule, is_failing)) {
             let view = ScheduleView::of(state, question.timings, schedule.clone());
             views.push(ScheduleView { recent: encode::recent(state, schedule.id, question.recent), ..view });
         }
@@ -135,13 +136,23 @@ fn read_slice(state: &State, question: &Question<'_>, from: &ScheduleKey, room: 
     Slice { views, next: None }
 }
 
-fn subject(schedule: &Schedule) -> Subject<'_> {
+/// A resume resets the count of failures, and an expired run is not counted. So the account is asked, too.
+fn is_failing(state: &State, schedule: &Schedule) -> bool {
+    let counters = &schedule.counters;
+    let [failure, success] =
+        [counters.last_failure.get(), counters.last_success.get()].map(|last| last.map(|(_, at)| at));
+    counters.consecutive_failures > 0
+        || (failure > success && state.unknown_runs(schedule.id).next().is_some())
+        || (schedule.coverage().is_some() && state.periods(schedule.id).debts().pressing.is_some())
+}
+
+fn subject(schedule: &Schedule, is_failing: bool) -> Subject<'_> {
     Subject {
         namespace: &schedule.key.namespace,
         name: &schedule.key.name,
         labels: &schedule.definition.labels,
         state: encode::schedule_state(schedule),
-        consecutive_failures: schedule.counters.consecutive_failures,
+        is_failing,
     }
 }
 

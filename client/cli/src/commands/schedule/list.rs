@@ -83,6 +83,11 @@ fn subject(schedule: &pb::Schedule) -> Subject<'_> {
         name: text::short_name(&schedule.name),
         labels: &schedule.labels,
         state: schedule.state(),
-        consecutive_failures: schedule.status.as_ref().map_or(0, |status| status.consecutive_failures),
+        // It must keep all that a node has found failing.
+        is_failing: schedule.status.as_ref().is_some_and(|status| {
+            let [failure, success] = [status.last_failure_time, status.last_success_time]
+                .map(|time| time.as_ref().map(text::millis));
+            status.consecutive_failures > 0 || status.owed_count > 0 || failure > success
+        }),
     }
 }

@@ -1,0 +1,74 @@
+// The node's judgement as cards: each cause with its schedules, and its steps as buttons. The node has the words.
+
+import { isAdmin, may } from "./api.js";
+import { about, cancel, dismiss, makeUp, repeat, resolve, resume, resumePool, trigger } from "./dialogs.js";
+import { h } from "./dom.js";
+import { strip } from "./strip.js";
+import { brief, count, lasting, link, scheduleOf, short } from "./words.js";
+
+/** @import { Child, Concern, Schedule, Step } from "./types" */
+
+/**
+ * The card of a cause.
+ *
+ * @param {Concern} concern
+ * @param {Map<string, Schedule>} [known] - Schedules with their newest runs.
+ * @param {string} [here] - The schedule or run whose page this is. It gets no link, and a run no buttons.
+ */
+export function card(concern, known, here = "") {
+  const { cause, subject = "", text = "", since, can_wait: canWait, schedules = [], schedule_count: many = 0 } = concern;
+  // A leader of an older release sends no steps.
+  const steps = (concern.steps ?? [{ text: concern.remedy }]).filter((step) => !isAtHand(step, here));
+  const own = (/** @type {string} */ name) => steps.filter((step) => isButton(step) && scheduleOf(step.subject ?? "") === name);
+  const others = steps.filter((step) => !schedules.some((name) => own(name).includes(step)));
+  // A sentence about one schedule begins with its name.
+  const [first] = schedules;
+  const isNamed = schedules.length === 1 && text.startsWith(`${short(first)} `);
+  return h(`article.concern.${canWait ? "idle" : cause === "UNKNOWN_OUTCOME" ? "unknown" : "bad"}`, { "data-key": `${cause} ${subject} ${first}`, "data-cause": cause },
+    h("h2", {},
+      h("span", {}, isNamed && !here ? [h("a", { href: link(first) }, short(first)), text.slice(short(first).length)] : text),
+      since && h("time.soft", { datetime: since, "data-lasting": true }, lasting(since))),
+    schedules.map((name) => h("div.affected", { "data-key": name },
+      !isNamed && !here && h("a.name", { href: link(name) }, short(name)),
+      known && strip(known.get(name)?.status?.recent),
+      buttons(own(name)))),
+    many > schedules.length && h("p.soft", {}, `and ${count(many - schedules.length, "more schedule")}`),
+    advice(others));
+}
+
+/** Steps as buttons where the page can do them, and else as sentences with their commands. @param {Step[]} steps @returns {Child[]} */
+export const advice = (steps) => [
+  steps.filter((step) => step.text && !isButton(step)).map(({ text, command }) => h("p.remedy", {}, text, command && [": ", h("code", {}, command)])),
+  buttons(steps.filter(isButton)),
+];
+
+/** True for a step that the page of `here` has already. @param {Step} step @param {string} here */
+export const isAtHand = ({ action, subject }, here) => subject === here && (action === "INSPECT" || here !== scheduleOf(here));
+
+/** The label and the dialog of each action. @type {Record<string, (step: Required<Step>) => [string, () => void]>} */
+const ACTIONS = {
+  REPEAT_RUN: ({ subject, time }) => [`Run ${brief(time)} again…`, () => about(subject, repeat)],
+  MAKE_UP: ({ subject, time }) => [`Run ${brief(time)} again…`, () => makeUp(subject, time)],
+  DISMISS: ({ subject, first_time: first, time }) => ["Dismiss…", () => dismiss(subject, first, time)],
+  SETTLE: ({ subject, time }) => [`Settle ${brief(time)}…`, () => about(subject, resolve)],
+  CANCEL_RUN: ({ subject, time }) => [`End ${brief(time)}…`, () => about(subject, cancel)],
+  RESUME: ({ subject }) => ["Resume…", () => about(subject, (schedule) => resume([schedule]))],
+  TRIGGER: ({ subject }) => ["Run now…", () => about(subject, trigger)],
+  RESUME_POOL: ({ subject }) => [`Resume pool ${subject}…`, () => about(`pools/${subject}`, resumePool)],
+};
+
+/** A reader who may not do a step reads it as a sentence. @param {Step} step */
+const isButton = ({ action = "", subject }) =>
+  action === "INSPECT" || (action in ACTIONS && (action === "RESUME_POOL" ? isAdmin() : may("RUN", subject)));
+
+/** @param {Step[]} steps */
+export const buttons = (steps) => steps.some(isButton) && h("div.do", {}, steps.filter(isButton).map((step) => {
+  const { action = "", subject = "", text } = step;
+  if (action === "INSPECT") return h("a.button", { href: link(subject) }, text);
+  const [label, onclick] = ACTIONS[action](/** @type {Required<Step>} */ (step));
+  return h("button", { onclick, title: text }, label);
+}));
+
+/** Says what an answer could not judge. @param {{ unjudged?: string[], is_stale?: boolean }} answer */
+export const doubts = ({ unjudged = [], is_stale: isStale }) => (isStale || unjudged.length > 0) &&
+  h("p.notice.wait", {}, isStale && h("b", {}, "The leader did not answer, so this is one node's view. "), unjudged.join(" "));
