@@ -102,7 +102,10 @@ impl Step<'_> {
             }
         }
         self.set_pause(id, None);
-        let windows: Vec<_> = wanted.iter().map(|span| span.window()).collect();
+        // Periods that another run holds are wanted, too: that run may end without serving them.
+        let stored = self.state.slots[&id].schedule.coverage().into_iter().flat_map(|all| &all.stretches);
+        let stored = stored.filter(|span| is_wanted(span.kind)).filter_map(|span| span.ending_in(inside));
+        let windows: Vec<_> = stored.map(|span| span.window()).collect();
         self.rename(id, &windows, |kind| {
             Some(if kind == Kind::Paused { Kind::Missed } else { Kind::BlurredOwing })
         });

@@ -145,7 +145,7 @@ impl Step<'_> {
         for id in self.state.slots.keys().collect::<Vec<_>>() {
             self.rename(id, &[Window::ALL], |kind| match kind {
                 Kind::Failed | Kind::Missed => Some(Kind::BlurredOwing),
-                Kind::Paused | Kind::Frozen | Kind::Cancelled => Some(Kind::Blurred),
+                Kind::Paused | Kind::Frozen | Kind::Cancelled | Kind::Dismissed => Some(Kind::Blurred),
                 _settled => None,
             });
         }
