@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use belfry_server::raft::{IdentityPort, Stores};
+use belfry_server::raft::{Backup, IdentityPort, NewCluster, Stores};
 use belfry_server::store::{
     DiskCall, Durable, LogEntry, LogId, LogPort, LogState, MemoryCheckpoint, MemoryLog, Offload, OffloadPort,
     Vote,
@@ -24,8 +24,8 @@ use crate::chance::Chance;
 pub struct SimDisk {
     log: Mutex<Arc<MemoryLog>>,
     pending: Mutex<Arc<Pending>>,
-    checkpoint: MemoryCheckpoint,
-    identity: Arc<SimIdentity>,
+    checkpoint: Mutex<MemoryCheckpoint>,
+    identity: Mutex<Arc<SimIdentity>>,
     pace: Arc<Pace>,
     /// Folder for snapshots that are being transferred.
     folder: TempDir,
@@ -63,11 +63,8 @@ impl SimDisk {
         Ok(Self {
             log: Mutex::default(),
             pending: Mutex::default(),
-            checkpoint: MemoryCheckpoint::new(),
-            identity: Arc::new(SimIdentity {
-                incarnation: format!("disk-{node}"),
-                cluster: Mutex::default(),
-            }),
+            checkpoint: Mutex::default(),
+            identity: Mutex::new(SimIdentity::new(format!("disk-{node}"))),
             pace: Arc::new(Pace {
                 chance,
                 sync_ms_max: AtomicU64::new(SYNC_MS_MAX),
@@ -103,10 +100,10 @@ impl SimDisk {
         self.pace.full.store(full, Ordering::Relaxed);
         if full {
             self.pace.was_full.store(true, Ordering::Relaxed);
-            self.checkpoint.fail_writes();
+            lock(&self.checkpoint).fail_writes();
             lock(&self.log).fail(io::ErrorKind::StorageFull.into());
         } else {
-            self.checkpoint.allow_writes();
+            lock(&self.checkpoint).allow_writes();
         }
     }
 
@@ -131,6 +128,27 @@ impl SimDisk {
         pending - usize::try_from(kept).expect("no more than there are")
     }
 
+    /// Replaces the disk by an empty one. No process runs on its host.
+    pub fn replace(&self) {
+        *lock(&self.log) = Arc::default();
+        *lock(&self.checkpoint) = MemoryCheckpoint::new();
+        let identity = SimIdentity::new(format!("new-{}", self.incarnation()));
+        *lock(&self.identity) = identity;
+        self.set_full(false);
+    }
+
+    /// The name that tells this disk from others.
+    #[must_use]
+    pub fn incarnation(&self) -> String {
+        lock(&self.identity).incarnation()
+    }
+
+    /// Founds a new cluster on this disk, which is empty.
+    pub fn found(&self, backup: &Backup, cluster: &NewCluster) -> io::Result<()> {
+        lock(&self.identity).set_cluster_id("restored")?;
+        backup.found(cluster, lock(&self.log).as_ref(), &*lock(&self.checkpoint))
+    }
+
     /// The stores for a process that starts on this host. Called on the host.
     pub fn open(&self) -> Stores {
         self.pace.was_full.store(self.pace.full.load(Ordering::Relaxed), Ordering::Relaxed);
@@ -145,9 +163,9 @@ impl SimDisk {
         *lock(&self.pending) = pending.clone();
         tokio::spawn(sync_for_ever(log.clone(), pending.clone(), self.pace.clone()));
         Stores {
-            identity: self.identity.clone(),
+            identity: lock(&self.identity).clone(),
             log: Arc::new(SimLog { log, pending }),
-            checkpoint: Arc::new(self.checkpoint.clone()),
+            checkpoint: Arc::new(lock(&self.checkpoint).clone()),
             offload: Offload::new(SlowCalls(self.pace.clone())),
         }
     }
@@ -249,6 +267,12 @@ impl OffloadPort for SlowCalls {
 struct SimIdentity {
     incarnation: String,
     cluster: Mutex<Option<String>>,
+}
+
+impl SimIdentity {
+    fn new(incarnation: String) -> Arc<Self> {
+        Arc::new(Self { incarnation, cluster: Mutex::default() })
+    }
 }
 
 impl IdentityPort for SimIdentity {

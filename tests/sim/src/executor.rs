@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use belfry_sdk::executor::{Executor, Outcome, RunContext};
+use belfry_sdk::executor::{Cancellation, Executor, Outcome, RunContext};
 use tokio::sync::Notify;
 
 use crate::chance::Chance;
@@ -14,12 +14,16 @@ use crate::invariants::api_1;
 use crate::net;
 use crate::node::api;
 use crate::record::{End, Phase, Record, Start};
+use crate::witness::Working;
 
 /// The handler that all schedules of a simulation have.
 pub const HANDLER: &str = "work";
 
 /// Delay after an instant from which a run is probably recovery work.
 const LATE_MS: i64 = 20_000;
+
+/// Odds that an executor dies between the work of a window and its report. That is the hardest case for PERIOD-1.
+const DIES_AFTER_WORK_ONE_IN: u64 = 20;
 
 /// The host of an executor, with all that its process needs.
 pub struct Place {
@@ -77,6 +81,7 @@ impl Place {
             api_1::starts(&self.record, &name, run.attempt, at);
             self.record.lock().starts.push(start);
         }
+        let working = Working::begin(&self.record, &run);
         let mut chance = Chance::new(self.seed, &format!("{name} {}", run.attempt));
         let healed = self.record.lock().phase > Phase::Safety;
         let is_late = self.record.lock().true_now.0 - run.nominal_time.0 > LATE_MS;
@@ -105,10 +110,19 @@ impl Place {
             record.ends.insert(run.fencing_token, End { life, at });
         }
         if chance.one_in(if healed { 12 } else { 6 }) {
-            Outcome::failed("by chance")
-        } else {
-            Outcome::Succeeded
+            return Outcome::failed("by chance");
         }
+        // A run that has timed out counts as not done, whatever its code returns.
+        let is_in_time = !matches!(run.cancellation(), Some(Cancellation::AttemptTimeout { .. }));
+        if let Some(working) = working.filter(|_| is_in_time) {
+            working.work();
+            if self.record.lock().phase == Phase::Safety && chance.one_in(DIES_AFTER_WORK_ONE_IN) {
+                self.record.trace(format!("FAULT {} dies before it reports {name}", self.host));
+                self.record.lock().exited.insert(self.host.clone(), "it died".to_owned());
+                return std::future::pending().await;
+            }
+        }
+        Outcome::Succeeded
     }
 }
 

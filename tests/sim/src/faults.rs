@@ -6,15 +6,18 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use tempfile::TempDir;
 use turmoil::Sim;
 
 use crate::chance::Chance;
 use crate::executor::Place;
 use crate::node::{Site, host};
 use crate::record::Record;
+use crate::restore;
+use crate::seeds::Workload;
 
 /// Every kind of fault, and of change of members. A set of seeds must have seen all of them.
-pub const KINDS: [&str; 22] = [
+pub const KINDS: [&str; 23] = [
     "away",
     "crash",
     "crash_lost_writes",
@@ -37,6 +40,7 @@ pub const KINDS: [&str; 22] = [
     "member_added",
     "member_removed",
     "retired",
+    "restore",
 ];
 
 /// The shortest delay of a message, in milliseconds.
@@ -76,6 +80,14 @@ enum Mend {
     FastDisk(u64),
     RightClock(u64),
     Resume(usize),
+}
+
+/// The next step towards a restore.
+enum Disaster {
+    /// A snapshot is saved at this time.
+    Save(Duration),
+    /// The cluster is destroyed at this time, and restored from the snapshot in this folder.
+    Restore(Duration, TempDir),
 }
 
 /// A node to strike, the time, and the duration of the fault.
@@ -126,6 +138,8 @@ pub struct Faults {
     doomed: Option<(u64, Duration)>,
     /// The time of a power cut. Until then all disks are slow, so that there is much to lose.
     power_cut_at: Option<Duration>,
+    disaster: Option<Disaster>,
+    workload: Workload,
     link_ms_max: u64,
 }
 
@@ -133,7 +147,11 @@ impl Faults {
     /// Faults from a seed. The first one comes when there is something to break.
     #[must_use]
     pub fn new(seed: u64, world: World, link_ms_max: u64) -> Self {
+        let (workload, mut chance) = (Workload::of(seed), Chance::new(seed, "disaster"));
+        let restores = workload == Workload::Periods && chance.one_in(2);
         Self {
+            disaster: restores.then(|| Disaster::Save(chance.millis(3_000..12_000))),
+            workload,
             chance: Chance::new(seed, "faults"),
             world,
             next_at: Duration::from_secs(3),
@@ -156,6 +174,7 @@ impl Faults {
         self.roll(sim, now);
         self.doom(sim, now);
         self.cut_power(sim, now);
+        self.face_disaster(sim, now);
         if now >= self.next_at {
             self.next_at = now + self.chance.millis(200..3_000);
             self.break_something(sim, now);
@@ -390,7 +409,12 @@ impl Faults {
 
     /// Takes the whole cluster away for a while. All missed instants become recovery work.
     fn go_away(&mut self, sim: &mut Sim<'_>) {
-        let missed = i64::try_from(self.chance.within(65_000..150_000)).expect("small");
+        let range = match self.workload {
+            Workload::Requests => 65_000..150_000,
+            // The operators may have to make up for each instant by a request of its own.
+            Workload::Periods => 5_000..25_000,
+        };
+        let missed = i64::try_from(self.chance.within(range)).expect("small");
         self.say(sim, &format!("FAULT the whole cluster is away for {missed} ms"));
         for node in 1..=self.world.sites.len() as u64 {
             self.crash(sim, node, Duration::from_millis(50 * node));
@@ -427,6 +451,53 @@ impl Faults {
             self.mend(sim, Mend::FastDisk(node));
         }
         self.count("power_cut");
+    }
+
+    /// Saves a snapshot, or restores it, when the time has come.
+    fn face_disaster(&mut self, sim: &mut Sim<'_>, now: Duration) {
+        const FILE: &str = "snapshot";
+        match self.disaster.take() {
+            Some(Disaster::Save(at)) if at <= now => {
+                let folder = tempfile::tempdir().expect("a folder for a snapshot can be made");
+                let saved = restore::save(&self.world.record, &folder.path().join(FILE));
+                self.disaster = Some(Disaster::Save(at));
+                if saved.expect("a snapshot can be written") {
+                    self.say(sim, "a snapshot is saved");
+                    self.disaster = Some(Disaster::Restore(now + self.chance.millis(500..7_000), folder));
+                }
+            }
+            Some(Disaster::Restore(at, folder)) if at <= now => self.restore(sim, &folder.path().join(FILE)),
+            later => self.disaster = later,
+        }
+    }
+
+    /// Destroys all nodes with their disks, and restores the snapshot on the first host. Executors go on.
+    fn restore(&mut self, sim: &mut Sim<'_>, file: &std::path::Path) {
+        self.say(sim, "FAULT the cluster is destroyed, and restored from the snapshot");
+        self.rolling.clear();
+        for site in &self.world.sites {
+            let name = host(site.id);
+            self.world.record.lock().replicas.remove(&site.id);
+            sim.crash(name.clone());
+            self.world.record.lock().exited.remove(&name);
+            site.disk.replace();
+            self.down.insert(name.clone(), ());
+            self.mends.retain(|(_, mend)| *mend != Mend::Start(name.clone()));
+            self.mends.push((sim.elapsed() + self.chance.millis(50..500), Mend::Start(name)));
+        }
+        let (first, mut record) = (&self.world.sites[0], self.world.record.lock());
+        // The restore takes so long that no clock of the former cluster was ahead of it.
+        let now = record.latest_clock.plus(self.chance.millis(1..4_000));
+        first.clock.skip(now.0 - record.true_now.0);
+        if let Err(error) = restore::found(file, first, now) {
+            record.violation("FAULT-1", &format!("the snapshot cannot be restored: {error}"));
+        }
+        record.witness.restored_at = Some(now);
+        // The former cluster has taken these reports with it (SDK-4).
+        record.ends.clear();
+        record.restored.cancel();
+        drop(record);
+        self.count("restore");
     }
 
     fn hosts_but(&self, but: &str) -> Vec<String> {

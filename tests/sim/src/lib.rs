@@ -24,9 +24,11 @@ pub mod invariants;
 pub mod net;
 pub mod node;
 pub mod record;
+pub mod restore;
 pub mod run;
 pub mod seeds;
 pub mod users;
+pub mod witness;
 
 #[cfg(not(tokio_unstable))]
 compile_error!(

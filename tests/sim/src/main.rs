@@ -4,6 +4,7 @@
 //! sim --seeds 100              100 fresh seeds, a process for each
 //! sim --seeds 100 --from 1     100 seeds from 1 on
 //! sim --seeds 99999 --minutes 60 --jobs 1   as many as there is time for, one after the other
+//! sim --seeds 100 --only periods   100 seeds with operators and the witness
 //! sim --fixed --fresh 3        the seeds of the gate
 //! sim --seed 7 --trace t.txt   one seed in this process, as a failure tells you to run it
 //! sim --seed 7 --twice         one seed twice: both must leave the same trace
@@ -21,7 +22,8 @@ use anyhow::Context as _;
 use belfry_sim::faults;
 use belfry_sim::record::Record;
 use belfry_sim::run::{self, Options, Verdict};
-use belfry_sim::seeds::FIXED;
+use belfry_sim::seeds::{FIXED, Workload};
+use belfry_sim::users::keeper;
 use clap::Parser;
 
 /// The profile of this build: `openraft` checks more of itself where debug assertions are on.
@@ -42,6 +44,9 @@ struct Args {
     /// Simulate this many fresh seeds beside the others.
     #[arg(long, default_value_t = 0)]
     fresh: u64,
+    /// Take only seeds with this workload.
+    #[arg(long)]
+    only: Option<Workload>,
     /// Simulate one seed in this process.
     #[arg(long)]
     seed: Option<u64>,
@@ -168,10 +173,11 @@ fn many(args: &Args) -> anyhow::Result<ExitCode> {
             % 1_000_000_000
     };
     let mut seeds = if args.fixed { FIXED.to_vec() } else { Vec::new() };
+    let is_wanted = |seed: &u64| args.only.is_none_or(|only| only == Workload::of(*seed));
     let from = args.from.unwrap_or_else(fresh);
-    seeds.extend((from..).take(usize::try_from(args.seeds)?));
+    seeds.extend((from..).filter(is_wanted).take(usize::try_from(args.seeds)?));
     let from = fresh();
-    seeds.extend((from..).take(usize::try_from(args.fresh)?));
+    seeds.extend((from..).filter(is_wanted).take(usize::try_from(args.fresh)?));
     anyhow::ensure!(!seeds.is_empty(), "nothing to simulate: give --seeds, --fixed or --seed");
     let jobs = args.jobs.or_else(|| std::thread::available_parallelism().ok().map(usize::from)).unwrap_or(1);
     let begun = Instant::now();
@@ -214,7 +220,11 @@ fn many(args: &Args) -> anyhow::Result<ExitCode> {
             args.seconds
         );
     }
-    let missing: Vec<_> = faults::KINDS.iter().filter(|kind| !tally.counts.contains_key(**kind)).collect();
+    let missing: Vec<_> = faults::KINDS
+        .iter()
+        .chain(&keeper::DEEDS)
+        .filter(|kind| !tally.counts.contains_key(**kind))
+        .collect();
     if args.fixed && !missing.is_empty() && tally.failed.is_empty() {
         println!("no seed has seen {missing:?}: choose others");
         return Ok(ExitCode::from(1));

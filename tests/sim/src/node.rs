@@ -10,7 +10,6 @@ use tokio::sync::Notify;
 
 use crate::clock::SimClock;
 use crate::disk::SimDisk;
-use crate::invariants::catch_1;
 use crate::net;
 use crate::record::Record;
 
@@ -63,7 +62,6 @@ pub fn config(id: u64, founders: u64, disk: &SimDisk) -> Config {
         config.cluster.members.push(member(id));
     }
     config.dispatch.offer_timeout = Period::from_secs(2);
-    config.dispatch.catch_up_starts_per_second = catch_1::BUDGET;
     config
 }
 
@@ -89,7 +87,7 @@ impl Site {
             web: None,
             callers: Threads::Shared,
         };
-        let node = match Node::start_on(&self.config, environment).await {
+        let node = match Node::start_on(&self.present_config(), environment).await {
             Ok(node) => node,
             Err(error) => return self.fail(&format!("does not start: {error}")).await,
         };
@@ -124,6 +122,16 @@ impl Site {
             }
             () = watch => Ok(()),
         }
+    }
+
+    /// The configuration. After a restore the first node begins alone, and the others wait to be added.
+    fn present_config(&self) -> Config {
+        let mut config = self.config.clone();
+        if self.record.lock().restored.is_cancelled() {
+            config.cluster.bootstrap = self.id == 1;
+            config.cluster.members.retain(|member| [1, self.id].contains(&member.id));
+        }
+        config
     }
 
     /// Ends the process because the cluster goes on without this node.

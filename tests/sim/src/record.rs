@@ -8,6 +8,9 @@ use std::time::Duration;
 
 use belfry_core::UnixMillis;
 use belfry_server::raft::{Leadership, Replica};
+use tokio_util::sync::CancellationToken;
+
+use crate::witness::Witness;
 
 /// Most violations that are kept: one may repeat itself at every look.
 const VIOLATIONS_MAX: usize = 50;
@@ -57,6 +60,8 @@ pub struct Inner {
     pub now: Duration,
     /// The true time, set by the loop.
     pub true_now: UnixMillis,
+    /// The latest time that the clock of any node has shown, set by the loop.
+    pub latest_clock: UnixMillis,
     /// The highest log index that any replica has ever applied.
     pub newest_index: u64,
     /// Every start of user code, in order.
@@ -85,6 +90,10 @@ pub struct Inner {
     pub slow_links: usize,
     /// The number of users that have finished.
     pub users_done: usize,
+    /// The work that executors did for the schedules of operators.
+    pub witness: Witness,
+    /// Is cancelled when the cluster is destroyed and restored.
+    pub restored: CancellationToken,
 }
 
 /// The phases, in order.

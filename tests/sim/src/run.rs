@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
+use belfry_core::UnixMillis;
 use tokio::sync::Notify;
 use turmoil::Sim;
 
@@ -17,21 +18,23 @@ use crate::clock::{EPOCH_SECONDS, SimClock};
 use crate::disk::SimDisk;
 use crate::executor::Place;
 use crate::faults::{Faults, LINK_MS_MIN, World};
-use crate::invariants::Invariants;
+use crate::invariants::{Invariants, catch_1};
 use crate::node::{self, Site, host};
 use crate::record::{Phase, Record};
-use crate::users;
+use crate::seeds::Workload;
+use crate::users::{self, keeper};
 
 /// Nodes that make the cluster.
 const FOUNDERS: u64 = 3;
-/// Nodes that may be added to it, in one of three simulations.
+/// Nodes that may be added to it, in one of three simulations of [`Workload::Requests`].
 const SPARES: u64 = 2;
 /// Executors of the cluster.
 const EXECUTORS: u64 = 2;
 /// The host of all users.
 const USERS: &str = "users";
 /// The step of the simulation in milliseconds, one of these by seed. It is the grain of messages, crashes and
-/// looks. Steps take half of the time of a simulation, even if nothing happens.
+/// looks. Steps take half of the time of a simulation, even if nothing happens. So [`Workload::Periods`] takes
+/// only long ones.
 const TICKS_MS: [u64; 4] = [1, 3, 5, 5];
 /// Interval between looks at the invariants.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -83,7 +86,9 @@ pub fn run(options: Options, record: &Record) -> Verdict {
     belfry_sdk::random::seed_this_thread(Chance::new(seed, "sdk").number());
     let mut chance = Chance::new(seed, "network");
     let link_ms_max = chance.within(2..30);
-    let tick = Duration::from_millis(*chance.pick(&TICKS_MS));
+    let workload = Workload::of(seed);
+    let ticks_ms = if workload == Workload::Periods { &TICKS_MS[2..] } else { &TICKS_MS };
+    let tick = Duration::from_millis(*chance.pick(ticks_ms));
     let mut builder = turmoil::Builder::new();
     builder
         .rng_seed(seed)
@@ -96,17 +101,21 @@ pub fn run(options: Options, record: &Record) -> Verdict {
         .enable_random_order();
     let mut sim = builder.build();
     let world = populate(&mut sim, seed, record);
-    let clock = SimClock::beside(&world.sites[0].clock);
+    let clocks: Vec<_> = world.sites.iter().map(|site| site.clock.clone()).collect();
     let has_spares = world.sites.len() as u64 > FOUNDERS;
-    let healed_for_min = if has_spares { HEALED_FOR_MIN_WITH_SPARES } else { HEALED_FOR_MIN };
-    let mut invariants = Invariants::new(world.sites.iter().map(|site| site.clock.clone()).collect());
+    let healed_for_min = match workload {
+        Workload::Requests if has_spares => HEALED_FOR_MIN_WITH_SPARES,
+        Workload::Requests => HEALED_FOR_MIN,
+        Workload::Periods => Duration::ZERO,
+    };
+    let mut invariants = Invariants::new(clocks.clone(), workload);
     let mut faults = Faults::new(seed, world, link_ms_max);
     let mut look_at = LOOK_EVERY;
     let mut phase_until = options.safety_for;
     loop {
         let stepped = catch_unwind(AssertUnwindSafe(|| sim.step()));
         let now = sim.elapsed();
-        note_progress(record, &clock, now);
+        note_progress(record, &clocks, now);
         match stepped {
             Ok(Ok(_)) => {}
             Ok(Err(error)) => {
@@ -134,9 +143,12 @@ pub fn run(options: Options, record: &Record) -> Verdict {
                 record.phase = Phase::Heal;
                 record.healed_at = Some(now);
                 phase_until = now + USERS_FINISH_WITHIN;
+                if workload == Workload::Periods {
+                    phase_until += keeper::CLEAN_WITHIN;
+                }
             }
             Phase::Heal => {
-                let done = record.lock().users_done == users::FINISHING;
+                let done = record.lock().users_done == users::finishing(workload);
                 if done {
                     record.lock().phase = Phase::Progress;
                     phase_until = now + PROGRESS_WITHIN;
@@ -178,22 +190,36 @@ pub fn run(options: Options, record: &Record) -> Verdict {
 
 /// Notes the time and the newest index. Called after each step, because other hosts may know of newly applied
 /// entries with the next one.
-fn note_progress(record: &Record, clock: &SimClock, now: Duration) {
-    let mut record = record.lock();
+fn note_progress(record: &Record, clocks: &[SimClock], now: Duration) {
+    let record = &mut *record.lock();
     record.now = now;
-    record.true_now = clock.true_time(now);
-    let newest = record.replicas.values().map(|replica| replica.read_at(|at, _| at.index)).max();
-    record.newest_index = record.newest_index.max(newest.unwrap_or_default());
+    record.true_now = clocks[0].true_time(now);
+    let ahead_ms = clocks.iter().map(SimClock::skew_ms).fold(0, i64::max);
+    record.latest_clock = record.latest_clock.max(UnixMillis(record.true_now.0 + ahead_ms));
+    for replica in record.replicas.values() {
+        replica.read_at(|at, state| {
+            if at.index > record.newest_index {
+                record.newest_index = at.index;
+                // A late report may settle a lost lease before the next look.
+                record.witness.note_losses(state);
+            }
+        });
+    }
 }
 
 fn populate(sim: &mut Sim<'_>, seed: u64, record: &Record) -> World {
     let world_clock = SimClock::default();
     let mut chance = Chance::new(seed, "places");
-    let nodes = FOUNDERS + if Chance::new(seed, "spares").one_in(3) { SPARES } else { 0 };
+    let workload = Workload::of(seed);
+    let has_spares = workload == Workload::Requests && Chance::new(seed, "spares").one_in(3);
+    let nodes = FOUNDERS + if has_spares { SPARES } else { 0 };
     let sites: Vec<_> = (1..=nodes)
         .map(|id| {
             let disk = SimDisk::new(seed, id).expect("a folder for snapshots can be made");
             let mut config = node::config(id, FOUNDERS, &disk);
+            if workload == Workload::Requests {
+                config.dispatch.catch_up_starts_per_second = catch_1::BUDGET;
+            }
             // Some clusters keep no log behind their checkpoints: followers that were away need a snapshot.
             if Chance::new(seed, "log").one_in(2) {
                 config.raft.log_keep_mib = 0;

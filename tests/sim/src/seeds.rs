@@ -1,4 +1,21 @@
-//! The seeds that the gate always runs: together they see every kind of fault.
+//! The workload of a seed, and the seeds that the gate always runs: together they see every kind of fault.
 
 /// The fixed seeds of the gate.
-pub const FIXED: &[u64] = &[1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14];
+pub const FIXED: &[u64] = &[1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15];
+
+/// The people who use the cluster in a simulation.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
+pub enum Workload {
+    /// Users change schedules, and check every answer. The ledger keeps all rows, and the invariants read them.
+    Requests,
+    /// Operators look after schedules, and a witness judges the work. Rows are dropped, and the cluster may be restored.
+    Periods,
+}
+
+impl Workload {
+    /// The workload of a seed: every third one has operators.
+    #[must_use]
+    pub fn of(seed: u64) -> Self {
+        if seed.is_multiple_of(3) { Self::Periods } else { Self::Requests }
+    }
+}

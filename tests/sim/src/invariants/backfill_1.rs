@@ -1,73 +1,126 @@
-//! BACKFILL-1: a completed backfill has made the rows of its range: all of them if it runs everything once
-//! more, and otherwise only the missing ones. Each instant of the range has a row.
+//! BACKFILL-1: a completed backfill has made the rows of its range, one for each period at most. If it runs everything
+//! once more, it leaves out only instants whose time another run held. Otherwise it runs the skipped periods and the
+//! instants before the creation, unless another run has made up for them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use belfry_core::backfill::{Backfill, BackfillMode, BackfillState};
-use belfry_core::run::Trigger;
-use belfry_core::{BackfillId, Generation, Schedule, ScheduleId, State, UnixMillis};
+use belfry_core::coverage::Window;
+use belfry_core::run::{Ending, Reason, Trigger};
+use belfry_core::{BackfillId, Run, RunId, Schedule, ScheduleId, State, UnixMillis};
 
 use super::ledger_1::Beat;
-use super::since_epoch;
+use super::{since_epoch, span};
 
-/// The generations of schedules when their backfills were made. Times would not tell, because the clocks of
-/// leaders differ.
+/// The order of backfills and the ends of runs. Times would not tell, because the clocks of leaders differ.
 #[derive(Default)]
-pub(super) struct Begun {
-    /// `None` if the generation is unknown: the schedule was edited between the two looks around the creation
-    /// of the backfill.
-    generations: BTreeMap<BackfillId, Option<Generation>>,
-    /// The generations of all schedules, at the newest log index that was looked at.
-    newest: (u64, BTreeMap<ScheduleId, Generation>),
+pub(super) struct Order {
+    /// The newest log index that was looked at.
+    index: u64,
+    /// For each backfill, the index of the last look before its creation.
+    created_after: BTreeMap<BackfillId, u64>,
+    /// For each run that is over for good, the index of the first look that saw it so.
+    ended_by: BTreeMap<RunId, u64>,
 }
 
-impl Begun {
+impl Order {
     pub(super) fn look(&mut self, index: u64, state: &State) {
-        for (backfill, schedule) in all(state) {
-            // Generations only rise. If both looks have the same one, or it is the first, there was no edit
-            // between them.
-            let known = self.newest.1.get(&schedule.id).unwrap_or(&Generation(1));
-            let unedited = schedule.generation == *known;
-            self.generations.entry(backfill.id).or_insert(unedited.then_some(schedule.generation));
+        if index <= self.index {
+            return;
         }
-        if index > self.newest.0 {
-            let schedules =
-                state.schedule_ids_from(ScheduleId::default()).filter_map(|id| state.schedule(id));
-            self.newest = (index, schedules.map(|schedule| (schedule.id, schedule.generation)).collect());
+        for (backfill, _) in all(state) {
+            self.created_after.entry(backfill.id).or_insert(self.index);
         }
+        for run in state.runs_from(RunId::default()) {
+            if run.state.ending().is_some() && !run.state.is_unknown() {
+                self.ended_by.entry(run.id).or_insert(index);
+            }
+        }
+        self.index = index;
+    }
+
+    fn is_over_before(&self, run: &Run, backfill: &Backfill) -> bool {
+        let order = self.ended_by.get(&run.id).zip(self.created_after.get(&backfill.id));
+        order.is_some_and(|(ended_by, created_after)| ended_by <= created_after)
     }
 }
 
 /// Reports completed backfills that have made wrong rows.
-pub(super) fn wrong(begun: &Begun, state: &State) -> Vec<String> {
+pub(super) fn wrong(order: &Order, state: &State) -> Vec<String> {
     let mut wrong = Vec::new();
     for (backfill, schedule) in completed(state) {
-        let rows = || state.rows(schedule.id);
-        let mine = |trigger: Trigger| trigger == Trigger::Backfill(backfill.id);
-        let made: Vec<_> = rows().filter(|run| mine(run.trigger)).collect();
-        if made.len() as u64 != backfill.counts.created {
-            let (made, counted) = (made.len(), backfill.counts.created);
-            wrong.push(format!("{} of {} has {made} rows and says {counted}", backfill.id, schedule.key));
-        }
-        // Skip backfills whose schedule was edited meanwhile: it is not known which instants they saw.
-        let edited = begun.generations.get(&backfill.id) != Some(&Some(schedule.generation));
-        let Some(beat) = Beat::of(&schedule.definition.timing).filter(|_| !edited) else { continue };
-        let expected: BTreeSet<_> = beat.between(backfill.from_at.0, backfill.until_at.0).collect();
-        let made: BTreeSet<_> = made.iter().map(|run| run.nominal_at.0).collect();
-        let known: BTreeSet<_> = rows().map(|run| run.nominal_at.0).collect();
-        let is_right = match backfill.mode {
-            BackfillMode::Reprocess => made == expected,
-            BackfillMode::Missing => made.is_subset(&expected) && expected.is_subset(&known),
-        };
-        if !is_right {
-            let (from, until) = (since_epoch(backfill.from_at), since_epoch(backfill.until_at));
+        let (made, others): (Vec<_>, Vec<_>) =
+            state.rows(schedule.id).partition(|run| run.trigger == Trigger::Backfill(backfill.id));
+        let range = Window::of_range(backfill.from_at, backfill.until_at);
+        let of = format!("{} of {} ({:?}, {})", backfill.id, schedule.key, backfill.mode, span(range));
+        let instants: BTreeSet<_> =
+            made.iter().map(|run| run.nominal_at).filter(|at| range.has(*at)).collect();
+        if instants.len() != made.len() || made.len() as u64 != backfill.counts.created {
             wrong.push(format!(
-                "{} of {} has made {made:?} of {expected:?} in {from} to {until} ({:?})",
-                backfill.id, schedule.key, backfill.mode
+                "{of} has {} rows for {instants:?}, and says {:?}",
+                made.len(),
+                backfill.counts
             ));
+        }
+        let (wanted, may_be) = wanted(order, backfill, schedule, &others);
+        for at in wanted.difference(&instants) {
+            wrong.push(format!("{of} has left out {}", since_epoch(*at)));
+        }
+        for at in instants.difference(&may_be) {
+            wrong.push(format!("{of} has run {}, which is not one of its periods", since_epoch(*at)));
         }
     }
     wrong
+}
+
+/// The nominal times that a backfill must run, and those that it may run. `others` are the other rows of its schedule.
+fn wanted(
+    order: &Order,
+    backfill: &Backfill,
+    schedule: &Schedule,
+    others: &[&Run],
+) -> (BTreeSet<UnixMillis>, BTreeSet<UnixMillis>) {
+    let near = |window: Window| others.iter().filter(move |run| !run.window().within(window).is_empty());
+    // A backfill that was made below feature level 7 has no timing of its own.
+    let beat = Beat::of(backfill.timing.as_ref().unwrap_or(&schedule.definition.timing));
+    let timed: Vec<_> = beat
+        .into_iter()
+        .flat_map(|beat| {
+            let instants = beat.between(backfill.from_at.0, backfill.until_at.0);
+            instants.map(move |at| Window::new(UnixMillis(beat.before(at)), UnixMillis(at)))
+        })
+        .collect();
+    let mut may_be: BTreeSet<_> = timed.iter().map(|window| window.end).collect();
+    if backfill.mode == BackfillMode::Reprocess {
+        let is_free = |window: &&Window| {
+            window.end <= schedule.handed_until
+                && near(**window).all(|run| order.is_over_before(run, backfill))
+        };
+        return (timed.iter().filter(is_free).map(|window| window.end).collect(), may_be);
+    }
+    may_be.extend(
+        others.iter().filter(|run| run.state.ending() != Some(Ending::Succeeded)).map(|run| run.nominal_at),
+    );
+    let is_history = |window: &&Window| {
+        !backfill.scope.owed_only && window.end <= schedule.created_at && near(**window).next().is_none()
+    };
+    let is_skipped = |run: &&&Run| {
+        let is_wanted = match run.state.ending() {
+            Some(Ending::Skipped(Reason::Blackout)) => !backfill.scope.owed_only,
+            Some(Ending::Skipped(Reason::Paused | Reason::Misfire | Reason::Overlap) | Ending::Expired) => {
+                true
+            }
+            _other => false,
+        };
+        is_wanted
+            && (backfill.from_at..backfill.until_at).contains(&run.nominal_at)
+            && order.is_over_before(run, backfill)
+            && !run.is_remedy()
+            && !run.window().is_empty()
+            && near(run.window()).all(|other| !other.is_remedy())
+    };
+    let history = timed.iter().filter(is_history).map(|window| window.end);
+    (history.chain(others.iter().filter(is_skipped).map(|run| run.nominal_at)).collect(), may_be)
 }
 
 fn completed(state: &State) -> impl Iterator<Item = (&Backfill, &Schedule)> {

@@ -51,7 +51,7 @@ impl Beat {
     }
 
     /// The last instant before `at`.
-    fn before(self, at: i64) -> i64 {
+    pub(super) fn before(self, at: i64) -> i64 {
         let since = (at - self.phase).rem_euclid(self.every);
         if since == 0 { at - self.every } else { at - since }
     }

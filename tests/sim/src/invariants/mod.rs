@@ -1,7 +1,8 @@
 //! The invariants: one file for each, named by its id.
 //!
 //! Most are checked between two steps of the simulation, against the states of the replicas and the
-//! executors' record of their starts. The users check API-1 and API-2 when answers arrive.
+//! executors' record of their starts. The users check API-1 and API-2 when answers arrive. PERIOD-1
+//! and PERIOD-2 are checked against the witness.
 
 pub mod api_1;
 pub mod api_2;
@@ -15,6 +16,8 @@ mod lead_2;
 mod lease;
 mod ledger_1;
 mod ledger_2;
+pub mod period_1;
+pub mod period_2;
 mod pool_1;
 mod run_1;
 mod run_2;
@@ -25,13 +28,15 @@ mod sdk_4;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use belfry_core::{Run, RunId, State, UnixMillis};
+use belfry_core::coverage::Window;
+use belfry_core::{Run, RunId, ScheduleId, State, UnixMillis};
 use belfry_server::names;
 use belfry_server::raft::Replica;
 
 use crate::clock::SimClock;
 use crate::node::host;
 use crate::record::{Phase, Record, Start};
+use crate::seeds::Workload;
 
 /// One replica at one moment.
 struct Look<'a> {
@@ -88,7 +93,8 @@ pub struct Invariants {
     clocks: clock_1::Clocks,
     digests: apply_1::Digests,
     leaders: lead_2::Overlap,
-    backfills: backfill_1::Begun,
+    workload: Workload,
+    backfills: backfill_1::Order,
     all: Vec<Box<dyn Invariant>>,
     names: Names,
     /// The last look at each replica. A replica is unchanged until it has applied more, or belongs to a new
@@ -110,21 +116,27 @@ struct Seen {
 impl Invariants {
     /// Invariants that have seen nothing yet, for nodes with these clocks.
     #[must_use]
-    pub fn new(clocks: Vec<SimClock>) -> Self {
-        let all: Vec<Box<dyn Invariant>> = vec![
+    pub fn new(clocks: Vec<SimClock>, workload: Workload) -> Self {
+        let mut all: Vec<Box<dyn Invariant>> = vec![
+            Box::new(run_3::Tokens::default()),
+            Box::new(lease::Quiet::default()),
+            Box::new(freeze_1::Frozen::default()),
+        ];
+        // These need a ledger that has every row, and a cluster that never goes back to one node.
+        let of_whole_ledger: [Box<dyn Invariant>; 9] = [
             Box::new(run_1::Rows::default()),
             Box::new(run_2::Starts::default()),
-            Box::new(run_3::Tokens::default()),
             Box::new(run_4::Moves::default()),
             Box::new(ledger_1::Instants::default()),
             Box::new(ledger_1::Watermarks::default()),
             Box::new(ledger_2::Begun),
             Box::new(catch_1::Budget::default()),
             Box::new(clock_1::Rows::default()),
-            Box::new(lease::Quiet::default()),
             Box::new(pool_1::Slots::default()),
-            Box::new(freeze_1::Frozen::default()),
         ];
+        if workload == Workload::Requests {
+            all.extend(of_whole_ledger);
+        }
         let clock = clocks.first().cloned().unwrap_or_default();
         let (clocks, digests) = (clock_1::Clocks::new(clocks), apply_1::Digests::default());
         let leaders = lead_2::Overlap::default();
@@ -133,7 +145,8 @@ impl Invariants {
             clocks,
             digests,
             leaders,
-            backfills: backfill_1::Begun::default(),
+            workload,
+            backfills: backfill_1::Order::default(),
             all,
             names: Names::default(),
             looked: BTreeMap::new(),
@@ -224,8 +237,14 @@ impl Invariants {
     pub fn at_end(&mut self, record: &Record, now: Duration) {
         self.look_at(record, now, true);
         if let Some(newest) = newest(record) {
-            for what in newest.read(|state| backfill_1::wrong(&self.backfills, state)) {
-                record.violation("BACKFILL-1", what);
+            match self.workload {
+                Workload::Requests => {
+                    for what in newest.read(|state| backfill_1::wrong(&self.backfills, state)) {
+                        record.violation("BACKFILL-1", what);
+                    }
+                }
+                Workload::Periods if newest.read(has_dropped_rows) => record.count("rows_dropped"),
+                Workload::Periods => {}
             }
         }
         if record.lock().phase == Phase::Progress {
@@ -246,6 +265,16 @@ impl Invariants {
 fn newest(record: &Record) -> Option<Replica> {
     let replicas = record.lock().replicas.clone();
     replicas.into_values().max_by_key(|replica| replica.read_at(|at, _| at.index))
+}
+
+fn has_dropped_rows(state: &State) -> bool {
+    let mut schedules = state.schedule_ids_from(ScheduleId::default()).filter_map(|id| state.schedule(id));
+    schedules.any(|schedule| schedule.counters.ended() > state.row_count(schedule.id))
+}
+
+/// A window as people read it in a trace.
+pub fn span(window: Window) -> String {
+    format!("({}, {}]", since_epoch(window.start), since_epoch(window.end))
 }
 
 /// An instant as people read it in a trace: since the beginning of simulated time.

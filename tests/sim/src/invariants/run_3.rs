@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use belfry_core::RunId;
+use belfry_core::state::COUNTER_GAP;
 
 use super::{Invariant, Look, Say};
 
@@ -30,11 +31,13 @@ impl Invariant for Tokens {
         if look.index <= self.newest_index {
             return;
         }
+        // A restore takes rows back to the leases that they had in the snapshot.
+        let is_restored = self.newest_index < COUNTER_GAP && look.index >= COUNTER_GAP;
         self.newest_index = look.index;
         let before = self.greatest;
         for run in look.state.runs_from(RunId::default()) {
             let Some(token) = run.state.lease().map(|lease| lease.token.0) else { continue };
-            if self.of_run.insert(run.id, token) != Some(token) && token <= before {
+            if self.of_run.insert(run.id, token) != Some(token) && token <= before && !is_restored {
                 say("RUN-3", format!("run {} got token {token} after {before} was handed out", run.id));
             }
             self.greatest = self.greatest.max(token);

@@ -7,6 +7,7 @@
 
 mod batch;
 pub mod book;
+pub mod keeper;
 mod operator;
 mod reader;
 pub mod request;
@@ -20,6 +21,7 @@ use futures_util::future::join_all;
 
 use self::batch::Change;
 use self::book::{Book, Value};
+use self::keeper::{KEEPERS, Keeper};
 use self::operator::Operator;
 use self::request::{Answer, Request};
 use self::runs::Told;
@@ -28,18 +30,24 @@ use crate::invariants::{api_1, api_2};
 use crate::net;
 use crate::node::api;
 use crate::record::{Phase, Record};
+use crate::seeds::Workload;
 
 /// The number of users.
 const USERS: usize = 3;
-
-/// The number of users that finish their requests after healing, with the operator.
-pub const FINISHING: usize = USERS + 1;
 
 /// Answered requests that a user remembers, to repeat them.
 const KNOWN_MAX: usize = 20;
 
 /// Schedules that a user has at once.
 const SCHEDULES_MAX: usize = 4;
+
+/// The number of users that finish their requests after healing, with the operator of the members.
+pub fn finishing(workload: Workload) -> usize {
+    match workload {
+        Workload::Requests => USERS + 1,
+        Workload::Periods => KEEPERS + 1,
+    }
+}
 
 /// Runs all users and the operator, on their one host. Of `nodes` nodes the first `founders` make the
 /// cluster.
@@ -57,6 +65,11 @@ pub async fn all(seed: u64, nodes: u64, founders: u64, record: Record) -> turmoi
         };
         Client::connect(options).expect("the endpoints are addresses")
     };
+    let keepers = (0..KEEPERS).map(|number| {
+        let mut chance = Chance::new(seed, &format!("keeper {number}"));
+        let client = connect(&mut chance);
+        Keeper::new(number, chance, client, record.clone()).keep()
+    });
     let users = (0..USERS).map(|number| {
         let mut chance = Chance::new(seed, &format!("user {number}"));
         let clients = [connect(&mut chance), connect(&mut chance)];
@@ -80,13 +93,17 @@ pub async fn all(seed: u64, nodes: u64, founders: u64, record: Record) -> turmoi
         record: record.clone(),
         members: (1..=founders).collect(),
         spares: (founders + 1..=nodes).rev().collect(),
+        is_rebuilt: false,
     };
     let operator = async {
         operator.operate().await;
         record.trace("the operator is done");
         record.lock().users_done += 1;
     };
-    tokio::join!(join_all(users), reader, operator);
+    match Workload::of(seed) {
+        Workload::Requests => _ = tokio::join!(join_all(users), reader, operator),
+        Workload::Periods => _ = tokio::join!(join_all(keepers), operator),
+    }
     std::future::pending().await
 }
 

@@ -1,5 +1,5 @@
 //! An operator who exchanges nodes meanwhile, as `docs/operations.md` says: adds a spare node until it votes,
-//! and removes a member, even if it leads. Repeats each request until its outcome is known.
+//! and removes a member, even if it leads. After a restore it adds the other nodes again. Repeats each request until its outcome is known.
 
 use belfry_sdk::{Client, ClientError, pb};
 
@@ -16,6 +16,8 @@ pub(super) struct Operator {
     pub(super) members: Vec<u64>,
     /// Nodes that never belonged to it, the next one last. The id of a removed node is never used again.
     pub(super) spares: Vec<u64>,
+    /// True once it has begun to add nodes to a restored cluster.
+    pub(super) is_rebuilt: bool,
 }
 
 impl Operator {
@@ -33,6 +35,18 @@ impl Operator {
             } else if let Some(spare) = self.spares.pop() {
                 self.add(spare).await;
             }
+            self.rebuild().await;
+        }
+    }
+
+    /// Adds the other nodes to a cluster that was restored on the first one.
+    async fn rebuild(&mut self) {
+        if self.is_rebuilt || !self.record.lock().restored.is_cancelled() {
+            return;
+        }
+        self.is_rebuilt = true;
+        for node in self.members.split_off(1) {
+            while !self.try_to_add(node).await {}
         }
     }
 
@@ -40,24 +54,31 @@ impl Operator {
     async fn add(&mut self, node: u64) {
         let patience = self.chance.within(3..60);
         for _ in 0..patience {
-            let request =
-                pb::AddMemberRequest { peer_address: peer(node), node_id: node, ..Default::default() };
-            let answered = self.client.add_member(request).await;
-            let voter = |member: &pb::Member| member.role() != pb::member::Role::Learner;
-            match answered {
-                Ok(answer) if answer.member.as_ref().is_some_and(voter) => {
-                    self.record.trace(format!("n{node} votes"));
-                    self.record.count("member_added");
-                    self.members.push(node);
-                    return;
-                }
-                Ok(_) => self.record.trace(format!("n{node} learns")),
-                Err(error) => self.refused("added", node, &error),
+            if self.try_to_add(node).await {
+                return;
             }
-            tokio::time::sleep(self.chance.millis(50..500)).await;
         }
         self.record.trace(format!("n{node} is given up"));
         self.remove(node).await;
+    }
+
+    /// Asks once for a node to be added. Returns true if it votes.
+    async fn try_to_add(&mut self, node: u64) -> bool {
+        let request = pb::AddMemberRequest { peer_address: peer(node), node_id: node, ..Default::default() };
+        let answered = self.client.add_member(request).await;
+        let voter = |member: &pb::Member| member.role() != pb::member::Role::Learner;
+        match answered {
+            Ok(answer) if answer.member.as_ref().is_some_and(voter) => {
+                self.record.trace(format!("n{node} votes"));
+                self.record.count("member_added");
+                self.members.push(node);
+                return true;
+            }
+            Ok(_) => self.record.trace(format!("n{node} learns")),
+            Err(error) => self.refused("added", node, &error),
+        }
+        tokio::time::sleep(self.chance.millis(50..500)).await;
+        false
     }
 
     /// Removes a node until it is gone.

@@ -72,7 +72,7 @@ impl Request {
         let schedule = pb::Schedule {
             timing: Some(timing(chance)),
             target: Some(pb::Target { target: Some(pb::target::Target::Handler(handler)) }),
-            policies: Some(policies(chance)),
+            policies: Some(unpausing_policies(chance)),
             priority: u32::try_from(chance.within(1..10)).expect("small"),
             ..pb::Schedule::default()
         };
@@ -108,7 +108,7 @@ impl Request {
 
     /// Changes the policies.
     pub fn other_policies(name: &str, chance: &mut Chance) -> Self {
-        let policies = Some(policies(chance));
+        let policies = Some(unpausing_policies(chance));
         Self::update(pb::Schedule { name: name.to_owned(), policies, ..pb::Schedule::default() }, "policies")
     }
 
@@ -324,7 +324,7 @@ impl Request {
     }
 }
 
-fn seconds(seconds: u64) -> Option<Duration> {
+pub(super) fn seconds(seconds: u64) -> Option<Duration> {
     Some(Duration { seconds: i64::try_from(seconds).expect("small"), nanos: 0 })
 }
 
@@ -342,19 +342,25 @@ fn timing(chance: &mut Chance) -> pb::Timing {
         })
     };
     let spread = if chance.one_in(5) { seconds(2) } else { None };
-    let freeze =
-        pb::CalendarUse { calendar: CALENDAR.to_owned(), mode: pb::calendar_use::Mode::Freeze.into() };
-    let calendars = if chance.one_in(4) { vec![freeze] } else { Vec::new() };
+    let calendars = if chance.one_in(4) { vec![freeze()] } else { Vec::new() };
     pb::Timing { include: vec![pb::Rule { rule: Some(rule) }], spread, calendars, ..pb::Timing::default() }
 }
 
-fn policies(chance: &mut Chance) -> pb::Policies {
+pub(super) fn freeze() -> pb::CalendarUse {
+    pb::CalendarUse { calendar: CALENDAR.to_owned(), mode: pb::calendar_use::Mode::Freeze.into() }
+}
+
+/// Takes HOLD, RETRY or FAIL for unknown outcomes. PAUSE would change schedules without their users.
+fn unpausing_policies(chance: &mut Chance) -> pb::Policies {
+    let unknown = *chance.pick(&[0, 1, 2, 2, 4]);
+    policies(chance, unknown)
+}
+
+pub(super) fn policies(chance: &mut Chance, unknown: i32) -> pb::Policies {
     let number = |chance: &mut Chance, range| i32::try_from(chance.within(range)).expect("small");
     let overlap = number(chance, 0..6);
     let limited = matches!(overlap, 3 | 4);
     let misfire = number(chance, 0..6).min(3);
-    // Take HOLD, RETRY or FAIL. PAUSE would change schedules without their users.
-    let unknown = *chance.pick(&[0, 1, 2, 2, 4]);
     pb::Policies {
         overlap_policy: overlap,
         // Allow all recovery runs at once, so that only the budget holds them back (CATCH-1).
