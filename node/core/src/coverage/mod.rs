@@ -70,9 +70,10 @@ impl Coverage {
         stretch::replace(&mut self.stretches, window, |inside| inside.into_iter().map(renamed).collect());
     }
 
-    /// Notes a success that comes after all debts so far.
-    pub(crate) fn supersede(&mut self) {
-        self.stretches.iter_mut().for_each(|stretch| stretch.is_latest = false);
+    /// Notes a success that comes after the debts up to a nominal time.
+    pub(crate) fn supersede(&mut self, until: UnixMillis) {
+        let older = self.stretches.iter_mut().take_while(|stretch| stretch.end <= until);
+        older.for_each(|stretch| stretch.is_latest = false);
     }
 
     /// Folds the oldest stretches, and the time between them, into one (COVER-4).

@@ -104,7 +104,14 @@ impl Step<'_> {
         backfill.expected = backfill.expected.max(backfill.counts.created + backfill.counts.present + 1);
         // After an edit, the timing has instants beyond the last window. The next window must not have that time again.
         let start = self.state.hand_out(schedule, window.end);
-        self.book(schedule, Window::new(start, window.end), Kind::Missed);
+        // The next instant would have covered the time in between.
+        let has_next = self.state.slots[&schedule].schedule.next_fire_at.is_some();
+        self.book(
+            schedule,
+            Window::new(start, window.start),
+            if has_next { Kind::Missed } else { Kind::Before },
+        );
+        self.book(schedule, Window::new(start.max(window.start), window.end), Kind::Missed);
         self.add_backfill_row(id, window);
         Outcome::Advanced(1)
     }

@@ -46,6 +46,11 @@ pub(super) fn booking_of(run: &Run, ending: Ending) -> Option<Kind> {
 impl Step<'_> {
     /// Books the window of a run that has ended.
     pub(super) fn book_ending(&mut self, id: RunId) {
+        self.book_run(id, Window::ALL.end);
+    }
+
+    /// Books the window of a run. Its success comes after the debts up to `after`.
+    fn book_run(&mut self, id: RunId, after: UnixMillis) {
         let run = &self.state.runs[&id];
         let Some(ending) = run.state.ending().filter(|_| self.state.knows_level_7()) else { return };
         let (schedule, window, booking) = (run.schedule, run.window(), booking_of(run, ending));
@@ -68,10 +73,11 @@ impl Step<'_> {
             match booking {
                 Some(Kind::Served) => {
                     let newest = coverage.stretches.iter().rev().find(|stretch| stretch.kind.is_debt());
-                    if !is_remedy || newest.is_some_and(|debt| debt.end <= window.end) {
-                        coverage.supersede();
-                    }
+                    let is_later = !is_remedy || newest.is_some_and(|debt| debt.end <= window.end);
                     coverage.book(created_at, window, Kind::Served, now);
+                    if is_later {
+                        coverage.supersede(after);
+                    }
                 }
                 // A deleted schedule has no remedy any more.
                 Some(kind) if is_deleted => {
@@ -88,8 +94,10 @@ impl Step<'_> {
         let run = &self.state.runs[&id];
         let Some(ending) = run.state.ending().filter(|_| self.state.knows_level_7()) else { return };
         if ending == Ending::Succeeded {
-            self.narrow_waiting(run.schedule, run.window());
-            return self.book_ending(id);
+            let window = run.window();
+            self.narrow_waiting(run.schedule, window);
+            // Runs that have failed since then are newer than this success.
+            return self.book_run(id, window.end);
         }
         let never_began =
             matches!(ending, Ending::Skipped(_)) && run.attempt.0 <= 1 && run.trigger != Trigger::Repeat;
@@ -229,10 +237,12 @@ impl State {
             .filter_map(|(_, run)| self.runs.get(run))
     }
 
-    /// Reports whether a row must stay for a verdict: it is one of the newest UNKNOWN ones of its schedule.
+    /// Reports whether a row must stay for a verdict: it is one of the newest UNKNOWN ones of a schedule that exists.
     pub fn awaits_verdict(&self, run: &Run) -> bool {
         let newer = || self.unknown_of.range((run.schedule, run.id.next())..=(run.schedule, RunId(u64::MAX)));
-        run.state.is_unknown() && newer().nth(UNKNOWN_KEPT_MAX - 1).is_none()
+        run.state.is_unknown()
+            && !self.slots[&run.schedule].schedule.is_deleted()
+            && newer().nth(UNKNOWN_KEPT_MAX - 1).is_none()
     }
 
     /// The run that succeeded for the instant of a run, if the ledger has it. It may be that run itself.

@@ -38,11 +38,13 @@ impl State {
 
     /// Writes into the waiting rows of a schedule the windows that their offers have had so far (WINDOW-3).
     fn fix_windows(&mut self, id: ScheduleId) {
-        let waiting = self.active_runs(id).filter(|run| run.attempt.0 == 0 && self.covers_since_success(run));
+        let waiting = self.active_runs(id).filter(|run| run.attempt.0 == 0);
         let starts: Vec<_> = waiting
-            .map(|run| match (self.ready.contains(&run.id), self.window_start_by_rows(run)) {
-                (true, offered) => (run.id, offered),
-                (false, offered) => (run.id, offered.max(run.window_start_at)),
+            .map(|run| {
+                match (self.ready.contains(&run.id) && !run.is_remedy(), self.window_start_by_rows(run)) {
+                    (true, offered) => (run.id, offered),
+                    (false, offered) => (run.id, offered.max(run.window_start_at)),
+                }
             })
             .collect();
         for (run, start) in starts {
@@ -61,8 +63,11 @@ impl State {
         }
         let starts_at = ledger::starts_at(self, id);
         let rows = || self.rows(id);
+        // A backfill may have gone beyond the last instant with a row.
+        let is_handed = |run: &&Run| run.trigger != Trigger::Resume && !run.window().is_empty();
+        let passed = self.backfills_of(id).filter(|backfill| backfill.counts.created > 0);
         let handed =
-            rows().filter(|run| !run.is_remedy() && !run.window().is_empty()).map(|run| run.nominal_at);
+            rows().filter(is_handed).map(|run| run.nominal_at).chain(passed.map(|backfill| backfill.cursor));
         let dropped = starts_at.map(|at| schedule.rare().pruned_until.unwrap_or(at).min(schedule.watermark));
         let handed_until = handed.chain(covered_until).chain(dropped).fold(created_at, UnixMillis::max);
 

@@ -101,20 +101,22 @@ impl Step<'_> {
     }
 
     fn raise_feature_level(&mut self, level: u32) -> Outcome {
-        let known = |state: &State| (state.knows_level_2(), state.knows_level_6());
+        let known = |state: &State| (state.knows_level_2(), state.knows_level_6(), state.knows_level_7());
         let before = known(self.state);
-        let had_accounts = self.state.knows_level_7();
         self.state.totals_mut().feature_level = self.state.totals.feature_level.max(level);
         if self.state.knows_level_2() && !before.0 {
             self.state.note_what_was_pruned();
         }
-        if self.state.knows_level_7() && !had_accounts {
+        if self.state.knows_level_7() && !before.2 {
             self.state.open_accounts();
         }
         if known(self.state) != before {
             // The level decides which runs may begin. A restart would decide by the new one (APPLY-1).
             for id in self.state.slots.keys().collect::<Vec<_>>() {
                 self.offer_ready(id);
+                if self.state.knows_level_7() {
+                    self.widen_ready(id);
+                }
             }
         }
         Outcome::FeatureLevel(self.state.totals.feature_level)

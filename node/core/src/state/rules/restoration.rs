@@ -143,6 +143,14 @@ impl Step<'_> {
     /// RESTORE-1. A debt stays a debt, and no remedy runs it unasked.
     fn blur_accounts(&mut self) {
         for id in self.state.slots.keys().collect::<Vec<_>>() {
+            // A person has asked for the periods that an open backfill has ahead.
+            if let Some(backfill) = self.state.open_backfill(id).and_then(|open| self.state.backfill(open)) {
+                let (periods, scope) = (self.state.periods(id), backfill.scope);
+                let ahead = periods.ending_in(Window::of_range(backfill.cursor.next(), backfill.until_at));
+                let wanted: Vec<_> =
+                    ahead.filter(|span| scope.takes(span.kind)).map(|span| span.window()).collect();
+                self.rename(id, &wanted, |_| Some(Kind::BlurredOwing));
+            }
             self.rename(id, &[Window::ALL], |kind| match kind {
                 Kind::Failed | Kind::Missed => Some(Kind::BlurredOwing),
                 Kind::Paused | Kind::Frozen | Kind::Cancelled | Kind::Dismissed => Some(Kind::Blurred),

@@ -300,11 +300,14 @@ impl State {
         }
     }
 
-    /// Makes room for an instant that has passed: it gets a row, and a window of one moment at least.
+    /// Makes room for an instant that has passed, so that it gets a row. As the first one it gets a window, too: time
+    /// that was handed out is never taken back.
     fn go_back_before(&mut self, id: ScheduleId, at: UnixMillis) {
-        let schedule = &mut self.slot_mut(id).schedule;
-        schedule.watermark = UnixMillis(at.0 - 1);
-        schedule.handed_until = schedule.handed_until.min(schedule.watermark);
+        let slot = self.slot_mut(id);
+        slot.schedule.watermark = UnixMillis(at.0 - 1);
+        if slot.schedule.counters.ended() == 0 && !slot.is_active() {
+            slot.schedule.handed_until = slot.schedule.handed_until.min(slot.schedule.watermark);
+        }
     }
 
     /// Refuses to delete a schedule that owes each period, unless its debts are dismissed with it.

@@ -6,7 +6,7 @@
 //! - WINDOW-2: a success serves the whole window. Any other ending books only the window that the run had before.
 //! - WINDOW-3: the window of a run does not grow after its first offer, because executors work by the offer.
 
-use crate::coverage::{Kind, Window};
+use crate::coverage::{Kind, Stretch, Window};
 use crate::definition::WindowPolicy;
 use crate::ids::{RunId, ScheduleId, UnixMillis};
 use crate::run::{Run, RunState, Series, Trigger};
@@ -109,7 +109,9 @@ impl State {
             return None;
         }
         let periods = self.periods(run.schedule);
-        let mut spans = periods.spans(Window::ALL).filter(|span| span.kind != Kind::Before);
+        let is_inherited = |span: &Stretch| span.kind == Kind::Blurred && span.end <= schedule.created_at;
+        let mut spans =
+            periods.spans(Window::ALL).filter(|span| span.kind != Kind::Before && !is_inherited(span));
         let only = spans.next().filter(|span| span.count == 1 && span.end <= run.nominal_at)?;
         let is_unsent =
             only.kind.is_debt() || matches!(only.kind, Kind::Unknown | Kind::Paused | Kind::Frozen);
