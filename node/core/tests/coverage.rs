@@ -349,7 +349,14 @@ impl Life {
         let active = self.state.active_runs(ID).flat_map(|run| seconds(run.window()));
         let unknown = self.state.unknown_runs(ID).flat_map(|run| seconds(run.window()));
         let worked = self.worked.iter().flat_map(|(second, count)| (1..*count).map(|_| *second));
-        for second in active.chain(unknown).chain(worked).collect::<Vec<_>>() {
+        // since-success was going to cover this time, whatever a remedy has done in it.
+        let uncovered = self.schedule().rare().covered_until.map(|since| Window::new(since, at(self.now)));
+        for second in active
+            .chain(unknown)
+            .chain(worked)
+            .chain(uncovered.into_iter().flat_map(seconds))
+            .collect::<Vec<_>>()
+        {
             *self.allowed.entry(second).or_default() += 1;
             self.excused.insert(second);
         }
