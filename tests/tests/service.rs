@@ -189,22 +189,28 @@ async fn reminders_are_moved_and_forgotten_also_by_the_thousand() {
     assert!(moved.next_time() > first.next_time());
 
     let service = Service::start(&cluster);
-    let soon = || SystemTime::now() + Duration::from_secs(1);
-    // On a busy machine the instant may have passed before the call arrives, which is refused.
-    while let Err(error) = client.remind("order-7", soon(), "invoice", &order).await {
-        assert!(error.to_string().contains("must lie in the future"), "{error}");
-    }
+    let ago = |hours: u64| SystemTime::now() - Duration::from_secs(3600 * hours);
     let mut changes = client.watch_runs(pb::WatchRunsRequest {
-        parent: "namespaces/default/schedules/order-7".to_owned(),
-        states: vec![RunState::Succeeded.into()],
+        parent: "namespaces/default/schedules/-".to_owned(),
+        states: vec![RunState::Succeeded.into(), RunState::Expired.into()],
         start_revision: 1,
         ..Default::default()
     });
-    while changes.next().await.unwrap().unwrap().runs.is_empty() {}
+    let mut next_end = async || loop {
+        if let Some(run) = changes.next().await.unwrap().unwrap().runs.pop() {
+            return run.state();
+        }
+    };
+    let passed = ago(5);
+    client.remind("order-7", passed, "invoice", &order).await.unwrap();
+    assert_eq!(next_end().await, RunState::Succeeded, "moved into the past, it runs at once");
+    client.remind("order-7", passed, "invoice", &order).await.unwrap();
+    assert!(client.find_schedule("order-7").await.unwrap().is_none(), "it has run, and is not made again");
+    let in_time = |reminder: Schedule| reminder.start_deadline(Duration::from_secs(60));
+    client.remind_with("order-8", ago(1), "invoice", &order, in_time).await.unwrap();
+    assert_eq!(next_end().await, RunState::Expired);
+    client.forget("order-8").await.unwrap();
     service.stop().await;
-
-    let late = client.remind("order-8", SystemTime::UNIX_EPOCH, "invoice", &order).await.unwrap_err();
-    assert!(late.to_string().contains("must lie in the future"), "{late}");
 
     let keys: Vec<_> = (0..1500).map(|number| format!("many-{number}")).collect();
     let reminders = keys.iter().map(|key| Schedule::reminder(key, hours(1), "invoice", &order));

@@ -123,6 +123,41 @@ fn create_greet(dev: &Dev) -> Value {
 }
 
 #[test]
+fn a_one_off_of_the_past_runs_once_if_that_is_asked_for() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut dev = Dev::start(&folder.path().join("data"));
+    dev.line_with("Runs as they end");
+    let witness = folder.path().join("witness");
+    let command = format!("echo $BELFRY_NOMINAL_TIME >> {}", witness.display());
+    let create = [
+        "schedule",
+        "create",
+        "late",
+        "--at",
+        "2020-01-01T00:00:00Z",
+        "--then-delete",
+        "--command",
+        &command,
+    ];
+    let refused = dev.run(&create);
+    assert!(refused.code != Some(0) && refused.stderr.contains("--allow-past"), "{}", refused.stderr);
+    let allowed = [&create[..], &["--allow-past"]].concat();
+    dev.json(&allowed);
+    dev.line_with("SUCCEEDED");
+    assert_eq!(dev.json(&["run", "list", "late", "--since", "1h"])["runs"].as_array().map(Vec::len), Some(1));
+    for again in [allowed.clone(), [&allowed[..], &["--dry-run"]].concat()] {
+        assert_eq!(dev.run(&again).code, Some(1), "{again:?}");
+    }
+    assert_eq!(std::fs::read_to_string(witness).unwrap(), "2020-01-01T00:00:00Z\n");
+
+    let at = ["--at", "2020-01-01T00:00:00Z", "--allow-past"];
+    dev.json(&[&["schedule", "create", "waits", "--pool", "nobody", "--command", "true"], &at[..]].concat());
+    while dev.json(&["schedule", "get", "waits"])["status"]["due_count"] != 1 {}
+    let moved = dev.run(&["schedule", "set", "waits", "--at", "2100-01-01T00:00:00Z"]);
+    assert!(moved.stderr.contains("a run for the former time is still waiting"), "{}", moved.stderr);
+}
+
+#[test]
 fn one_node_serves_every_step_and_carries_on_after_a_restart() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("data");

@@ -28,7 +28,7 @@ from belfry.errors import (
 from belfry.executor import Executor, Summary, Trial
 from belfry.results import RunInfo, RunState, ScheduleInfo, ScheduleState
 from belfry.run import Run, current
-from belfry.settings import Settings
+from belfry.settings import ReminderSettings, Settings
 
 __all__ = [
     "AlreadyExists",
@@ -48,6 +48,7 @@ __all__ = [
     "OtherCluster",
     "OutcomeUnknown",
     "PermissionDenied",
+    "ReminderSettings",
     "ResourceExhausted",
     "ResultUnknown",
     "Run",

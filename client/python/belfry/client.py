@@ -8,12 +8,12 @@ import weakref
 from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, fields
 from datetime import datetime
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from belfry import _belfry
 from belfry.errors import BelfryError, NotEnded
 from belfry.results import RunInfo, RunState, ScheduleInfo, run_of, schedule_of
-from belfry.settings import Settings, for_rust
+from belfry.settings import ReminderSettings, Settings, for_rust
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -55,9 +55,11 @@ class Client(_Base):
         """Ensures many schedules, in batches. Gives back a result or an error for each, in their order."""
         return _items(self._client.ensure_all(_all(schedules)).wait())
 
-    def remind(self, key: str, at: datetime, handler: str, payload: object = None) -> ScheduleInfo:
-        """Runs a handler once. A second call with its key moves the reminder."""
-        return self.ensure(key, at=at, handler=handler, payload=payload, then_delete=True)
+    def remind(
+        self, key: str, at: datetime, handler: str, payload: object = None, **settings: Unpack[ReminderSettings]
+    ) -> ScheduleInfo:
+        """Runs a handler once, at once if ``at`` has passed. A second call with its key moves the reminder."""
+        return self.ensure(key, **_reminder(at, handler, payload, settings))
 
     def forget(self, name: str) -> None:
         """Deletes a reminder or another schedule, if there is one."""
@@ -146,9 +148,11 @@ class AsyncClient(_Base):
         """Ensures many schedules, in batches. Gives back a result or an error for each, in their order."""
         return _items(await _answer(self._client.ensure_all(_all(schedules))))
 
-    async def remind(self, key: str, at: datetime, handler: str, payload: object = None) -> ScheduleInfo:
-        """Runs a handler once. A second call with its key moves the reminder."""
-        return await self.ensure(key, at=at, handler=handler, payload=payload, then_delete=True)
+    async def remind(
+        self, key: str, at: datetime, handler: str, payload: object = None, **settings: Unpack[ReminderSettings]
+    ) -> ScheduleInfo:
+        """Runs a handler once, at once if ``at`` has passed. A second call with its key moves the reminder."""
+        return await self.ensure(key, **_reminder(at, handler, payload, settings))
 
     async def forget(self, name: str) -> None:
         """Deletes a reminder or another schedule, if there is one."""
@@ -252,6 +256,11 @@ class _Answers:
 
 
 _answers: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, _Answers] = weakref.WeakKeyDictionary()
+
+
+def _reminder(at: datetime, handler: str, payload: object, settings: ReminderSettings) -> Settings:
+    reminder = {"then_delete": True, "allow_past": True, **settings, "at": at, "handler": handler, "payload": payload}
+    return cast(Settings, reminder)
 
 
 def _all(schedules: Iterable[tuple[str, Settings]]) -> list[tuple[str, dict[str, Any]]]:

@@ -12,7 +12,51 @@ Span = timedelta | float
 """A span of time: a timedelta, or seconds."""
 
 
-class Settings(TypedDict, total=False):
+class ReminderSettings(TypedDict, total=False):
+    """Keywords of :meth:`belfry.Client.remind`: all :class:`Settings` but those for the instants and the target."""
+
+    tz: str
+    start: datetime
+    end: datetime
+    spread: Span
+    calendar: str | list[str]
+    exclude_calendar: str | list[str]
+    freeze_calendar: str | list[str]
+
+    overlap: Literal["hold-one", "skip", "buffer-all", "allow", "cancel-running"]
+    overlap_limit: int
+    misfire: Literal["coalesce", "skip", "fire-all"]
+    misfire_limit: int
+    misfire_window: Span
+    on_unknown: Literal["hold", "retry", "pause", "fail"]
+    window: Literal["since-instant", "since-success"]
+    owes: Literal["latest", "each"]
+    """The debts that need a person: only the latest one, or each until it is served or dismissed."""
+    retries: int
+    """Further attempts after a failed one."""
+    retry_backoff: Span
+    retry_max_backoff: Span
+    attempt_timeout: Span
+    start_deadline: Span
+    lease: Span
+    cancel_grace: Span
+    pause_after_failures: int
+    pool: str
+    labels: Mapping[str, str]
+    executor_labels: Mapping[str, str]
+    description: str
+    priority: int
+    max_runs: int
+    then_delete: bool
+    """Deletes the schedule when its timing has no instant left and its last run has succeeded."""
+    allow_past: bool
+    """Accepts one ``at`` or ``at_local`` that has passed: it runs at once."""
+    reset: str | list[str]
+    """Fields of the API that take their defaults again, such as ``policies.start_deadline``. Without it a setting that
+    is deleted from the program stays."""
+
+
+class Settings(ReminderSettings, total=False):
     """Keywords of :meth:`belfry.Client.ensure`, with the names of the flags of ``belfry schedule create``.
 
     A schedule without a rule runs only when it is triggered. Of several rules all instants count.
@@ -35,13 +79,6 @@ class Settings(TypedDict, total=False):
     """A cron expression whose instants are left out."""
     exclude_quartz: str | list[str]
     """A Quartz expression whose instants are left out."""
-    tz: str
-    start: datetime
-    end: datetime
-    spread: Span
-    calendar: str | list[str]
-    exclude_calendar: str | list[str]
-    freeze_calendar: str | list[str]
 
     handler: str
     payload: object
@@ -70,34 +107,6 @@ class Settings(TypedDict, total=False):
     """The body of the request: text and bytes as they are, anything else as JSON."""
     success_codes: list[int]
     """Status codes that count as success, unless it is 200 to 299."""
-
-    overlap: Literal["hold-one", "skip", "buffer-all", "allow", "cancel-running"]
-    overlap_limit: int
-    misfire: Literal["coalesce", "skip", "fire-all"]
-    misfire_limit: int
-    misfire_window: Span
-    on_unknown: Literal["hold", "retry", "pause", "fail"]
-    window: Literal["since-instant", "since-success"]
-    retries: int
-    """Further attempts after a failed one."""
-    retry_backoff: Span
-    retry_max_backoff: Span
-    attempt_timeout: Span
-    start_deadline: Span
-    lease: Span
-    cancel_grace: Span
-    pause_after_failures: int
-    pool: str
-    labels: Mapping[str, str]
-    executor_labels: Mapping[str, str]
-    description: str
-    priority: int
-    max_runs: int
-    then_delete: bool
-    """Deletes the schedule when its timing has no instant left and its last run has ended."""
-    reset: str | list[str]
-    """Fields of the API that take their defaults again, such as ``policies.start_deadline``. Without it a setting that
-    is deleted from the program stays."""
 
 
 def for_rust(settings: Mapping[str, Any]) -> dict[str, Any]:

@@ -149,6 +149,34 @@ def test_a_target_has_the_keywords_of_the_flags(
     client.forget("by-flags")
 
 
+def test_a_late_reminder_runs_once_and_stays_until_it_is_sent(client: belfry.Client, node: Node) -> None:
+    executor, attempts = belfry.Executor(), []
+
+    @executor.handler("mail")
+    def mail(_: belfry.Run, order: int) -> None:
+        attempts.append(order)
+        if len(attempts) <= 2:
+            raise ConnectionError("the mail server is away")
+
+    def remind() -> None:
+        client.remind("late-7", at, "mail", 7, retries=1, retry_backoff=1, owes="each")
+
+    at = datetime.now(timezone.utc) - timedelta(hours=1)
+    with serving(executor):
+        remind()
+        while not (runs := client.runs("late-7")):
+            pass
+        assert client.wait(runs[0].name, 60).state == "FAILED"
+        remind()
+        assert node.json("schedule", "get", "late-7")["liveness"]["owes"].endswith("EACH")
+        node("run", "repeat", runs[0].name, "--reason", "the mail server is back", "--wait")
+        remind()
+    assert client.find_schedule("late-7") is None
+    assert attempts == [7, 7, 7]
+    with pytest.raises(belfry.InvalidArgument, match="allow_past"):
+        client.ensure("late-8", at=at, handler="mail")
+
+
 def test_reminders_by_the_thousand(client: belfry.Client) -> None:
     at = soon()
     settings = [(f"order-{number}", belfry.Settings(at=at, handler="remind", payload=number)) for number in range(1200)]

@@ -19,6 +19,9 @@ pub(crate) const SPREAD: (Duration, Duration) = (Duration::from_secs(1), Duratio
 
 pub(crate) const FIELD: &str = "schedule.timing";
 
+/// The end of the refusal of an instant that has passed.
+const ALLOW_PAST: &str = "; to run a one-off of the past at once, give `schedule create` or `set` --allow-past (allow_past in the API)";
+
 /// Decides whether a single instant may have passed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Past {
@@ -133,9 +136,11 @@ impl Reader<'_> {
     fn in_reach(&self, field: Arguments<'_>, at: i64, past: Past, found: &mut Violations) {
         match self.now {
             Some(now) if at >= HORIZON_UNIX_MILLIS || (at <= now && past == Past::Refused) => {
+                let hint = if (0..=now).contains(&at) { ALLOW_PAST } else { "" };
                 let [shown, now] = [at, now].map(format_time);
-                let why =
-                    format_args!("{shown} must lie in the future (it is {now}) and before the year 2101");
+                let why = format_args!(
+                    "{shown} must lie in the future (it is {now}) and before the year 2101{hint}"
+                );
                 found.add(field, why);
             }
             None if at >= HORIZON_UNIX_MILLIS => {
@@ -203,8 +208,16 @@ impl Reader<'_> {
 /// Returns true if a timing may have no next instant: with `allow_never`, or if it has single instants, which
 /// pass.
 pub fn may_never_fire(timing: &pb::Timing) -> bool {
-    let is_single = |rule: &pb::Rule| matches!(rule.rule, Some(Kind::AtTime(_) | Kind::AtLocalTime(_)));
     allows_never(timing) || timing.include.iter().any(is_single)
+}
+
+/// Returns true if a timing is one single instant.
+pub fn is_one_off(timing: &pb::Timing) -> bool {
+    matches!(timing.include.as_slice(), [rule] if is_single(rule))
+}
+
+fn is_single(rule: &pb::Rule) -> bool {
+    matches!(rule.rule, Some(Kind::AtTime(_) | Kind::AtLocalTime(_)))
 }
 
 /// Returns true if a timing has an expression with `allow_never`: it may be meant to run by hand only.

@@ -5,7 +5,7 @@ mod target;
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use belfry_sdk::{Misfire, OnUnknown, Overlap, Rule, Schedule, Window};
+use belfry_sdk::{Misfire, OnUnknown, Overlap, Owes, Rule, Schedule, Window};
 use pyo3::exceptions::{PyTypeError, PyValueError};
 use pyo3::types::{PyAnyMethods as _, PyDict, PyDictMethods as _};
 use pyo3::{Bound, FromPyObject, PyAny, PyErr, PyResult};
@@ -75,6 +75,7 @@ fn set(schedule: Schedule, key: &str, value: &Bound<'_, PyAny>) -> PyResult<Sche
             schedule.on_unknown(named(key, value, "UNKNOWN_OUTCOME_POLICY_", OnUnknown::as_str_name)?)
         }
         "window" => schedule.window(named(key, value, "WINDOW_POLICY_", Window::as_str_name)?),
+        "owes" => schedule.owes(named(key, value, "OWES_", Owes::as_str_name)?),
         "retries" => schedule.retries(read(key, value)?),
         "retry_backoff" => schedule.retry_backoff(span(key, value)?),
         "retry_max_backoff" => schedule.retry_max_backoff(span(key, value)?),
@@ -96,6 +97,8 @@ fn set(schedule: Schedule, key: &str, value: &Bound<'_, PyAny>) -> PyResult<Sche
         "max_runs" => schedule.max_runs(read(key, value)?),
         "then_delete" if read::<bool>(key, value)? => schedule.then_delete(),
         "then_delete" => schedule.reset("completion_action"),
+        "allow_past" if read::<bool>(key, value)? => schedule.allow_past(),
+        "allow_past" => schedule,
         _ => return Err(PyTypeError::new_err(format!("{key}: a schedule has no such setting"))),
     })
 }

@@ -74,14 +74,18 @@ impl Client {
         })
     }
 
-    /// Runs a handler once, at an instant. `key` names the reminder. It is a schedule that is deleted after its run.
+    /// Runs a handler once, at an instant. `key` names the reminder. It is a schedule that is deleted once its run has
+    /// succeeded. After a failure it stays, so that the run can be repeated.
     ///
     /// A second call with its key moves a reminder whose instant has not come, and gives it the new input. Once the instant
     /// has come, the run may wait for an executor, DUE. A call then leaves that run as it is and adds one at the new
     /// instant. To cancel the run that waits, call [`Client::forget`] first.
     ///
     /// Reminders share their names with all other schedules of the namespace: give keys a prefix, or reminders a namespace
-    /// ([`Client::in_namespace`]). An instant that has passed is refused.
+    /// ([`Client::in_namespace`]).
+    ///
+    /// An instant that has passed runs at once. A call with the same key and instant runs nothing again, for as long as the
+    /// ledger keeps the run.
     ///
     /// ```no_run
     /// # use std::time::{Duration, SystemTime};
@@ -100,6 +104,25 @@ impl Client {
         input: &(impl Serialize + ?Sized),
     ) -> Call<'_, StoredSchedule> {
         self.ensure(Schedule::reminder(key, at, handler, input))
+    }
+
+    /// [`Client::remind`] with further settings: any that [`Client::ensure`] takes.
+    ///
+    /// ```no_run
+    /// # async fn example(client: belfry_sdk::Client, due: std::time::SystemTime) -> Result<(), belfry_sdk::ClientError> {
+    /// client.remind_with("order-4711", due, "remind", &4711, |reminder| reminder.retries(3).pool("mail")).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn remind_with(
+        &self,
+        key: impl Into<String>,
+        at: impl Into<SystemTime>,
+        handler: impl Into<String>,
+        input: &(impl Serialize + ?Sized),
+        settings: impl FnOnce(Schedule) -> Schedule,
+    ) -> Call<'_, StoredSchedule> {
+        self.ensure(settings(Schedule::reminder(key, at, handler, input)))
     }
 
     /// Deletes a reminder, or another schedule, of the client's namespace. Its waiting runs are cancelled, a running one

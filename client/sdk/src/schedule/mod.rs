@@ -18,7 +18,7 @@ use belfry_timing::HashSeed;
 use pb::target::Target as Kind;
 use serde::Serialize;
 
-pub use policies::{Misfire, OnUnknown, Overlap, Window};
+pub use policies::{Misfire, OnUnknown, Overlap, Owes, Window};
 pub use rule::Rule;
 
 use crate::error::ClientError;
@@ -52,6 +52,7 @@ pub struct Schedule {
     paths: BTreeSet<String>,
     /// Mistakes that the message does not show.
     found: Violations,
+    allow_past: bool,
 }
 
 impl Schedule {
@@ -63,6 +64,7 @@ impl Schedule {
             id: None,
             paths: BTreeSet::new(),
             found: Violations::default(),
+            allow_past: false,
         };
         empty.and(rule)
     }
@@ -92,8 +94,9 @@ impl Schedule {
         Self::on(Rule::never())
     }
 
-    /// Runs a handler once, and deletes the schedule after that. [`Client::remind`](crate::Client::remind) stores one of
-    /// these, and [`Client::ensure_all`](crate::Client::ensure_all) thousands. Add rules as to any other schedule:
+    /// Runs a handler once, at once if the instant has passed, and deletes the schedule after a success.
+    /// [`Client::remind`](crate::Client::remind) stores one of these, and
+    /// [`Client::ensure_all`](crate::Client::ensure_all) thousands. Add rules as to any other schedule:
     /// `.retries(3)`.
     pub fn reminder(
         key: impl Into<String>,
@@ -101,7 +104,13 @@ impl Schedule {
         handler: impl Into<String>,
         input: &(impl Serialize + ?Sized),
     ) -> Self {
-        Self::at(at).named(key).handler(handler, input).then_delete()
+        Self::at(at).named(key).handler(handler, input).then_delete().allow_past()
+    }
+
+    /// Accepts a one-off whose instant has passed. It runs at once, within its [`Schedule::start_deadline`].
+    pub fn allow_past(mut self) -> Self {
+        self.allow_past = true;
+        self
     }
 
     /// The name of the schedule. Default: that of its handler.
@@ -153,7 +162,7 @@ impl Schedule {
     /// # Errors
     /// [`ClientError::InvalidArgument`] names all mistakes that can be found without a cluster.
     pub fn into_request(self, namespace: &str) -> Result<pb::UpdateScheduleRequest, ClientError> {
-        let Self { mut message, namespace: own, id, paths, mut found } = self;
+        let Self { mut message, namespace: own, id, paths, mut found, allow_past } = self;
         let namespace = own.as_deref().unwrap_or(namespace);
         let id = id.or_else(|| handler_of(&message)).unwrap_or_else(|| {
             found.add(
@@ -181,6 +190,7 @@ impl Schedule {
             schedule: Some(message),
             update_mask: Some(mask),
             allow_missing: true,
+            allow_past,
             ..Default::default()
         })
     }

@@ -10,6 +10,9 @@ use crate::pb;
 /// The policy for an instant that comes while a run is running.
 pub use pb::OverlapPolicy as Overlap;
 
+/// The debts of a schedule that need a person.
+pub use pb::Owes;
+
 /// The policy for instants that passed while the cluster was down.
 pub use pb::MisfirePolicy as Misfire;
 
@@ -77,6 +80,11 @@ impl Schedule {
         self.policy("window_policy", |policies| policies.set_window_policy(policy))
     }
 
+    /// The debts that need a person. Default: [`Owes::Latest`].
+    pub fn owes(self, debts: Owes) -> Self {
+        self.set("liveness.owes", |schedule| schedule.liveness.get_or_insert_default().set_owes(debts))
+    }
+
     /// Further attempts after a failed one. Default: 0.
     pub fn retries(self, count: u32) -> Self {
         self.retry("max_attempts", |retry| retry.max_attempts = count.saturating_add(1))
@@ -136,7 +144,7 @@ impl Schedule {
         self.set("max_runs", |schedule| schedule.max_runs = runs)
     }
 
-    /// Deletes the schedule when its timing has no instant left and its last run has ended. Its ledger stays.
+    /// Deletes the schedule when its timing has no instant left and its last run has succeeded. Its ledger stays.
     pub fn then_delete(self) -> Self {
         self.set("completion_action", |schedule| {
             schedule.set_completion_action(pb::CompletionAction::Delete);

@@ -155,6 +155,9 @@ fn a_reminder_is_a_schedule_that_deletes_itself() {
     let rule = schedule.timing.unwrap().include.remove(0).rule;
     assert_eq!(rule, Some(pb::rule::Rule::AtTime(at.into())));
     assert_eq!(paths, with_rules(&["completion_action", "target"]));
+    let allows_past = |schedule: Schedule| schedule.into_request("ops").unwrap().allow_past;
+    assert!(allows_past(Schedule::reminder("order-4711", at, "remind", "text")));
+    assert!(!allows_past(Schedule::at(at).handler("remind", "text")));
 }
 
 #[test]

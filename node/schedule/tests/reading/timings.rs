@@ -91,7 +91,7 @@ fn an_instant_that_has_passed_may_stay_but_not_be_set() {
     let past = timing(vec![Rule::AtTime(timestamp(NOW - 1))], "");
     assert_eq!(
         problem(&past),
-        "INVALID_FIELD schedule.timing.include[0].at_time: 2026-11-23T01:59:59.999Z must lie in the future (it is 2026-11-23T02:00:00Z) and before the year 2101"
+        "INVALID_FIELD schedule.timing.include[0].at_time: 2026-11-23T01:59:59.999Z must lie in the future (it is 2026-11-23T02:00:00Z) and before the year 2101; to run a one-off of the past at once, give `schedule create` or `set` --allow-past (allow_past in the API)"
     );
     for (seconds, nanos, why) in [
         (i64::MIN, 0, "is not a time"),

@@ -10,7 +10,7 @@ use belfry_core::schedule::Pause;
 use belfry_core::{Action, Command, Rejection, Revision, Schedule, ScheduleId, ScheduleKey, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_schedule::names::check_segment;
-use belfry_schedule::{INVALID_FIELD, Violations};
+use belfry_schedule::{INVALID_FIELD, Reader, Violations, is_one_off};
 use pb::rule::Rule;
 
 use super::encode::{self, NEXT_TIMES, ScheduleView};
@@ -32,6 +32,33 @@ pub(super) struct Creation {
     pub(super) request: Option<RequestKey>,
     pub(super) validate_only: bool,
     pub(super) assumed: Assumed,
+    pub(super) past: Past,
+}
+
+/// The fate of a one-off whose instant has passed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Past {
+    Refused,
+    RunsAtOnce,
+}
+
+impl Past {
+    /// Takes `allow_past` out of a request. So a repeated request has the same fingerprint at a leader that does not know
+    /// the field.
+    pub(super) fn take(allow_past: &mut bool) -> Self {
+        if std::mem::take(allow_past) { Self::RunsAtOnce } else { Self::Refused }
+    }
+
+    /// Reads a schedule. No instant has passed for a one-off that may run at once.
+    pub(super) fn read(
+        self,
+        reader: Reader<'_>,
+        given: pb::Schedule,
+        found: &mut Violations,
+    ) -> pb::Schedule {
+        let may_have_passed = self == Self::RunsAtOnce && given.timing.as_ref().is_some_and(is_one_off);
+        Reader { now: reader.now.filter(|_| !may_have_passed), ..reader }.schedule(given, found)
+    }
 }
 
 /// The reason why a request creates no schedule.
@@ -79,13 +106,14 @@ impl Api {
         let namespace = found.take("parent", names::parse_namespace(&request.parent, max));
         found.take("schedule_id", check_segment("schedule", &request.schedule_id, max));
         let key = ScheduleKey::new(namespace.unwrap_or_default(), request.schedule_id.as_str());
+        let past = Past::take(&mut request.allow_past);
         let request_key = request_key(&mut request, caller, &mut found);
         let assumed = self.read_assumed(request.assumed_calendars, request.validate_only, &mut found);
         let given = request.schedule.unwrap_or_else(|| {
             found.add("schedule", "is required");
             pb::Schedule::default()
         });
-        let (schedule, pause) = self.read_new(&key, given, &mut found);
+        let (schedule, pause) = self.read_new(&key, given, past, &mut found);
         let validate_only = request.validate_only;
         let permit = caller.may(Right::Edit, &key.namespace);
         let permit = permit.map_err(|denied| NoCreation::Refused(Box::new(denied.into())));
@@ -101,7 +129,16 @@ impl Api {
             }
             Err(violations) => return Err(NoCreation::Refused(Box::new(violations.into()))),
         };
-        Ok(Creation { permit: permit?, key, definition, pause, request: request_key, validate_only, assumed })
+        Ok(Creation {
+            permit: permit?,
+            key,
+            definition,
+            pause,
+            request: request_key,
+            validate_only,
+            assumed,
+            past,
+        })
     }
 
     pub(super) async fn make(&self, creation: Creation, next_times: usize) -> Result<pb::Schedule, ApiError> {
@@ -130,20 +167,56 @@ impl Api {
         if let Some(rejection) = self.0.replica.read(|state| has_no_place(state, &key)) {
             return Err(rejection.into());
         }
+        self.check_not_fired(&key, next_fire_at, now)?;
         let pause = pause.map(|pause| Pause { paused_at: now, ..pause });
         Ok(self.preview(preview(key, definition, next_fire_at, pause, now), now, &assumed))
     }
 
     /// Computes the first instant of a new schedule, with the revision of its calendars.
     fn first_of(&self, creation: &Creation) -> Result<(UnixMillis, Option<UnixMillis>, Revision), ApiError> {
-        let Creation { permit, key, definition, assumed, .. } = creation;
+        let Creation { permit, key, definition, assumed, past, .. } = creation;
         self.check_pool(permit, key, definition)?;
         let now = self.0.clock.now();
         let (next_fire_at, calendars) = self.first_after(key, &definition.timing, now, assumed)?;
-        if next_fire_at.is_none() {
-            check_not_passed(&definition.timing)?;
-        }
+        let next_fire_at = match next_fire_at {
+            None => self.passed_instant(key, &definition.timing, *past, assumed)?,
+            next => next,
+        };
         Ok((now, next_fire_at, calendars))
+    }
+
+    /// Decides about a new timing that has no instant to come. Returns the instant of a one-off that runs at once.
+    pub(super) fn passed_instant(
+        &self,
+        key: &ScheduleKey,
+        timing: &Timing,
+        past: Past,
+        assumed: &Assumed,
+    ) -> Result<Option<UnixMillis>, ApiError> {
+        if past == Past::RunsAtOnce
+            && is_one_off(&declared_timing(timing))
+            && let (Some(at), _) = self.next_after(key, timing, UnixMillis(-1), assumed)?
+        {
+            return match self.0.replica.read(belfry_core::State::feature_level) {
+                level @ ..7 => {
+                    Err(ApiError::FeatureLevel { what: "a one-off of the past", level, needed: 7 })
+                }
+                _ => Ok(Some(at)),
+            };
+        }
+        check_not_passed(timing)?;
+        Ok(None)
+    }
+
+    /// Checks an instant of the past as a proposal would.
+    pub(super) fn check_not_fired(
+        &self,
+        key: &ScheduleKey,
+        next: Option<UnixMillis>,
+        now: UnixMillis,
+    ) -> Result<(), Rejection> {
+        let passed = next.filter(|next| *next <= now);
+        passed.map_or(Ok(()), |at| self.0.replica.read(|state| state.has_not_fired(key, at)))
     }
 
     /// Checks that the editor of a schedule may use its pool.
@@ -202,10 +275,11 @@ impl Api {
         &self,
         key: &ScheduleKey,
         mut given: pb::Schedule,
+        past: Past,
         found: &mut Violations,
     ) -> (pb::Schedule, Option<Pause>) {
         let pause = given.pause.take();
-        let schedule = self.reader(key, &pb::Schedule::default()).schedule(given, found);
+        let schedule = past.read(self.reader(key, &pb::Schedule::default()), given, found);
         (schedule, pause.map(|pause| self.read_pause("schedule.pause.", &pause, found)))
     }
 
@@ -230,7 +304,7 @@ fn has_no_place(state: &belfry_core::State, key: &ScheduleKey) -> Option<Rejecti
 
 /// Refuses a timing whose single instants have all passed since the request was read. Accepting it would
 /// create a schedule that never fires (LEDGER-1).
-pub(super) fn check_not_passed(timing: &Timing) -> Result<(), Violations> {
+fn check_not_passed(timing: &Timing) -> Result<(), Violations> {
     let single = |rule: &pb::Rule| match &rule.rule {
         Some(Rule::AtTime(at)) => Some(("at_time", belfry_timing::format_time(instant(at)?.0))),
         Some(Rule::AtLocalTime(at)) => Some(("at_local_time", at.clone())),

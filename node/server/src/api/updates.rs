@@ -10,7 +10,7 @@ use belfry_proto::v1 as pb;
 use belfry_schedule::{Mask, Violations};
 
 use super::batch::Single;
-use super::creation::{Creation, check_not_passed, only_too_late};
+use super::creation::{Creation, Past, only_too_late};
 use super::encode::{self, NEXT_TIMES, ScheduleView};
 use super::propose::{Patience, check_revision, is_not_caught_up, request_key, revision};
 use super::{Api, Freshness};
@@ -34,6 +34,7 @@ pub(super) struct Update {
     allow_missing: bool,
     validate_only: bool,
     assumed: Assumed,
+    past: Past,
     /// Number of next times in the answer. An answer to `validate_only` always has [`NEXT_TIMES`].
     next_times: usize,
 }
@@ -138,6 +139,7 @@ impl Api {
         next_times: usize,
     ) -> Result<Update, ApiError> {
         let mut found = Violations::default();
+        let past = Past::take(&mut request.allow_past);
         let request_key = request_key(&mut request, caller, &mut found);
         let mask = Mask::read(request.update_mask.as_ref(), &mut found);
         let assumed = self.read_assumed(request.assumed_calendars, request.validate_only, &mut found);
@@ -158,6 +160,7 @@ impl Api {
             allow_missing: request.allow_missing,
             validate_only: request.validate_only,
             assumed,
+            past,
             next_times,
         })
     }
@@ -173,7 +176,12 @@ impl Api {
             Err(ApiError::Rejected(Rejection::ScheduleNotFound { .. }))
                 if *allow_missing && etag.is_none() =>
             {
-                return Box::pin(self.make(self.creation(update)?, *next_times)).await;
+                return match Box::pin(self.make(self.creation(update)?, *next_times)).await {
+                    Err(ApiError::Rejected(fired @ Rejection::AlreadyFired { .. })) => {
+                        self.had_it(update, fired)
+                    }
+                    made => made,
+                };
             }
             Err(error) if !validate_only => {
                 return self.repeated(permit, key, request.clone(), error, *next_times).await;
@@ -194,6 +202,7 @@ impl Api {
             let mut changed = current.schedule;
             changed.definition = definition;
             if let Retime::From(next) = retime {
+                self.check_not_fired(key, next, now)?;
                 changed.next_fire_at = next;
             }
             // Compile the new timing, so that all next times come from it.
@@ -207,6 +216,12 @@ impl Api {
         let action = update.action(&current.schedule, definition, retime, calendars);
         let outcome = self.propose(permit, now, request.clone(), action).await?;
         self.encode_outcome(outcome, *next_times)
+    }
+
+    /// Answers a repeated declaration of a one-off that has run and is deleted: it is done, and that is no error.
+    fn had_it(&self, update: &Update, rejection: Rejection) -> Result<pb::Schedule, ApiError> {
+        let last = self.0.replica.read(|state| state.deleted_named(&update.key).next().cloned());
+        self.encode_outcome(Outcome::Schedule(Box::new(last.ok_or(rejection)?)), update.next_times)
     }
 
     /// The effect of an update on the next instant, with the revision of the calendars that it was computed with.
@@ -224,10 +239,15 @@ impl Api {
         // have rows.
         let after = now.max(current.watermark);
         Ok(if definition.timing != old.timing || definition.max_runs != old.max_runs {
-            let (next, calendars) = self.first_after(key, &definition.timing, after, assumed)?;
+            let (mut next, calendars) = self.first_after(key, &definition.timing, after, assumed)?;
             // An instant that was stored before may have passed.
             if next.is_none() && definition.timing != old.timing {
-                check_not_passed(&definition.timing)?;
+                // An edit that keeps the instant, such as a new spread, does not run it again.
+                let first =
+                    |timing| self.next_after(key, timing, UnixMillis(-1), assumed).ok().map(|(at, _)| at);
+                if update.past == Past::Refused || first(&definition.timing) != first(&old.timing) {
+                    next = self.passed_instant(key, &definition.timing, update.past, assumed)?;
+                }
             }
             (Retime::From(next), calendars)
         } else if may_move(current, assumed) {
@@ -267,20 +287,20 @@ impl Api {
     /// Reads an update as the creation of a missing schedule. The mask does not apply.
     fn creation(&self, update: &Update) -> Result<Creation, ApiError> {
         let mut found = Violations::default();
-        let (schedule, pause) = self.read_new(&update.key, update.given.clone(), &mut found);
+        let (schedule, pause) = self.read_new(&update.key, update.given.clone(), update.past, &mut found);
         found.check()?;
         let definition = self.define(schedule)?;
         let (key, request) = (update.key.clone(), update.request.clone());
         let (validate_only, assumed) = (update.validate_only, update.assumed.clone());
         let permit = update.permit.clone();
-        Ok(Creation { permit, key, definition, pause, request, validate_only, assumed })
+        Ok(Creation { permit, key, definition, pause, request, validate_only, assumed, past: update.past })
     }
 
     /// Applies an update to a definition.
     fn merge(&self, update: &Update, current: &Definition) -> Result<Arc<Definition>, ApiError> {
         let (stored, mut found) = (declared(current), Violations::default());
         let merged = update.mask.merged(&stored, &update.given);
-        let merged = self.reader(&update.key, &stored).schedule(merged, &mut found);
+        let merged = update.past.read(self.reader(&update.key, &stored), merged, &mut found);
         found.check()?;
         self.define(merged)
     }
@@ -313,6 +333,7 @@ mod tests {
             allow_missing,
             validate_only: false,
             assumed: Assumed::new(),
+            past: Past::Refused,
             next_times: NEXT_TIMES,
         };
         [

@@ -11,8 +11,8 @@ use super::{herd, moved, show_changed, show_changed_with};
 use crate::commands::Context;
 use crate::commands::common::RequestArgs;
 use crate::exit::Failure;
-use crate::output::prose;
-use crate::text;
+use crate::output::{prose, warning};
+use crate::{names, text};
 
 /// Tries of `set` while concurrent changes win.
 const TRIES_MAX: u32 = 5;
@@ -28,6 +28,9 @@ pub(crate) struct CreateArgs {
     name: String,
     #[command(flatten)]
     definition: DefinitionArgs,
+    /// Accept one --at or --at-local that has passed: it runs at once.
+    #[arg(long)]
+    allow_past: bool,
     /// Only check it, and show when it would fire.
     #[arg(long)]
     dry_run: bool,
@@ -45,6 +48,9 @@ pub(crate) struct SetArgs {
     /// schedule is created again.
     #[arg(long, value_name = "GENERATION|TIME", value_parser = AsOf::parse)]
     as_of: Option<AsOf>,
+    /// Accept one --at or --at-local that has passed: it runs at once.
+    #[arg(long)]
+    allow_past: bool,
     /// Change it only if it still has this etag.
     #[arg(long)]
     etag: Option<String>,
@@ -63,6 +69,7 @@ pub(crate) async fn create(context: &Context, args: &CreateArgs) -> Result<(), F
         schedule: Some(args.definition.new_schedule()?),
         request_id: args.request.id(),
         validate_only: args.dry_run,
+        allow_past: args.allow_past,
         ..Default::default()
     };
     let client = context.client()?;
@@ -137,6 +144,7 @@ async fn go_back(client: &Client, name: &str, as_of: AsOf, args: &SetArgs) -> Re
         allow_missing: true,
         request_id: args.request.id(),
         validate_only: args.dry_run,
+        allow_past: args.allow_past,
         ..Default::default()
     };
     Ok(client.update_schedule(request).await?)
@@ -149,6 +157,7 @@ async fn change(client: &Client, name: &str, args: &SetArgs) -> Result<pb::Sched
     loop {
         tries += 1;
         let mut schedule = client.get_schedule(pb::GetScheduleRequest { name: name.to_owned() }).await?;
+        let before = schedule.clone();
         let paths = args.definition.apply(&mut schedule)?;
         if let Some(etag) = &args.etag {
             schedule.etag.clone_from(etag);
@@ -161,6 +170,7 @@ async fn change(client: &Client, name: &str, args: &SetArgs) -> Result<pb::Sched
             allow_missing: false,
             request_id: args.request.id(),
             validate_only: args.dry_run,
+            allow_past: args.allow_past,
             ..Default::default()
         };
         match client.update_schedule(request).await {
@@ -168,7 +178,26 @@ async fn change(client: &Client, name: &str, args: &SetArgs) -> Result<pb::Sched
             // same id.
             Err(ClientError::Conflict(_))
                 if args.etag.is_none() && args.request.id().is_empty() && tries < TRIES_MAX => {}
-            result => return Ok(result?),
+            result => {
+                let after = result?;
+                if leaves_waiting_run(&before, &after) {
+                    let shown = names::shown(name);
+                    warning(&format!(
+                        "a run for the former time is still waiting, and this change does not cancel it: \
+                         `belfry run list {shown} --state due` shows it, `belfry run cancel` cancels it"
+                    ));
+                }
+                return Ok(after);
+            }
         }
     }
+}
+
+/// Returns true if an edit moves a one-off whose instant has come and whose run waits.
+fn leaves_waiting_run(before: &pb::Schedule, after: &pb::Schedule) -> bool {
+    let (Some(former), Some(timing), Some(status)) = (&before.timing, &after.timing, &before.status) else {
+        return false;
+    };
+    let waits = status.due_count > 0 && status.next_times.is_empty();
+    waits && belfry_schedule::is_one_off(former) && former.include != timing.include
 }

@@ -180,6 +180,17 @@ async fn a_new_field_waits_for_the_last_member() {
         refused.message().starts_with("a quartz rule needs feature level 7, and the cluster is at 6"),
         "{refused}"
     );
+    let one_off = |id: &str, seconds| {
+        let include = vec![pb::Rule {
+            rule: Some(pb::rule::Rule::AtTime(prost_types::Timestamp { seconds, nanos: 0 })),
+        }];
+        let schedule =
+            Some(pb::Schedule { timing: Some(pb::Timing { include, ..Default::default() }), ..schedule() });
+        pb::CreateScheduleRequest { schedule, allow_past: true, ..creation("team", id) }
+    };
+    let refused = schedules.create_schedule(one_off("past", 1_000_000_000)).await.unwrap_err();
+    assert_eq!(told(&refused), (Code::FailedPrecondition, "FEATURE_LEVEL".into()));
+    schedules.create_schedule(one_off("future", 4_000_000_000)).await.unwrap();
 
     // The last member is replaced by one of this release. The level then rises by itself.
     level.store(belfry_core::FEATURE_LEVEL, Ordering::SeqCst);
