@@ -17,6 +17,21 @@ tests:
               summary: "1 schedules should have begun a run. `belfry report -N billing` says which, and why."
               runbook: docs/runbooks.md#belfryoverdue
 
+  - name: a debt raises an alert only if it lasts
+    interval: 1m
+    input_series:
+      - {series: 'belfry_schedules_owing{job="belfry", instance="a", schedule_namespace="billing"}', values: "2x40"}
+      - {series: 'belfry_schedules_owing{job="belfry", instance="a", schedule_namespace="caches"}', values: "1x10 stale"}
+    alert_rule_test:
+      - {alertname: BelfryOwing, eval_time: 20m, exp_alerts: []}
+      - alertname: BelfryOwing
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {job: belfry, schedule_namespace: billing, severity: warning}
+            exp_annotations:
+              summary: "2 schedules have work that was not done. `belfry report -N billing` says which, and what to do."
+              runbook: docs/runbooks.md#belfryowing
+
   - name: the first UNKNOWN run is told until it is settled
     interval: 1m
     input_series:

@@ -29,6 +29,14 @@ groups:
         annotations:
           summary: "{{ $value }} schedules have not succeeded for too long. `belfry report -N {{ $labels.schedule_namespace }}` says which."
           runbook: docs/runbooks.md#belfrysuccessmissed
+      - alert: BelfryOwing
+        # The next run often ends the debt of a frequent schedule.
+        expr: max by (job, namespace, schedule_namespace) (belfry_schedules_owing) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} schedules have work that was not done. `belfry report -N {{ $labels.schedule_namespace }}` says which, and what to do."
+          runbook: docs/runbooks.md#belfryowing
       - alert: BelfrySlow
         expr: max by (job, namespace, schedule_namespace) (belfry_schedules_slow) > 0
         labels: {severity: warning}

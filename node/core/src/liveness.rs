@@ -2,19 +2,21 @@
 //!
 //! - *Overdue*: a run has not begun by the end of its start grace, or an instant has no row by then. A run
 //!   that others were merged into counts from the first instant that it stands for.
-//! - *Success missed*: two instants have come since the last success, and neither run succeeded within the
-//!   start grace and the time that the last success took. Instants count, not a clock, so that a schedule of
-//!   weekdays is not missed on a Sunday. If the schedule sets a longest time between successes, that time and
-//!   one instant must have passed.
+//! - *Success missed*: two periods since the last success are neither served nor excused, within the start grace and
+//!   the time that the last success took. Periods count, not a clock, so that a schedule of weekdays is not missed on a
+//!   Sunday. One period is enough if no further one comes. If the schedule sets a longest time between successes, that
+//!   time and one period must have passed, or its calendars must have run out.
 //! - *Slow*: an attempt runs for longer than the schedule expects. It goes on.
 //! - *Ahead*: instants in the future have their rows already, because a clock was ahead when they were made.
 //!   The schedule starts nothing until then.
 
 use std::time::Duration;
 
-use crate::definition::WindowPolicy;
+use crate::command::Freeze;
+use crate::coverage::{Kind, Owed, Window};
+use crate::definition::{Owes, WindowPolicy};
 use crate::ids::{RunId, ScheduleId, UnixMillis};
-use crate::run::{Ending, Reason, Run, RunState, Series, Trigger};
+use crate::run::{Run, RunState, Series, Trigger};
 use crate::schedule::Schedule;
 use crate::state::State;
 
@@ -28,6 +30,9 @@ const AHEAD_MAX: Duration = Duration::from_secs(60);
 /// Number of rows that one judgement looks at, so that it stays cheap. The rows that count are the first
 /// ones.
 const LOOKED_AT_MAX: usize = 256;
+
+/// Stretches of an account that take as long to read as one row.
+const STRETCHES_PER_ROW: usize = 8;
 
 /// A fault that a schedule can have. Metrics, events and documents know all of them by this list.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -104,22 +109,33 @@ impl Judgement {
 
 /// Judges one schedule. The number of rows that it looks at is bounded, and two or three for a schedule
 /// without faults. It is added to `looked_at`.
-pub fn judge(state: &State, id: ScheduleId, now: UnixMillis, looked_at: &mut usize) -> Judgement {
+///
+/// Only the caller can evaluate calendars. Inside a freeze no run is expected to begin, and so none to succeed.
+pub fn judge(
+    state: &State,
+    id: ScheduleId,
+    (now, freeze): (UnixMillis, Freeze),
+    looked_at: &mut usize,
+) -> Judgement {
     let Some(schedule) = state.schedule(id) else { return Judgement::default() };
     let liveness = &schedule.definition.liveness;
     if schedule.is_deleted() || liveness.disabled {
         return Judgement::default();
     }
     let grace = liveness.start_grace.unwrap_or(START_GRACE);
-    let paused = schedule.pause.as_ref().is_some_and(|pause| pause.holds(now));
+    let pause = schedule.pause.as_ref().filter(|pause| pause.holds(now));
     // Rows are made during a pause too.
-    let no_row = schedule.next_fire_at.map(|next| Finding { at: next.plus(grace), run: None });
+    let no_row = schedule
+        .next_fire_at
+        .map(|next| Finding { at: next.max(schedule.created_at).plus(grace), run: None });
     // Most schedules sleep and have no row. Each is judged again and again, so that case must be cheap.
-    let (waiting, success_missed_at) = if !paused && state.row_count(id) > 0 {
-        (waiting_longest(state, id, grace, looked_at), success_missed(state, schedule, grace, now, looked_at))
-    } else {
-        (None, None)
-    };
+    let is_expected = state.row_count(id) > 0 && freeze == Freeze::Open;
+    let waiting =
+        (is_expected && pause.is_none()).then(|| waiting_longest(state, id, grace, looked_at)).flatten();
+    // A pause after failures is no wish of a person: a success is still expected.
+    let expects_success = is_expected && pause.is_none_or(|pause| pause.is_automatic());
+    let success_missed_at =
+        expects_success.then(|| success_missed(state, schedule, grace, now, looked_at)).flatten();
     let overdue = no_row.into_iter().chain(waiting).filter(|overdue| overdue.at < now);
     let slow = liveness.warn_after.and_then(|after| running_longest(state, id, after, looked_at));
     let of_schedule = |at| Finding { at, run: None };
@@ -129,6 +145,17 @@ pub fn judge(state: &State, id: ScheduleId, now: UnixMillis, looked_at: &mut usi
         ahead_until(schedule, now).map(of_schedule),
         slow.filter(|slow| slow.at < now),
     ])
+}
+
+/// The debts for which a schedule raises an alert: those that need a person. A person who pauses a schedule does not
+/// expect its latest period to be served before the resume.
+pub fn owing(state: &State, schedule: &Schedule, now: UnixMillis, looked_at: &mut usize) -> Option<Owed> {
+    let liveness = &schedule.definition.liveness;
+    let coverage = schedule.coverage().filter(|_| !liveness.disabled && !schedule.is_deleted())?;
+    *looked_at += coverage.stretches.len().div_ceil(STRETCHES_PER_ROW);
+    let is_held = schedule.pause.as_ref().is_some_and(|pause| pause.holds(now) && !pause.is_automatic());
+    let may_owe = coverage.has_debt() && (liveness.owes == Owes::Each || !is_held);
+    may_owe.then(|| state.periods(schedule.id).debts().pressing).flatten()
 }
 
 /// The last instant of a schedule that has its row, if that lies in the future.
@@ -151,7 +178,9 @@ fn counted_overdue_at(
 ) -> Option<UnixMillis> {
     let waits = matches!(run.state, RunState::Due { .. }) && run.attempt.0 == 0;
     let makes_up = matches!(run.trigger, Trigger::Backfill(_) | Trigger::Resume | Trigger::Repeat);
-    (waits && !makes_up).then(|| wanted_at(state, run, looked_at).plus(grace))
+    // A one-off of the past is wanted since it was asked for.
+    let created_at = state.schedule(run.schedule)?.created_at;
+    (waits && !makes_up).then(|| wanted_at(state, run, looked_at).max(created_at).plus(grace))
 }
 
 /// The run that has waited longest for its first begin.
@@ -200,33 +229,80 @@ fn success_missed(
     now: UnixMillis,
     looked_at: &mut usize,
 ) -> Option<UnixMillis> {
-    // Without a next instant, no success is expected.
-    schedule.next_fire_at?;
-    let last = schedule.counters.last_success.get();
+    let Schedule { definition, counters, .. } = schedule;
+    let last = counters.last_success.get();
     let since = last.map_or(schedule.created_at, |(_, at)| at);
     if now <= since.plus(grace) {
         return None;
     }
-    let expected = |run: &&Run| {
-        let unwanted = Ending::Skipped;
-        let ending = run.state.ending();
-        let is_unwanted = [Reason::Paused, Reason::Blackout, Reason::MaxRuns]
-            .iter()
-            .any(|why| ending == Some(unwanted(*why)));
-        run.series() == Series::Timing && !is_unwanted
-    };
-    let after = UnixMillis(since.0.saturating_add(1));
-    let instants = state.rows_from(schedule.id, after).take(LOOKED_AT_MAX);
-    let mut instants = instants.inspect(|_| *looked_at += 1).filter(expected);
-    let first = instants.next()?;
+    // A fixed delay has no next instant while its run is under way.
+    let is_over = schedule.next_fire_at.is_none() && state.active_counts(schedule.id) == (0, 0);
+    let within = definition.liveness.success_within.map(|within| since.plus(within));
+    // The instant of a one-off may lie before the creation.
+    let after = if last.is_some() { since } else { since.min(UnixMillis(schedule.watermark.0 - 1)) };
+    let unserved = first_unserved(state, schedule, after, looked_at);
     // Look at the row of the last success now at the earliest: older rows cost more.
-    let took = last.and_then(|(run, at)| Some(at.since(state.run(run)?.state.lease()?.begun_at)));
-    let took = took.unwrap_or_default();
-    // The time of a row that was made late begins when it was made.
-    let deadline = |run: &Run| run.scheduled_at.plus(took).max(run.created_at).plus(grace);
-    let missed_at = match schedule.definition.liveness.success_within {
-        Some(within) => deadline(first).max(since.plus(within)),
-        None => deadline(instants.next()?),
+    let deadline = |(scheduled_at, made_at): (UnixMillis, UnixMillis)| {
+        let took = last.and_then(|(run, at)| Some(at.since(state.run(run)?.state.lease()?.begun_at)));
+        // The time of a row that was made late begins when it was made.
+        scheduled_at.plus(took.unwrap_or_default()).max(made_at).plus(grace)
+    };
+    let is_stopped = is_over || schedule.pause.as_ref().is_some_and(|pause| pause.is_automatic());
+    let missed_at = match (within, unserved.as_slice()) {
+        (Some(within), [first, ..]) => deadline(*first).max(within),
+        (Some(within), []) if is_over && has_run_out(schedule, now) => within,
+        (None, [_, second, ..]) => deadline(*second),
+        (None, [only]) if is_stopped => deadline(*only),
+        (Some(_) | None, _) => return None,
     };
     (missed_at < now).then_some(missed_at)
+}
+
+/// Reports whether a schedule without a next instant has none because of its calendars, and not by an end of its own.
+fn has_run_out(schedule: &Schedule, now: UnixMillis) -> bool {
+    let timing = &schedule.definition.timing;
+    // A freeze takes no instant away.
+    let is_limited = timing.calendars.len() > usize::from(timing.can_freeze);
+    is_limited && !schedule.is_exhausted() && timing.end_at.is_none_or(|end| now < end)
+}
+
+/// The first two periods after `after` that are neither served nor excused, oldest first. Each has its scheduled time,
+/// and the time at which its row was made.
+fn first_unserved(
+    state: &State,
+    schedule: &Schedule,
+    after: UnixMillis,
+    looked_at: &mut usize,
+) -> Vec<(UnixMillis, UnixMillis)> {
+    if schedule.watermark <= after {
+        return Vec::new();
+    }
+    // Below feature level 7 the account is made from the rows.
+    *looked_at += match state.knows_level_7() {
+        true => {
+            schedule.coverage().map_or(0, |coverage| coverage.stretches.len().div_ceil(STRETCHES_PER_ROW))
+        }
+        false => usize::try_from(state.row_count(schedule.id)).unwrap_or(LOOKED_AT_MAX),
+    };
+    let periods = state.periods(schedule.id);
+    let spans = periods.ending_in(Window::new(after, Window::ALL.end));
+    let spans = spans.filter(|span| span.kind.is_debt() || span.kind == Kind::Unknown);
+    let ended = spans.flat_map(|span| span.periods()).take(2).map(|period| {
+        let row = state.run_at(schedule.id, period.end, Series::Timing);
+        row.map_or((period.end, period.end), |run| (run.scheduled_at, run.created_at))
+    });
+    let mut unserved: Vec<_> = ended.collect();
+    let open = state.active_runs(schedule.id).take(LOOKED_AT_MAX);
+    for run in open.filter(|run| !run.window().is_empty() && run.nominal_at > after) {
+        // The row that waits is always new. The instants that were merged into it count by their own times, from the
+        // time on at which the ledger had caught up.
+        let first = wanted_at(state, run, looked_at).max(after);
+        let gap = run.scheduled_at.since(first) / run.merged_count.max(1);
+        let made_at = if run.trigger == Trigger::Timer { first } else { run.created_at };
+        unserved.push((first, made_at));
+        unserved.extend((run.merged_count > 0).then_some((first.plus(gap), made_at)));
+    }
+    unserved.sort_unstable();
+    unserved.truncate(2);
+    unserved
 }

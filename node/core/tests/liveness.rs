@@ -5,14 +5,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use belfry_core::command::{Action, Begin, BeginGroup, Command, Completion, Fire, FireGroup};
+use belfry_core::command::{Action, Begin, BeginGroup, Command, Completion, Fire, FireGroup, Freeze};
+use belfry_core::coverage::Window;
 use belfry_core::definition::{
     Declaration, Definition, Liveness, OverlapPolicy, Target, Timing, WindowPolicy,
 };
 use belfry_core::liveness::{Fault, Judgement, judge};
+use belfry_core::object::{Calendar, Declared};
 use belfry_core::run::{AttemptResult, Report};
 use belfry_core::{
-    AttemptNo, FencingToken, Generation, LogPosition, RunId, ScheduleId, ScheduleKey, State, UnixMillis,
+    AttemptNo, FencingToken, Generation, LogPosition, Revision, RunId, ScheduleId, ScheduleKey, State,
+    UnixMillis,
 };
 
 const MINUTE: i64 = 60_000;
@@ -34,6 +37,14 @@ impl World {
         let target = Target { handler: "h".into(), payload: Default::default() };
         let mut definition = Definition::new(Declaration::default(), Timing::of("every 10m"), target);
         change(&mut definition);
+        world.apply(0, Action::RaiseFeatureLevel(belfry_core::FEATURE_LEVEL));
+        for name in &definition.timing.calendars {
+            let (key, description) = (ScheduleKey::new("n", name.as_str()), String::new());
+            let calendar =
+                Calendar { key, time_zone: None, days: Vec::new(), periods: Vec::new(), description };
+            world.apply(0, Action::PutObject { declared: Declared::Calendar(calendar), expected: None });
+        }
+        let calendars = Revision(if definition.timing.calendars.is_empty() { 0 } else { world.index });
         world.apply(
             1,
             Action::CreateSchedule {
@@ -41,7 +52,7 @@ impl World {
                 uid: "u".into(),
                 definition: Arc::new(definition),
                 next_fire_at: Some(UnixMillis(10 * MINUTE)),
-                calendars: Default::default(),
+                calendars,
                 pause: None,
             },
         );
@@ -86,8 +97,15 @@ impl World {
         self.apply(minute * MINUTE, Action::Complete(vec![done]));
     }
 
+    /// The run of an instant, which fails at once.
+    fn fail(&mut self, minute: i64, run: u64) {
+        self.fire(minute);
+        self.begin(minute, run);
+        self.end(minute, run, AttemptResult::Failed);
+    }
+
     fn at(&self, minute: i64) -> Judgement {
-        judge(&self.state, ScheduleId(1), UnixMillis(minute * MINUTE + 1), &mut 0)
+        judge(&self.state, ScheduleId(1), (UnixMillis(minute * MINUTE + 1), Freeze::Open), &mut 0)
     }
 
     /// The minute since which a start is overdue, and the run.
@@ -134,7 +152,7 @@ fn what_a_window_covers_beside_its_instants_does_not_make_a_run_overdue() {
     // The run of minute 30 stands for 20 too. Its window begins with the schedule.
     assert_eq!(world.overdue(31), Some((25, Some(3))));
     let mut looked_at = 0;
-    judge(&world.state, ScheduleId(1), UnixMillis(31 * MINUTE), &mut looked_at);
+    judge(&world.state, ScheduleId(1), (UnixMillis(31 * MINUTE), Freeze::Open), &mut looked_at);
     assert_eq!(looked_at, 4, "the run that waits, the one merged into it, two without success");
 }
 
@@ -215,4 +233,50 @@ fn a_pause_keeps_what_it_holds_from_being_overdue() {
     world.fire(30);
     assert!(world.at(34).is_well());
     assert_eq!(world.overdue(46), Some((45, None)), "rows are made all the same");
+}
+
+#[test]
+fn a_missed_success_goes_by_the_account_and_not_by_rows() {
+    let mut world = World::new(Liveness::default());
+    (1..=3).for_each(|run| world.fail(10 * run, run.unsigned_abs()));
+    assert_eq!(world.missed(31), Some(25));
+    let prune = belfry_core::command::Prune { runs: vec![RunId(1), RunId(2)], ..Default::default() };
+    world.apply(31 * MINUTE, Action::Prune(prune));
+    assert_eq!((world.state.run_count(), world.missed(31)), (1, Some(25)));
+    let (key, actor, reason) = (ScheduleKey::new("n", "s"), "ann".into(), "obsolete".into());
+    world.apply(32 * MINUTE, Action::DismissDebt { key, within: Window::ALL, actor, reason });
+    assert_eq!(world.missed(39), None);
+}
+
+#[test]
+fn a_run_that_is_always_new_misses_a_success_by_the_instants_that_it_stands_for() {
+    let mut world = World::new(Liveness::default());
+    (1..=9).for_each(|instant| world.fire(10 * instant));
+    assert_eq!(world.missed(91), Some(25));
+}
+
+#[test]
+fn a_schedule_that_ends_or_pauses_itself_after_a_failure_misses_a_success() {
+    let ends: fn(&mut Definition) = |definition| definition.max_runs = Some(1);
+    for stop in [ends, |definition| definition.policies.pause_after_failures = Some(1)] {
+        let mut world = World::with(stop);
+        world.fail(10, 1);
+        assert_eq!((world.missed(14), world.missed(16)), (None, Some(15)));
+    }
+}
+
+#[test]
+fn a_schedule_whose_calendar_has_run_out_misses_the_success_that_it_expects() {
+    for (calendars, missed) in [(vec!["open".to_owned()], Some(71)), (Vec::new(), None)] {
+        let mut world = World::with(|definition| {
+            definition.liveness.success_within = Some(Duration::from_secs(3600));
+            definition.timing.calendars = calendars;
+        });
+        let fires = vec![Fire::new(ScheduleId(1), Generation(1), None)];
+        world
+            .apply(10 * MINUTE, Action::Fire(vec![FireGroup { nominal_at: UnixMillis(10 * MINUTE), fires }]));
+        world.begin(10, 1);
+        world.end(11, 1, AttemptResult::Succeeded);
+        assert_eq!((world.missed(70), world.missed(72)), (None, missed));
+    }
 }

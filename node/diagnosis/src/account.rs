@@ -132,7 +132,7 @@ impl Unserved {
     }
 
     /// The last run of a schedule, if it is a trigger that failed. A success or a dismissal answers it.
-    fn of_trigger(state: &State, schedule: &Schedule) -> Option<Self> {
+    pub(crate) fn of_trigger(state: &State, schedule: &Schedule) -> Option<Self> {
         let counters = &schedule.counters;
         let (last, since) = counters.last_failure.get().filter(|_| counters.consecutive_failures > 0)?;
         let has_failed =

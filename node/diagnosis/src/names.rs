@@ -21,10 +21,13 @@ const MANUAL: &str = "-manual";
 const BACKFILL: &str = "-backfill";
 const REPEAT: &str = "-repeat";
 
+/// The event of a new debt. It goes only to endpoints that name it.
+pub const WORK_OWED: &str = "work.owed";
+
 /// The kinds of webhook events.
 pub fn event_kinds() -> impl Iterator<Item = &'static str> {
     let of_runs = ["run.failed", "run.unknown", "run.expired", "schedule.paused"];
-    of_runs.into_iter().chain(Fault::ALL.map(Fault::event)).chain(["liveness.recovered"])
+    of_runs.into_iter().chain(Fault::ALL.map(Fault::event)).chain(["liveness.recovered", WORK_OWED])
 }
 
 /// The reason why a text is no name.

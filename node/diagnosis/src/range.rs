@@ -9,6 +9,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use belfry_core::command::Freeze;
 use belfry_core::coverage::{Kind as Time, Periods, Stretch, Window};
 use belfry_core::liveness::{Fault, Judgement, START_GRACE, overdue_at};
 use belfry_core::run::{Ending, RunState, Series};
@@ -61,6 +62,7 @@ enum Fate {
 #[derive(Clone, Debug)]
 pub struct Tally {
     now: UnixMillis,
+    freeze: Freeze,
     start_grace: Duration,
     strictness: Strictness,
     expected: u64,
@@ -88,13 +90,14 @@ impl Tally {
         schedule: &Schedule,
         range: Window,
         strictness: Strictness,
-        now: UnixMillis,
+        (now, freeze): (UnixMillis, Freeze),
         looked_at: &mut usize,
     ) -> Self {
         let periods = account::periods(state, schedule, looked_at);
         let debts = account::reported(schedule, &periods, range);
         Self {
             now,
+            freeze,
             start_grace: start_grace(schedule),
             strictness,
             expected: 0,
@@ -200,7 +203,9 @@ impl Tally {
         let fate = match time {
             Some(Time::Served) => Fate::Good,
             Some(Time::Failed | Time::Missed | Time::Unknown) => Fate::Bad,
-            _ if standing.is_some_and(|run| is_overdue(state, schedule, run, self.now)) => Fate::Bad,
+            _ if standing.is_some_and(|run| is_overdue(state, schedule, run, (self.now, self.freeze))) => {
+                Fate::Bad
+            }
             _ if standing.is_some_and(|run| run.state.ending().is_none()) => Fate::Open,
             Some(Time::Open) => Fate::Open,
             // The row knows more than the account.
@@ -353,15 +358,18 @@ impl WrongNow {
         schedule: &Schedule,
         judgement: &Judgement,
         executors: Option<&[pb::ExecutorStatus]>,
-        now: UnixMillis,
+        (now, freeze): (UnixMillis, Freeze),
         looked_at: &mut usize,
     ) -> Self {
         if judgement.is_well() {
             return Self::default();
         }
         let name = Name::Known(names::schedule_name(&schedule.key));
-        let concern =
-            now::greatest_concern(&Suspect::of(state, schedule, name, now, looked_at), executors, now);
+        let concern = now::greatest_concern(
+            &Suspect::of(state, schedule, name, (now, freeze), looked_at),
+            executors,
+            now,
+        );
         let overdue =
             judgement.get(Fault::Overdue).map(|overdue| match overdue.run.and_then(|run| state.run(run)) {
                 Some(run) => discrepancy(state, schedule, run, run, Kind::Overdue, None),
@@ -458,9 +466,16 @@ fn start_grace(schedule: &Schedule) -> Duration {
 }
 
 /// Reports whether a run has waited for its first start beyond the start grace, and no pause holds it.
-pub(crate) fn is_overdue(state: &State, schedule: &Schedule, run: &Run, now: UnixMillis) -> bool {
+pub(crate) fn is_overdue(
+    state: &State,
+    schedule: &Schedule,
+    run: &Run,
+    (now, freeze): (UnixMillis, Freeze),
+) -> bool {
     let is_paused = schedule.pause.as_ref().is_some_and(|pause| pause.holds(now));
-    !is_paused && overdue_at(state, run, start_grace(schedule)).is_some_and(|at| at < now)
+    !is_paused
+        && freeze == Freeze::Open
+        && overdue_at(state, run, start_grace(schedule)).is_some_and(|at| at < now)
 }
 
 fn of_instant(kind: Kind, at: UnixMillis) -> pb::Discrepancy {

@@ -3,6 +3,9 @@
 //! - FREEZE-2: no run of the timing begins inside a freeze, whenever its instant was. The state machine cannot evaluate
 //!   calendars, so such a run stays ready there. The leader neither offers it nor proposes its begin.
 
+use std::time::Duration;
+
+use belfry_core::command::Freeze as Verdict;
 use belfry_core::run::Series;
 use belfry_core::{Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
@@ -12,6 +15,9 @@ use crate::timings::{CompiledTiming, Timings};
 
 /// Limit on freezes that follow each other without a gap.
 const FOLLOWED_MAX: usize = 1000;
+
+/// Time after the end of a freeze in which the runs that it held are not overdue: they need a moment to begin.
+const THAW: Duration = Duration::from_secs(10);
 
 /// A period in which a schedule starts no runs.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -46,6 +52,19 @@ impl Freeze {
     pub(crate) fn encoded(self) -> pb::schedule_status::Freeze {
         pb::schedule_status::Freeze { calendar: self.calendar, end_time: Some(timestamp(self.ends_at)) }
     }
+}
+
+/// The time of a judgement of a schedule, and whether its runs are expected to wait then: a freeze holds them, or has just
+/// ended.
+pub(crate) fn moment(
+    state: &State,
+    timings: &Timings,
+    schedule: &Schedule,
+    now: UnixMillis,
+) -> (UnixMillis, Verdict) {
+    let is_frozen =
+        [now, now.minus(THAW)].into_iter().any(|at| Freeze::of(state, timings, schedule, at).is_some());
+    (now, if is_frozen { Verdict::Frozen } else { Verdict::Open })
 }
 
 /// Returns the first instant from `at` on that no calendar freezes. `at` must be an instant of the timing.

@@ -309,9 +309,12 @@ impl Node {
             leader_limits(config),
         );
         let (board, totals) = (Board::default(), Totals::default());
+        let of_leader = leader.clone();
         let live = liveness::Parts {
+            executors: Arc::new(move || of_leader.known_executors()),
             replica: replica.clone(),
             clock: clock.clone(),
+            timings: timings.clone(),
             metrics: metrics.clone(),
             board: board.clone(),
             totals: totals.clone(),

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use belfry_core::command::Freeze;
 use belfry_core::coverage::{Stretch, Window};
 use belfry_core::liveness::{self, Fault};
-use belfry_core::run::RunState;
+use belfry_core::run::{RunState, Series};
 use belfry_core::{Definition, Run, Schedule, ScheduleId, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
@@ -180,12 +181,13 @@ impl Suspect {
         state: &State,
         schedule: &Schedule,
         name: Name,
-        now: UnixMillis,
+        (now, freeze): (UnixMillis, Freeze),
         looked_at: &mut usize,
     ) -> Self {
-        let judgement = liveness::judge(state, schedule.id, now, looked_at);
+        let judgement = liveness::judge(state, schedule.id, (now, freeze), looked_at);
         let overdue = judgement.get(Fault::Overdue);
-        let waiting = longest_waiting(state, schedule.id);
+        let is_held = |run: &Run| freeze == Freeze::Frozen && run.series() == Series::Timing;
+        let waiting = longest_waiting(state, schedule.id).filter(|(_, run)| !is_held(run));
         *looked_at += 1;
         let waits = waiting.map(|(since, run)| Waits {
             run: named(schedule, run),
@@ -204,8 +206,8 @@ impl Suspect {
         // The report counts overdue runs also where alerts are turned off.
         let mut active = state.active_runs(schedule.id).take(ROWS_MAX);
         let is_unwatched = schedule.definition.liveness.disabled;
-        let is_late =
-            !judgement.is_well() || (is_unwatched && active.any(|run| is_overdue(state, schedule, run, now)));
+        let is_late = !judgement.is_well()
+            || (is_unwatched && active.any(|run| is_overdue(state, schedule, run, (now, freeze))));
         let periods = account::periods(state, schedule, looked_at);
         let reported = account::reported(schedule, &periods, last_day(now));
         Self {
@@ -220,7 +222,7 @@ impl Suspect {
                 actor: pause.actor.clone(),
                 reason: clipped(&pause.reason),
             }),
-            not_started: not_started(state, schedule, now),
+            not_started: not_started(state, schedule, now).filter(|_| freeze == Freeze::Open),
             unserved: Unserved::pressing(state, schedule, &periods),
             reported: Unserved::of(state, schedule, &reported),
             owes_each: account::owes_each(schedule),

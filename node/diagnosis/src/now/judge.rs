@@ -115,7 +115,7 @@ pub(super) struct Affected<'a> {
 }
 
 impl<'a> Affected<'a> {
-    fn add(
+    pub(super) fn add(
         &mut self,
         schedule: Name,
         suspect: Option<&'a Suspect>,

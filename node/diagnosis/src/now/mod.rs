@@ -3,6 +3,7 @@
 //! - CLEAR-1: all is clear only if the leader judged everything in question, no concern is urgent, and the report of the
 //!   last day is clean.
 
+pub mod event;
 mod facts;
 mod judge;
 mod words;

@@ -60,7 +60,7 @@ pub fn reason_in_words(reason: i32) -> Option<&'static str> {
         Reason::AttemptTimeout => "its executor did not end it within the attempt timeout",
         Reason::StartDeadline => "its start deadline passed before an executor began it",
         Reason::ScheduleDeleted => "the schedule was deleted",
-        Reason::Blackout => "a freeze calendar covered its instant",
+        Reason::Blackout => "a freeze calendar covered its instant or held its start",
         Reason::Misfire => "it was missed, and its misfire policy does not make up for it",
         Reason::BufferFull => "the buffer of waiting runs was full",
         Reason::CancelRequested => "a user cancelled it",

@@ -171,6 +171,7 @@ fn sample(parts: &AdminParts) -> Sample {
         schedules_by_state: vec![("active", totals.active), ("paused", totals.paused), ("idle", totals.idle)],
         round_trip_seconds: raft.members.iter().filter_map(round_trip).collect(),
         liveness: board.namespaces(),
+        owing: board.owing(),
         clock_ahead_seconds: clock.ahead_ms().map(|ahead| ahead as f64 / 1e3),
         log_syncs: seconds(&raft.log_sync_latency.read()),
     }

@@ -188,7 +188,8 @@ impl Api {
                         continue;
                     };
                     let name = question.name(schedule);
-                    let mut suspect = Suspect::of(state, schedule, name, question.now, &mut looked_at);
+                    let moment = crate::freeze::moment(state, &self.0.timings, schedule, question.now);
+                    let mut suspect = Suspect::of(state, schedule, name, moment, &mut looked_at);
                     if let Some((run, obstacle)) = obstacles.get(&id)
                         && let Some(run) = state.run(*run)
                     {

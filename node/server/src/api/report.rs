@@ -275,7 +275,8 @@ fn begin(
         return None;
     }
     let range = Window::of_range(question.from, question.to);
-    let mut tally = Tally::new(state, schedule, range, question.strictness, question.now, steps);
+    let moment = crate::freeze::moment(state, &question.timings, schedule, question.now);
+    let mut tally = Tally::new(state, schedule, range, question.strictness, moment, steps);
     if !there && !tally.has_debts() {
         return None;
     }
@@ -286,9 +287,9 @@ fn begin(
     // Needed on the first page of a schedule only.
     let next_fire_at = schedule.next_fire_at.filter(|next| whole && *next <= question.now);
     let timing = next_fire_at.and_then(|_| encode::compiled(state, &question.timings, schedule));
-    let judgement = liveness::judge(state, id, question.now, steps);
+    let judgement = liveness::judge(state, id, moment, steps);
     let wrong_now = if whole && question.is_current {
-        WrongNow::of(state, schedule, &judgement, question.executors.as_deref(), question.now, steps)
+        WrongNow::of(state, schedule, &judgement, question.executors.as_deref(), moment, steps)
     } else {
         WrongNow::default()
     };

@@ -322,7 +322,7 @@ section! {
     /// Reports of problems, which the leader sends by a signed POST. See docs/monitoring.md.
     Webhooks {
         /// `[{ url = "https://…", events = ["run.failed", …], secret_file = "/etc/belfry/hook.secret" }, …]`.
-        /// An endpoint without `events` gets all of them.
+        /// An endpoint without `events` gets all but `work.owed`.
         endpoints: Vec<Webhook> = Vec::new(),
         /// Longest time for one request.
         timeout: Period = Period::from_secs(10),
@@ -366,7 +366,7 @@ pub struct Issuer {
 pub struct Webhook {
     /// `http://` or `https://`.
     pub url: String,
-    /// Kinds of events. Empty: all of them.
+    /// Kinds of events. Empty: all but `work.owed`.
     #[serde(default)]
     pub events: Vec<String>,
     /// A file with the secret that signs requests. It is a file so that a printed configuration does

@@ -4,16 +4,20 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arcstr::ArcStr;
-use belfry_core::liveness::{Fault, Finding, judge};
-use belfry_core::{Definition, DrawnId, ScheduleId, ScheduleKey, State, UnixMillis};
+use belfry_core::coverage::Owed;
+use belfry_core::definition::Owes;
+use belfry_core::liveness::{self, Fault, Finding};
+use belfry_core::{Definition, DrawnId, RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use crate::names;
+use super::recovery::Mark;
+use crate::timings::Timings;
+use crate::{freeze, names};
 
 /// Schedules judged under one lock.
 const SLICE_MAX: usize = 2048;
-/// Rows read for them. In a freeze, each schedule has hundreds of rows that tell nothing.
+/// Rows read for them.
 const ROWS_MAX: usize = 3 * SLICE_MAX;
 
 /// Schedules in each list of `GET /liveness`. The counts include the others.
@@ -34,12 +38,23 @@ pub type Namespaces = BTreeMap<String, [u64; Fault::ALL.len()]>;
 /// A schedule that is unwell.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Condition {
+    pub(super) id: ScheduleId,
     pub(super) key: ScheduleKey,
     pub(super) uid: DrawnId,
     pub(super) definition: Arc<Definition>,
     pub(super) troubles: Vec<Trouble>,
     /// The time at which this node found it unwell.
     pub(super) found_at: UnixMillis,
+    /// Its successes and dismissals when it was last found unwell.
+    pub(super) mark: Mark,
+}
+
+impl Condition {
+    pub(super) fn of(schedule: &Schedule, troubles: Vec<Trouble>, now: UnixMillis) -> Self {
+        let (key, uid, definition) =
+            (schedule.key.clone(), schedule.uid.clone(), schedule.definition.clone());
+        Self { id: schedule.id, key, uid, definition, troubles, found_at: now, mark: Mark::now(schedule) }
+    }
 }
 
 /// A fault of a schedule.
@@ -50,6 +65,7 @@ pub(super) struct Trouble {
     pub(super) at: UnixMillis,
     /// The name of the run that shows it, or an empty text.
     pub(super) run: String,
+    pub(super) run_id: Option<RunId>,
 }
 
 /// A change in the health of a schedule.
@@ -68,8 +84,10 @@ pub(super) struct Transition {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TransitionKind {
     Raised(Fault),
-    /// The schedule had a fault, and is well now.
+    /// The schedule had a fault and has none now, and a success or a dismissal has followed (LIVE-4).
     Recovered,
+    /// A schedule that owes each period has a new debt.
+    Owes(Owed),
 }
 
 /// The result for a part of the schedules.
@@ -77,6 +95,7 @@ pub(super) struct Slice {
     from: ScheduleId,
     pub(super) next: Option<ScheduleId>,
     unwell: BTreeMap<ScheduleId, Condition>,
+    owing: BTreeMap<ScheduleId, (Condition, Owed)>,
     noted: Vec<(ScheduleId, ArcStr)>,
 }
 
@@ -89,16 +108,21 @@ impl Slice {
 }
 
 /// Judges a bounded number of schedules (LIVE-1).
-pub(super) fn judge_slice(state: &State, from: ScheduleId, now: UnixMillis) -> Slice {
-    let mut slice = Slice { from, next: None, unwell: BTreeMap::new(), noted: Vec::new() };
+pub(super) fn judge_slice(state: &State, timings: &Timings, from: ScheduleId, now: UnixMillis) -> Slice {
+    let mut slice =
+        Slice { from, next: None, unwell: BTreeMap::new(), owing: BTreeMap::new(), noted: Vec::new() };
     let mut looked_at = 0;
     for (seen, id) in state.schedule_ids_from(from).enumerate() {
         if seen == SLICE_MAX || looked_at >= ROWS_MAX {
             slice.next = Some(id);
             break;
         }
-        let judgement = judge(state, id, now, &mut looked_at);
         let Some(schedule) = state.schedule(id) else { continue };
+        let judgement =
+            liveness::judge(state, id, freeze::moment(state, timings, schedule, now), &mut looked_at);
+        if let Some(owed) = liveness::owing(state, schedule, now, &mut looked_at) {
+            slice.owing.insert(id, (Condition::of(schedule, Vec::new(), now), owed));
+        }
         if belfry_diagnosis::now::is_suspect(state, schedule, now) {
             slice.noted.push((id, schedule.key.namespace.clone()));
         }
@@ -110,13 +134,11 @@ pub(super) fn judge_slice(state: &State, from: ScheduleId, now: UnixMillis) -> S
             Trouble {
                 fault,
                 at,
+                run_id: run.map(|run| run.id),
                 run: run.map_or_else(String::new, |run| names::run_name(&schedule.key, run)),
             }
         };
-        let troubles = judgement.found().map(trouble).collect();
-        let (key, uid, definition) =
-            (schedule.key.clone(), schedule.uid.clone(), schedule.definition.clone());
-        slice.unwell.insert(id, Condition { key, uid, definition, troubles, found_at: now });
+        slice.unwell.insert(id, Condition::of(schedule, judgement.found().map(trouble).collect(), now));
     }
     slice
 }
@@ -132,6 +154,10 @@ pub struct Board {
 #[derive(Debug, Default)]
 struct Known {
     unwell: BTreeMap<ScheduleId, Condition>,
+    /// Schedules whose faults have ended without a recovery, as they were last found (LIVE-4).
+    unrecovered: BTreeMap<ScheduleId, Condition>,
+    /// Schedules with debts that need a person.
+    owing: BTreeMap<ScheduleId, (Condition, Owed)>,
     /// Other schedules that may need a person, with their namespaces.
     noted: BTreeMap<ScheduleId, ArcStr>,
     /// Recent recoveries, oldest first.
@@ -150,7 +176,7 @@ impl Known {
 }
 
 impl Board {
-    /// Takes in a slice, and returns the changes.
+    /// Takes in a slice, and returns the new faults and debts.
     pub(super) fn take(&self, slice: &Slice, now: UnixMillis) -> Vec<Transition> {
         let mut known = self.known();
         let mut transitions = Vec::new();
@@ -167,8 +193,39 @@ impl Board {
             let condition = Condition { found_at, ..condition.clone() };
             transitions.extend(raised(&condition, before, now));
             known.unwell.insert(*id, condition);
+            known.unrecovered.remove(id);
         }
-        for condition in well.iter().filter_map(|id| known.unwell.remove(id)).collect::<Vec<_>>() {
+        let ended: Vec<_> = well.iter().filter_map(|id| known.unwell.remove_entry(id)).collect();
+        known.unrecovered.extend(ended);
+        for (id, (condition, owed)) in &slice.owing {
+            if known.owing.get(id).is_none_or(|(before, was)| {
+                was.booked_at < owed.booked_at || before.definition.liveness.owes != Owes::Each
+            }) {
+                transitions.extend(owes(condition, *owed, now));
+            }
+        }
+        for id in slice.ids_in(&known.owing) {
+            known.owing.remove(&id);
+        }
+        known.owing.extend(slice.owing.clone());
+        transitions
+    }
+
+    /// Takes in a fault that began and ended between two rounds, so that its recovery is reported.
+    pub(super) fn take_past(&self, condition: Condition) {
+        let mut known = self.known();
+        if !known.unwell.contains_key(&condition.id) {
+            known.unrecovered.entry(condition.id).or_insert(condition);
+        }
+    }
+
+    /// Returns the schedules of a slice that have recovered (LIVE-4).
+    pub(super) fn recover(&self, state: &State, slice: &Slice, now: UnixMillis) -> Vec<Transition> {
+        let mut known = self.known();
+        let mut transitions = Vec::new();
+        let mut ids = slice.ids_in(&known.unrecovered);
+        ids.retain(|id| known.unrecovered[id].mark.is_passed(state, *id));
+        for condition in ids.iter().filter_map(|id| known.unrecovered.remove(id)).collect::<Vec<_>>() {
             let began_at = began_at(&condition.troubles);
             let since = began_at.unwrap_or(condition.found_at);
             // Only an end is known of a ledger that was ahead of the clock.
@@ -205,7 +262,15 @@ impl Board {
         let known = self.known();
         let wrong = known.unwell.values();
         let wrong = wrong.flat_map(|condition| raised(condition, None, now));
-        known.recovered.iter().cloned().chain(wrong).collect()
+        let debts = known.owing.values().filter_map(|(condition, owed)| owes(condition, *owed, now));
+        known.recovered.iter().cloned().chain(wrong).chain(debts).collect()
+    }
+
+    /// The numbers of schedules with debts that need a person, bounded like [`Board::namespaces`].
+    pub fn owing(&self) -> BTreeMap<String, u64> {
+        let mut all = BTreeMap::new();
+        self.known().owing.values().for_each(|(condition, _)| *line_of(&mut all, condition) += 1);
+        all
     }
 
     /// Counts by namespace, for metrics. The number of namespaces is bounded, and the rest is under `.other`.
@@ -213,9 +278,7 @@ impl Board {
         let known = self.known();
         let mut all = Namespaces::new();
         for condition in known.unwell.values() {
-            let namespace = condition.key.namespace.as_ref();
-            let full = all.len() >= NAMESPACES_MAX && !all.contains_key(namespace);
-            let counts = all.entry(if full { OTHER_NAMESPACES } else { namespace }.to_owned()).or_default();
+            let counts = line_of(&mut all, condition);
             condition.troubles.iter().for_each(|trouble| counts[trouble.fault as usize] += 1);
         }
         all
@@ -249,6 +312,24 @@ impl Board {
     }
 }
 
+/// The counts to which a schedule adds: those of its namespace, or of all further ones.
+fn line_of<'a, T: Default>(all: &'a mut BTreeMap<String, T>, condition: &Condition) -> &'a mut T {
+    let namespace = condition.key.namespace.as_ref();
+    let full = all.len() >= NAMESPACES_MAX && !all.contains_key(namespace);
+    all.entry(if full { OTHER_NAMESPACES } else { namespace }.to_owned()).or_default()
+}
+
+/// The transition of a new debt, if the schedule owes each period.
+fn owes(condition: &Condition, owed: Owed, now: UnixMillis) -> Option<Transition> {
+    (condition.definition.liveness.owes == Owes::Each).then(|| Transition {
+        kind: TransitionKind::Owes(owed),
+        condition: condition.clone(),
+        moment: owed.booked_at,
+        since: owed.booked_at,
+        at: now,
+    })
+}
+
 /// The name of the moment of a fault in documents and events.
 pub(super) fn moment_name(fault: Fault) -> &'static str {
     match fault {
@@ -264,7 +345,7 @@ fn began_at(troubles: &[Trouble]) -> Option<UnixMillis> {
 }
 
 /// The faults that are new since `before`.
-fn raised(condition: &Condition, before: Option<&Condition>, now: UnixMillis) -> Vec<Transition> {
+pub(super) fn raised(condition: &Condition, before: Option<&Condition>, now: UnixMillis) -> Vec<Transition> {
     let had = |fault| before.is_some_and(|before| before.troubles.iter().any(|one| one.fault == fault));
     let raised = condition.troubles.iter().filter(|trouble| !had(trouble.fault));
     let transition = |trouble: &Trouble| Transition {
@@ -279,8 +360,9 @@ fn raised(condition: &Condition, before: Option<&Condition>, now: UnixMillis) ->
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use belfry_core::command::{Action, Command, Fire, FireGroup, Freeze};
-    use belfry_core::{Generation, LogPosition};
+    use belfry_core::command::{Action, Begin, BeginGroup, Command, Completion, Fire, FireGroup, Freeze};
+    use belfry_core::run::AttemptResult;
+    use belfry_core::{AttemptNo, FencingToken, Generation, LogPosition};
     use futures_util::FutureExt;
 
     use super::*;
@@ -291,14 +373,21 @@ pub(crate) mod tests {
             let key = ScheduleKey::new(format!("n{}", id % 200), format!("s{id}"));
             let (troubles, found_at) = (troubles.clone(), UnixMillis(9));
             let definition = definition(Vec::new());
-            (ScheduleId(*id), Condition { key, uid: "u".into(), definition, troubles, found_at })
+            let (id, mark) = (ScheduleId(*id), Mark::default());
+            (id, Condition { id, key, uid: "u".into(), definition, troubles, found_at, mark })
         };
         let (from, next) = (ScheduleId(from), next.map(ScheduleId));
-        Slice { from, next, unwell: unwell.iter().map(condition).collect(), noted: Vec::new() }
+        Slice {
+            from,
+            next,
+            unwell: unwell.iter().map(condition).collect(),
+            owing: BTreeMap::new(),
+            noted: Vec::new(),
+        }
     }
 
     fn trouble(fault: Fault, at: i64) -> Trouble {
-        Trouble { fault, at: UnixMillis(at), run: String::new() }
+        Trouble { fault, at: UnixMillis(at), run: String::new(), run_id: None }
     }
 
     fn overdue(at: i64) -> Vec<Trouble> {
@@ -339,7 +428,9 @@ pub(crate) mod tests {
         let (schedules, minutes) = (100, 200);
         let state = frozen(schedules, minutes);
         let (mut from, mut slices) = (ScheduleId(0), 1);
-        while let Some(next) = judge_slice(&state, from, UnixMillis((minutes + 1) * 60_000)).next {
+        while let Some(next) =
+            judge_slice(&state, &Timings::default(), from, UnixMillis((minutes + 1) * 60_000)).next
+        {
             assert!(next > from, "it goes on");
             (from, slices) = (next, slices + 1);
         }
@@ -351,7 +442,7 @@ pub(crate) mod tests {
     fn a_ledger_that_is_ahead_of_the_clock_is_found() {
         let board = Board::default();
         let now = UnixMillis(60 * 60_000);
-        let found = board.take(&judge_slice(&frozen(1, 120), ScheduleId(0), now), now);
+        let found = board.take(&judge_slice(&frozen(1, 120), &Timings::default(), ScheduleId(0), now), now);
         assert_eq!(
             found.iter().map(|one| one.kind).collect::<Vec<_>>(),
             [TransitionKind::Raised(Fault::Ahead)]
@@ -361,9 +452,15 @@ pub(crate) mod tests {
         assert_eq!(document["ahead"][0]["until"], "1970-01-01T02:00:00Z");
         assert_eq!(board.namespaces()["n"], [0, 0, 1, 0]);
         let later = |minutes: i64| UnixMillis(now.0 + minutes * 60_000);
-        assert_eq!(board.take(&judge_slice(&frozen(1, 120), ScheduleId(0), later(1)), later(1)), []);
+        assert_eq!(
+            board.take(&judge_slice(&frozen(1, 120), &Timings::default(), ScheduleId(0), later(1)), later(1)),
+            []
+        );
         let well = slice(0, None, &[]);
-        let recovered = board.take(&well, later(61));
+        board.take(&well, later(61));
+        assert_eq!(board.recover(&frozen(1, 120), &well, later(61)), [], "LIVE-4: nothing has succeeded");
+        // The schedule was deleted.
+        let recovered = board.recover(&State::default(), &well, later(61));
         let since = recovered.iter().map(|one| (one.kind, one.since)).collect::<Vec<_>>();
         assert_eq!(since, [(TransitionKind::Recovered, now)], "not since the time until which it was ahead");
     }
@@ -374,7 +471,8 @@ pub(crate) mod tests {
         let [overdue_raised, missed] = [Fault::Overdue, Fault::SuccessMissed].map(TransitionKind::Raised);
         let board = Board::default();
         let take = |slice: Slice| {
-            let changed = board.take(&slice, UnixMillis(9));
+            let mut changed = board.take(&slice, UnixMillis(9));
+            changed.extend(board.recover(&State::default(), &slice, UnixMillis(9)));
             changed.into_iter().map(|one| (one.kind, one.condition.key.name.to_string())).collect::<Vec<_>>()
         };
         let name = |number: u64| format!("s{number}");
@@ -387,6 +485,41 @@ pub(crate) mod tests {
         let all: Vec<_> = board.all(UnixMillis(9)).into_iter().map(|one| (one.kind, one.since.0)).collect();
         assert_eq!(all, [(Recovered, 1), (overdue_raised, 2)], "the other slice is as it was");
         assert_eq!(board.document()["overdue_count"], 1);
+    }
+
+    /// LIVE-4.
+    #[test]
+    fn a_pause_ends_a_fault_and_only_a_success_is_a_recovery() {
+        let (mut state, board) = (frozen(1, 0), Board::default());
+        let at = |minute: i64| UnixMillis(minute * 60_000);
+        let mut then = |minute, action| {
+            let (now, position) = (at(minute), LogPosition { term: 1, index: 9 });
+            state.apply(position, Command { now, request: None, note: None, action }).outcome.unwrap();
+            let slice = judge_slice(&state, &Timings::default(), ScheduleId(0), now);
+            let changed = board.take(&slice, now).into_iter().chain(board.recover(&state, &slice, now));
+            changed.map(|one| one.kind).collect::<Vec<_>>()
+        };
+        let fires = vec![Fire::new(ScheduleId(1), Generation(1), Some(at(60)))];
+        let fire = Action::Fire(vec![FireGroup { nominal_at: at(1), fires }]);
+        assert_eq!(then(10, fire), [TransitionKind::Raised(Fault::Overdue)]);
+        let (key, actor) = (ScheduleKey::new("n", "s1"), "ann".to_owned());
+        let pause =
+            Action::PauseSchedule { key, expected: None, reason: "r".into(), actor, until: Some(at(12)) };
+        assert_eq!(then(11, pause), []);
+        assert_eq!(board.document()["overdue_count"], 0);
+        then(12, Action::EndPauses(vec![ScheduleId(1)]));
+        let begins = vec![Begin { run: RunId(1), attempt: AttemptNo(1) }];
+        let group = BeginGroup { executor: "A".into(), executor_name: "".into(), begins };
+        assert_eq!(then(12, Action::Begin(vec![group])), []);
+        let done = Completion {
+            run: RunId(1),
+            token: FencingToken(1),
+            result: AttemptResult::Succeeded,
+            report: Default::default(),
+            retryable: Default::default(),
+            ended_ago: Default::default(),
+        };
+        assert_eq!(then(13, Action::Complete(vec![done])), [TransitionKind::Recovered]);
     }
 
     #[tokio::test]

@@ -17,6 +17,7 @@ mod board;
 mod delivery;
 mod events;
 mod ping;
+mod recovery;
 mod totals;
 mod webhooks;
 
@@ -30,6 +31,7 @@ pub(crate) use board::tests::frozen;
 use std::sync::Arc;
 use std::time::Duration;
 
+use belfry_proto::v1 as pb;
 use tokio::sync::mpsc;
 
 use self::board::Transition;
@@ -37,6 +39,7 @@ use crate::clock::SharedClock;
 use crate::metrics::Metrics;
 use crate::raft::{Leadership, Replica};
 use crate::tasks::{Owner, RESTART_AFTER};
+use crate::timings::Timings;
 
 /// Pause between two slices of a round. With 2048 schedules each, 100 000 schedules are judged in
 /// 2.5 seconds, and a million in 25.
@@ -58,6 +61,10 @@ pub struct Parts {
     pub replica: Replica,
     /// The clock by which schedules are late.
     pub clock: SharedClock,
+    /// Evaluates freezes.
+    pub timings: Timings,
+    /// Returns the connected executors, if this node leads and knows them.
+    pub executors: Arc<dyn Fn() -> Option<Vec<pb::ExecutorStatus>> + Send + Sync>,
     /// Counts events and pings.
     pub metrics: Metrics,
     /// Holds the results of the sweep.
@@ -110,11 +117,13 @@ async fn sweep(parts: Arc<Parts>, told: mpsc::Sender<Transition>) {
         loop {
             let now = parts.clock.now();
             let slice = parts.replica.read(|state| {
-                let slice = board::judge_slice(state, from, now);
+                let slice = board::judge_slice(state, &parts.timings, from, now);
                 round.add(state, from, slice.next, now);
                 slice
             });
-            for transition in parts.board.take(&slice, now) {
+            let raised = parts.board.take(&slice, now);
+            let recovered = parts.replica.read(|state| parts.board.recover(state, &slice, now));
+            for transition in raised.into_iter().chain(recovered) {
                 if told.try_send(transition).is_err() {
                     parts.metrics.count_webhooks("dropped", 1);
                 }

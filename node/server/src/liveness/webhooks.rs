@@ -20,9 +20,9 @@ use super::board::{Transition, TransitionKind};
 use super::delivery::{Delivery, Parcel};
 use super::events::{self, Event};
 use crate::config;
-use crate::outbound;
 use crate::raft::{Change, ChangeCursor};
 use crate::tasks::{Owner, RESTART_AFTER};
+use crate::{names, outbound};
 
 /// The time before its election from which a new leader repeats events.
 const LOOK_BACK: Duration = Duration::from_secs(600);
@@ -130,11 +130,11 @@ impl Webhooks {
         let mut teller = Teller { queues, told: Told::default(), since, parts };
         let mut cursor = parts.replica.changes().start();
         for transition in parts.board.all(parts.clock.now()) {
-            let event = events::of_transition(&transition);
+            let event = events::of_transition(&transition, parts);
             match transition.kind {
                 TransitionKind::Recovered => teller.tell_recent(event),
                 // Report a present problem however old it is: there may have been no leader to report it.
-                TransitionKind::Raised(_) => {
+                TransitionKind::Raised(_) | TransitionKind::Owes(_) => {
                     teller.tell(event);
                 }
             }
@@ -143,7 +143,7 @@ impl Webhooks {
             let more = teller.look(&mut cursor);
             let rest = if more { Duration::ZERO } else { LOOK_EVERY };
             tokio::select! {
-                Some(transition) = transitions.recv() => teller.tell(events::of_transition(&transition)),
+                Some(transition) = transitions.recv() => teller.tell(events::of_transition(&transition, parts)),
                 () = sleep(rest) => {}
                 // Begin anew, as the next leader would.
                 Some(_) = deliveries.join_next() => return sleep(RESTART_AFTER).await,
@@ -192,14 +192,27 @@ impl Teller<'_> {
         };
         *cursor = part.next;
         let more = part.whole_up_to.is_some();
+        let mut slow = Vec::new();
         let found: Vec<_> = self.parts.replica.read(|state| {
             let event = |(_, change)| match change {
-                Change::Run(id) => events::of_run(state, state.run(id)?),
+                Change::Run(id) => {
+                    let run = state.run(id)?;
+                    slow.extend(events::slow_run(state, run));
+                    events::of_run(state, run)
+                }
                 Change::Schedule(id, _) => events::of_schedule(state.schedule(id)?),
                 Change::Deleted(_) => None,
             };
             part.changes.into_iter().filter_map(event).collect()
         });
+        for transition in slow {
+            let event = events::of_transition(&transition, self.parts);
+            // The sweep may have found it, and then follows it itself.
+            if event.at >= self.since && !self.told.ids.contains(&event.id) {
+                self.parts.board.take_past(transition.condition);
+                self.tell(event);
+            }
+        }
         for event in found {
             self.tell_recent(event);
         }
@@ -220,7 +233,8 @@ impl Teller<'_> {
         let event = Arc::new(event);
         for queue in &self.queues {
             let kinds = &queue.endpoint.kinds;
-            let wanted = kinds.is_empty() || kinds.contains(event.kind);
+            // A receiver that names no events may fail on one that it was not written for.
+            let wanted = kinds.contains(event.kind) || (kinds.is_empty() && event.kind != names::WORK_OWED);
             if wanted && !queue.take(&event) {
                 // LIVE-2
                 self.parts.metrics.count_webhooks("dropped", 1);

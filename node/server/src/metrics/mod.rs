@@ -584,6 +584,7 @@ mod tests {
             schedules_by_state: vec![("paused", 3)],
             round_trip_seconds: BTreeMap::from([("2".to_owned(), 0.002)]),
             liveness: BTreeMap::from([("team".to_owned(), [1, 0, 0, 0])]),
+            owing: BTreeMap::from([("team".to_owned(), 2)]),
             clock_ahead_seconds: Some(-0.25),
             log_syncs: (vec![(0.001, 5), (f64::INFINITY, 1)], 0.25),
             ..Sample::default()

@@ -48,6 +48,8 @@ pub struct Sample {
     pub schedules_by_state: Vec<(&'static str, u64)>,
     /// By namespace, the schedules that have each fault.
     pub liveness: BTreeMap<String, [u64; Fault::ALL.len()]>,
+    /// By namespace, the schedules with debts that need a person.
+    pub owing: BTreeMap<String, u64>,
     /// Seconds by which this node's clock is ahead of the median of all. `None` before the first comparison.
     pub clock_ahead_seconds: Option<f64>,
     /// By member that answers, the time from a question to its answer in seconds.
@@ -141,7 +143,10 @@ impl Sample {
             });
             family(to, &name, &help, counted)?;
         }
-        Ok(())
+        let owing = self.owing.iter().map(|(namespace, count)| {
+            ([("schedule_namespace", namespace.as_str())], ConstGauge::new(gauge(*count)))
+        });
+        family(to, "schedules_owing", "Schedules with debts that need a person, by namespace.", owing)
     }
 }
 

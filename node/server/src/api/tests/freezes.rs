@@ -67,7 +67,15 @@ async fn a_queued_run_waits_for_the_end_of_a_freeze_that_a_trigger_passes() {
     let leases = hand.begin(&grants).await;
     hand.succeed(&leases).await;
 
-    pass(&alone, 60 * MINUTE).await;
+    pass(&alone, 30 * MINUTE).await;
+    let attention = pb::GetAttentionRequest { parent: "namespaces/team".into(), ..Default::default() };
+    let concerns = alone.runs().get_attention(attention).await.unwrap().into_inner().concerns;
+    assert!(!concerns.iter().any(|concern| concern.runs.contains(&run)), "it is not overdue: {concerns:?}");
+    let report = pb::ReportRunsRequest { parent: NAME.into(), ..Default::default() };
+    let report = alone.runs().report_runs(report).await.unwrap().into_inner().schedules.remove(0);
+    assert_eq!(report.discrepancies, []);
+
+    pass(&alone, 30 * MINUTE).await;
     let grants = hand.take(1).await;
     assert_eq!(grants[0].run, run);
     hand.begin(&grants).await;

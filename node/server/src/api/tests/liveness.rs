@@ -1,11 +1,13 @@
 //! Webhooks and pings.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
+use super::hand::Hand;
 use super::report::{minutely, pass};
 use super::whole::admin;
 use super::*;
@@ -151,6 +153,7 @@ async fn an_overdue_start_is_told_and_shown_everywhere() {
         (&NAME.into(), &"billing".into())
     );
     assert!(told["run"]["name"].as_str().unwrap().starts_with(NAME), "{told}");
+    assert!(told["text"].as_str().unwrap().contains("team/invoices waits for an executor"), "{told}");
     let (status, text) = admin(&alone, "/liveness").await;
     let document: Value = serde_json::from_str(&text).unwrap();
     assert_eq!((status.as_u16(), &document["overdue_count"]), (200, &1.into()));
@@ -160,6 +163,63 @@ async fn an_overdue_start_is_told_and_shown_everywhere() {
         "belfry_webhooks_total{outcome=\"delivered\"} 1",
     ];
     until_metrics_say(&alone, &lines).await;
+    alone.stop().await;
+}
+
+/// Takes `count` events, and returns them by kind.
+async fn events(hook: &TcpListener, count: usize) -> BTreeMap<String, Value> {
+    let mut events = BTreeMap::new();
+    for _ in 0..count {
+        let event = tokio::time::timeout(PATIENCE, take(hook, "200 OK")).await.expect("an event").event();
+        events.insert(event["event"].as_str().unwrap().to_owned(), event);
+    }
+    events
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_slow_failure_is_reported_as_owed_and_recovers_by_its_dismissal() {
+    let (all, of_debts) = (listener().await, listener().await);
+    let endpoint = |url, events| Webhook { url, events, secret_file: String::new() };
+    let endpoints = vec![endpoint(all.1, Vec::new()), endpoint(of_debts.1, vec!["work.owed".into()])];
+    let alone = Alone::start_by(Arc::new(SystemClock), |config| config.webhooks.endpoints = endpoints).await;
+    let minute = Duration::from_secs(60);
+    let at = pb::rule::Rule::AtTime(crate::codec::normal::timestamp(alone.clock.now().plus(minute)));
+    let timing = Some(pb::Timing { include: vec![pb::Rule { rule: Some(at) }], ..Default::default() });
+    let warn_after = Some(prost_types::Duration { seconds: 2, nanos: 0 });
+    let liveness = Some(pb::Liveness { warn_after, owes: pb::Owes::Each.into(), ..Default::default() });
+    let schedule = Some(pb::Schedule { timing, liveness, ..schedule() });
+    let request = pb::CreateScheduleRequest { schedule, ..creation("team", "invoices") };
+    alone.schedules().create_schedule(request).await.unwrap();
+    pass(&alone, minute).await;
+    let mut hand = Hand::dial(&alone, "bill", 1).await;
+    let grants = hand.take(1).await;
+    let leases = hand.begin(&grants).await;
+    alone.clock.step_ms(3000);
+    hand.fail(&leases, "the bank is away").await;
+
+    let first = events(&all.0, 2).await;
+    assert_eq!(first.keys().collect::<Vec<_>>(), ["liveness.slow", "run.failed"]);
+    assert_eq!(first["liveness.slow"]["run"]["name"], grants[0].run);
+    let owed = &events(&of_debts.0, 1).await["work.owed"];
+    assert_eq!(owed["owed"]["count"], 1);
+    assert_eq!(first["liveness.slow"]["cause"], "SLOW");
+    let attention = pb::GetAttentionRequest { parent: "namespaces/team".into(), ..Default::default() };
+    let concern = alone.runs().get_attention(attention).await.unwrap().into_inner().concerns.remove(0);
+    for event in [&first["run.failed"], owed] {
+        assert_eq!((&event["cause"], &event["text"]), (&"FAILING".into(), &concern.text.as_str().into()));
+        let steps = event["steps"].as_array().unwrap().iter().map(|step| step["text"].as_str().unwrap());
+        assert!(steps.eq(concern.steps.iter().map(|step| step.text.as_str())), "{event}");
+    }
+    until_metrics_say(&alone, &["belfry_schedules_owing{schedule_namespace=\"team\"} 1"]).await;
+
+    let dismissed_at = alone.clock.now();
+    let dismiss =
+        pb::DismissDebtRequest { name: NAME.into(), reason: "paid by hand".into(), ..Default::default() };
+    alone.schedules().dismiss_debt(dismiss).await.unwrap();
+    let recovered = &events(&all.0, 1).await["liveness.recovered"];
+    let time =
+        belfry_timing::parse_time(recovered["time"].as_str().unwrap(), &belfry_timing::TimeZone::utc());
+    assert!(time.unwrap() >= dismissed_at.0, "the end of the slow run was no recovery");
     alone.stop().await;
 }
 

@@ -1,0 +1,61 @@
+//! The concerns that webhook events carry. Each is about the subject of its event, in the words of `belfry report`.
+
+use belfry_core::command::Freeze;
+use belfry_core::coverage::Window;
+use belfry_core::run::RunState;
+use belfry_core::{Run, Schedule, State, UnixMillis};
+use belfry_proto::v1 as pb;
+
+use super::facts::{Facts, Name, Suspect, Unsettled};
+use super::judge::{self, Affected, Why};
+use crate::{Unserved, names, steps};
+
+/// The concern about a run that ended without success. `None` if its work is done or dismissed by now.
+pub fn of_ended(state: &State, schedule: &Schedule, run: &Run) -> Option<pb::Concern> {
+    if run.state.is_unknown() {
+        let facts =
+            Facts { is_led: true, unsettled: vec![Unsettled::of(schedule, run)?], ..Facts::default() };
+        return judge::concerns(&facts).pop();
+    }
+    let unserved = if run.window().is_empty() {
+        Unserved::of_trigger(state, schedule).filter(|trigger| trigger.at == run.nominal_at)?
+    } else {
+        let (periods, instant) =
+            (state.periods(schedule.id), Window::of_range(run.nominal_at, run.nominal_at.next()));
+        let debt = periods.ending_in(instant).find(|span| span.kind.is_debt())?;
+        Unserved::of_period(state, schedule, &debt, run.nominal_at)
+    };
+    Some(judge::past(&unserved))
+}
+
+/// The concern about the debts of a schedule that need a person.
+pub fn of_debts(state: &State, schedule: &Schedule) -> Option<pb::Concern> {
+    Unserved::pressing(state, schedule, &state.periods(schedule.id)).as_ref().map(judge::past)
+}
+
+/// The concern about a run that takes longer than expected, or took longer.
+pub fn of_slow(schedule: &Schedule, run: &Run) -> Option<pb::Concern> {
+    let (name, expected) = (names::schedule_name(&schedule.key), schedule.definition.liveness.warn_after?);
+    let run_name = names::run_name(&schedule.key, run);
+    let mut affected = Affected::default();
+    affected.add(Name::Known(name.clone()), None, Some((run.nominal_at, run_name.clone())), run.created_at);
+    let concern = judge::concern(&Why::Slow { schedule: Name::Known(name.clone()), expected }, &affected);
+    if matches!(run.state, RunState::Running(_)) {
+        return Some(concern);
+    }
+    let text =
+        format!("{} ran for longer than {}", names::short(&name), belfry_timing::format_duration(expected));
+    Some(pb::Concern { text, steps: vec![steps::see_output(&run_name)], ..concern })
+}
+
+/// The greatest cause of a schedule that is overdue, ahead, or misses a success. `executors` are the connected ones, if
+/// they are known.
+pub fn of_unwell(
+    state: &State,
+    schedule: &Schedule,
+    executors: Option<&[pb::ExecutorStatus]>,
+    (now, freeze): (UnixMillis, Freeze),
+) -> Option<pb::Concern> {
+    let name = Name::Known(names::schedule_name(&schedule.key));
+    judge::greatest_concern(&Suspect::of(state, schedule, name, (now, freeze), &mut 0), executors, now)
+}
