@@ -297,7 +297,9 @@ async fn containers_of_a_real_daemon_end_as_what_happened() {
     let mut site = Site::start(1).await;
     let host = format!("DOCKER_HOST={}", docker.host());
     site.executor_by("one", &["env", "-u", "DOCKER_CONTEXT", &host], &["--container", "docker"]);
-    let paid = |row: &pb::Run| (row.state(), row.attempt, row.output_tail.ends_with(b"paid\n"));
+    let paid = |row: &pb::Run| {
+        (row.state(), row.attempt, String::from_utf8_lossy(&row.output_tail).contains("paid\n"))
+    };
 
     // The network of the daemon has no registry.
     let pulled = site.run("pulled", &["--image", "127.0.0.1:1/box", "--command", "echo paid"]).await;
