@@ -67,6 +67,8 @@ pub(crate) struct Ended {
     pub(crate) message: String,
     /// True if it cannot be repeated, because the cluster has forgotten its definition.
     pub(crate) is_forgotten: bool,
+    /// True if its schedule has another definition by now.
+    pub(crate) is_edited: bool,
 }
 
 impl Unserved {
@@ -193,6 +195,7 @@ impl Ended {
             && matches!(state.repeats_of(run.id, true, &nobody), Err(Rejection::DefinitionForgotten { .. }));
         Self {
             is_forgotten,
+            is_edited: run.generation != schedule.generation,
             name: names::run_name(&schedule.key, run),
             state: names::run_state(&run.state),
             reason: reason.map_or(pb::run::Reason::Unspecified, names::reason),

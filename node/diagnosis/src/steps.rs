@@ -87,7 +87,7 @@ pub(crate) fn settle(run: &str, executor: &str) -> Step {
 }
 
 pub(crate) fn repeat(run: &str, text: &str) -> Step {
-    act(Action::RepeatRun, run, text, format!("belfry run repeat {} --reason …", short(run)))
+    act(Action::RepeatRun, run, text, format!("belfry run repeat {} --unless-served --reason …", short(run)))
 }
 
 pub(crate) fn resume(schedule: &str) -> Step {
@@ -168,6 +168,7 @@ pub(crate) fn serve(unserved: &Unserved) -> Vec<Step> {
     let run = unserved.run.as_ref().map(|run| run.name.as_str());
     let mut steps: Vec<_> = run.filter(|_| *owing == Owing::Failed).map(see_output).into_iter().collect();
     let is_forgotten = unserved.run.as_ref().is_some_and(|run| run.is_forgotten);
+    let is_edited = unserved.run.as_ref().is_some_and(|run| run.is_edited);
     if unserved.is_deleted {
         return steps;
     }
@@ -180,6 +181,14 @@ pub(crate) fn serve(unserved: &Unserved) -> Vec<Step> {
             "Belfry cannot tell which of this work was done. Check that first, and leave what was done out of the range",
             backfill(schedule, unserved.stretch, " --reprocess"),
         )),
+        // The edit may be the fix, and a repeat would not have it.
+        Some(run) if is_edited && !is_forgotten && unserved.has_account => steps.extend([
+            match count {
+                0 => trigger(schedule, text),
+                _ => advice(text, backfill(schedule, (*at, *at), flag)),
+            },
+            repeat(run, "Or run it with the definition that it had then"),
+        ]),
         Some(run) if !is_forgotten => steps.push(repeat(run, text)),
         Some(_) if *count == 0 => steps.push(trigger(schedule, text)),
         Some(_) | None => steps.push(make_up(schedule, *at, flag, text)),

@@ -510,7 +510,7 @@ backup     2      FAILED      1970-01-01T02:00:00Z  no space left
            2      older ones
 
 What to do
-  - backup: Look at its output: `belfry run get backup/r`. Fix the cause, then run it again: `belfry run repeat backup/r --reason …`
+  - backup: Look at its output: `belfry run get backup/r`. Fix the cause, then run it again: `belfry run repeat backup/r --unless-served --reason …`
 
 NOT CLEAN: 5 instants in 1 schedule. 1970-01-01T00:00:00Z to 1970-01-02T00:00:00Z: 2 schedules, 24 instants expected, 19 succeeded, 0 merged, 0 skipped, 0 open, 1 late (by up to 4m3s).
 ";

@@ -269,7 +269,7 @@ Trace 4bf92f3577b34da6a3ce929d0e0e4736
 
 What to do
   - Look at its output: `belfry run get ops/backup/20261123T020000Z`
-  - Fix the cause, then run it again: `belfry run repeat ops/backup/20261123T020000Z --reason …`
+  - Fix the cause, then run it again: `belfry run repeat ops/backup/20261123T020000Z --unless-served --reason …`
 ";
         assert_eq!(text, expected);
     }

@@ -205,7 +205,7 @@ impl Engine {
         match timeout(CALL_MAX, self.call(arguments, "ps")).await {
             Ok(Err(EngineError::Refused { words, .. })) => Err(away(words)),
             Ok(answer) => answer,
-            Err(_) => Err(away(format!("no answer within {CALL_MAX:?}"))),
+            Err(_) => Err(away(format!("{NO_ANSWER} {CALL_MAX:?}"))),
         }
     }
 
@@ -247,6 +247,7 @@ impl Engine {
         let (outlives_daemon, events) = match self.events().await {
             Ok(known) => known,
             Err(error) if says_daemon_is_away(&error.to_string()) => return Err(error),
+            Err(error) if error.to_string().contains(NO_ANSWER) => return Err(error),
             // podman has no daemon, and does not know the question.
             Err(_) => return Ok(daemon_was_away),
         };
@@ -315,6 +316,9 @@ impl Engine {
         timeout(CALL_MAX, self.call(arguments, call)).await.map_err(late)?
     }
 }
+
+/// The words of a call that took too long.
+const NO_ANSWER: &str = "no answer within";
 
 /// Reads whether a container got a signal to stop, and whether the daemon is newer than the container.
 fn read_events(events: &str, name: &str) -> (bool, bool) {

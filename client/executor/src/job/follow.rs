@@ -20,7 +20,7 @@ use super::api::{Api, ApiError};
 use super::manifest::{Place, pods_of};
 use super::objects::{Job, Pod};
 use super::tries::Tries;
-use super::verdict::{Stage, Wait, cut_short, seem_done, stage};
+use super::verdict::{Stage, Wait, cut_short, is_lost, seem_done, stage};
 use super::waits::Waits;
 
 /// Time between two looks at a pod that does not start. It changes without its Job, and the run
@@ -56,6 +56,8 @@ struct Memory {
     has_begun: bool,
     /// The stage if the Job turns out complete and its pods are gone.
     cut_short: Option<Stage>,
+    /// The node of the last pod was gone.
+    is_lost: bool,
 }
 
 impl Memory {
@@ -63,11 +65,14 @@ impl Memory {
     fn add(&mut self, seen: &Seen, place: &Place) -> Stage {
         self.has_begun |= seen.pods.iter().any(Pod::has_begun);
         if let Some(latest) = seen.pods.last() {
-            self.cut_short = cut_short(latest);
+            (self.cut_short, self.is_lost) = (cut_short(latest), is_lost(latest));
         }
         match (seen.stage(place), &self.cut_short) {
             (Stage::Over(Outcome::SucceededWith { .. }), Some(stage)) if seen.pods.is_empty() => {
                 stage.clone()
+            }
+            (Stage::Over(Outcome::Failed { .. }), _) if seen.pods.is_empty() && self.is_lost => {
+                Stage::Unknown("the node of its pod is gone".to_owned())
             }
             (Stage::NeverBegan(why), _) if self.has_begun => Stage::Over(Outcome::failed(why)),
             (stage, _) => stage,

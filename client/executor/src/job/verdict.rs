@@ -138,7 +138,7 @@ fn failure(job: &Job, condition: &Condition, pods: &[Pod]) -> Stage {
 }
 
 /// Returns true if the node of a pod is gone. Its last status may be out of date.
-fn is_lost(pod: &Pod) -> bool {
+pub(super) fn is_lost(pod: &Pod) -> bool {
     pod.status.reason == "NodeLost" || pod.disruption().is_some_and(|it| it.reason == "DeletionByPodGC")
 }
 

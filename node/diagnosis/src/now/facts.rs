@@ -91,6 +91,8 @@ pub struct Suspect {
     /// The periods that the report of the last day counts against it.
     pub(super) reported: Option<Unserved>,
     pub(super) owes_each: bool,
+    /// True if a run that is not over makes up for the past.
+    pub(super) is_making_up: bool,
     pub(super) failures_in_a_row: u32,
     /// True if that report counts a run or a success as late.
     pub(super) is_late: bool,
@@ -226,6 +228,7 @@ impl Suspect {
             unserved: Unserved::pressing(state, schedule, &periods),
             reported: Unserved::of(state, schedule, &reported),
             owes_each: account::owes_each(schedule),
+            is_making_up: state.active_runs(schedule.id).take(ROWS_MAX).any(Run::is_remedy),
             failures_in_a_row: schedule.counters.consecutive_failures,
             is_late,
             slow,

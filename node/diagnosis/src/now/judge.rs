@@ -403,7 +403,9 @@ fn of_wait(suspect: &Suspect, waits: &Waits, executors: Executors<'_>, now: Unix
     if has_waited && let Some(limit @ Limit::PoolPaused { .. }) = &waits.limit {
         return found(Why::Limit { pool: pool(), limit: limit.clone() });
     }
-    if has_waited && let Some(why) = no_executor(&suspect.need, executors) {
+    if (has_waited || waits.is_overdue && waits.may_begin)
+        && let Some(why) = no_executor(&suspect.need, executors)
+    {
         return found(why);
     }
     if !waits.is_overdue {

@@ -45,7 +45,9 @@ pub fn attention(facts: &Facts) -> pb::Attention {
         0 => "This answer is incomplete".to_owned(),
         urgent => format!("{} you", counted(urgent as u64, "thing needs", "things need")),
     };
-    let summary = if all_clear {
+    let summary = if all_clear && visible().any(|suspect| suspect.is_making_up) {
+        "Runs that make up for the past are not over yet.".to_owned()
+    } else if all_clear {
         "Everything that was due has run.".to_owned()
     } else if unserved_schedule_count > 0 {
         let (periods, verb) =

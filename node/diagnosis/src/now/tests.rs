@@ -35,6 +35,7 @@ fn suspect(name: &str) -> Suspect {
         unserved: None,
         reported: None,
         owes_each: false,
+        is_making_up: false,
         failures_in_a_row: 0,
         is_late: false,
         slow: None,

@@ -27,6 +27,9 @@ pub(crate) struct RepeatArgs {
     runs: Vec<String>,
     #[command(flatten)]
     selection: SelectionArgs,
+    /// Refuse a named run whose work is served, or may be.
+    #[arg(long)]
+    unless_served: bool,
     /// Reason, which the new row keeps.
     #[arg(long, value_name = "TEXT")]
     reason: String,
@@ -75,13 +78,13 @@ impl RepeatArgs {
 
     /// Asks at a terminal before it repeats a named run whose work may be done.
     async fn named(&self, client: &Client, name: String) -> Result<Again, Failure> {
-        if io::stdin().is_terminal() && !self.selection.yes && !self.check.dry_run {
+        if io::stdin().is_terminal() && !self.selection.yes && !self.unless_served && !self.check.dry_run {
             let run = client.get_run(pb::GetRunRequest { name: name.clone() }).await;
             if let Some(doubt) = run.ok().as_ref().and_then(doubt_about) {
                 confirm(&format!("the period of {}: {doubt}. Run it again?", names::shown(&name)))?;
             }
         }
-        Ok(Again::Run { name, unless_served: false })
+        Ok(Again::Run { name, unless_served: self.unless_served })
     }
 }
 

@@ -61,6 +61,13 @@ impl Step<'_> {
         {
             return;
         }
+        // A run that is cancelled between two attempts keeps the doubt about the former one.
+        let is_doubtful = || self.state.report(id).is_some_and(|report| report.is_unknown);
+        let booking = if matches!(ending, Ending::Cancelled(_)) && is_doubtful() {
+            Some(Kind::BlurredOwing)
+        } else {
+            booking
+        };
         let is_remedy = run.is_remedy() && !window.is_empty();
         let own = Window::new(self.state.own_start(run), window.end);
         let (created_at, is_deleted, now) = (declared.created_at, declared.is_deleted(), self.now);

@@ -35,6 +35,11 @@ impl Step<'_> {
                 let give_up_at = since.plus(definition.policies.attempt_timeout);
                 // BLOCKED-3
                 report.is_unknown = is_unknown;
+                if is_unknown {
+                    report.message.insert_str(0, "an earlier attempt may have done the work; this one: ");
+                } else if run.attempt.0 > 1 {
+                    report.message.insert_str(0, "an earlier attempt began; this one: ");
+                }
                 completion.result = if ended_at < give_up_at || run.cancel.is_some() {
                     let tries = blocked.map_or(1, |blocked| blocked.tries.saturating_add(1));
                     let pause = pause_after(completion.result, tries, ended_at.since(since));
@@ -42,8 +47,6 @@ impl Step<'_> {
                     report.blocked = Some(Box::new(Blocked { since, tries, next_try_at }));
                     AttemptResult::NotStarted
                 } else if is_unknown {
-                    let words = "an earlier attempt may have done the work, and the last one never began: ";
-                    report.message.insert_str(0, words);
                     AttemptResult::Unanswered
                 } else {
                     report.message.insert_str(0, "it could not begin within its attempt timeout: ");
