@@ -312,7 +312,6 @@ async fn a_follower_that_comes_back_from_an_older_copy_ends_and_says_why() {
 
     cluster.start_node(follower).unwrap();
     assert_eq!(cluster.wait_for_exit(follower).await.unwrap().code(), Some(9));
-    for id in [follower, leader] {
-        cluster.wait_for_log(id, "its data folder is an older copy").await.unwrap();
-    }
+    // The leader may not log it: the follower can end before its refusal has arrived.
+    cluster.wait_for_log(follower, "its data folder is an older copy").await.unwrap();
 }
