@@ -349,6 +349,10 @@ impl Life {
         let active = self.state.active_runs(ID).flat_map(|run| seconds(run.window()));
         let unknown = self.state.unknown_runs(ID).flat_map(|run| seconds(run.window()));
         let worked = self.worked.iter().flat_map(|(second, count)| (1..*count).map(|_| *second));
+        // The first window of a backfill reaches back before its range. Without its row, that start is not known.
+        let heads = self.state.backfills_of(ID).map(|backfill| backfill.from_at);
+        let heads = heads.flat_map(|from| seconds(Window::new(UnixMillis(from.0 - 3000), from)));
+        let worked = worked.chain(heads);
         // since-success was going to cover this time, whatever a remedy has done in it.
         let uncovered = self.schedule().rare().covered_until.map(|since| Window::new(since, at(self.now)));
         for second in active

@@ -88,7 +88,10 @@ fn step_2_an_instant_that_a_backfill_made_up_for_has_no_step() {
 #[test]
 fn step_2_a_failure_is_repeated_and_work_of_a_former_cluster_is_checked_first() {
     let failed = of_run(run(State::Failed, Reason::Unspecified), vec![fact(Kind::Paused)]);
-    assert_eq!(commands(failed), ["run get RUN", "run repeat RUN", "schedule resume ops/backup"]);
+    assert_eq!(
+        commands(failed),
+        ["run get RUN", "run repeat RUN --unless-served", "schedule resume ops/backup"]
+    );
     let deleted = of_run(run(State::Failed, Reason::Unspecified), vec![fact(Kind::Deleted)]);
     assert_eq!(commands(deleted), ["run get RUN"]);
     let restored = of_run(run(State::Skipped, Reason::Restored), vec![]);
