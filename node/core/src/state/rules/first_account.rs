@@ -58,7 +58,11 @@ impl State {
         let (id, created_at, counters) = (schedule.id, schedule.created_at, &schedule.counters);
         let covered_until = schedule.rare().covered_until;
         let is_plain = schedule.generation.0 == 1 && !schedule.is_deleted() && covered_until.is_none();
-        if is_plain && !counters.has_trouble() && self.backfills_of(id).next().is_none() {
+        // Such a trigger takes time of its own, and an executor may hold its offer (WINDOW-3).
+        let has_trigger = || {
+            self.active_runs(id).any(|run| run.trigger == Trigger::Manual && self.covers_since_success(run))
+        };
+        if is_plain && !counters.has_trouble() && self.backfills_of(id).next().is_none() && !has_trigger() {
             return (Coverage::default(), schedule.watermark);
         }
         let starts_at = ledger::starts_at(self, id);
