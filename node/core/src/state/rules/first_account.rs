@@ -67,8 +67,11 @@ impl State {
         }
         let starts_at = ledger::starts_at(self, id);
         let rows = || self.rows(id);
+        // A resume that stands a millisecond after the last instant takes no time beyond that instant.
+        let is_own_instant =
+            |run: &Run| run.trigger != Trigger::Resume || run.nominal_at != schedule.watermark.next();
+        let is_handed = |run: &&Run| is_own_instant(run) && !run.window().is_empty();
         // A backfill may have gone beyond the last instant with a row.
-        let is_handed = |run: &&Run| run.trigger != Trigger::Resume && !run.window().is_empty();
         let passed = self.backfills_of(id).filter(|backfill| backfill.counts.created > 0);
         let handed =
             rows().filter(is_handed).map(|run| run.nominal_at).chain(passed.map(|backfill| backfill.cursor));
@@ -107,7 +110,10 @@ impl State {
             let paused = paused.filter(|stretch| stretch.kind == Kind::Paused);
             let start =
                 paused.and_then(|stretch| stretch.ending_in(window)).map_or(window.start, |it| it.start);
-            book(&mut coverage, Window::new(start.min(window.start), window.end), kind, ended_at);
+            // The row does not say that this time was worked.
+            let before = if kind == Kind::Served { Kind::Blurred } else { kind };
+            book(&mut coverage, Window::new(start.min(window.start), window.start), before, ended_at);
+            book(&mut coverage, window, kind, ended_at);
         }
         if let Some(since) = covered_until.filter(|_| !schedule.is_deleted()) {
             // The next run was to cover this time, whatever became of its rows.
