@@ -9,6 +9,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
+use belfry_files::{Shape, TextError};
 use serde::{Deserialize, Serialize};
 
 use crate::exit::{Exit, Failure};
@@ -90,12 +91,14 @@ fn path() -> Option<PathBuf> {
 }
 
 fn read(path: &Path) -> Result<Option<Login>, String> {
-    let text = match fs::read_to_string(path) {
+    let text = match belfry_files::read(path) {
         Ok(text) => text,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(format!("cannot read the login in {}: {error}", path.display())),
+        Err(TextError::Unreadable { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
+            return Ok(None);
+        }
+        Err(error) => return Err(format!("the login is not usable: {error}")),
     };
-    let login = serde_yaml_ng::from_str(&text);
+    let login = Shape::one_yaml(&text);
     login.map(Some).map_err(|error| {
         format!("the login in {} is damaged ({error}): `belfry login` makes it anew", path.display())
     })

@@ -34,7 +34,6 @@ pub mod random;
 pub mod selector;
 pub mod store;
 pub mod tasks;
-pub mod text_file;
 pub mod timings;
 pub mod traces;
 pub mod transport;

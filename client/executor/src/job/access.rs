@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use belfry_files::{Shape, TextError};
 use reqwest::{Certificate, Client, ClientBuilder, Identity, Url};
 use serde::Deserialize;
 
@@ -142,8 +143,10 @@ impl Access {
 
     fn in_kubeconfig(path: &Path) -> Result<Self, AccessError> {
         let bad = |why: String| AccessError::Kubeconfig { path: path.to_owned(), why };
-        let config: Kubeconfig = serde_yaml_ng::from_slice(&read_file(path)?)
-            .map_err(|error| bad(format!("is no kubeconfig file: {error}")))?;
+        let text = belfry_files::decode(read_file(path)?);
+        let text = text.map_err(|(line, fault)| bad(format!("line {line} {fault}")))?;
+        let config: Kubeconfig =
+            Shape::one_yaml(&text).map_err(|error| bad(format!("is no kubeconfig file: {error}")))?;
         let folder = path.parent().unwrap_or(Path::new("."));
         let current = &config.current_context;
         let named = config.contexts.into_iter().find(|context| context.name == *current);
@@ -235,7 +238,13 @@ fn address(text: &str) -> Result<Url, AccessError> {
 }
 
 fn read_file(path: &Path) -> Result<Vec<u8>, AccessError> {
-    std::fs::read(path).map_err(|cause| AccessError::File { path: path.to_owned(), cause })
+    belfry_files::read_bytes(path).map_err(|error| {
+        let cause = match error {
+            TextError::Unreadable { source, .. } => source,
+            too_large => std::io::Error::other(too_large),
+        };
+        AccessError::File { path: path.to_owned(), cause }
+    })
 }
 
 #[derive(Deserialize)]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use belfry_files::{Syntax, TextError};
 use figment::error::Kind;
 use figment::providers::{Format as _, Toml};
 use figment::value::{Dict, Map, Value};
@@ -10,7 +11,6 @@ use figment::{Figment, Metadata, Profile, Provider};
 use thiserror::Error;
 
 use super::{Config, Listen, SECTIONS, check, text};
-use crate::text_file::{self, Syntax, TextError};
 
 const PREFIX: &str = "BELFRY_";
 /// Stands between section and key in the name of a variable. The module's documentation says why one
@@ -173,7 +173,7 @@ fn why(kind: &Kind) -> String {
 }
 
 fn from_file(path: PathBuf) -> Result<Layer, ConfigError> {
-    let text = text_file::read(&path)?;
+    let text = belfry_files::read(&path)?;
     let values = Toml::from_str::<Dict>(&text).map_err(|error| {
         let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
         let (line, column) = (before.split('\n').count(), before.rsplit('\n').next().unwrap_or_default());
@@ -182,7 +182,7 @@ fn from_file(path: PathBuf) -> Result<Layer, ConfigError> {
             error.message().replace('\n', ", "),
             column.chars().count() + 1
         );
-        let blemish = text_file::blemish(&text, Syntax::Toml);
+        let blemish = belfry_files::blemish(&text, Syntax::Toml);
         ConfigError::NotToml { path: path.clone(), why: blemish.unwrap_or(parser) }
     })?;
     Ok(Layer { origin: format!("file {}", path.display()), values })

@@ -10,7 +10,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use belfry_server::text_file::{self, Syntax};
+use belfry_files::{Shape, Syntax};
 use serde::Deserialize as _;
 use serde_yaml_ng::Value;
 
@@ -20,6 +20,8 @@ use crate::text;
 
 /// Depth of nested folders. It exceeds any sensible layout and ends cycles of links.
 const FOLDERS_DEEP_MAX: usize = 16;
+/// Files and folders below one path. Links to folders can multiply them.
+const PATHS_MAX: usize = 200_000;
 /// Extensions of the files that are read from a folder.
 const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
 
@@ -52,8 +54,8 @@ pub(super) fn documents(
     namespace: &str,
     accepted: Accepted,
 ) -> Result<(Vec<Document>, Origins), Failure> {
-    let (documents, origins, problems) = Default::default();
-    let mut read = Reading { namespace, accepted, documents, origins, problems };
+    let (documents, origins, problems, shape) = Default::default();
+    let mut read = Reading { namespace, accepted, documents, origins, problems, shape };
     for path in paths {
         read.path(path)?;
     }
@@ -73,21 +75,24 @@ struct Reading<'a> {
     documents: Vec<Document>,
     origins: Origins,
     problems: Vec<String>,
+    shape: Shape,
 }
 
 impl Reading<'_> {
     fn path(&mut self, path: &str) -> Result<(), Failure> {
-        let files = if path == text_file::STDIN {
+        let files = if path == belfry_files::STDIN {
             vec![PathBuf::from(path)]
         } else {
-            files(Path::new(path), 0)
+            files(Path::new(path), 0, &mut 0)
                 .map_err(|error| Failure::usage(format!("cannot read {path}: {error}")))?
         };
         let mut is_empty = true;
         for file in files {
-            let title = text_file::title(&file);
-            let text = text_file::read(&file).map_err(|error| error.to_string());
-            match text.and_then(|text| parse(&text).map_err(|error| format!("{title}: {error}"))) {
+            let title = belfry_files::title(&file);
+            let text = belfry_files::read(&file).map_err(|error| error.to_string());
+            match text
+                .and_then(|text| parse(&text, &mut self.shape).map_err(|error| format!("{title}: {error}")))
+            {
                 Ok(None) => {}
                 Ok(Some(documents)) => {
                     is_empty = false;
@@ -101,7 +106,7 @@ impl Reading<'_> {
         }
         // FILES-3
         if is_empty {
-            let why = if path == text_file::STDIN {
+            let why = if path == belfry_files::STDIN {
                 "see whether the command before the pipe failed".to_owned()
             } else if Path::new(path).is_dir() {
                 let read = EXTENSIONS.map(|extension| format!("*.{extension}")).join(", ");
@@ -109,7 +114,7 @@ impl Reading<'_> {
             } else {
                 "it is empty, or has nothing but comments".to_owned()
             };
-            let title = text_file::title(Path::new(path));
+            let title = belfry_files::title(Path::new(path));
             self.problems.push(format!("{title} has no documents: {why}"));
         }
         Ok(())
@@ -156,7 +161,11 @@ impl Reading<'_> {
 }
 
 /// FILES-1: the file itself, or the files of the folder.
-fn files(path: &Path, depth: usize) -> io::Result<Vec<PathBuf>> {
+fn files(path: &Path, depth: usize, seen: &mut usize) -> io::Result<Vec<PathBuf>> {
+    *seen += 1;
+    if *seen > PATHS_MAX {
+        return Err(io::Error::other(format!("more than {PATHS_MAX} files and folders")));
+    }
     if !fs::metadata(path)?.is_dir() {
         return Ok(vec![path.to_owned()]);
     }
@@ -174,7 +183,7 @@ fn files(path: &Path, depth: usize) -> io::Result<Vec<PathBuf>> {
         let is_document = extension
             .is_some_and(|extension| EXTENSIONS.iter().any(|known| known.eq_ignore_ascii_case(extension)));
         if !is_hidden && (is_document || fs::metadata(&entry)?.is_dir()) {
-            found.extend(files(&entry, depth + 1)?);
+            found.extend(files(&entry, depth + 1, seen)?);
         }
     }
     Ok(found)
@@ -185,21 +194,23 @@ type Found = (Option<Kind>, Value);
 
 /// Reads the documents of a text, or returns `None` if it has none. A list stands for its items. A list as
 /// `belfry schedule list -o yaml` writes it also implies their kind.
-fn parse(text: &str) -> Result<Option<Vec<Found>>, String> {
-    let yaml = || -> Result<Vec<Value>, serde_yaml_ng::Error> {
-        serde_yaml_ng::Deserializer::from_str(text).map(Value::deserialize).collect()
+fn parse(text: &str, shape: &mut Shape) -> Result<Option<Vec<Found>>, String> {
+    let mut yaml = || -> Result<Result<Vec<Value>, serde_yaml_ng::Error>, String> {
+        let documents = shape.yaml(text).map_err(|excess| excess.to_string())?;
+        Ok(documents.map(|document| Value::deserialize(document?)).collect())
     };
-    let refused = |syntax, name: &str, error: &dyn Display| match text_file::blemish(text, syntax) {
+    let refused = |syntax, name: &str, error: &dyn Display| match belfry_files::blemish(text, syntax) {
         Some(blemish) => format!("is no {name}: {blemish}"),
         None => format!("is no {name}: {error}"),
     };
     let documents: Vec<Value> = if text.trim_start().starts_with(['{', '[']) {
         // Try JSON first. A YAML parser reads JSON too, but refuses its tabs and documents that directly
         // follow each other.
+        Shape::json(text).map_err(|excess| excess.to_string())?;
         let documents: Result<_, _> = serde_json::Deserializer::from_str(text).into_iter().collect();
-        documents.or_else(|error| yaml().map_err(|_| refused(Syntax::Json, "JSON", &error)))?
+        documents.or_else(|error| yaml()?.map_err(|_| refused(Syntax::Json, "JSON", &error)))?
     } else {
-        yaml().map_err(|error| refused(Syntax::Yaml, "YAML", &error))?
+        yaml()?.map_err(|error| refused(Syntax::Yaml, "YAML", &error))?
     };
     let documents: Vec<Value> = documents.into_iter().filter(|document| !document.is_null()).collect();
     if documents.is_empty() {

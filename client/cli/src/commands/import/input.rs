@@ -2,13 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use belfry_server::text_file;
-
 use crate::exit::Failure;
 
 /// The text of a file, or of stdin for `-`.
 pub(super) fn read(file: &str) -> Result<String, Failure> {
-    text_file::read(Path::new(file)).map_err(|error| Failure::usage(error.to_string()))
+    belfry_files::read(Path::new(file)).map_err(|error| Failure::usage(error.to_string()))
 }
 
 /// The files of a folder in order of their names, or `None` if the path is no folder.

@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use belfry_server::text_file;
+use belfry_files::Shape;
 use belfry_timing::crontab::{self, Cron, CrontabEntry, Form, Shown};
 
 use super::super::plan::{Rejected, Remarks};
@@ -81,9 +81,10 @@ pub(super) fn read(
         (_, true) => Some(Kind::PerUser),
         (false, false) => None,
     };
+    let mut shape = Shape::default();
     let Some(paths) = input::files_of(path)? else {
         let place = Path::new(path);
-        let text = text_of(place).map_err(Failure::usage)?;
+        let text = text_of(place, &mut shape).map_err(Failure::usage)?;
         let kind = known.or_else(|| kind_of_file(place));
         if kind.is_none() && may_be_per_user(place) {
             let name = place.file_name().unwrap_or_default().to_string_lossy();
@@ -95,7 +96,7 @@ pub(super) fn read(
         refusal(&text, kind).map_or(Ok(()), |why| Err(Failure::usage(format!("{path}: {why}"))))?;
         return Ok(vec![file(None, place, text, kind)]);
     };
-    let texts: Vec<_> = paths.into_iter().map(|path| (text_of(&path), path)).collect();
+    let texts: Vec<_> = paths.into_iter().map(|path| (text_of(&path, &mut shape), path)).collect();
     let shows_users = |text: &str| matches!(crontab::shown(text), Shown::UserColumn { .. });
     let shows_users = || texts.iter().any(|(text, _)| text.as_ref().is_ok_and(|text| shows_users(text)));
     let kind =
@@ -137,10 +138,13 @@ fn file(name: Option<String>, path: &Path, text: String, kind: Kind) -> CrontabF
     CrontabFile { name, text, open_line, form, user, is_original: kind != Kind::OneUser }
 }
 
-fn text_of(path: &Path) -> Result<String, String> {
-    let bytes = text_file::read_bytes(path).map_err(|error| error.to_string())?;
-    let text = text_file::decode(encoding::in_utf8(bytes));
-    text.map_err(|(line, fault)| format!("line {line} of {} {fault}", text_file::title(path)))
+fn text_of(path: &Path, shape: &mut Shape) -> Result<String, String> {
+    let bytes = belfry_files::read_bytes(path).map_err(|error| error.to_string())?;
+    let text = belfry_files::decode(encoding::in_utf8(bytes));
+    let text =
+        text.map_err(|(line, fault)| format!("line {line} of {} {fault}", belfry_files::title(path)))?;
+    shape.crontab(&text).map_err(|excess| format!("{}: {excess}", belfry_files::title(path)))?;
+    Ok(text)
 }
 
 /// The reason why a file cannot be read as this kind, if there is one (FORM-1).
@@ -229,7 +233,7 @@ mod tests {
     fn a_spreadsheet_is_called_one() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), b"PK\x03\x04\x14\x00\x06\x00").unwrap();
-        let refused = text_of(file.path()).unwrap_err();
+        let refused = text_of(file.path(), &mut Shape::default()).unwrap_err();
         assert!(refused.contains("as a spreadsheet (.xlsx, .ods) is one"), "{refused}");
     }
 

@@ -3,8 +3,8 @@
 mod target;
 mod words;
 
+use belfry_files::{Shape, Syntax};
 use belfry_sdk::pb;
-use belfry_server::text_file::{self, Syntax};
 use belfry_timing::TimeZone;
 use clap::Args;
 use serde_json::Value;
@@ -78,10 +78,11 @@ pub(super) fn run(context: &Context, args: &DkronArgs) -> Result<(), Failure> {
 
 /// Reads jobs and lists of jobs that follow one another.
 fn parse(text: &str) -> Result<Vec<Value>, String> {
+    Shape::json(text).map_err(|excess| excess.to_string())?;
     let mut jobs = Vec::new();
     for document in serde_json::Deserializer::from_str(text).into_iter() {
         let refused = |error: serde_json::Error| {
-            let blemish = text_file::blemish(text, Syntax::Json);
+            let blemish = belfry_files::blemish(text, Syntax::Json);
             format!("is no JSON: {}", blemish.unwrap_or_else(|| error.to_string()))
         };
         match document.map_err(refused)? {

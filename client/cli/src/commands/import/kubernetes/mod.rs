@@ -5,8 +5,8 @@ mod template;
 mod variables;
 mod yaml;
 
+use belfry_files::{Excess, Syntax};
 use belfry_sdk::pb;
-use belfry_server::text_file::{self, Syntax};
 use belfry_timing::TimeZone;
 use clap::Args;
 use serde_json::Value;
@@ -84,6 +84,7 @@ pub(super) fn run(context: &Context, args: &KubernetesArgs) -> Result<(), Failur
     let reader =
         Reader { args, namespace: &context.global.namespace, assumed: assumed.as_ref().map(TimeZone::name) };
     let found = reader.read(&input::read(&args.file)?);
+    let found = found.map_err(|excess| Failure::usage(format!("{}: {excess}", args.file)))?;
     carry_out(context, &ORIGIN, &args.import, found)
 }
 
@@ -96,14 +97,14 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn read(&self, text: &str) -> Found {
+    fn read(&self, text: &str) -> Result<Found, Excess> {
         let mut found = Found::default();
-        for (index, document) in yaml::documents(text).enumerate() {
+        for (index, document) in yaml::documents(text)?.enumerate() {
             let place = format!("document {}", index + 1);
             match document {
                 Ok(value) => self.object(&value, &place, &mut found),
                 Err(error) => {
-                    let blemish = text_file::blemish(text, Syntax::Yaml);
+                    let blemish = belfry_files::blemish(text, Syntax::Yaml);
                     let why = blemish.unwrap_or_else(|| error.to_string());
                     let reason = format!("is no YAML or JSON: {why}");
                     found.rejected.push(Rejected { place, text: "the document".to_owned(), reason });
@@ -112,7 +113,7 @@ impl Reader<'_> {
                 }
             }
         }
-        found
+        Ok(found)
     }
 
     fn object(&self, value: &Value, place: &str, found: &mut Found) {
@@ -340,7 +341,7 @@ mod tests {
 
     fn read(text: &str, flags: &[&str]) -> Found {
         let line = Line::parse_from([&["belfry", "-"], flags].concat());
-        Reader { args: &line.args, namespace: "default", assumed: Some("UTC") }.read(text)
+        Reader { args: &line.args, namespace: "default", assumed: Some("UTC") }.read(text).unwrap()
     }
 
     fn draft(name: &str, flags: &[&str]) -> Draft {

@@ -5,17 +5,20 @@
 
 use std::fmt;
 
+use belfry_files::{Excess, Shape};
 use serde::de::DeserializeSeed;
 use serde::de::{Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess as _, Visitor};
 use serde_yaml_ng::{Mapping, Value};
 
 /// The documents of a text as JSON, with merge keys (`<<`) resolved.
-pub(super) fn documents(text: &str) -> impl Iterator<Item = Result<serde_json::Value, serde_yaml_ng::Error>> {
-    serde_yaml_ng::Deserializer::from_str(text).map(move |document| {
-        let mut value = Reader { text }.deserialize(document)?;
+pub(super) fn documents(
+    text: &str,
+) -> Result<impl Iterator<Item = Result<serde_json::Value, serde_yaml_ng::Error>>, Excess> {
+    Ok(Shape::default().yaml(text)?.map(move |document| {
+        let mut value = Reader { text }.deserialize(document?)?;
         value.apply_merge()?;
         serde_yaml_ng::from_value(value)
-    })
+    }))
 }
 
 #[derive(Clone, Copy)]
@@ -141,7 +144,7 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> serde_json::Value {
-        documents(text).next().unwrap().unwrap()
+        documents(text).unwrap().next().unwrap().unwrap()
     }
 
     #[test]
@@ -182,6 +185,6 @@ mod tests {
             read("{on: 1, 7: 2, '8': 3, <<: {x: yes}}").to_string(),
             r#"{"true":1,"7":2,"8":3,"x":true}"#
         );
-        assert!(documents("a: 1\na: 2").next().unwrap().unwrap_err().to_string().contains("twice"));
+        assert!(documents("a: 1\na: 2").unwrap().next().unwrap().unwrap_err().to_string().contains("twice"));
     }
 }

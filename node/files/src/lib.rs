@@ -5,10 +5,15 @@
 //!   marks, and its lines end with `\n`.
 //! - TEXT-2: bytes that are no UTF-8 are refused with the file, the line and the fix.
 //!   Their encoding is never guessed.
+//! - TEXT-3: a file has a limit on its size, and [`Shape`] has the limits on the values that it stands for.
+
+mod shape;
 
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
+
+pub use shape::{Excess, Shape};
 
 /// The name that stands for stdin.
 pub const STDIN: &str = "-";
