@@ -71,12 +71,6 @@ impl Method {
     pub fn is_of_callers(&self) -> bool {
         self.path.starts_with("/belfry.") && self.kind != Kind::Executor
     }
-
-    /// Returns true for calls by which administrators handle members, leaders, executors and snapshots. They are no
-    /// commands, so no record of the cluster says who made them.
-    pub fn changes_nodes(&self) -> bool {
-        self.needs == Needs::Admin && self.path.starts_with("/belfry.v1.ClusterService/")
-    }
 }
 
 /// The request of a change, with an id by which nodes recognise a second try.

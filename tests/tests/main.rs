@@ -1,6 +1,7 @@
 //! Whole systems. All files are one program: it is linked once, and its tests run side by side.
 
 mod access;
+mod audit;
 mod backlog;
 mod causes;
 mod comments;

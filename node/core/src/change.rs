@@ -7,6 +7,7 @@ use arcstr::ArcStr;
 
 use crate::definition::Definition;
 use crate::ids::{DrawnId, Generation, Revision, ScheduleId, UnixMillis};
+use crate::object::Object;
 
 /// The caller of a change, and the name of what it changed. The proposer writes it, and the state machine keeps it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -38,8 +39,12 @@ pub struct Change {
     pub actor: ArcStr,
     /// The reason that the request gave. Empty below feature level 7.
     pub reason: ArcStr,
-    /// The definition that it replaced or deleted.
+    /// The definition that it replaced or deleted. Retention may drop it before the change.
     pub former: Option<Former>,
+    /// The account, token or namespace that it replaced or deleted. Absent below feature level 7.
+    pub before: Option<Box<Object>>,
+    /// The account, token or namespace that it stored. Absent below feature level 7.
+    pub after: Option<Box<Object>>,
 }
 
 /// A definition of a schedule that is in force no more.
@@ -59,7 +64,18 @@ const CHANGE_BYTES: u64 = 300;
 impl Change {
     /// Its size in memory, about.
     pub fn weight_bytes(&self) -> u64 {
-        let former = self.former.as_ref().map_or(0, |former| former.definition.declaration.bytes.len());
-        CHANGE_BYTES + (self.note.resource.len() + self.reason.len() + former) as u64
+        let objects: u64 = self.before.iter().chain(&self.after).map(|it| it.kind.weight_bytes()).sum();
+        CHANGE_BYTES + (self.note.resource.len() + self.reason.len()) as u64 + self.former_bytes() + objects
+    }
+
+    /// The size of its former definition.
+    pub fn former_bytes(&self) -> u64 {
+        self.former.as_ref().map_or(0, |former| former.definition.declaration.bytes.len() as u64)
+    }
+
+    /// The namespace of the changed schedule, run, backfill or calendar. `None` for changes of the cluster, which
+    /// include the limits of a namespace.
+    pub fn namespace(&self) -> Option<&str> {
+        Some(self.note.resource.strip_prefix("namespaces/")?.split_once('/')?.0)
     }
 }

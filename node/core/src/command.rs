@@ -8,7 +8,7 @@ use thiserror::Error;
 
 use crate::account::TOKENS_MAX;
 use crate::backfill::{BackfillRequest, BackfillVerb, LastInstants};
-use crate::change::Note;
+use crate::change::{Change, Note};
 use crate::coverage::{Kind, Window};
 use crate::definition::Definition;
 use crate::ids::{
@@ -459,16 +459,16 @@ pub struct Prune {
     pub answers: Vec<u64>,
     /// Changes of callers before this sequence. 0 below feature level 6.
     pub changes_before: u64,
+    /// Further changes of callers, by sequence. Empty below feature level 7.
+    pub changes: Vec<u64>,
+    /// Changes of callers that lose their former definition and stay. Empty below feature level 7.
+    pub formers: Vec<u64>,
 }
 
 impl Prune {
     /// Reports whether there is nothing to drop.
     pub fn is_empty(&self) -> bool {
-        self.runs.is_empty()
-            && self.reports.is_empty()
-            && self.outputs.is_empty()
-            && self.answers.is_empty()
-            && self.changes_before == 0
+        *self == Self::default()
     }
 }
 
@@ -481,6 +481,8 @@ pub struct Applied {
     pub effects: Vec<Effect>,
     /// News for watchers.
     pub changes: Changes,
+    /// The entry that the command added to the audit.
+    pub noted: Option<Box<Change>>,
 }
 
 /// The records that a command changed, by name. Watchers read their contents from the state.

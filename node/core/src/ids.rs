@@ -98,6 +98,14 @@ impl DrawnId {
         }
     }
 
+    /// The text of an identity that is no ULID.
+    pub(crate) fn as_text(&self) -> Option<&str> {
+        match &self.0 {
+            Drawn::Ulid(_) => None,
+            Drawn::Text(text) => Some(text),
+        }
+    }
+
     /// Bytes for a hash. Different identities may have equal bytes, but nearly never do.
     pub(crate) fn as_bytes(&self) -> &[u8] {
         match &self.0 {

@@ -189,7 +189,33 @@ impl From<Declared> for ObjectKind {
     }
 }
 
+/// Bytes of an object besides its texts, and bytes that each text takes besides its characters.
+const OBJECT_BYTES: usize = 300;
+const TEXT_BYTES: usize = 32;
+
 impl ObjectKind {
+    /// Its size in memory, about. That of a backfill stays the same while it goes on.
+    pub fn weight_bytes(&self) -> u64 {
+        fn of<T: AsRef<str>>(texts: impl IntoIterator<Item = T>) -> usize {
+            texts.into_iter().map(|text| TEXT_BYTES + text.as_ref().len()).sum()
+        }
+        let texts = match self {
+            ObjectKind::Calendar(Calendar { days, periods, description, .. }) => {
+                description.len() + of(days) + of(periods.iter().flat_map(|(start, end)| [start, end]))
+            }
+            ObjectKind::Pool(pool) => pool.description.len(),
+            ObjectKind::Namespace(namespace) => namespace.description.len() + of(&namespace.pools),
+            ObjectKind::Backfill(backfill) => {
+                backfill.created.reason.len() + backfill.timing.as_ref().map_or(0, |it| it.declared.len())
+            }
+            ObjectKind::Account(account) => {
+                account.description.len() + of(account.namespaces.keys().chain(&account.pools))
+            }
+            ObjectKind::Token(_) => 0,
+        };
+        (OBJECT_BYTES + texts) as u64
+    }
+
     /// The name of an object that users declare. Backfills have none.
     pub fn name(&self) -> Option<ObjectName> {
         match self {

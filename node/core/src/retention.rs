@@ -1,15 +1,18 @@
 //! The records that retention lets go of. No scheduling decision depends on them.
+//!
+//! - FAIR-1: a limit of the cluster takes from the namespaces that keep most. A namespace loses nothing to it while it
+//!   keeps no more than its [`share`].
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::time::Duration;
 
 use crate::answer::Subject;
 use crate::command::Prune;
-use crate::definition::History;
 use crate::ids::{RunId, ScheduleId, UnixMillis};
-use crate::run::{Report, Run};
+use crate::run::Run;
 use crate::schedule::LastRun;
-use crate::state::State;
+use crate::state::{Outputs, Part, Reports, State};
 
 /// Limits of the ledger, for schedules whose `history` sets none. The first limit that is reached lets the
 /// oldest records go. Rows that have not ended stay, and so do UNKNOWN ones, and the last success and the last
@@ -30,8 +33,11 @@ pub struct Retention {
     pub answers_for: Duration,
     /// Greatest age of changes of callers.
     pub changes_for: Duration,
-    /// Greatest size of all changes of callers, with the definitions that they replaced.
+    /// Greatest size of the changes in namespaces, with the definitions that they replaced. Changes of the cluster
+    /// may have this size again.
     pub changes_bytes_max: u64,
+    /// Size of a namespace from which on its deleted schedules lose their rows, so that they make room.
+    pub crowded_from_bytes: u64,
 }
 
 /// Number of schedules that one selection looks at, so that it holds the lock for a short time.
@@ -43,9 +49,6 @@ const HISTORIES_PER_PASS: usize = 512;
 
 /// Number of rows that one selection looks at, so that it holds the lock for a short time.
 const ROWS_PER_PASS: usize = 16_384;
-
-/// Number of schedules that lose outputs by one selection. The next pass takes others.
-const SCHEDULES_WITH_MOST_OUTPUT: usize = 256;
 
 /// Number of records that one command drops.
 const PRUNED_PER_COMMAND: usize = 4096;
@@ -80,9 +83,12 @@ pub fn select(state: &State, keep: &Retention, now: UnixMillis, cursor: Cursor) 
             next.schedule = id;
             break;
         }
-        let history =
-            state.schedule(id).map_or_else(History::default, |schedule| schedule.definition.history);
-        let count_max = history.keep_count.map_or(keep.rows_per_schedule_max, u64::from);
+        let Some(schedule) = state.schedule(id) else { continue };
+        let history = schedule.definition.history;
+        let makes_room =
+            schedule.is_deleted() && state.stored_bytes(&schedule.key.namespace) >= keep.crowded_from_bytes;
+        let count_max =
+            if makes_room { 0 } else { history.keep_count.map_or(keep.rows_per_schedule_max, u64::from) };
         let surplus = usize::try_from(state.row_count(id).saturating_sub(count_max)).unwrap_or(usize::MAX);
         let old = history.keep_for.map(|keep_for| now.minus(keep_for));
         if surplus == 0 && old.is_none() {
@@ -101,22 +107,11 @@ pub fn select(state: &State, keep: &Retention, now: UnixMillis, cursor: Cursor) 
     prune.runs.sort_unstable();
     prune.runs.dedup();
 
-    let (reports, weight) = state.reports();
-    let outputs_go_first = state.knows_level_6();
-    let output_of = |report: &Report| if outputs_go_first { report.output_tail.len() as u64 } else { 0 };
-    let mut kept = weight;
-    if outputs_go_first {
-        select_outputs(state, weight.saturating_sub(keep.reports_bytes_max), &mut prune.outputs);
-        kept -= state.outputs().bytes_in_all();
-    }
-    // Whole reports go if they are too large even without any output.
-    for (id, report) in reports.take(PRUNED_PER_COMMAND) {
-        if kept <= keep.reports_bytes_max {
-            break;
-        }
-        kept -= report.weight_bytes() - output_of(report);
-        prune.reports.push(id);
-    }
+    let (bytes, reports) = state.reports();
+    let reports = reports.map(|reports| (reports.bytes, reports));
+    give_way(bytes, reports, keep.reports_bytes_max, |reports, share| {
+        select_reports(state, reports, share, &mut prune)
+    });
 
     let unanswered = now.minus(keep.answers_for);
     prune.answers = state
@@ -125,56 +120,154 @@ pub fn select(state: &State, keep: &Retention, now: UnixMillis, cursor: Cursor) 
         .take_while(|(_, answer)| answer.answered_at < unanswered)
         .map(|(sequence, _)| sequence)
         .collect();
-    prune.changes_before = select_changes(state, keep, now);
+    prune.changes_before = select_oldest_changes(state, keep, now);
+    for budget in state.noted().budgets().into_iter().filter(|_| state.knows_level_7()) {
+        let parts = budget.parts.values().map(|part| (part.bytes, part));
+        give_way(budget.bytes, parts, keep.changes_bytes_max, |part, share| {
+            select_changes(state, part, share, &mut prune)
+        });
+    }
     (prune, next)
 }
 
-/// The sequence before which changes of callers are too old or too many; 0 if all of them stay.
-fn select_changes(state: &State, keep: &Retention, now: UnixMillis) -> u64 {
-    let (old, mut bytes) = (now.minus(keep.changes_for), state.changes_bytes());
-    let mut before = 0;
-    for (sequence, change) in state.oldest_changes().take(PRUNED_PER_COMMAND) {
-        if change.at >= old && bytes <= keep.changes_bytes_max {
+/// The greatest amount that each holder may keep, so that all together keep at most `max` (FAIR-1). Holders that keep
+/// less leave the rest to the others.
+fn share(kept: impl Iterator<Item = u64>, max: u64) -> u64 {
+    let mut kept: Vec<_> = kept.collect();
+    kept.sort_unstable();
+    let mut left = max;
+    for (holders, amount) in (1..=kept.len() as u64).rev().zip(kept) {
+        if amount > left / holders {
+            return left / holders;
+        }
+        left -= amount;
+    }
+    u64::MAX
+}
+
+/// Lets the holders above their share give way, the greatest first, until `in_all` fits into `max`. `select` gets a
+/// holder and the share, and gives the bytes that it has selected.
+fn give_way<T>(
+    in_all: u64,
+    holders: impl Iterator<Item = (u64, T)>,
+    max: u64,
+    mut select: impl FnMut(T, u64) -> u64,
+) {
+    let mut surplus = in_all.saturating_sub(max);
+    if surplus == 0 {
+        return;
+    }
+    let mut holders: Vec<_> = holders.collect();
+    let share = share(holders.iter().map(|(kept, _)| *kept), max);
+    holders.retain(|(kept, _)| *kept > share);
+    holders.sort_by_key(|(kept, _)| Reverse(*kept));
+    for (_, holder) in holders {
+        surplus = surplus.saturating_sub(select(holder, share));
+        if surplus == 0 {
             break;
         }
-        bytes -= change.weight_bytes();
+    }
+}
+
+/// The sequence before which changes of callers are too old, or below feature level 7 too many; 0 if all of them stay.
+fn select_oldest_changes(state: &State, keep: &Retention, now: UnixMillis) -> u64 {
+    let bytes_max = if state.knows_level_7() { u64::MAX } else { keep.changes_bytes_max };
+    let (old, mut bytes) = (now.minus(keep.changes_for), state.changes_bytes());
+    let mut before = 0;
+    for (sequence, change) in state.noted().all().iter().take(PRUNED_PER_COMMAND) {
+        if change.at >= old && bytes <= bytes_max {
+            break;
+        }
+        bytes = bytes.saturating_sub(change.weight_bytes());
         before = sequence + 1;
     }
     before
 }
 
-/// Selects outputs of `bytes` in all, if there are as many.
-fn select_outputs(state: &State, bytes: u64, outputs: &mut Vec<RunId>) {
-    if bytes == 0 {
-        return;
+/// Selects the oldest changes of a part until it fits into its share. Gives their bytes.
+///
+/// Former definitions go first, but only down to half of the share. Otherwise a namespace that is full of entries could
+/// not take back its latest edit.
+fn select_changes(state: &State, part: &Part, share: u64, prune: &mut Prune) -> u64 {
+    let changes = state.noted().all();
+    let is_full = |prune: &Prune| prune.formers.len() + prune.changes.len() >= PRUNED_PER_COMMAND;
+    let (mut selected, mut formers_from) = (0, 0);
+    for sequence in &part.formers {
+        if part.bytes - selected <= share || part.former_bytes - selected <= share / 2 || is_full(prune) {
+            break;
+        }
+        selected += changes[sequence].former_bytes();
+        formers_from = sequence + 1;
+        prune.formers.push(*sequence);
     }
-    let largest = state.outputs().largest().take(SCHEDULES_WITH_MOST_OUTPUT);
-    let mut schedules: BinaryHeap<_> = largest.collect();
-    let mut of_schedule: BTreeMap<ScheduleId, _> =
-        schedules.iter().map(|(_, schedule)| (*schedule, outputs_in_order(state, *schedule))).collect();
+    for sequence in &part.sequences {
+        if part.bytes - selected <= share || is_full(prune) {
+            break;
+        }
+        let change = &changes[sequence];
+        selected += change.weight_bytes() - if *sequence < formers_from { change.former_bytes() } else { 0 };
+        prune.changes.push(*sequence);
+    }
+    selected
+}
+
+/// Selects outputs and reports of a namespace until it fits into its share. Gives their bytes.
+fn select_reports(state: &State, reports: &Reports, share: u64, prune: &mut Prune) -> u64 {
+    let outputs_go_first = state.knows_level_6();
+    let (mut kept, mut selected) = (reports.bytes, 0);
+    if outputs_go_first {
+        selected = select_outputs(state, &reports.outputs, kept - share, &mut prune.outputs);
+        kept -= reports.outputs.bytes_in_all();
+    }
+    // Whole reports go if they are too large even without any output.
+    for (id, report) in reports.runs.iter().filter_map(|id| Some((id, state.report(id)?))) {
+        if kept <= share || prune.reports.len() >= PRUNED_PER_COMMAND {
+            break;
+        }
+        let bytes =
+            report.weight_bytes() - if outputs_go_first { report.output_tail.len() as u64 } else { 0 };
+        (kept, selected) = (kept - bytes, selected + bytes);
+        prune.reports.push(id);
+    }
+    selected
+}
+
+/// Selects outputs of `bytes` in all, if there are as many. Gives their bytes.
+fn select_outputs(state: &State, of: &Outputs, bytes: u64, outputs: &mut Vec<RunId>) -> u64 {
+    let mut untouched = of.largest().peekable();
+    let (mut schedules, mut of_schedule) = (BinaryHeap::new(), BTreeMap::new());
     let mut selected = 0;
     while selected < bytes && outputs.len() < PRUNED_PER_COMMAND {
-        let Some((kept, schedule)) = schedules.pop() else { break };
-        let Some(id) = of_schedule.get_mut(&schedule).and_then(Iterator::next) else { continue };
+        let larger = untouched.next_if(|next| schedules.peek().is_none_or(|greatest| next > greatest));
+        let Some((kept, schedule)) = larger.or_else(|| schedules.pop()) else { break };
+        let in_order = of_schedule.entry(schedule).or_insert_with(|| outputs_in_order(state, of, schedule));
+        let Some(id) = in_order.next() else { continue };
         let size = state.report(id).map_or(0, |report| report.output_tail.len() as u64);
         outputs.push(id);
         selected += size;
         schedules.push((kept.saturating_sub(size), schedule));
     }
+    selected
 }
 
 /// Runs of a schedule with output, in the order in which they lose it.
-fn outputs_in_order(state: &State, schedule: ScheduleId) -> impl Iterator<Item = RunId> + '_ {
+fn outputs_in_order(state: &State, outputs: &Outputs, schedule: ScheduleId) -> impl Iterator<Item = RunId> {
     let last_failure =
         state.schedule(schedule).and_then(|schedule| schedule.counters.last_failure.get()).map(|(id, _)| id);
-    let others = state.outputs().of(schedule).filter(move |id| Some(*id) != last_failure);
-    others.chain(state.outputs().of(schedule).filter(move |id| Some(*id) == last_failure))
+    let others = outputs.of(schedule).filter(move |id| Some(*id) != last_failure);
+    others.chain(outputs.of(schedule).filter(move |id| Some(*id) == last_failure))
 }
 
 /// Selects rows that are too old, and more while there are too many in all. Gives the row to go on from.
 fn select_rows(state: &State, keep: &Retention, now: UnixMillis, from: RunId, prune: &mut Prune) -> RunId {
     let old = now.minus(keep.rows_for);
     let surplus = state.run_count().saturating_sub(keep.rows_max);
+    let counts = state.rows_by_namespace();
+    let share = match surplus {
+        0 => u64::MAX,
+        _ => share(counts.iter().map(|(_, rows)| rows), keep.rows_max as u64),
+    };
+    let mut selected = BTreeMap::<&str, u64>::new();
     for (seen, run) in state.runs_from(from).enumerate() {
         if prune.runs.len() >= surplus && run.created_at >= old {
             break;
@@ -182,10 +275,14 @@ fn select_rows(state: &State, keep: &Retention, now: UnixMillis, from: RunId, pr
         if seen == ROWS_PER_PASS || prune.runs.len() >= PRUNED_PER_COMMAND {
             return run.id;
         }
+        let Some(schedule) = state.schedule(run.schedule) else { continue };
+        let namespace = schedule.key.namespace.as_str();
         // A schedule may keep its rows for longer, while there is room for all.
-        let wanted = state.schedule(run.schedule).and_then(|schedule| schedule.definition.history.keep_for);
-        let is_old = wanted.is_none_or(|keep_for| run.created_at < now.minus(keep_for));
-        if (is_old || prune.runs.len() < surplus) && may_go(state, run) {
+        let wanted = schedule.definition.history.keep_for;
+        let is_old = run.created_at < wanted.map_or(old, |keep_for| now.minus(keep_for));
+        let is_above_share = || counts.get(namespace) - selected.get(namespace).unwrap_or(&0) > share;
+        if (is_old || (prune.runs.len() < surplus && is_above_share())) && may_go(state, run) {
+            *selected.entry(namespace).or_default() += 1;
             prune.runs.push(run.id);
         }
     }

@@ -5,9 +5,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use belfry_core::account::Account;
 use belfry_core::change::{Change, Former, Note};
 use belfry_core::command::{RequestKey, Retime};
 use belfry_core::definition::{Declaration, Definition, Target, Timing};
+use belfry_core::object::{Declared, Object, ObjectKind, ObjectName};
 use belfry_core::retention::{Retention, select};
 use belfry_core::{
     Action, Command, FEATURE_LEVEL, Generation, LogPosition, Rejection, ScheduleId, ScheduleKey, State,
@@ -35,6 +37,53 @@ impl Log {
         self.state.apply(at, Command { now: UnixMillis(now), request, note, action }).outcome.map(drop)
     }
 
+    /// Applies the change of a caller, and names the resource as the API does.
+    fn change(&mut self, caller: &str, action: Action) {
+        self.index += 1;
+        let resource = match action.edited() {
+            Some(key) => format!("namespaces/{}/schedules/{}", key.namespace, key.name),
+            None => "accounts/ben".to_owned(),
+        };
+        let note = Some(Note { caller: caller.into(), resource: resource.into(), ..note() });
+        let command = Command { now: UnixMillis(0), request: None, note, action };
+        self.state.apply(LogPosition { term: 1, index: self.index }, command).outcome.unwrap();
+    }
+
+    /// Creates a schedule in a namespace, and edits it. Each definition has `bytes`.
+    fn edit(&mut self, namespace: &str, edits: usize, bytes: usize) {
+        let sized = |number: usize| {
+            let declaration = Declaration { bytes: format!("{number:bytes$}").into(), former: None };
+            Arc::new(Definition { declaration, ..(*definition("p")).clone() })
+        };
+        let (key, calendars) = (ScheduleKey::new(namespace, "s"), Default::default());
+        let (uid, definition, next_fire_at, pause) = (namespace.into(), sized(0), None, None);
+        let create =
+            Action::CreateSchedule { key: key.clone(), uid, definition, next_fire_at, calendars, pause };
+        self.change("editor", create);
+        for definition in (1..=edits).map(sized) {
+            let (key, expected, retime) = (key.clone(), None, Retime::Keep);
+            self.change("editor", Action::UpdateSchedule { key, expected, definition, retime, calendars });
+        }
+    }
+
+    /// Prunes once, and goes on as a node that restarted.
+    fn retain(&mut self, bytes_max: u64) {
+        let (prune, _) = select(&self.state, &keep(bytes_max), UnixMillis(0), Default::default());
+        self.apply(0, None, Action::Prune(prune)).unwrap();
+        let records = self.state.blocks().into_iter().flat_map(|block| self.state.block(block));
+        let restored = State::restore(records).unwrap();
+        assert_eq!(restored.changes_bytes(), self.state.changes_bytes());
+        assert!(restored.changes_bytes() <= bytes_max);
+        self.state = restored;
+    }
+
+    /// Numbers of the entries and of the former definitions that a namespace, or the cluster, keeps.
+    fn kept(&self, namespace: Option<&str>) -> (usize, usize) {
+        let own: Vec<_> =
+            self.changes().into_iter().filter(|change| change.namespace() == namespace).collect();
+        (own.len(), own.iter().take_while(|change| change.former.is_some()).count())
+    }
+
     /// The changes, the newest first.
     fn changes(&self) -> Vec<&Change> {
         self.state.changes_before(u64::MAX).map(|(_, change)| change).collect()
@@ -43,6 +92,24 @@ impl Log {
 
 fn note() -> Note {
     Note { caller: "anna".into(), method: "M".into(), resource: "r".into(), ..Note::default() }
+}
+
+fn keep(changes_bytes_max: u64) -> Retention {
+    Retention {
+        rows_for: Duration::from_secs(3600),
+        rows_per_schedule_max: 10,
+        rows_max: 10,
+        reports_bytes_max: 0,
+        answers_for: Duration::from_secs(3600),
+        changes_for: Duration::from_secs(3600),
+        changes_bytes_max,
+        crowded_from_bytes: u64::MAX,
+    }
+}
+
+fn put_ben(admin: bool) -> Action {
+    let account = Account { name: "ben".into(), admin, ..Account::default() };
+    Action::PutObject { declared: Declared::Account(Arc::new(account)), expected: None }
 }
 
 fn key() -> ScheduleKey {
@@ -123,15 +190,7 @@ fn old_changes_go_first_and_the_size_has_a_limit() {
         log.apply(second * 1000, None, update(&second.to_string())).unwrap();
     }
     let each = log.state.changes_bytes() / 10;
-    let keep = Retention {
-        rows_for: Duration::from_secs(3600),
-        rows_per_schedule_max: 10,
-        rows_max: 10,
-        reports_bytes_max: 0,
-        answers_for: Duration::from_secs(3600),
-        changes_for: Duration::from_secs(6),
-        changes_bytes_max: u64::MAX,
-    };
+    let keep = Retention { changes_for: Duration::from_secs(6), ..keep(u64::MAX) };
     let mut prune = |keep: &Retention| {
         let (prune, _) = select(&log.state, keep, UnixMillis(10_000), Default::default());
         log.apply(10_000, None, Action::Prune(prune)).unwrap();
@@ -139,4 +198,62 @@ fn old_changes_go_first_and_the_size_has_a_limit() {
     };
     assert_eq!(prune(&keep), [10, 9, 8, 7, 6, 5, 4]);
     assert_eq!(prune(&Retention { changes_bytes_max: each * 2, ..keep }), [10, 9]);
+}
+
+#[test]
+fn large_definitions_go_before_any_entry() {
+    let mut log = Log::at_level(FEATURE_LEVEL);
+    log.change("anna", put_ben(true));
+    log.edit("calm", 3, 100);
+    log.edit("busy", 50, 10_000);
+    log.retain(100_000);
+    assert_eq!([None, Some("calm"), Some("busy")].map(|of| log.kept(of)), [(1, 0), (4, 3), (51, 8)]);
+}
+
+#[test]
+fn the_namespace_with_most_changes_gives_way_and_keeps_its_latest_definitions() {
+    let mut log = Log::at_level(FEATURE_LEVEL);
+    log.edit("calm", 3, 77);
+    log.edit("busy", 500, 77);
+    log.edit("loud", 200, 77);
+    // An edit takes 404 bytes. The two large namespaces share the rest equally.
+    log.retain(327 + 3 * 404 + 2 * 100 * 404);
+    assert_eq!(["calm", "busy", "loud"].map(|of| log.kept(Some(of))), [(4, 3), (100, 100), (100, 100)]);
+}
+
+#[test]
+fn changes_of_accounts_have_a_budget_of_their_own_which_callers_share() {
+    let mut log = Log::at_level(FEATURE_LEVEL);
+    log.change("anna", put_ben(true));
+    (0..100).for_each(|number| log.change("robot", put_ben(number % 2 == 1)));
+    for number in 0..100 {
+        log.edit(&format!("n{number}"), 0, 1);
+    }
+    log.retain(10_000);
+    let of_cluster: Vec<_> = log.changes().into_iter().filter(|it| it.namespace().is_none()).collect();
+    assert_eq!((of_cluster.len(), of_cluster[10].note.caller.as_str()), (11, "anna"));
+}
+
+#[test]
+fn at_level_6_the_oldest_changes_go_as_older_members_drop_them() {
+    let mut log = Log::at_level(6);
+    log.change("anna", put_ben(true));
+    log.edit("busy", 50, 10_000);
+    assert!(log.changes().iter().all(|change| change.after.is_none()));
+    log.retain(100_000);
+    assert_eq!([None, Some("busy")].map(|of| log.kept(of)), [(0, 0), (9, 9)]);
+}
+
+#[test]
+fn a_change_of_an_account_has_it_before_and_after() {
+    let mut log = Log::at_level(FEATURE_LEVEL);
+    log.change("anna", put_ben(true));
+    log.change("anna", put_ben(false));
+    log.change("anna", Action::DeleteObject { name: ObjectName::Account("ben".into()), expected: None });
+    let is_admin = |object: &Option<Box<Object>>| {
+        object.as_ref().map(|it| matches!(&it.kind, ObjectKind::Account(account) if account.admin))
+    };
+    let sides: Vec<_> =
+        log.changes().iter().rev().map(|it| (is_admin(&it.before), is_admin(&it.after))).collect();
+    assert_eq!(sides, [(None, Some(true)), (Some(true), Some(false)), (Some(false), None)]);
 }

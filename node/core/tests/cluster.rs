@@ -498,6 +498,7 @@ impl World {
             answers_for: Duration::ZERO,
             changes_for: Duration::ZERO,
             changes_bytes_max: 0,
+            crowded_from_bytes: u64::MAX,
         };
         let (prune, cursor) = select(self.view(view), &keep, UnixMillis(self.now), self.cursor);
         let active = |state: &State| {

@@ -219,7 +219,7 @@ fn action() -> impl Strategy<Value = Action> {
         2 => run().prop_map(|run| Action::ExpireStarts(vec![run])),
         1 => run().prop_map(|run| {
             let (next, answers, changes_before) = (run.next(), vec![run.0], run.0);
-            Action::Prune(Prune { runs: vec![run], reports: vec![run], outputs: vec![next], answers, changes_before })
+            Action::Prune(Prune { runs: vec![run], reports: vec![run], outputs: vec![next], answers, changes_before, changes: vec![run.0 + 1], formers: vec![run.0 + 2] })
         }),
         1 => Just(Action::RaiseFeatureLevel(FEATURE_LEVEL)),
     ]

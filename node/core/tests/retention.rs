@@ -38,12 +38,16 @@ impl World {
     }
 
     fn create_with(&mut self, count: u64, history: impl Fn(u64) -> History) {
+        self.create_in("default", count, history);
+    }
+
+    fn create_in(&mut self, namespace: &str, count: u64, history: impl Fn(u64) -> History) {
         let target = Target { handler: "h".into(), payload: Default::default() };
         let timing = Timing::of("at 10");
         for number in 0..count {
             let definition = Definition::new(Declaration::default(), timing.clone(), target.clone());
             let action = Action::CreateSchedule {
-                key: ScheduleKey::new("default", format!("s{number}")),
+                key: ScheduleKey::new(namespace, format!("s{number}")),
                 uid: format!("uid-{number}").into(),
                 definition: Arc::new(Definition { history: history(number), ..definition }),
                 next_fire_at: Some(UnixMillis(10)),
@@ -117,6 +121,7 @@ fn keep() -> Retention {
         answers_for: Duration::from_secs(3600),
         changes_for: Duration::from_secs(3600),
         changes_bytes_max: u64::MAX,
+        crowded_from_bytes: u64::MAX,
     }
 }
 
@@ -190,6 +195,56 @@ fn a_chatty_schedule_pushes_out_its_own_output_alone() {
     world.round(60, &Retention { reports_bytes_max: 2 * 33, ..keep() });
     let kept: Vec<_> = (1..=6).filter(|run| world.state.report(RunId(*run)).is_some()).collect();
     assert_eq!(kept, [5, 6]);
+}
+
+/// A schedule of the namespace `calm` with five runs, and then `count` schedules of `busy` with three runs each.
+fn two_teams(count: u64, calm: &Report, busy: &Report) -> World {
+    let mut world = World::default();
+    world.apply(0, None, Action::RaiseFeatureLevel(6));
+    world.create_in("calm", 1, |_| History::default());
+    world.create_in("busy", count, |_| History::default());
+    (1..=5).for_each(|step| world.run(step * 10, 1, AttemptResult::Succeeded, calm.clone()));
+    for (step, schedule) in (1..=3).flat_map(|step| (2..2 + count).map(move |id| (step, id))) {
+        world.run(step * 10, schedule, AttemptResult::Succeeded, busy.clone());
+    }
+    world
+}
+
+#[test]
+fn the_namespace_with_most_rows_gives_way() {
+    let mut world = two_teams(10, &Report::default(), &Report::default());
+    assert_eq!(world.round(60, &Retention { rows_max: 32, ..keep() }), [6, 7, 8]);
+    // Rows that must stay take nothing from the share of another namespace.
+    assert_eq!(world.round(60, &Retention { rows_max: 10, ..keep() }), (9..=25).collect::<Vec<_>>());
+    assert_eq!(world.round(60, &Retention { rows_max: 6, ..keep() }), [1, 2]);
+    assert_eq!(world.state.violations(), []);
+}
+
+#[test]
+fn many_small_outputs_or_messages_push_out_no_report_of_another_namespace() {
+    let output = |bytes: usize| Report { output_tail: vec![b'x'; bytes].into(), ..Report::default() };
+    for busy in [output(100), Report { message: "m".repeat(100), ..Report::default() }] {
+        let mut world = two_teams(20, &output(200), &busy);
+        let records = world.state.blocks().into_iter().flat_map(|block| world.state.block(block));
+        world.state = State::restore(records).unwrap();
+        world.round(60, &Retention { reports_bytes_max: 4000, ..keep() });
+        let weight = |run| world.state.report(RunId(run)).map_or(0, Report::weight_bytes);
+        assert_eq!((1..=5).map(weight).collect::<Vec<_>>(), [232; 5]);
+        assert!((3800..=4000).contains(&(1..=65).map(weight).sum::<u64>()));
+    }
+}
+
+#[test]
+fn deleted_schedules_make_room_in_a_crowded_namespace() {
+    let mut world = two_teams(3, &Report::default(), &Report::default());
+    for namespace in ["calm", "busy"] {
+        let key = ScheduleKey::new(namespace, "s0");
+        world.apply(35, None, Action::DeleteSchedule { dismiss: false, key, expected: None });
+    }
+    let stored = world.state.stored_bytes("busy");
+    assert_eq!(world.round(60, &Retention { crowded_from_bytes: stored + 1, ..keep() }), []);
+    assert_eq!(world.round(60, &Retention { crowded_from_bytes: stored, ..keep() }), [6, 9, 12]);
+    assert_eq!(world.state.stored_bytes("busy"), stored / 3 * 2);
 }
 
 #[test]

@@ -387,6 +387,7 @@ impl Node {
                 clock: clock.clone(),
                 data: (&config.node.data).into(),
                 rows_max: config.retention.rows_max,
+                lists_schedules: config.liveness.list_schedules,
             };
             tasks.spawn(owner.task("admin HTTP", admin::serve(listener, parts, peering.clone())));
         }
@@ -518,7 +519,7 @@ fn leader_limits(config: &Config) -> LeaderLimits {
         keep_alive: dispatch.keep_alive.0,
         executors_max: limits.executors_max,
         slots_max: limits.slots_max,
-        retention: config.retention.retention(),
+        retention: config.retention(),
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::collections::btree_map::Entry;
 
-use crate::answer::Subject;
+use crate::answer::{Answer, Subject};
 use crate::backfill::BackfillState;
 use crate::coverage::Coverage;
 use crate::definition::Definition;
@@ -14,13 +14,17 @@ use crate::object::ObjectName;
 use crate::run::{Lease, Run, Trigger};
 use crate::state::State;
 use crate::state::tables::identity_of;
+use crate::state::usage::{Sign, account_of};
 
 impl State {
     /// Adds a row that has no place in a lane yet.
     pub(super) fn insert_run(&mut self, run: Run) {
         let is_new = self.by_identity.insert(run.schedule, identity_of(&run), run.id);
         assert!(is_new, "RUN-1: schedule {} has two rows at {:?}", run.schedule, run.nominal_at);
-        self.slot_mut(run.schedule).rows += 1;
+        let slot = self.slots.get_mut(&run.schedule).expect("every row has its schedule");
+        slot.rows += 1;
+        self.rows_by_namespace.add(&slot.schedule.key.namespace, 1);
+        self.usage.row(Sign::Plus, &run, &self.slots);
         self.census.add(&run.state);
         if run.state.is_unknown() {
             self.unknown.insert(run.id);
@@ -46,8 +50,11 @@ impl State {
 
     /// Counts the stretches of an account, and notes whether it has a debt.
     pub(super) fn watch_coverage(&mut self, id: ScheduleId) {
-        let coverage = self.slots[&id].schedule.coverage();
-        self.stretch_count += coverage.map_or(0, |coverage| coverage.stretches.len());
+        let schedule = &self.slots[&id].schedule;
+        let coverage = schedule.coverage();
+        let stretches = coverage.map_or(0, |coverage| coverage.stretches.len());
+        self.stretch_count += stretches;
+        self.stretches_by_namespace.add(&schedule.key.namespace, stretches as u64);
         if coverage.is_some_and(Coverage::has_debt) {
             self.owing.insert(id);
         } else {
@@ -88,8 +95,8 @@ impl State {
         let schedule = &self.slots[&schedule].schedule;
         let definition = schedule.definition_of(generation);
         self.leases.insert(id, lease, &definition.policies);
-        self.running_by_pool.add(&definition.pool);
-        self.running_by_namespace.add(&schedule.key.namespace);
+        self.running_by_pool.add(&definition.pool, 1);
+        self.running_by_namespace.add(&schedule.key.namespace, 1);
     }
 
     /// Takes back [`State::watch_lease`].
@@ -103,20 +110,28 @@ impl State {
         let schedule = &self.slots[&schedule].schedule;
         let definition = schedule.definition_of(generation);
         self.leases.remove(id, lease, &definition.policies);
-        self.running_by_pool.take_away(&definition.pool);
-        self.running_by_namespace.take_away(&schedule.key.namespace);
+        self.running_by_pool.take_away(&definition.pool, 1);
+        self.running_by_namespace.take_away(&schedule.key.namespace, 1);
     }
 
     // ---- answers
 
-    pub(super) fn count_answer(&mut self, subject: Subject) {
+    pub(super) fn count_answer(&mut self, answer: &Answer) {
+        if let Some(account) = account_of(&answer.id) {
+            self.answers_by_account.add(account, 1);
+        }
+        let subject = answer.subject;
         match subject {
             Subject::Schedule(id) => self.slot_mut(id).answers += 1,
             Subject::Run(_) | Subject::Object(_) => *self.answered.entry(subject).or_default() += 1,
         }
     }
 
-    pub(super) fn uncount_answer(&mut self, subject: Subject) {
+    pub(super) fn uncount_answer(&mut self, answer: &Answer) {
+        if let Some(account) = account_of(&answer.id) {
+            self.answers_by_account.take_away(account, 1);
+        }
+        let subject = answer.subject;
         match subject {
             Subject::Schedule(id) => self.slot_mut(id).answers -= 1,
             Subject::Run(_) | Subject::Object(_) => {

@@ -124,18 +124,25 @@ impl State {
     /// Checks the counts of running runs and answers, and the sets of schedules and backfills that wait for
     /// the leader.
     fn check_counts(&self, say: &mut impl FnMut(&'static str, String)) {
-        let mut pools = BTreeMap::<&str, u32>::new();
-        let mut namespaces = BTreeMap::<&str, u32>::new();
+        let mut pools = BTreeMap::<&str, u64>::new();
+        let mut namespaces = BTreeMap::<&str, u64>::new();
         for run in self.runs.values().filter(|run| matches!(run.state, RunState::Running(_))) {
             let schedule = &self.slots[&run.schedule].schedule;
             *pools.entry(&schedule.definition_of(run.generation).pool).or_default() += 1;
             *namespaces.entry(&schedule.key.namespace).or_default() += 1;
         }
-        let counted = |counts: &Counts, expected: &BTreeMap<&str, u32>| {
+        let counted = |counts: &Counts, expected: &BTreeMap<&str, u64>| {
             counts.iter().eq(expected.iter().map(|(name, count)| (*name, *count)))
         };
         if !counted(&self.running_by_pool, &pools) || !counted(&self.running_by_namespace, &namespaces) {
             say("RUN-2", "what runs in pools and namespaces is not what is counted".to_owned());
+        }
+        let mut rows = BTreeMap::<&str, u64>::new();
+        for (_, slot) in self.slots.iter().filter(|(_, slot)| slot.rows > 0) {
+            *rows.entry(&slot.schedule.key.namespace).or_default() += u64::from(slot.rows);
+        }
+        if !counted(&self.rows_by_namespace, &rows) || self.usage != self.count_usage() {
+            say("USAGE-1", "the namespaces do not store what is counted".to_owned());
         }
         let mut answered = BTreeMap::<Subject, u32>::new();
         for (_, answer) in self.answers.iter() {

@@ -21,9 +21,12 @@ mod rules;
 mod step;
 mod stored;
 mod tables;
+mod usage;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+
+use arcstr::ArcStr;
 
 use crate::account::TokenHash;
 use crate::change::Change;
@@ -39,6 +42,7 @@ use crate::answer::{Answer, Subject};
 use step::Step;
 use stored::DirtyBlocks;
 use tables::{ALL_RUNS, Answers, Counts, Definitions, NameIndex, RowIndex, Runs, Slot, Table};
+use usage::Usage;
 
 pub use damage::RestoreError;
 pub use invariants::Violation;
@@ -47,7 +51,8 @@ pub use rules::{
     UNKNOWN_KEPT_MAX, counter_after_restore,
 };
 pub use stored::{BlockId, BlockKind, Digester, Record, Totals, digest_of};
-pub use tables::{DueIndex, LeaseIndex, Outputs, RunIdSet};
+pub use tables::{DueIndex, LeaseIndex, RunIdSet};
+pub(crate) use tables::{Noted, Outputs, Part, Reports};
 
 /// Lateness of a begin from which on the ledger gives a reason for it.
 pub const LATE_AFTER_MS: i64 = 1000;
@@ -62,7 +67,7 @@ pub struct State {
     reports: BTreeMap<RunId, Report>,
     answers: Answers,
     /// Changes of callers, by a sequence of their own.
-    noted: Table<u64, Change>,
+    noted: Noted,
     objects: BTreeMap<ObjectId, Object>,
 
     // Everything from here on follows from the records above.
@@ -102,9 +107,14 @@ pub struct State {
     owing: BTreeSet<ScheduleId>,
     /// Number of stretches in all accounts.
     stretch_count: usize,
+    stretches_by_namespace: Counts,
+    rows_by_namespace: Counts,
+    /// Number of answers by the account whose name stands before the request id.
+    answers_by_account: Counts,
+    usage: Usage,
     reports_weight_bytes: u64,
-    noted_bytes: u64,
-    outputs: Outputs,
+    /// No entry is empty.
+    reports_by_namespace: BTreeMap<ArcStr, Reports>,
     census: Census,
     dirty: DirtyBlocks,
 }
@@ -122,7 +132,7 @@ impl State {
         if has_changed && step.state.knows_level_7() {
             step.state.totals_mut().dated_at = Some(step.now);
         }
-        Applied { outcome, effects: step.effects, changes: step.changes }
+        Applied { outcome, effects: step.effects, changes: step.changes, noted: step.noted }
     }
 
     /// Reports whether the state counts as feature level 2 does. Every cluster begins below it, and logs of older
@@ -340,6 +350,11 @@ impl State {
         self.runs.len()
     }
 
+    /// Number of rows of each namespace.
+    pub(crate) fn rows_by_namespace(&self) -> &Counts {
+        &self.rows_by_namespace
+    }
+
     /// Number of rows by the name of their state.
     pub fn census(&self) -> &Census {
         &self.census
@@ -364,14 +379,9 @@ impl State {
         self.reports.get(&id)
     }
 
-    /// Reports in order of creation of their runs, and the weight of all of them in bytes.
-    pub fn reports(&self) -> (impl Iterator<Item = (RunId, &Report)>, u64) {
-        (self.reports.iter().map(|(id, report)| (*id, report)), self.reports_weight_bytes)
-    }
-
-    /// Runs that have output, by schedule.
-    pub fn outputs(&self) -> &Outputs {
-        &self.outputs
+    /// The weight of all reports in bytes, and the reports of each namespace.
+    pub(crate) fn reports(&self) -> (u64, impl Iterator<Item = &Reports>) {
+        (self.reports_weight_bytes, self.reports_by_namespace.values())
     }
 
     /// Answers with their sequences, in the order they were given.
@@ -381,17 +391,19 @@ impl State {
 
     /// Changes of callers with their sequences, the newest first, from before a sequence on.
     pub fn changes_before(&self, sequence: u64) -> impl Iterator<Item = (u64, &Change)> {
-        self.noted.range(..sequence).rev()
+        self.noted.all().range(..sequence).rev()
     }
 
-    /// The oldest change of a caller that is kept, with its sequence.
-    pub fn oldest_changes(&self) -> impl Iterator<Item = (u64, &Change)> {
-        self.noted.iter()
+    /// The changes of callers.
+    pub(crate) fn noted(&self) -> &Noted {
+        &self.noted
     }
 
-    /// The size of all changes of callers in memory, about.
+    /// The size in memory of the changes that count against one limit. From feature level 7 on there are two such
+    /// budgets (NOTED-1), and this is the fuller one.
     pub fn changes_bytes(&self) -> u64 {
-        self.noted_bytes
+        let [one, other] = self.noted.budgets().map(|budget| budget.bytes);
+        if self.knows_level_7() { one.max(other) } else { one + other }
     }
 
     /// Reports whether a record answers a request that may still be repeated. Such a record stays (API-2).

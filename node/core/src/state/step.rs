@@ -4,9 +4,11 @@
 //! every change of a row goes through [`Step::add_row`] or [`Step::transition`], so that checkpoints write it
 //! and watchers hear of it.
 
+use crate::change::Change;
 use crate::command::{Changes, DeletedSchedule, Effect, ScheduleChange};
 use crate::ids::{LogPosition, Revision, RunId, ScheduleId, UnixMillis};
 use crate::run::{IllegalTransition, Run, RunEvent};
+use crate::state::usage::Sign;
 use crate::state::{BlockId, State};
 
 /// One command that is being applied.
@@ -20,6 +22,8 @@ pub(super) struct Step<'a> {
     pub(super) effects: Vec<Effect>,
     /// News for watchers.
     pub(super) changes: Changes,
+    /// The entry for the audit.
+    pub(super) noted: Option<Box<Change>>,
     /// Schedules that deleted themselves. They are forgotten at the end, because the rules may still read
     /// them.
     pub(super) leaving: Vec<ScheduleId>,
@@ -27,7 +31,15 @@ pub(super) struct Step<'a> {
 
 impl<'a> Step<'a> {
     pub(super) fn new(state: &'a mut State, at: LogPosition, now: UnixMillis) -> Self {
-        Self { state, at, now, effects: Vec::new(), changes: Changes::default(), leaving: Vec::new() }
+        Self {
+            state,
+            at,
+            now,
+            effects: Vec::new(),
+            changes: Changes::default(),
+            noted: None,
+            leaving: Vec::new(),
+        }
     }
 
     /// The revision of each record that a user changes by this command.
@@ -74,7 +86,9 @@ impl<'a> Step<'a> {
             self.state.unknown.remove(&id);
             self.state.unknown_of.remove(&(run.schedule, id));
         }
+        self.state.usage.row(Sign::Minus, run, &self.state.slots);
         run.state = state;
+        self.state.usage.row(Sign::Plus, run, &self.state.slots);
         self.state.dirty.insert(BlockId::of_run(id));
         self.changes.tell_of_run(id);
         Ok(run)

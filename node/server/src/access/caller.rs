@@ -13,7 +13,7 @@ use belfry_trust::Fingerprint;
 use super::strangers::Stranger;
 use crate::errors::Denied;
 
-/// Namespaces that a refusal names.
+/// Namespaces or pools that a refusal names.
 const NAMED_MAX: usize = 5;
 
 /// The caller of a request.
@@ -256,14 +256,17 @@ impl Permit {
         if self.0.limited().is_none() {
             return Ok(());
         }
-        let pools = state.namespace(namespace).map(|namespace| &namespace.pools);
-        let is_allowed = match pools.filter(|pools| !pools.is_empty()) {
-            Some(pools) => pools.contains(pool),
-            None => pool == "default" || pool == namespace,
-        };
-        if is_allowed {
+        let pools = || state.pools_of(namespace);
+        if pools().any(|allowed| allowed == pool) {
             return Ok(());
         }
-        Err(Denied::Pool { namespace: namespace.into(), pool: pool.into() })
+        let more = (pools().count() > NAMED_MAX).then_some("…");
+        let allowed = pools().take(NAMED_MAX).chain(more).collect::<Vec<_>>().join(",");
+        Err(Denied::Pool { namespace: namespace.into(), pool: pool.into(), allowed })
+    }
+
+    /// Returns true if the limits of namespaces and accounts hold for this caller.
+    pub(crate) fn is_limited(&self) -> bool {
+        self.0.limited().is_some()
     }
 }

@@ -67,6 +67,8 @@ pub struct AdminParts {
     pub data: PathBuf,
     /// Rows that the ledger keeps.
     pub rows_max: usize,
+    /// True if `/liveness` names schedules and runs.
+    pub lists_schedules: bool,
 }
 
 /// Longest time for one request with its answer. A scrape over a slow link takes seconds.
@@ -137,7 +139,12 @@ async fn metrics_text(State(admin): State<Arc<AdminParts>>, headers: HeaderMap) 
 }
 
 async fn liveness(State(admin): State<Arc<AdminParts>>) -> Response {
-    ([(header::CONTENT_TYPE, "application/json")], admin.board.document().to_string() + "\n").into_response()
+    let mut document = admin.board.document();
+    if !admin.lists_schedules {
+        let fields = document.as_object_mut().into_iter().flat_map(|fields| fields.values_mut());
+        fields.filter_map(serde_json::Value::as_array_mut).for_each(Vec::clear);
+    }
+    ([(header::CONTENT_TYPE, "application/json")], document.to_string() + "\n").into_response()
 }
 
 /// The figures of a node, for a scrape.

@@ -1,14 +1,19 @@
 //! `AuditService`: the changes that callers made, and a log line for each.
+//!
+//! - AUDIT-1: a command carries its own entry. A call about members, the leader, executors or snapshots is no command, so
+//!   its entry is written before it takes effect. A caller who hangs up cannot avoid the entry.
+//! - AUDIT-2: such a call goes on if its entry cannot be written, because it may be the rescue of the cluster. The node
+//!   logs a warning then.
 
 use std::time::Duration;
 
 use belfry_core::account::Right;
 use belfry_core::backfill::BackfillVerb;
 use belfry_core::change::{Change, Note};
-use belfry_core::command::RequestKey;
+use belfry_core::command::Prune;
 use belfry_core::ids::DrawnId;
-use belfry_core::object::{Declared, ObjectName, token_id};
-use belfry_core::{Action, Revision, State};
+use belfry_core::object::{Declared, Object, ObjectKind, ObjectName, token_id};
+use belfry_core::{Action, Command, Revision, State};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::audit_service_server::AuditService;
 use belfry_schedule::Violations;
@@ -30,6 +35,8 @@ pub(super) const AUDIT: &str = "audit";
 const ORDERED_WITHIN: Duration = Duration::from_secs(3600);
 /// Changes that are read for one page. It keeps the time short for which log entries wait.
 const READ_PER_PAGE_MAX: usize = 10_000;
+/// Longest wait for the entry of a call that is no command (AUDIT-2). A healthy cluster takes milliseconds.
+const ENTRY_WAIT_MAX: Duration = Duration::from_secs(2);
 
 #[tonic::async_trait]
 impl AuditService for Api {
@@ -168,21 +175,72 @@ impl Api {
         };
         Some(permit.note(method, resource))
     }
+
+    /// Writes the entry of a call that is no command (AUDIT-1, AUDIT-2).
+    pub(super) async fn record(&self, caller: &Caller, method: &'static str, resource: String) {
+        let note = caller.is_known().note(method, resource);
+        // An empty prune changes nothing in any release, so its note is all that stays.
+        let (now, action) = (self.0.clock.now(), Action::Prune(Prune::default()));
+        let command = Command { now, request: None, note: Some(note.clone()), action };
+        let why = match tokio::time::timeout(ENTRY_WAIT_MAX, self.0.replica.propose(&command)).await {
+            Ok(Ok((_, applied))) => return applied.noted.iter().for_each(|change| self.log_change(change)),
+            Ok(Err(error)) => error.to_string(),
+            Err(_elapsed) => "a majority of the nodes did not store it in time".to_owned(),
+        };
+        let Note { caller, token, address, method, resource, .. } = note;
+        let address = address.map(tracing::field::display);
+        tracing::warn!(target: AUDIT, %caller, %token, address, %method, %resource, why, "the call goes on without an entry in the audit");
+    }
+
+    /// Writes a log line about a change that this node answered. A cluster without a key has none.
+    pub(super) fn log_change(&self, change: &Change) {
+        if self.0.guard.keyring().is_none() || !tracing::enabled!(target: AUDIT, tracing::Level::INFO) {
+            return;
+        }
+        let Note { caller, token, address, method, resource } = &change.note;
+        let address = address.map(tracing::field::display);
+        let request = change.request.as_ref().map(|id| own_part(caller, id));
+        let [before, after] = rights(change).map(|rights| (!rights.is_empty()).then(|| rights.join(", ")));
+        tracing::info!(target: AUDIT, %caller, %token, address, %method, %resource, request, before, after, "changed");
+    }
 }
 
 fn token_name(account: &str, hash: &belfry_core::account::TokenHash) -> String {
     format!("{}/tokens/{}", names::account_name(account), token_id(hash))
 }
 
-/// Writes a log line about a change that this node answered, or about a call that may have changed a node. A cluster that knows none of its callers has none.
-pub(super) fn report(done: &str, note: &Note, request: Option<&RequestKey>) {
-    if note.caller.is_empty() || !tracing::enabled!(target: AUDIT, tracing::Level::DEBUG) {
-        return;
+/// The rights before and after a change, in words.
+fn rights(change: &Change) -> [Vec<String>; 2] {
+    let sides = [change.before.as_deref(), change.after.as_deref()];
+    let is_of_namespace = sides.iter().flatten().any(|it| matches!(it.kind, ObjectKind::Namespace(_)));
+    sides.map(|side| match side.map_or_else(Vec::new, rights_of) {
+        // A namespace that names no pools does not lose all of them.
+        none if none.is_empty() && is_of_namespace => vec!["usual pools".to_owned()],
+        rights => rights,
+    })
+}
+
+fn rights_of(object: &Object) -> Vec<String> {
+    match &object.kind {
+        ObjectKind::Account(account) => {
+            let admin = account.admin.then(|| "admin".to_owned());
+            let on = account.namespaces.iter().map(|(name, right)| format!("{} {name}", right.name()));
+            let pools = account.pools.iter().map(|pool| format!("execute {pool}"));
+            let login = account.login.iter().map(|login| {
+                let claims = login.claims.iter().map(|(name, value)| format!(" {name}={value}"));
+                format!("login {}{}", login.issuer, claims.collect::<String>())
+            });
+            admin.into_iter().chain(on).chain(pools).chain(login).collect()
+        }
+        ObjectKind::Token(token) => {
+            let end = token.expires_at.map(|at| belfry_timing::format_time(at.0));
+            vec![format!("expires {}", end.as_deref().unwrap_or("never"))]
+        }
+        ObjectKind::Namespace(namespace) => {
+            namespace.pools.iter().map(|pool| format!("pool {pool}")).collect()
+        }
+        ObjectKind::Calendar(_) | ObjectKind::Pool(_) | ObjectKind::Backfill(_) => Vec::new(),
     }
-    let Note { caller, token, address, method, resource } = note;
-    let address = address.map(tracing::field::display);
-    let request = request.map(|request| own_part(caller, &request.id));
-    tracing::debug!(target: AUDIT, %caller, %token, address, %method, %resource, request, "{done}");
 }
 
 /// Reads changes, the newest first. Returns them with the sequence at which the next page ends.
@@ -216,6 +274,7 @@ fn encode(id: u64, change: &Change, with_former: bool) -> pb::Change {
         generation: former.generation.0,
         ..declared(&former.definition)
     });
+    let [rights_before, rights_after] = rights(change);
     pb::Change {
         id,
         change_time: Some(timestamp(*at)),
@@ -228,6 +287,8 @@ fn encode(id: u64, change: &Change, with_former: bool) -> pb::Change {
         former,
         actor: change.actor.to_string(),
         reason: change.reason.to_string(),
+        rights_before,
+        rights_after,
     }
 }
 

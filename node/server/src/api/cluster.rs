@@ -15,6 +15,7 @@ use tonic::{Request, Response, Status};
 
 use super::Api;
 use super::encode::timestamp;
+use super::members::member_name;
 use crate::access::{Caller, Purpose, Stranger};
 use crate::clock::Comparison;
 use crate::errors::{ApiError, not_leader};
@@ -28,6 +29,9 @@ const DIGEST: &str = "belfry-digest";
 /// a record, and a millisecond for some megabytes; log entries wait meanwhile.
 const DIGEST_RECORDS_MAX: usize = 20_000;
 const DIGEST_BYTES_MAX: usize = 8 << 20;
+
+/// The resource of audit entries that are about no single member.
+const CLUSTER: &str = "cluster";
 
 /// Longest time for sending a snapshot: a state of 10 GB over a slow link.
 const SAVING_MAX: Duration = Duration::from_secs(3600);
@@ -46,12 +50,16 @@ impl ClusterService for Api {
         &self,
         request: Request<pb::TransferLeadershipRequest>,
     ) -> Result<Response<pb::TransferLeadershipResponse>, Status> {
+        let caller = Caller::of(&request);
         let pb::TransferLeadershipRequest { to_node_id, validate_only } = request.into_inner();
         let to = (to_node_id != 0).then_some(NodeId(to_node_id));
         let replica = &self.0.replica;
-        let leader =
-            if validate_only { replica.successor(to) } else { replica.transfer_leadership(to).await };
-        let leader = leader.map_err(ApiError::Transfer)?;
+        let mut leader = replica.successor(to).map_err(ApiError::Transfer)?;
+        if !validate_only && leader != replica.node_id() {
+            self.record(&caller, "TransferLeadership", to.map_or_else(|| CLUSTER.to_owned(), member_name))
+                .await;
+            leader = replica.transfer_leadership(to).await.map_err(ApiError::Transfer)?;
+        }
         Ok(Response::new(pb::TransferLeadershipResponse { leader_id: leader.0 }))
     }
 
@@ -66,12 +74,19 @@ impl ClusterService for Api {
         &self,
         request: Request<pb::DrainExecutorRequest>,
     ) -> Result<Response<pb::DrainExecutorResponse>, Status> {
+        let caller = Caller::of(&request);
         let pb::DrainExecutorRequest { executor_id: executor, validate_only } = request.into_inner();
-        let is_there = if validate_only {
-            self.0.leader.executors().iter().any(|one| one.executor_id == executor)
-        } else {
-            self.0.leader.drain_executor(&executor).await
-        };
+        let is_listed = self.0.leader.executors().iter().any(|one| one.executor_id == executor);
+        let id: String = executor.escape_debug().take(self.name_max()).collect();
+        let record = || self.record(&caller, "DrainExecutor", format!("executors/{id}"));
+        if is_listed && !validate_only {
+            record().await;
+        }
+        let is_there = if validate_only { is_listed } else { self.0.leader.drain_executor(&executor).await };
+        if is_there && !is_listed {
+            // The list of executors follows a new connection only a moment later.
+            record().await;
+        }
         if is_there {
             return Ok(Response::new(pb::DrainExecutorResponse {}));
         }
@@ -89,14 +104,14 @@ impl ClusterService for Api {
         &self,
         request: Request<pb::AddMemberRequest>,
     ) -> Result<Response<pb::AddMemberResponse>, Status> {
-        Ok(Response::new(self.add_member(request.into_inner()).await?))
+        Ok(Response::new(self.add_member(&Caller::of(&request), request.into_inner()).await?))
     }
 
     async fn remove_member(
         &self,
         request: Request<pb::RemoveMemberRequest>,
     ) -> Result<Response<pb::RemoveMemberResponse>, Status> {
-        Ok(Response::new(self.remove_member(&request.into_inner()).await?))
+        Ok(Response::new(self.remove_member(&Caller::of(&request), request.get_ref()).await?))
     }
 
     type SaveSnapshotStream = Pin<Box<dyn Stream<Item = Result<pb::SnapshotPart, Status>> + Send>>;
@@ -107,6 +122,7 @@ impl ClusterService for Api {
     ) -> Result<Response<Self::SaveSnapshotStream>, Status> {
         let (caller, guard) = (Caller::of(&request), self.0.guard.clone());
         let saved = self.0.replica.save_snapshot(self.0.clock.now()).await.map_err(ApiError::Saving)?;
+        self.record(&caller, "SaveSnapshot", CLUSTER.to_owned()).await;
         let head = pb::snapshot_part::Head {
             cluster_id: saved.info.cluster_id.clone(),
             node_id: saved.info.node.0,

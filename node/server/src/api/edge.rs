@@ -21,12 +21,12 @@ use tonic::{Code, Status};
 use tower::{Layer, Service};
 use tracing::Instrument as _;
 
-use super::audit::{self, AUDIT};
+use super::audit::AUDIT;
 use super::body;
 use super::failures::{Failure, Failures};
 use super::forward::{Forward, FromLeader, caller_of, disbelieve, is_stale};
 use super::methods::{self, Kind, Method, Needs, Place};
-use crate::access::{Caller, Guard, Purpose};
+use crate::access::{Guard, Purpose};
 use crate::errors::{ApiError, code_name};
 use crate::metrics::Metrics;
 use crate::traces::{CallSpan, Traces};
@@ -306,21 +306,14 @@ impl Call {
         S: Service<Request<Body>, Response = Response<Body>>,
     {
         let address = caller_of(&request);
-        let note = match self.judge(&mut request).await {
-            Ok(caller) => caller.filter(|_| self.method.changes_nodes()),
-            Err(refusal) => return Ok(self.refuse(&refusal, address)),
-        };
+        if let Err(refusal) = self.judge(&mut request).await {
+            return Ok(self.refuse(&refusal, address));
+        }
         let response = inner.call(request).await?;
-        let refused = Status::from_header_map(response.headers());
-        match (refused, note) {
-            (Some(status), _) if status.code() == Code::PermissionDenied => {
-                self.report_refusal("NOT_ALLOWED", status.message(), address);
-            }
-            (None, Some(caller)) => {
-                let note = caller.is_known().note(self.method.name(), String::new());
-                audit::report("called", &note, None);
-            }
-            _other => {}
+        if let Some(status) = Status::from_header_map(response.headers())
+            && status.code() == Code::PermissionDenied
+        {
+            self.report_refusal("NOT_ALLOWED", status.message(), address);
         }
         Ok(response)
     }
@@ -368,12 +361,12 @@ impl Call {
         Ok(())
     }
 
-    /// Adds the caller to a request that is answered here (ACCESS-2), and returns it.
-    async fn judge(&self, request: &mut Request<Body>) -> Result<Option<Caller>, ApiError> {
+    /// Adds the caller to a request that is answered here (ACCESS-2).
+    async fn judge(&self, request: &mut Request<Body>) -> Result<(), ApiError> {
         let guard = &self.shared.guard;
         let purpose = if self.method.kind == Kind::Executor { Purpose::Session } else { Purpose::Call };
         let caller = match self.method.needs {
-            Needs::Nothing => return Ok(None),
+            Needs::Nothing => return Ok(()),
             Needs::Known | Needs::View | Needs::Run | Needs::Edit | Needs::Execute | Needs::Admin => {
                 guard.identify_patiently(request.headers(), purpose).await?
             }
@@ -384,8 +377,8 @@ impl Call {
         }
         let caller = caller.at(caller_of(request), self.method.name());
         guard.note_stranger(&caller);
-        request.extensions_mut().insert(caller.clone());
-        Ok(Some(caller))
+        request.extensions_mut().insert(caller);
+        Ok(())
     }
 
     /// The time limit of a call: the one that the caller asks for, up to the configured maximum.

@@ -5,6 +5,7 @@ use belfry_proto::v1 as pb;
 use belfry_schedule::{INVALID_FIELD, Violations};
 
 use super::Api;
+use crate::access::Caller;
 use crate::errors::ApiError;
 use crate::raft::{Candidate, Intent, MemberReport, NodeId};
 
@@ -22,12 +23,17 @@ impl Api {
 
     pub(super) async fn add_member(
         &self,
+        caller: &Caller,
         request: pb::AddMemberRequest,
     ) -> Result<pb::AddMemberResponse, ApiError> {
         check_address(&request.peer_address)?;
         let id = (request.node_id != 0).then_some(NodeId(request.node_id));
         let candidate = Candidate { peer_address: request.peer_address, id };
-        let step = self.0.replica.add_member(&candidate, intent(request.validate_only)).await?;
+        let mut step = self.0.replica.add_member(&candidate, Intent::Validate).await?;
+        if step.changed && !request.validate_only {
+            self.record(caller, "AddMember", member_name(step.node)).await;
+            step = self.0.replica.add_member(&candidate, Intent::Act).await?;
+        }
         let members = self.0.replica.members().await;
         let known = members.iter().find(|known| known.status.id == step.node).map(member);
         let mut member = known.unwrap_or_else(|| pb::Member {
@@ -48,21 +54,27 @@ impl Api {
 
     pub(super) async fn remove_member(
         &self,
+        caller: &Caller,
         request: &pb::RemoveMemberRequest,
     ) -> Result<pb::RemoveMemberResponse, ApiError> {
         if request.node_id == 0 {
             return Err(invalid("node_id", "0 is no id: `belfry cluster members` shows them"));
         }
         let node = NodeId(request.node_id);
-        let changed = self.0.replica.remove_member(node, intent(request.validate_only)).await?;
+        let mut changed = self.0.replica.remove_member(node, Intent::Validate).await?;
+        if changed && !request.validate_only {
+            self.record(caller, "RemoveMember", member_name(node)).await;
+            changed = self.0.replica.remove_member(node, Intent::Act).await?;
+        }
         let members = self.0.replica.members().await;
         let left = members.iter().filter(|member| member.status.id != node).map(member);
         Ok(pb::RemoveMemberResponse { changed, members: left.collect() })
     }
 }
 
-fn intent(validate_only: bool) -> Intent {
-    if validate_only { Intent::Validate } else { Intent::Act }
+/// The name of a member in the audit.
+pub(super) fn member_name(node: NodeId) -> String {
+    format!("members/{}", node.0)
 }
 
 fn invalid(field: &str, why: &str) -> ApiError {

@@ -36,6 +36,7 @@ mod propose;
 mod repeats;
 mod report;
 mod resources;
+mod room;
 mod run_lists;
 mod runs;
 mod schedules;

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use belfry_core::change::Note;
 use belfry_core::command::{RequestKey, Retime};
 use belfry_core::object::Declared;
 use belfry_core::{
@@ -15,7 +14,8 @@ use belfry_schedule::Violations;
 use tokio::sync::watch;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Api, audit};
+use super::Api;
+use super::room::Demand;
 use crate::access::{Caller, Permit};
 use crate::codec::CommandEncoder;
 use crate::codec::definition::{self, TooNew};
@@ -105,19 +105,28 @@ impl Api {
                 return Err(ApiError::TimeInDoubt);
             }
             command.note = self.note(&permit, &command.action);
-            prepared.push(replica.prepare(&mut encoder, &command)?);
-            Ok((command.note, command.request))
+            let demand = permit.is_limited().then(|| replica.read(|state| Demand::of(state, &command)));
+            prepared.push((replica.prepare(&mut encoder, &command)?, demand));
+            Ok(())
         }));
         // The encoder remembers the last definition, which may have a large payload.
         drop(encoder);
         let places = u32::try_from(prepared.len()).unwrap_or(u32::MAX);
         let _turn = self.0.proposals.acquire_many(places).await.expect("the semaphore is never closed");
-        let mut written = replica.propose_together(prepared).await.into_iter();
-        let written = |proposed: Result<(Option<Note>, Option<RequestKey>), ApiError>| {
-            let (note, request) = proposed?;
-            let outcome = written.next().ok_or(ApiError::WrongOutcome)??.1.outcome?;
-            note.iter().for_each(|note| audit::report("changed", note, request.as_ref()));
-            Ok(outcome)
+        // Check the room only now: commands that waited for their turn at the same time may have taken it.
+        let mut admitted = Vec::with_capacity(prepared.len());
+        for (result, (command, demand)) in results.iter_mut().filter(|result| result.is_ok()).zip(prepared) {
+            match demand.map(|demand| replica.read(|state| demand.check(state, &self.0.limits))) {
+                Some(Err(no_room)) => *result = Err(no_room.into()),
+                Some(Ok(())) | None => admitted.push(command),
+            }
+        }
+        let mut written = replica.propose_together(admitted).await.into_iter();
+        let written = |proposed: Result<(), ApiError>| {
+            proposed?;
+            let (_, applied) = written.next().ok_or(ApiError::WrongOutcome)??;
+            applied.noted.iter().for_each(|change| self.log_change(change));
+            Ok(applied.outcome?)
         };
         results.into_iter().map(written).collect()
     }

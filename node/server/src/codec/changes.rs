@@ -4,10 +4,11 @@ use arcstr::ArcStr;
 use belfry_core::change::{Change, Former, Note};
 use belfry_core::{Generation, Revision, ScheduleId, UnixMillis};
 use belfry_proto::internal as pb;
+use prost::Message as _;
 
 use super::definition::{DefinitionDecoder, DefinitionEncoder, Stored};
 use super::fields::Fields;
-use super::{CodecError, required};
+use super::{CodecError, objects, required};
 
 pub(super) fn encode_change(
     sequence: u64,
@@ -29,6 +30,8 @@ pub(super) fn encode_change(
         former_definition,
         former_declared,
         former_schedule: former.map_or(0, |former| former.schedule.0),
+        before: change.before.as_deref().map(objects::encode),
+        after: change.after.as_deref().map(objects::encode),
     }
 }
 
@@ -95,6 +98,8 @@ pub(super) struct StoredChange<'a> {
     former_schedule: u64,
     actor: &'a str,
     reason: &'a str,
+    before: Option<&'a [u8]>,
+    after: Option<&'a [u8]>,
 }
 
 impl<'a> StoredChange<'a> {
@@ -113,6 +118,8 @@ impl<'a> StoredChange<'a> {
                 9 => read.former_schedule = field.unsigned()?,
                 10 => read.actor = field.text()?,
                 11 => read.reason = field.text()?,
+                140 => read.before = Some(field.bytes()?),
+                141 => read.after = Some(field.bytes()?),
                 _ => {}
             }
         }
@@ -133,6 +140,7 @@ impl<'a> StoredChange<'a> {
                 Some(Former { schedule, generation: Generation(generation), definition })
             }
         };
+        let object = |message: &[u8]| objects::decode(pb::Object::decode(message)?).map(Box::new);
         let change = Change {
             at: UnixMillis(self.at_unix_ms),
             revision: Revision(self.revision),
@@ -141,6 +149,8 @@ impl<'a> StoredChange<'a> {
             actor: self.actor.into(),
             reason: self.reason.into(),
             former,
+            before: self.before.map(object).transpose()?,
+            after: self.after.map(object).transpose()?,
         };
         Ok((self.sequence, change))
     }

@@ -264,6 +264,8 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
             outputs: prune.outputs.iter().map(|run| run.0).collect(),
             answers: prune.answers.clone(),
             changes_before: prune.changes_before,
+            changes: prune.changes.clone(),
+            formers: prune.formers.clone(),
         }),
         Action::RaiseFeatureLevel(level) => Wire::RaiseFeatureLevel(pb::RaiseFeatureLevel { level: *level }),
     }
@@ -435,6 +437,8 @@ fn decode_action(action: Wire, definitions: &mut DefinitionDecoder) -> Result<Ac
             outputs: prune.outputs.into_iter().map(RunId).collect(),
             answers: prune.answers,
             changes_before: prune.changes_before,
+            changes: prune.changes,
+            formers: prune.formers,
         }),
         Wire::RaiseFeatureLevel(raise) => Action::RaiseFeatureLevel(raise.level),
     })

@@ -254,6 +254,11 @@ section! {
         label_bytes_max: usize = 256,
         /// Description of a schedule, reason of a pause.
         description_bytes_max: usize = 4096,
+        /// Schedules, calendars, backfills and waiting runs of one namespace, in a cluster with a key. Beyond it only
+        /// administrators can add to the namespace. See docs/sharing.md.
+        namespace_bytes_max: u64 = 1024 * 1024 * 1024,
+        /// Request ids that are remembered for one account that is no administrator, for `retention.answers_for`.
+        request_ids_max: u64 = 2_000_000,
         /// Shortest lease that a schedule may ask for: at least two keep-alives, because one may be lost.
         lease_min: Period = Period::from_secs(2),
         /// One gRPC message, in either direction.
@@ -279,7 +284,8 @@ section! {
 
 section! {
     /// Limits of the ledger. The limit that is reached first removes the oldest rows. The last success and
-    /// the last failure of a schedule stay, and so does every run that has not ended.
+    /// the last failure of a schedule stay, and so does every run that has not ended. A limit that all namespaces
+    /// share takes from those that keep most.
     Retain {
         /// Age of ended rows.
         rows_for: Period = Period::from_secs(30 * 24 * 3600),
@@ -294,7 +300,8 @@ section! {
         answers_for: Period = Period::from_secs(3600),
         /// Age of changes that callers made: `belfry audit` and `belfry schedule history` show them.
         changes_for: Period = Period::from_secs(400 * 24 * 3600),
-        /// All of these changes, with the definitions that they replaced. Beyond it the oldest are dropped.
+        /// These changes in all namespaces, with the definitions that they replaced. Changes of accounts, pools and the cluster
+        /// may have this size again.
         changes_bytes_max: u64 = 32 * 1024 * 1024,
     }
 }
@@ -384,6 +391,9 @@ section! {
         ping_interval: Period = Period::from_secs(60),
         /// There is no ping while an instant older than this has no row.
         row_grace: Period = Period::from_secs(60),
+        /// Lets `/liveness` on `listen.admin` name schedules and runs. That port asks for no token. Otherwise it has
+        /// counts only.
+        list_schedules: bool = true,
     }
 }
 
@@ -422,6 +432,22 @@ impl Config {
     /// All keys with their defaults and meanings, as TOML: the reference in the documentation.
     pub fn reference() -> String {
         text::reference()
+    }
+
+    /// The limits of the ledger, as the core takes them.
+    pub fn retention(&self) -> Retention {
+        let (keep, has_key) = (&self.retention, !self.security.key_file.is_empty());
+        Retention {
+            rows_for: keep.rows_for.0,
+            rows_per_schedule_max: keep.rows_per_schedule_max,
+            rows_max: keep.rows_max,
+            reports_bytes_max: keep.reports_bytes_max,
+            answers_for: keep.answers_for.0,
+            changes_for: keep.changes_for.0,
+            changes_bytes_max: keep.changes_bytes_max,
+            // Retention takes some time, so it begins before calls are refused.
+            crowded_from_bytes: if has_key { self.limits.namespace_bytes_max / 4 * 3 } else { u64::MAX },
+        }
     }
 
     /// Returns true if no other nodes are configured.
@@ -490,21 +516,6 @@ impl Limits {
             label_bytes_max: self.label_bytes_max,
             description_bytes_max: self.description_bytes_max,
             lease_min: self.lease_min.0,
-        }
-    }
-}
-
-impl Retain {
-    /// The limits as the core takes them.
-    pub fn retention(&self) -> Retention {
-        Retention {
-            rows_for: self.rows_for.0,
-            rows_per_schedule_max: self.rows_per_schedule_max,
-            rows_max: self.rows_max,
-            reports_bytes_max: self.reports_bytes_max,
-            answers_for: self.answers_for.0,
-            changes_for: self.changes_for.0,
-            changes_bytes_max: self.changes_bytes_max,
         }
     }
 }

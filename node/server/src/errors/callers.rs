@@ -110,12 +110,51 @@ pub enum Denied {
     },
     /// The schedules of a namespace may not use a pool.
     #[error(
-        "the editors of namespace {namespace} may not use pool {pool}: an administrator allows it by `belfry namespace set {namespace} --pools …`"
+        "the editors of namespace {namespace} may not use pool {pool}, only {allowed}: choose one by --pool, or an administrator allows it by `belfry namespace set {namespace} --pools {allowed},{pool}`"
     )]
     Pool {
         /// The namespace.
         namespace: String,
         /// The pool.
         pool: String,
+        /// The first pools that they may use, with commas.
+        allowed: String,
     },
+}
+
+/// The reason why the cluster stores no more for a caller.
+#[derive(Clone, PartialEq, Eq, Debug, Error)]
+pub enum NoRoom {
+    /// The namespace stores as much as it may.
+    #[error(
+        "namespace {namespace} stores {stored} bytes, and {more} more would exceed {max} (limits.namespace_bytes_max): delete or shrink schedules and calendars, or cancel waiting runs"
+    )]
+    Namespace {
+        /// The namespace.
+        namespace: ArcStr,
+        /// The bytes that it stores.
+        stored: u64,
+        /// The bytes that the call would add.
+        more: u64,
+        /// The limit.
+        max: u64,
+    },
+    /// The account has as many remembered request ids as it may.
+    #[error(
+        "the cluster remembers {max} request ids of this account already (limits.request_ids_max): wait until the oldest are forgotten (retention.answers_for)"
+    )]
+    RequestIds {
+        /// The limit.
+        max: u64,
+    },
+}
+
+impl NoRoom {
+    /// The reason in the status.
+    pub(crate) fn reason(&self) -> &'static str {
+        match self {
+            Self::Namespace { .. } => "NAMESPACE_TOO_LARGE",
+            Self::RequestIds { .. } => "TOO_MANY_REQUEST_IDS",
+        }
+    }
 }

@@ -22,7 +22,7 @@ use thiserror::Error;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _, pb};
 
-pub use self::callers::{Denied, UnknownCaller};
+pub use self::callers::{Denied, NoRoom, UnknownCaller};
 use crate::issuers::JwtError;
 use crate::names;
 use crate::raft::{
@@ -216,6 +216,9 @@ pub enum ApiError {
     /// The caller may not do what it asks for.
     #[error(transparent)]
     Denied(#[from] Denied),
+    /// The cluster stores no more for the caller.
+    #[error(transparent)]
+    NoRoom(#[from] NoRoom),
     /// This node is stopping.
     #[error("this node is stopping: go on at another one")]
     NodeStopping,
@@ -367,6 +370,7 @@ impl ApiError {
                 Row::new(Code::PermissionDenied, "POOL_NOT_ALLOWED").with("pool", pool)
             }
             ApiError::Denied(_) => Row::new(Code::PermissionDenied, "NOT_ALLOWED"),
+            ApiError::NoRoom(no_room) => Row::new(Code::FailedPrecondition, no_room.reason()),
             ApiError::NodeStopping => Row::new(Code::Unavailable, "NODE_STOPPING").retry(RETRY_LEADER),
             ApiError::DeadlineExceeded => Row::new(Code::DeadlineExceeded, "DEADLINE_EXCEEDED"),
             ApiError::WrongOutcome => Row::new(Code::Internal, "WRONG_OUTCOME"),
@@ -710,7 +714,7 @@ mod tests {
             Denied::EveryNamespace { account: "ben".into(), own: "shop".into() }.into(),
             Denied::Admin { account: "ben".into() }.into(),
             Denied::Execute { account: "ben".into(), pool: "gpu".into() }.into(),
-            Denied::Pool { namespace: "shop".into(), pool: "gpu".into() }.into(),
+            Denied::Pool { namespace: "shop".into(), pool: "gpu".into(), allowed: "default".into() }.into(),
             ApiError::NodeStopping,
             ApiError::DeadlineExceeded,
             ApiError::WrongOutcome,

@@ -43,7 +43,7 @@ fn shared(replica: Replica) -> Shared {
         keep_alive: SECOND,
         executors_max: 1,
         slots_max: 1,
-        retention: config::Config::default().retention.retention(),
+        retention: config::Config::default().retention(),
     };
     Shared {
         replica,

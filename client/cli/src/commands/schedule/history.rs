@@ -31,6 +31,9 @@ struct Entry {
     /// The generation that it made. `None` if the definition stayed as it was.
     generation: Option<u64>,
     changes: Vec<Change>,
+    /// True for an edit whose former definition retention has dropped. Its `changes` are unknown.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    former_dropped: bool,
     #[serde(skip)]
     by: String,
 }
@@ -76,11 +79,12 @@ fn entries(changes: Vec<pb::Change>, current: Option<pb::Schedule>) -> Result<Ve
     let mut entries = Vec::with_capacity(changes.len());
     for mut change in changes {
         let former = change.former.take();
+        let former_dropped = change.method == "UpdateSchedule" && former.is_none();
         let (generation, fields) = match (change.method.as_str(), &after) {
-            ("UpdateSchedule", Some(after)) => {
+            ("UpdateSchedule", Some(after)) if !former_dropped => {
                 (Some(after.generation), changes_between(former.as_ref(), after)?)
             }
-            ("CreateSchedule", Some(after)) => (Some(after.generation), Vec::new()),
+            ("CreateSchedule" | "UpdateSchedule", Some(after)) => (Some(after.generation), Vec::new()),
             _other => (None, Vec::new()),
         };
         match change.method.as_str() {
@@ -94,6 +98,7 @@ fn entries(changes: Vec<pb::Change>, current: Option<pb::Schedule>) -> Result<Ve
             method: view.method.clone(),
             generation,
             changes: fields,
+            former_dropped,
             by: view.by().to_owned(),
         });
     }
@@ -113,7 +118,8 @@ impl Entry {
         let generation =
             self.generation.map_or_else(String::new, |generation| format!("  generation {generation}"));
         let time = self.change_time.map_or_else(String::new, |time| time.to_string());
-        let head = vec![Cell::from(format!("{time}  {verb} by {}{generation}", self.by))];
+        let dropped = if self.former_dropped { "  (the differences are no longer kept)" } else { "" };
+        let head = vec![Cell::from(format!("{time}  {verb} by {}{generation}{dropped}", self.by))];
         let mut text = printer.lay_out(&mut Table::plain(), &[head]);
         for line in printer.lay_out(&mut Table::plain(), &change_rows(&self.changes)).lines() {
             text.push_str(&format!("  {line}\n"));
@@ -155,6 +161,11 @@ impl AsOf {
     }
 }
 
+/// Reports whether a change replaced the definition in force. Retention may have dropped its `former`.
+fn is_end(change: &pb::Change) -> bool {
+    matches!(change.method.as_str(), "CreateSchedule" | "UpdateSchedule" | "DeleteSchedule")
+}
+
 /// The changes since the name was last created. Each schedule of a name counts its generations from 1.
 fn of_last_schedule(ends: &[pb::Change]) -> impl Iterator<Item = &pb::Change> {
     ends.iter().take_while(|change| change.former.is_some())
@@ -168,7 +179,6 @@ pub(super) async fn as_of(client: &Client, name: &str, as_of: AsOf) -> Result<pb
         Err(ClientError::NotFound(_)) if !changes.is_empty() => None,
         read => Some(read?),
     };
-    let is_end = |change: &pb::Change| change.former.is_some() || change.method == "CreateSchedule";
     let ends: Vec<_> = changes.into_iter().filter(is_end).collect();
     match (as_of.find(&ends), current) {
         (Some(pb::Change { former: Some(former), .. }), _) => Ok(former.clone()),
@@ -229,6 +239,19 @@ mod tests {
                         2026-11-23T02:00:00Z  paused by anna\n\
                         2026-11-23T02:00:00Z  changed by anna  generation 2\n  -  description: first\n  +  description: second\n";
         assert_eq!(text, expected);
+    }
+
+    #[test]
+    fn a_dropped_definition_is_not_taken_for_another_one() {
+        let changes =
+            vec![change("UpdateSchedule", Some(schedule(2, "second"))), change("UpdateSchedule", None)];
+        let ends: Vec<_> = changes.iter().filter(|it| is_end(it)).cloned().collect();
+        assert_eq!(AsOf::Time(0).find(&ends).map(|change| &change.former), Some(&None));
+        let entries = entries(changes, Some(schedule(3, "third"))).unwrap();
+        assert_eq!(
+            entries[1].shown(&Printer::new(Format::Table, true)),
+            "2026-11-23T02:00:00Z  changed by anna  generation 2  (the differences are no longer kept)\n"
+        );
     }
 
     #[test]

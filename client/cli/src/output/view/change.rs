@@ -19,6 +19,19 @@ impl ChangeView {
         }
     }
 
+    /// The rights that were given and taken: `+admin, -edit billing`.
+    fn rights(&self) -> String {
+        let only_in = |sign: char, these: &[String], others: &[String]| -> Vec<String> {
+            these
+                .iter()
+                .filter(|right| !others.contains(right))
+                .map(|right| format!("{sign}{right}"))
+                .collect()
+        };
+        let (before, after) = (&self.rights_before, &self.rights_after);
+        [only_in('+', after, before), only_in('-', before, after)].concat().join(", ")
+    }
+
     /// The headers of [`Self::log_cells`].
     pub(crate) fn log_headers() -> Vec<&'static str> {
         vec!["TIME", "BY", "CALL", "OF"]
@@ -35,7 +48,7 @@ impl Row for ChangeView {
     fn headers(is_wide: bool) -> Vec<&'static str> {
         let mut headers = Self::log_headers();
         headers.extend(if is_wide { &["ADDRESS", "TOKEN", "REQUEST"][..] } else { &[] });
-        headers.push("REASON");
+        headers.push("DETAILS");
         headers
     }
 
@@ -46,7 +59,7 @@ impl Row for ChangeView {
             cells.extend([&self.address, &self.token_id, &self.request_id].map(|text| or_dash(text)));
         }
         let actor = if self.actor.is_empty() { String::new() } else { format!("({})", self.actor) };
-        cells.push(format!("{} {actor}", text::shortened(&self.reason, 60)).trim().into());
+        cells.push(format!("{}{} {actor}", self.rights(), text::shortened(&self.reason, 60)).trim().into());
         cells
     }
 

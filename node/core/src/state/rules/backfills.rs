@@ -13,6 +13,7 @@ use crate::object::{Object, ObjectKind};
 use crate::run::{Ending, Reason, Run, RunEvent, Trigger, Verdict};
 use crate::state::rules::BELFRY;
 use crate::state::step::Step;
+use crate::state::usage::Sign;
 use crate::state::{BlockId, State};
 
 /// Number of ended backfills that a schedule keeps.
@@ -58,6 +59,7 @@ impl Step<'_> {
         self.state.backfills.insert((schedule, BackfillId(id.0)));
         self.state.advancing.insert(BackfillId(id.0));
         self.state.objects.insert(id, object.clone());
+        self.state.weigh_backfill(Sign::Plus, BackfillId(id.0));
         Outcome::Object(Box::new(object))
     }
 
@@ -302,6 +304,7 @@ impl State {
     fn forget_backfill(&mut self, schedule: ScheduleId, id: BackfillId) {
         self.backfills.remove(&(schedule, id));
         self.advancing.remove(&id);
+        self.weigh_backfill(Sign::Minus, id);
         self.objects.remove(&ObjectId(id.0));
         self.touch(BlockId::of_object(ObjectId(id.0)));
     }

@@ -10,6 +10,7 @@ use crate::state::step::Step;
 use crate::state::{BlockId, State};
 
 /// Number of stretches in all accounts, from which on an account that changes keeps [`STRETCHES_SCARCE`]: 40 MB.
+/// That holds only in namespaces that have more than an equal share of them.
 const STRETCHES_IN_ALL_MAX: usize = 1_000_000;
 const STRETCHES_SCARCE: usize = 16;
 
@@ -192,7 +193,7 @@ impl State {
 
     /// Changes the account of a schedule, and keeps it within its limit (COVER-4).
     pub(super) fn change_coverage(&mut self, id: ScheduleId, change: impl FnOnce(&mut Coverage)) {
-        let max = if self.stretch_count > STRETCHES_IN_ALL_MAX { STRETCHES_SCARCE } else { STRETCHES_MAX };
+        let max = self.stretches_max(&self.slots[&id].schedule.key.namespace, STRETCHES_IN_ALL_MAX);
         self.touch(BlockId::of_schedule(id));
         let mut former = 0;
         self.slot_mut(id).schedule.change_coverage(|coverage| {
@@ -201,7 +202,15 @@ impl State {
             coverage.fold(max);
         });
         self.stretch_count -= former;
+        self.stretches_by_namespace.take_away(&self.slots[&id].schedule.key.namespace, former as u64);
         self.watch_coverage(id);
+    }
+
+    /// Number of stretches that an account of a namespace may keep.
+    fn stretches_max(&self, namespace: &str, in_all_max: usize) -> usize {
+        let counts = &self.stretches_by_namespace;
+        let is_above_share = || counts.get(namespace) * counts.iter().len() as u64 > in_all_max as u64;
+        if self.stretch_count > in_all_max && is_above_share() { STRETCHES_SCARCE } else { STRETCHES_MAX }
     }
 
     /// Blurs the unserved time of an UNKNOWN run whose row is dropped.
@@ -291,5 +300,20 @@ impl State {
         let rows = self.rows_from(run.schedule, at).take(LOOKED_AT_MAX);
         rows.take_while(move |other| !is_trigger || other.nominal_at == at)
             .filter(move |other| if is_trigger { other.window().is_empty() } else { other.window().has(at) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stretches_of_one_namespace_fold_no_account_of_another() {
+        let mut state = State { stretch_count: 1001, ..State::default() };
+        state.stretches_by_namespace.add("busy", 960);
+        state.stretches_by_namespace.add("calm", 41);
+        let kept = |in_all_max| ["busy", "calm"].map(|namespace| state.stretches_max(namespace, in_all_max));
+        assert_eq!(kept(1000), [STRETCHES_SCARCE, STRETCHES_MAX]);
+        assert_eq!(kept(1001), [STRETCHES_MAX; 2]);
     }
 }

@@ -15,6 +15,7 @@ use crate::ids::{RunId, ScheduleId, UnixMillis};
 use crate::run::{Reason, Run, RunEvent, RunState, Series};
 use crate::state::step::Step;
 use crate::state::tables::{Alone, Ready, RunSet, Slot};
+use crate::state::usage::Sign;
 use crate::state::{BlockId, State};
 
 /// The decision about the runs of a schedule.
@@ -254,11 +255,13 @@ impl State {
             return;
         }
         let wanted: BTreeSet<_> = slot.lanes().active().map(|id| self.runs[&id].generation).collect();
+        self.weigh(Sign::Minus, schedule);
         let slot = self.slot_mut(schedule);
         let former = slot.schedule.rare().retired.len();
         slot.schedule.change_rare(|rare| rare.retired.retain(|generation, _| wanted.contains(generation)));
         if slot.schedule.rare().retired.len() != former {
             self.touch(BlockId::of_schedule(schedule));
         }
+        self.weigh(Sign::Plus, schedule);
     }
 }

@@ -11,6 +11,7 @@ use crate::ids::{Generation, Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::object::{Calendar, Closed, Declared, Namespace, Object, ObjectKind, ObjectName, Pool};
 use crate::run::{Ending, Reason, Run, Series};
 use crate::state::step::Step;
+use crate::state::usage::Sign;
 use crate::state::{BlockId, State};
 
 impl Step<'_> {
@@ -55,7 +56,10 @@ impl Step<'_> {
         if let ObjectKind::Token(token) = &object.kind {
             self.state.tokens.insert(token.hash, id);
         }
-        self.state.objects.insert(id, object.clone());
+        if let Some(former) = self.state.objects.insert(id, object.clone()) {
+            self.state.usage.object(Sign::Minus, &former.kind, &self.state.slots);
+        }
+        self.state.usage.object(Sign::Plus, &object.kind, &self.state.slots);
         if let ObjectName::Calendar(key) = &name {
             let users = self.state.calendar_users.get(key).into_iter().flatten();
             self.state.stale.extend(users);
@@ -83,7 +87,9 @@ impl Step<'_> {
 
     pub(super) fn remove_object(&mut self, name: &ObjectName) {
         let Some(id) = self.state.object_ids.remove(name) else { return };
-        self.state.objects.remove(&id);
+        if let Some(former) = self.state.objects.remove(&id) {
+            self.state.usage.object(Sign::Minus, &former.kind, &self.state.slots);
+        }
         if let ObjectName::Token(_, hash) = name {
             self.state.tokens.remove(hash);
         }
@@ -350,12 +356,12 @@ impl State {
 
     /// Number of runs that hold a slot of a pool.
     pub fn running_in_pool(&self, pool: &str) -> u32 {
-        self.running_by_pool.get(pool)
+        u32::try_from(self.running_by_pool.get(pool)).unwrap_or(u32::MAX)
     }
 
     /// Number of running runs of a namespace.
     pub fn running_in_namespace(&self, namespace: &str) -> u32 {
-        self.running_by_namespace.get(namespace)
+        u32::try_from(self.running_by_namespace.get(namespace)).unwrap_or(u32::MAX)
     }
 
     /// Number of schedules of a namespace that are not deleted.

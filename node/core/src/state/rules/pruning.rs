@@ -3,11 +3,13 @@
 use bytes::Bytes;
 
 use crate::answer::Subject;
+use crate::change::Change;
 use crate::command::{Outcome, Prune};
 use crate::coverage::Coverage;
 use crate::ids::{RunId, ScheduleId};
 use crate::run::{Report, Series};
 use crate::state::tables::identity_of;
+use crate::state::usage::Sign;
 use crate::state::{BlockId, State};
 
 impl State {
@@ -26,14 +28,27 @@ impl State {
         for sequence in prune.answers {
             pruned += u32::from(self.drop_answer(sequence));
         }
-        let noted: Vec<_> = self.noted.range(..prune.changes_before).map(|(sequence, _)| sequence).collect();
-        for sequence in noted {
-            self.touch(BlockId::of_change(sequence));
-            let change = self.noted.remove(&sequence);
-            self.noted_bytes -= change.map_or(0, |change| change.weight_bytes());
-            pruned += 1;
+        let mut changes: Vec<_> =
+            self.noted.all().range(..prune.changes_before).map(|(sequence, _)| sequence).collect();
+        if self.knows_level_7() {
+            changes.extend(prune.changes);
+            for sequence in prune.formers {
+                if let Some(change) = self.take_change(sequence) {
+                    pruned += u32::from(change.former.is_some());
+                    self.noted.insert(sequence, Change { former: None, ..change });
+                }
+            }
+        }
+        for sequence in changes {
+            pruned += u32::from(self.take_change(sequence).is_some());
         }
         Outcome::Pruned(pruned)
+    }
+
+    fn take_change(&mut self, sequence: u64) -> Option<Change> {
+        let change = self.noted.remove(sequence)?;
+        self.touch(BlockId::of_change(sequence));
+        Some(change)
     }
 
     /// Drops the row of a run that has ended. The last row of a deleted schedule takes the schedule with it.
@@ -56,6 +71,7 @@ impl State {
             self.by_identity.remove(run.schedule, identity_of(&run));
         }
         let counted = self.knows_level_2() && !has_account && run.series() == Series::Timing;
+        self.rows_by_namespace.take_away(&self.slots[&run.schedule].schedule.key.namespace, 1);
         let slot = self.slot_mut(run.schedule);
         slot.rows -= 1;
         if counted && slot.schedule.rare().pruned_until < Some(run.nominal_at) {
@@ -69,7 +85,7 @@ impl State {
     fn drop_answer(&mut self, sequence: u64) -> bool {
         let Some(answer) = self.answers.remove(sequence) else { return false };
         self.touch(BlockId::of_answer(sequence));
-        self.uncount_answer(answer.subject);
+        self.uncount_answer(&answer);
         if let Subject::Schedule(id) = answer.subject {
             self.forget_deleted(id);
         }
@@ -87,13 +103,16 @@ impl State {
         if self.slots[&id].schedule.coverage().is_some() {
             self.change_coverage(id, |coverage| *coverage = Coverage::default());
         }
+        self.weigh(Sign::Minus, id);
         self.slots.remove(&id);
         self.touch(BlockId::of_schedule(id));
     }
 
     pub(super) fn keep_report(&mut self, id: RunId, report: Report) {
         self.reports_weight_bytes += report.weight_bytes();
-        self.outputs.insert(self.runs[&id].schedule, id, report.output_tail.len());
+        let schedule = self.runs[&id].schedule;
+        let namespace = self.slots[&schedule].schedule.key.namespace.clone();
+        self.reports_by_namespace.entry(namespace).or_default().insert(schedule, id, &report);
         self.reports.insert(id, report);
         self.touch(BlockId::of_report(id));
     }
@@ -102,7 +121,12 @@ impl State {
         let Some(report) = self.reports.remove(&id) else { return false };
         self.reports_weight_bytes -= report.weight_bytes();
         if let Some(run) = self.runs.get(&id) {
-            self.outputs.remove(run.schedule, id, report.output_tail.len());
+            let namespace = &self.slots[&run.schedule].schedule.key.namespace;
+            let reports = self.reports_by_namespace.get_mut(namespace).expect("every report is counted");
+            reports.remove(run.schedule, id, &report);
+            if reports.runs.is_empty() {
+                self.reports_by_namespace.remove(namespace);
+            }
         }
         self.touch(BlockId::of_report(id));
         true

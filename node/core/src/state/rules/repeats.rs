@@ -16,6 +16,7 @@ use crate::run::{Ending, Repeated, Run, Series, Trigger, Verdict};
 use crate::schedule::Schedule;
 use crate::state::rules::triggers::MANUAL_WAITING_MAX;
 use crate::state::step::Step;
+use crate::state::usage::Sign;
 use crate::state::{BlockId, State};
 
 /// The times of two changes may differ by this much from their order: by the clocks of two leaders.
@@ -39,8 +40,10 @@ impl Step<'_> {
         let declared = &self.state.slots[&schedule].schedule;
         if generation != declared.generation && !declared.rare().retired.contains_key(&generation) {
             self.state.touch(BlockId::of_schedule(schedule));
-            let schedule = &mut self.state.slot_mut(schedule).schedule;
-            schedule.change_rare(|rare| rare.retired.extend([(generation, definition)]));
+            self.state.weigh(Sign::Minus, schedule);
+            let declared = &mut self.state.slot_mut(schedule).schedule;
+            declared.change_rare(|rare| rare.retired.extend([(generation, definition)]));
+            self.state.weigh(Sign::Plus, schedule);
         }
         let mut id = RunId::default();
         for Window { start, end } in earlier.into_iter().chain([last.window()]) {

@@ -6,6 +6,7 @@ use crate::answer::{Answer, Subject};
 use crate::change::{Change, Former, Note};
 use crate::command::{Action, Outcome, Rejection, RequestKey};
 use crate::ids::DrawnId;
+use crate::object::{Object, ObjectKind};
 use crate::state::step::Step;
 use crate::state::{BlockId, State};
 
@@ -26,7 +27,10 @@ impl Step<'_> {
             }
             return self.state.repeat(answer.subject, &action, &request.id);
         }
-        let former = note.as_ref().and_then(|_| self.state.definition_before(&action));
+        let former = match note {
+            Some(_) => (self.state.definition_before(&action), self.state.object_before(&action)),
+            None => (None, None),
+        };
         let words =
             if note.is_some() && self.state.knows_level_7() { words_of(&action) } else { Default::default() };
         let outcome = self.act(action)?;
@@ -48,7 +52,7 @@ impl Step<'_> {
         &mut self,
         note: Note,
         (actor, reason): (ArcStr, ArcStr),
-        former: Option<Former>,
+        (former, before): (Option<Former>, Option<Box<Object>>),
         request: Option<&RequestKey>,
         outcome: &Outcome,
     ) {
@@ -67,11 +71,15 @@ impl Step<'_> {
             return;
         }
         let request = request.map(|request| request.id.clone());
-        let change = Change { at: self.now, revision, request, note, actor, reason, former };
+        let after = match outcome {
+            Outcome::Object(object) => self.state.for_the_audit(self.state.objects.get(&object.id)),
+            _other => None,
+        };
+        let change = Change { at: self.now, revision, request, note, actor, reason, former, before, after };
         let sequence = self.state.totals.next_change;
         self.state.totals_mut().next_change += 1;
         self.state.touch(BlockId::of_change(sequence));
-        self.state.noted_bytes += change.weight_bytes();
+        self.noted = Some(Box::new(change.clone()));
         self.state.noted.insert(sequence, change);
     }
 
@@ -96,9 +104,10 @@ impl Step<'_> {
         let sequence = self.state.totals.next_answer;
         self.state.totals_mut().next_answer += 1;
         self.state.touch(BlockId::of_answer(sequence));
-        self.state.count_answer(subject);
         let RequestKey { id, fingerprint } = request;
-        self.state.answers.insert(sequence, Answer { id, fingerprint, answered_at: self.now, subject });
+        let answer = Answer { id, fingerprint, answered_at: self.now, subject };
+        self.state.count_answer(&answer);
+        self.state.answers.insert(sequence, answer);
     }
 }
 
@@ -129,6 +138,26 @@ impl State {
         let schedule = self.schedule_named(key)?;
         let (generation, definition) = (schedule.generation, schedule.definition.clone());
         Some(Former { schedule: schedule.id, generation, definition })
+    }
+
+    /// The account, token or namespace that an action replaces or deletes.
+    fn object_before(&self, action: &Action) -> Option<Box<Object>> {
+        self.for_the_audit(match action {
+            Action::PutObject { declared, .. } => self.object(&declared.name()),
+            Action::DeleteObject { name, .. } => self.object(name),
+            _other => None,
+        })
+    }
+
+    /// A copy of an object that gives rights.
+    fn for_the_audit(&self, object: Option<&Object>) -> Option<Box<Object>> {
+        let object = object.filter(|_| self.knows_level_7())?;
+        match object.kind {
+            ObjectKind::Account(_) | ObjectKind::Token(_) | ObjectKind::Namespace(_) => {
+                Some(Box::new(object.clone()))
+            }
+            ObjectKind::Calendar(_) | ObjectKind::Pool(_) | ObjectKind::Backfill(_) => None,
+        }
     }
 
     /// The answer to a repetition of the request that was answered with this record.

@@ -10,6 +10,7 @@ use crate::run::{Ending, Reason, Run, RunEvent, RunState, Series};
 use crate::schedule::{Pause, Schedule};
 use crate::state::step::Step;
 use crate::state::tables::Slot;
+use crate::state::usage::Sign;
 use crate::state::{BlockId, State};
 
 /// Number of schedules of one name, the newest ones, that are asked whether they have had an instant.
@@ -46,6 +47,7 @@ impl Step<'_> {
             self.state.pause_ends.insert((until, id));
         }
         self.state.slots.insert(id, Slot::new(schedule));
+        self.state.weigh(Sign::Plus, id);
         self.state.watch_calendars(id);
         self.tell_of(id, ScheduleChange::Created);
         if let Some(at) = passed {
@@ -93,6 +95,7 @@ impl Step<'_> {
         }
         let in_use = self.state.slots[&id].is_active();
         let definition = self.state.definitions.share(definition);
+        self.state.weigh(Sign::Minus, id);
         let schedule = self.schedule_mut(id);
         if !schedule.definition.runs_like(&definition) {
             if in_use {
@@ -111,6 +114,7 @@ impl Step<'_> {
         if let Retime::From(_) = retime {
             schedule.timed_with = calendars;
         }
+        self.state.weigh(Sign::Plus, id);
         self.state.watch_calendars(id);
         self.settle(id);
         Ok(self.state.schedule_outcome(id))

@@ -141,9 +141,17 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
             }
             _other => out,
         },
-        Record::Change(_, change) => out
-            .unless_default(70, change.actor.as_str(), Canonical::text)
-            .unless_default(71, change.reason.as_str(), Canonical::text),
+        Record::Change(_, change) => {
+            let object = |out: Canonical, object: Option<&Object>| {
+                out.option(object, |out, object| {
+                    write_level_7(write_object(out, object), &Record::Object(Box::new(object.clone())))
+                })
+            };
+            out.unless_default(70, change.actor.as_str(), Canonical::text)
+                .unless_default(71, change.reason.as_str(), Canonical::text)
+                .unless_default(140, change.before.as_deref(), object)
+                .unless_default(141, change.after.as_deref(), object)
+        }
         Record::Report(_, report) => out
             .unless_default(100, report.is_unknown, |out, is_unknown| out.number(is_unknown.into()))
             .unless_default(101, report.blocked(), |out, blocked| {

@@ -233,7 +233,7 @@ impl State {
 
     /// Number of records.
     pub fn record_count(&self) -> usize {
-        let others = self.reports.len() + self.answers.len() + self.objects.len() + self.noted.len();
+        let others = self.reports.len() + self.answers.len() + self.objects.len() + self.noted.all().len();
         1 + self.slots.len() + self.runs.len() + others
     }
 
@@ -245,7 +245,7 @@ impl State {
         blocks.extend(self.reports.keys().map(|id| BlockId::of_report(*id)));
         blocks.extend(self.answers.iter().map(|(sequence, _)| BlockId::of_answer(sequence)));
         blocks.extend(self.objects.keys().map(|id| BlockId::of_object(*id)));
-        blocks.extend(self.noted.keys().map(BlockId::of_change));
+        blocks.extend(self.noted.all().keys().map(BlockId::of_change));
         blocks
     }
 
@@ -281,6 +281,7 @@ impl State {
                 .collect(),
             BlockKind::Changes => self
                 .noted
+                .all()
                 .range(ids)
                 .map(|(sequence, change)| Record::Change(sequence, Box::new(change.clone())))
                 .collect(),

@@ -30,7 +30,6 @@ impl State {
                 Record::Answer(sequence, answer) => answers.push(sequence, answer)?,
                 Record::Object(object) => state.restore_object(*object)?,
                 Record::Change(sequence, change) => {
-                    state.noted_bytes += change.weight_bytes();
                     if state.noted.insert(sequence, *change).is_some() {
                         return Err(RestoreError::Twice { what: "change", id: sequence });
                     }
@@ -50,7 +49,8 @@ impl State {
         }
         for (id, report) in &state.reports {
             if let Some(run) = state.runs.get(id) {
-                state.outputs.insert(run.schedule, *id, report.output_tail.len());
+                let namespace = state.slots[&run.schedule].schedule.key.namespace.clone();
+                state.reports_by_namespace.entry(namespace).or_default().insert(run.schedule, *id, report);
             }
         }
         state.restore_answers(answers)?;
@@ -58,6 +58,7 @@ impl State {
         if let Some((_, id)) = state.backfills.iter().find(alone) {
             return Err(RestoreError::Dangling { what: "backfill", id: id.0 });
         }
+        state.usage = state.count_usage();
         for id in timed {
             state.watch_calendars(id);
         }
@@ -163,7 +164,7 @@ impl State {
             {
                 return Err(RestoreError::Dangling { what: "answer", id: sequence });
             }
-            self.count_answer(answer.subject);
+            self.count_answer(answer);
         }
         self.answers = answers;
         Ok(())

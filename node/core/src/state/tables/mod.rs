@@ -2,7 +2,7 @@
 //! memory; no rule of a schedule is here.
 //!
 //! ```text
-//!   records by handle     table ◄── runs ◄── ended (packed)     answers · definitions
+//!   records by handle     table ◄── runs ◄── ended (packed)     answers · definitions · noted
 //!   schedules             slot (with its lanes) · names · due
 //!   sets of handles       words ◄── run_id_set · handle_set     run_set (a few)
 //!   other indexes         rows · leases · outputs · counts
@@ -16,6 +16,7 @@ mod ended;
 mod handle_set;
 mod leases;
 mod names;
+mod noted;
 mod outputs;
 mod rows;
 mod run_id_set;
@@ -29,6 +30,8 @@ pub(super) use answers::{AnswerList, Answers};
 pub(super) use counts::Counts;
 pub(super) use definitions::{ByDefinition, Definitions};
 pub(super) use names::{NameIndex, NameList};
+pub(crate) use noted::{Noted, Part};
+pub(crate) use outputs::{Outputs, Reports};
 pub(super) use rows::{RowIndex, identity_of};
 pub(super) use run_set::RunSet;
 pub(super) use runs::{ALL as ALL_RUNS, Runs};
@@ -37,5 +40,4 @@ pub(super) use table::Table;
 
 pub use due::DueIndex;
 pub use leases::LeaseIndex;
-pub use outputs::Outputs;
 pub use run_id_set::RunIdSet;

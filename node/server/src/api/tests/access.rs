@@ -36,7 +36,7 @@ impl Guarded {
         Self::start_by(|_| {}).await
     }
 
-    async fn start_by(tune: impl FnOnce(&mut Config)) -> Self {
+    pub(super) async fn start_by(tune: impl FnOnce(&mut Config)) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("cluster.key");
         let keys = ClusterKeys::generate();

@@ -106,6 +106,39 @@ async fn changes_are_selected_by_resource_caller_and_time() {
 }
 
 #[tokio::test]
+async fn the_audit_says_which_right_was_given_and_pages_go_over_holes() {
+    let guarded = Guarded::start().await;
+    guarded.account("ben", &[("a", Right::View)], &["gpu"]).await;
+    let expiry = guarded.alone.replica().read(|state| state.tokens().next().unwrap().expires_at).unwrap();
+    let ben = guarded.account("ben", &[("a", Right::Edit)], &["gpu"]).await;
+    for id in ["x", "y", "z"] {
+        guarded.schedules_by(&ben).create_schedule(creation("a", id)).await.unwrap();
+    }
+    let mut client = AuditServiceClient::new(guarded.by(&guarded.statement()));
+    let first = pb::ListChangesRequest { page_size: 1, ..of("namespaces/-") };
+    let page_token = client.list_changes(first).await.unwrap().into_inner().next_page_token;
+    // Retention drops the entry at which the next page begins, and the ones behind it.
+    let prune = belfry_core::command::Prune { changes: vec![3, 4, 5], ..Default::default() };
+    let (now, action) = (guarded.alone.clock.now(), belfry_core::Action::Prune(prune));
+    let command = belfry_core::Command { now, request: None, note: None, action };
+    guarded.alone.replica().propose(&command).await.unwrap();
+    let rest =
+        client.list_changes(pb::ListChangesRequest { page_token, ..of("namespaces/-") }).await.unwrap();
+    let in_words = |it: &pb::Change| {
+        format!("{}: {} > {}", it.method, it.rights_before.join(","), it.rights_after.join(","))
+    };
+    assert_eq!(
+        rest.into_inner().changes.iter().map(in_words).collect::<Vec<_>>(),
+        [
+            "PutAccount: view a,execute gpu > edit a,execute gpu",
+            &format!("AddToken:  > expires {}", belfry_timing::format_time(expiry.0)),
+            "PutAccount:  > view a,execute gpu"
+        ]
+    );
+    guarded.alone.stop().await;
+}
+
+#[tokio::test]
 async fn refused_calls_are_counted() {
     let guarded = Guarded::start().await;
     let ben = guarded.account("ben", &[], &[]).await;

@@ -166,6 +166,22 @@ async fn an_overdue_start_is_told_and_shown_everywhere() {
     alone.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_admin_port_can_keep_the_names_of_schedules_to_itself() {
+    let alone = Alone::start_by(Arc::new(SystemClock), |config| config.liveness.list_schedules = false).await;
+    alone.create("team", "invoices").await;
+    alone.trigger(NAME).await;
+    alone.clock.step_ms(3_600_000);
+    until_metrics_say(
+        &alone,
+        &["belfry_schedules_overdue{namespace=\"team\",schedule_namespace=\"team\"} 1"],
+    )
+    .await;
+    let document: Value = serde_json::from_str(&admin(&alone, "/liveness").await.1).unwrap();
+    assert_eq!((&document["overdue_count"], &document["overdue"]), (&1.into(), &Value::Array(Vec::new())));
+    alone.stop().await;
+}
+
 /// Takes `count` events, and returns them by kind.
 async fn events(hook: &TcpListener, count: usize) -> BTreeMap<String, Value> {
     let mut events = BTreeMap::new();

@@ -21,6 +21,7 @@ mod previews;
 mod repeats;
 mod report;
 mod resources;
+mod room;
 mod runs;
 mod schedules;
 mod tail;

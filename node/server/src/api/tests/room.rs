@@ -1,0 +1,138 @@
+//! The limits that keep one team from taking the state, or the pools, of another.
+
+use belfry_proto::v1::account::Right;
+use belfry_proto::v1::calendar_service_client::CalendarServiceClient;
+use belfry_proto::v1::namespace_service_client::NamespaceServiceClient;
+
+use super::access::Guarded;
+use super::*;
+
+fn with_payload(namespace: &str, id: &str, bytes: usize) -> pb::CreateScheduleRequest {
+    let handler = pb::HandlerTarget { handler: "h".into(), payload: vec![b'x'; bytes].into() };
+    let target = Some(pb::Target { target: Some(pb::target::Target::Handler(handler)) });
+    let name = format!("namespaces/{namespace}/schedules/{id}");
+    pb::CreateScheduleRequest {
+        schedule: Some(pb::Schedule { name, target, ..schedule() }),
+        ..creation(namespace, id)
+    }
+}
+
+fn reason<T>(answer: Result<T, Status>) -> String {
+    answer.err().map_or_else(String::new, |status| told(&status).1)
+}
+
+#[tokio::test]
+async fn a_full_namespace_takes_no_more_and_can_make_room() {
+    const FULL: &str = "NAMESPACE_TOO_LARGE";
+    let guarded = Guarded::start_by(|config| config.limits.namespace_bytes_max = 100_000).await;
+    let ben = guarded.account("ben", &[("*", Right::Edit)], &[]).await;
+    let mut schedules = guarded.schedules_by(&ben);
+    let first = pb::CreateScheduleRequest { request_id: "r".into(), ..with_payload("a", "x", 98_000) };
+    // ROOM-2
+    for _repeated in 0..2 {
+        schedules.create_schedule(first.clone()).await.unwrap();
+    }
+    let refused = schedules.create_schedule(with_payload("a", "y", 2000)).await.unwrap_err();
+    assert!(refused.message().contains("would exceed 100000 (limits.namespace_bytes_max)"), "{refused}");
+    let requests = vec![with_payload("a", "y", 2000), with_payload("b", "y", 2000)];
+    let batch = schedules.batch_create_schedules(pb::BatchCreateSchedulesRequest { requests }).await.unwrap();
+    let is_refused = |item: pb::batch_schedules_response::Result| {
+        matches!(item.result, Some(pb::batch_schedules_response::result::Result::Error(_)))
+    };
+    assert_eq!(batch.into_inner().results.into_iter().map(is_refused).collect::<Vec<_>>(), [true, false]);
+
+    // Rows that the timing may let wait count from the start.
+    let policies = pb::Policies { overlap_policy: pb::OverlapPolicy::BufferAll.into(), ..Default::default() };
+    let buffering = Some(pb::Schedule { policies: Some(policies), ..schedule() });
+    let buffering = pb::CreateScheduleRequest { schedule: buffering, ..creation("a", "y") };
+    assert_eq!(reason(schedules.create_schedule(buffering).await), FULL);
+    let days = (1..=28).flat_map(|day| [1, 2].map(|month| format!("*-0{month}-{day:02}"))).collect();
+    let calendar = Some(pb::Calendar { name: "namespaces/a/calendars/c".into(), days, ..Default::default() });
+    let put = pb::PutCalendarRequest { calendar, ..Default::default() };
+    assert_eq!(reason(CalendarServiceClient::new(guarded.by(&ben)).put_calendar(put).await), FULL);
+    let update = |bytes| pb::UpdateScheduleRequest {
+        schedule: with_payload("a", "x", bytes).schedule,
+        ..Default::default()
+    };
+    assert_eq!(reason(schedules.update_schedule(update(100_000)).await), FULL);
+    schedules.update_schedule(update(97_999)).await.unwrap();
+
+    let name = "namespaces/a/schedules/x".to_owned();
+    let trigger = pb::TriggerScheduleRequest { name: name.clone(), ..Default::default() };
+    let mut reasons = Vec::new();
+    for _ in 0..10 {
+        reasons.push(reason(schedules.trigger_schedule(trigger.clone()).await));
+    }
+    assert_eq!((reasons[0].as_str(), reasons[9].as_str()), ("", FULL));
+    // The waiting runs would keep the former payload.
+    assert_eq!(reason(schedules.update_schedule(update(90_000)).await), FULL);
+
+    // ROOM-1, and an administrator has no limit.
+    let pause = pb::PauseScheduleRequest { name, reason: "full".into(), ..Default::default() };
+    schedules.pause_schedule(pause).await.unwrap();
+    guarded.schedules_by(&guarded.statement()).create_schedule(with_payload("a", "y", 2000)).await.unwrap();
+    let delete = pb::DeleteScheduleRequest { name: "namespaces/a/schedules/y".into(), ..Default::default() };
+    schedules.delete_schedule(delete).await.unwrap();
+    assert_eq!(guarded.alone.replica().read(State::violations), []);
+    guarded.alone.stop().await;
+}
+
+#[tokio::test]
+async fn each_account_has_a_limit_of_remembered_request_ids() {
+    let guarded = Guarded::start_by(|config| config.limits.request_ids_max = 2).await;
+    let anna = guarded.account("anna", &[("a", Right::Edit)], &[]).await;
+    let ben = guarded.account("ben", &[("a", Right::Edit)], &[]).await;
+    let create = async |token: &str, id: &str| {
+        let request = pb::CreateScheduleRequest { request_id: id.into(), ..creation("a", id) };
+        reason(guarded.schedules_by(token).create_schedule(request).await)
+    };
+    for (token, id, expected) in [
+        (&ben, "x", ""),
+        (&ben, "y", ""),
+        (&ben, "z", "TOO_MANY_REQUEST_IDS"),
+        (&ben, "x", ""),
+        (&anna, "z", ""),
+    ] {
+        assert_eq!(create(token, id).await, expected, "{id}");
+    }
+    let action =
+        belfry_core::Action::Prune(belfry_core::command::Prune { answers: vec![1], ..Default::default() });
+    let forget = belfry_core::Command { now: guarded.alone.clock.now(), request: None, note: None, action };
+    guarded.alone.replica().propose(&forget).await.unwrap();
+    assert_eq!(create(&ben, "w").await, "");
+    guarded.alone.stop().await;
+}
+
+#[tokio::test]
+async fn a_pool_that_was_given_away_is_closed_to_the_namespace_of_its_name() {
+    let guarded = Guarded::start().await;
+    let ben = guarded.account("ben", &[("*", Right::Edit)], &[]).await;
+    let create = async |namespace: &str, id: &str, pool: &str| {
+        let schedule = Some(pb::Schedule { pool: pool.into(), ..schedule() });
+        let request = pb::CreateScheduleRequest { schedule, ..creation(namespace, id) };
+        guarded.schedules_by(&ben).create_schedule(request).await
+    };
+    let give = async |namespace: &str, pools: &[&str]| {
+        let (name, pools) =
+            (format!("namespaces/{namespace}"), pools.iter().map(|it| (*it).into()).collect());
+        let namespace = Some(pb::Namespace { name, pools, ..Default::default() });
+        let mut namespaces = NamespaceServiceClient::new(guarded.by(&guarded.statement()));
+        namespaces.put_namespace(pb::PutNamespaceRequest { namespace, ..Default::default() }).await.unwrap();
+    };
+    create("shop", "a", "shop").await.unwrap();
+    give("billing", &["gpu", "reports", "shop"]).await;
+    assert_eq!(reason(create("reports", "a", "reports").await), "POOL_NOT_ALLOWED");
+    create("reports", "a", "default").await.unwrap();
+    // A namespace that uses its pool already keeps it.
+    create("shop", "b", "shop").await.unwrap();
+    assert_eq!(
+        create("billing", "a", "default").await.unwrap_err().message(),
+        "the editors of namespace billing may not use pool default, only gpu,reports,shop: choose one by --pool, or an \
+         administrator allows it by `belfry namespace set billing --pools gpu,reports,shop,default`"
+    );
+    give("reports", &["reports"]).await;
+    create("reports", "b", "reports").await.unwrap();
+    give("billing", &["reports"]).await;
+    create("gpu", "a", "gpu").await.unwrap();
+    guarded.alone.stop().await;
+}
