@@ -91,6 +91,45 @@ fn a_namespace_has_limits_and_a_share() {
 }
 
 #[test]
+fn deleting_a_namespace_says_which_pools_open_up() {
+    let node = StandIn::start();
+    ok(&node, &["namespace", "set", "billing", "--pools", "reports,billing"]);
+    for flags in [&["--dry-run"][..], &[]] {
+        let said = run(&node, &[&["namespace", "delete", "billing"], flags].concat()).stderr;
+        assert!(said.contains("opens these pools to the editors of billing: default ("), "{said}");
+        assert!(said.contains("unless another namespace lists them: reports\n"), "{said}");
+    }
+    ok(&node, &["namespace", "set", "shop", "--weight", "2"]);
+    assert!(!run(&node, &["namespace", "delete", "shop"]).stderr.contains("warning"));
+}
+
+#[test]
+fn files_beyond_a_limit_are_refused_with_their_name_and_the_limit() {
+    let (node, folder) = (StandIn::start(), tempfile::tempdir().unwrap());
+    let large = "x".repeat(500_000);
+    let aliases = format!("a: &a {large}\nb:\n{}", "- *a\n".repeat(20_000));
+    let (yaml, json) = (format!("labels: {}", "[".repeat(50_000)), "[".repeat(50_000));
+    let crontab = format!("A={large}\n{}", "@daily true\n".repeat(20_000));
+    let (copies, depth) = ("to more than 134217728 bytes", "nested more than 100 levels");
+    for (command, text, limit) in [
+        (&["apply", "-f"][..], &aliases, copies),
+        (&["apply", "-f"], &yaml, depth),
+        (&["calendar", "apply", "-f"], &json, depth),
+        (&["import", "kubernetes"], &aliases, copies),
+        (&["import", "kubernetes"], &yaml, depth),
+        (&["import", "dkron"], &json, depth),
+        (&["import", "crontab"], &crontab, copies),
+        (&["executor", "--jobs", "--kubeconfig"], &yaml, depth),
+    ] {
+        let file = folder.path().join("input");
+        std::fs::write(&file, text).unwrap();
+        let ended = run(&node, &[command, &[file.to_str().unwrap()]].concat());
+        let is_clear = ended.stderr.contains(file.to_str().unwrap()) && ended.stderr.contains(limit);
+        assert!(is_clear && ended.code == Some(2), "{command:?}: {:?} {}", ended.code, ended.stderr);
+    }
+}
+
+#[test]
 fn a_calendar_shows_what_it_covers_next() {
     let node = StandIn::start();
     let words =
