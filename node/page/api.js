@@ -137,8 +137,11 @@ export function viewable() {
   return isAdmin() || own.includes("*") ? ["-"] : own.sort();
 }
 
-/** @returns {string} The name of the account. Empty if the cluster asks nobody who they are. */
-export const accountName = () => caller?.account?.name.replace("accounts/", "") ?? "";
+/** @returns {string} The name of the person, or else of the account. Empty if the cluster asks nobody who they are. */
+export const accountName = () => caller?.person || (caller?.account?.name.replace("accounts/", "") ?? "");
+
+/** Says whether the reader has a session that can give out tokens. */
+export const hasSession = () => caller?.session_kind === "BROWSER";
 
 /** Says whether the reader may change the cluster itself. The API judges again. */
 export const isAdmin = () => caller?.kind !== "ACCOUNT" || Boolean(caller.account?.admin);

@@ -3,11 +3,12 @@
 // - PAGE-1: content older than 15 s is greyed, says its age, and has no verdict. The cause of the delay does not matter.
 // - PAGE-2: a hidden page asks for nothing.
 
-import { Refused, Unanswered, accountName, change, follow, identify, read } from "./api.js";
+import { Refused, Unanswered, follow, identify, read } from "./api.js";
 import { clusterPage } from "./cluster.js";
 import { CHANGED } from "./dialogs.js";
 import { h, patch } from "./dom.js";
 import { editPage } from "./edit.js";
+import { askForLogin, endSignOn, showWho } from "./login.js";
 import { nowPage } from "./now.js";
 import { runPage } from "./run.js";
 import { schedulePage } from "./schedule.js";
@@ -209,45 +210,15 @@ function tick() {
 
 // ---- who reads
 
-function logIn() {
+/** @param {string} [trouble] - The reason why the last login failed. */
+function logIn(trouble = "") {
   leave();
-  const wrong = h("p.wrong", { role: "alert" });
-  const token = h("input", { type: "password", name: "token", required: true, autocomplete: "current-password" });
-  // Browsers keep a password only together with a name.
-  const username = h("input", { name: "username", value: "belfry", autocomplete: "username", hidden: true });
-  const form = h("form.login", {}, h("h1", {}, "Who are you?"),
-    h("p", {}, "This cluster asks for a token. ", h("code", {}, "belfry account token NAME"), " makes one."),
-    username, h("label", {}, "Token", token), wrong, h("div.do", {}, h("button.main", {}, "Log in")));
-  form.onsubmit = async (/** @type {Event} */ event) => {
-    event.preventDefault();
-    const say = (/** @type {unknown} */ error) => {
-      wrong.textContent = error instanceof Refused ? error.message : "This node does not answer. Try again.";
-    };
-    try {
-      await change("POST", "login", { token: token.value.trim() });
-    } catch (error) {
-      say(error);
-      const isNone = error instanceof Refused && ["NO_TOKEN", "INVALID_LOGIN"].includes(error.reason ?? "");
-      if (isNone) wrong.textContent = "This is no token of Belfry. It begins with belfry_.";
-      return;
-    }
-    await start().catch(say);
-  };
-  patch(main, []);
-  main.append(form);
-  token.focus();
-}
-
-/** The account below each page. */
-function who() {
-  const name = accountName();
-  const logOut = () => change("POST", "logout").then(() => location.reload());
-  if (name) patch(byId("who"), [`You are ${name}.`, h("button", { onclick: logOut }, "Log out")]);
+  return askForLogin(trouble, start);
 }
 
 async function start() {
   await identify().catch((error) => error.code === 401 && Promise.reject(error));
-  who();
+  showWho();
   await Promise.all([open(), pulse()]);
 }
 
@@ -286,4 +257,4 @@ setInterval(() => {
   age();
   tick();
 }, 1_000);
-start().catch(logIn);
+endSignOn().then((trouble) => start().catch(() => logIn(trouble)));

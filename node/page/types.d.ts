@@ -254,6 +254,8 @@ export interface Forecast { from_time: string; partial?: boolean; pools?: { pool
 export interface Caller {
   kind: "ANYBODY" | "KEY_HOLDER" | "ACCOUNT";
   account?: { name: string; admin?: boolean; namespaces?: Record<string, string> };
+  person?: string;
+  session_kind?: "BROWSER" | "COMMAND_LINE";
 }
 
 /** A page, from the moment at which its address is opened until another one is. */

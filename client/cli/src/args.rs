@@ -12,7 +12,7 @@ use clap::{Arg, ArgAction, ArgMatches, Args, CommandFactory as _, FromArgMatches
 
 use crate::commands::{
     account, apply, audit, backfill, bench, calendar, cluster, completion, dev, executor, import, key, login,
-    manual, namespace, node, pool, report, run, schedule, simulate, why,
+    manual, namespace, node, pool, report, run, schedule, session, simulate, why,
 };
 use crate::exit::{EXIT_CODES, Failure};
 use crate::login::Login;
@@ -103,8 +103,11 @@ pub(crate) enum Command {
     Account(account::AccountCommand),
     /// Keep a token for later commands. It is read from the terminal or from stdin.
     Login(login::LoginArgs),
-    /// Forget the token of `belfry login`.
+    /// Forget the token of `belfry login`. A token from the dashboard is ended, too.
     Logout,
+    /// List and end the sessions of the dashboard, and the tokens that it gave out.
+    #[command(subcommand)]
+    Session(session::SessionCommand),
     /// Show your account, and what it may do.
     Whoami,
     /// List the changes that people and programs made, the newest first.

@@ -3,6 +3,7 @@
 //! The state machine only stores them. A right is judged where a call is answered, at the moment of the call.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use arcstr::ArcStr;
@@ -13,6 +14,10 @@ use crate::ids::UnixMillis;
 pub const TOKENS_MAX: usize = 8;
 /// Time for which an expired token may still report the ends of runs. After it, the token makes room for others.
 pub const REPORTS_FOR: Duration = Duration::from_secs(24 * 3600);
+/// Most sessions of one holder and kind. A token that a team shares has room for a browser of each member.
+pub const SESSIONS_OF_HOLDER_MAX: usize = 32;
+/// Most sessions of a cluster. Each new session looks at all of them.
+pub const SESSIONS_MAX: usize = 4096;
 /// Stands for all namespaces in the rights of an account.
 pub const EVERY_NAMESPACE: &str = "*";
 
@@ -33,7 +38,7 @@ pub struct Account {
     pub login: Option<Login>,
 }
 
-/// A statement of an identity provider. All claims must be equal.
+/// A statement of an identity provider. All claims must fit.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Login {
     /// The name of the provider in the configuration.
@@ -80,15 +85,25 @@ impl Account {
     pub fn may_execute(&self, pool: &str) -> bool {
         self.admin || self.pools.contains(pool)
     }
+
+    /// Adds the rights of another account.
+    pub fn add_rights(&mut self, other: &Self) {
+        self.admin |= other.admin;
+        self.pools.extend(other.pools.iter().cloned());
+        for (namespace, right) in &other.namespaces {
+            let own = self.namespaces.entry(namespace.clone()).or_insert(*right);
+            *own = (*own).max(*right);
+        }
+    }
 }
 
 /// The hash of a token's secret. The cluster never stores a token itself.
 pub type TokenHash = [u8; 32];
 
-/// A token of an account.
+/// A token of an account, or of a session.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Token {
-    /// The account.
+    /// The account. Empty for a session, so that sessions are not among the tokens of any account.
     pub account: ArcStr,
     /// The hash of its secret.
     pub hash: TokenHash,
@@ -98,6 +113,53 @@ pub struct Token {
     pub created_at: UnixMillis,
     /// Instant from which on it is refused. `None`: it never expires.
     pub expires_at: Option<UnixMillis>,
+    /// The session that it stands for. From feature level 7 on.
+    pub session: Option<Arc<Session>>,
+}
+
+/// A short-lived login.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Session {
+    /// Its use.
+    pub kind: SessionKind,
+    /// The token or the session that began it. It ends with that one.
+    pub parent: Option<TokenHash>,
+    /// The account whose rights it has. For a person: the first of their accounts.
+    pub account: ArcStr,
+    /// The holder, if an identity provider named one.
+    pub person: Option<Arc<Person>>,
+}
+
+/// The use of a session.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SessionKind {
+    /// The cookie of a browser. It can begin sessions for the command line.
+    Browser,
+    /// A token for `belfry login`. It begins no further sessions.
+    CommandLine,
+}
+
+/// A person or a program that an identity provider named.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Person {
+    /// The name of the provider in the configuration.
+    pub issuer: ArcStr,
+    /// The digest of the provider's key that signed the statement.
+    pub key: [u8; 16],
+    /// The name of the provider, a colon, and the claim `sub`. Empty without that claim.
+    pub subject: ArcStr,
+    /// A name for people, such as an email address. It may be empty.
+    pub name: ArcStr,
+    /// The accounts that fitted the statement, each with the digest of the login that it had then.
+    pub accounts: BTreeMap<ArcStr, u64>,
+}
+
+impl Session {
+    /// The subject of its person, or else its account.
+    pub fn holder(&self) -> &ArcStr {
+        let subject = self.person.as_ref().map(|person| &person.subject);
+        subject.filter(|subject| !subject.is_empty()).unwrap_or(&self.account)
+    }
 }
 
 impl Token {

@@ -16,6 +16,10 @@ pub struct Note {
     pub caller: ArcStr,
     /// The id of its token. Empty for the holder of the cluster key.
     pub token: ArcStr,
+    /// The subject of a login by an identity provider. Empty below feature level 7.
+    pub subject: ArcStr,
+    /// The name of that subject for people. Empty below feature level 7.
+    pub person: ArcStr,
     /// The address of the caller.
     pub address: Option<IpAddr>,
     /// The API method.
@@ -65,7 +69,9 @@ impl Change {
     /// Its size in memory, about.
     pub fn weight_bytes(&self) -> u64 {
         let objects: u64 = self.before.iter().chain(&self.after).map(|it| it.kind.weight_bytes()).sum();
-        CHANGE_BYTES + (self.note.resource.len() + self.reason.len()) as u64 + self.former_bytes() + objects
+        let texts =
+            self.note.resource.len() + self.note.subject.len() + self.note.person.len() + self.reason.len();
+        CHANGE_BYTES + texts as u64 + self.former_bytes() + objects
     }
 
     /// The size of its former definition.

@@ -93,6 +93,7 @@ impl std::fmt::Display for ObjectName {
             ObjectName::Pool(name) => write!(f, "pool {name}"),
             ObjectName::Namespace(name) => write!(f, "namespace {name}"),
             ObjectName::Account(name) => write!(f, "account {name}"),
+            ObjectName::Token(account, hash) if account.is_empty() => write!(f, "session {}", token_id(hash)),
             ObjectName::Token(account, hash) => write!(f, "token {} of account {account}", token_id(hash)),
         }
     }

@@ -5,8 +5,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use belfry_core::account::{Account, REPORTS_FOR, Right, TOKENS_MAX, Token};
+use belfry_core::account::{
+    Account, Person, REPORTS_FOR, Right, SESSIONS_MAX, SESSIONS_OF_HOLDER_MAX, Session, SessionKind,
+    TOKENS_MAX, Token, TokenHash,
+};
+use belfry_core::change::Note;
 use belfry_core::object::{Declared, ObjectName};
+use belfry_core::state::Restoration;
 use belfry_core::{Action, Command, LogPosition, Rejection, State, UnixMillis};
 
 /// A state, and the place of its last entry.
@@ -46,6 +51,7 @@ fn token(account: &str, number: u8, lasts: Option<i64>) -> Declared {
         cluster_key: [1; 16],
         created_at: UnixMillis(0),
         expires_at: lasts.map(UnixMillis),
+        session: None,
     })
 }
 
@@ -89,4 +95,112 @@ fn an_account_has_eight_tokens_and_those_that_are_spent_make_room() {
     assert_eq!(log.state.token(&[1; 32]), None);
     assert_eq!(log.state.tokens_of("ben").count(), 8);
     assert_eq!(REPORTS_FOR, Duration::from_secs(86_400));
+}
+
+fn hash(number: usize) -> TokenHash {
+    std::array::from_fn(|index| number.to_le_bytes().get(index).copied().unwrap_or(0xff))
+}
+
+/// A session of a browser that began at the instant `number`.
+fn session(number: usize, account: &str, subject: &str, parent: Option<TokenHash>) -> Token {
+    let (issuer, key, name, accounts) = Default::default();
+    let person = Some(Arc::new(Person { issuer, key, subject: subject.into(), name, accounts }));
+    Token {
+        account: "".into(),
+        hash: hash(number),
+        cluster_key: [1; 16],
+        created_at: UnixMillis(number as i64),
+        expires_at: Some(UnixMillis(100_000)),
+        session: Some(Arc::new(Session {
+            kind: SessionKind::Browser,
+            parent,
+            account: account.into(),
+            person,
+        })),
+    }
+}
+
+impl Log {
+    fn at_level(level: u32) -> Self {
+        let mut log = Self::default();
+        log.apply(0, Action::RaiseFeatureLevel(level)).unwrap();
+        log
+    }
+
+    fn begin(&mut self, session: Token) -> Result<(), Rejection> {
+        self.put(0, Declared::Token(session))
+    }
+
+    fn sessions_of(&self, holder: &str) -> usize {
+        self.state.sessions().filter(|(_, session)| session.holder() == holder).count()
+    }
+}
+
+#[test]
+fn session_1_a_session_ends_with_its_parent() {
+    let mut log = Log::at_level(7);
+    log.account("ben");
+    log.token(0, "ben", 1, None).unwrap();
+    log.begin(session(1, "ben", "", Some([1; 32]))).unwrap();
+    log.begin(session(2, "ben", "", Some(hash(1)))).unwrap();
+    log.begin(session(3, "ops", "anna", None)).unwrap();
+    assert_eq!(log.begin(session(3, "ops", "anna", None)), Ok(()));
+    assert_eq!(log.begin(session(3, "ops", "carl", None)), Err(Rejection::TokenTaken));
+    assert_eq!(
+        (log.state.tokens().count(), log.state.tokens_of("ben").count(), log.sessions_of("ben")),
+        (1, 1, 2)
+    );
+
+    log.apply(0, Action::DeleteObject { name: ObjectName::Account("ben".into()), expected: None }).unwrap();
+    assert_eq!((log.sessions_of("ben"), log.sessions_of("anna")), (0, 1));
+    let orphan = log.begin(session(4, "ben", "", Some([1; 32])));
+    assert!(matches!(orphan, Err(Rejection::ObjectNotFound { .. })));
+    let later = Token { expires_at: Some(UnixMillis(200_000)), ..session(5, "ops", "carl", None) };
+    log.put(100_000, Declared::Token(later)).unwrap();
+    assert_eq!((log.sessions_of("anna"), log.sessions_of("carl")), (0, 1));
+
+    let (at, now) = (LogPosition { term: 2, index: log.index }, UnixMillis(100_000));
+    log.state.begin_anew(&Restoration {
+        former_cluster: "former".into(),
+        drop_tokens: false,
+        at,
+        now,
+        skip_until: None,
+    });
+    assert_eq!(log.state.sessions().count(), 0, "a restore brings back no session");
+}
+
+#[test]
+fn session_2_nobody_pushes_out_the_sessions_of_others() {
+    let mut log = Log::at_level(7);
+    log.begin(session(0, "ops", "anna", None)).unwrap();
+    (1..100).for_each(|number| log.begin(session(number, "ops", "ben", None)).unwrap());
+    assert_eq!((log.sessions_of("anna"), log.sessions_of("ben")), (1, SESSIONS_OF_HOLDER_MAX));
+    assert!(log.state.token(&hash(1)).is_none() && log.state.token(&hash(99)).is_some());
+    // An issuer may let one team name as many subjects as it likes.
+    for number in 100..SESSIONS_MAX + 100 {
+        log.begin(session(number, "builds", &format!("branch {number}"), None)).unwrap();
+    }
+    log.begin(session(10_000, "dev", "carl", None)).unwrap();
+    assert_eq!(log.state.sessions().count(), SESSIONS_MAX);
+    assert_eq!(["anna", "ben", "carl"].map(|holder| log.sessions_of(holder)), [1, SESSIONS_OF_HOLDER_MAX, 1]);
+}
+
+#[test]
+fn sessions_and_subjects_need_level_7() {
+    for (level, is_known) in [(6, false), (7, true)] {
+        let mut log = Log::at_level(level);
+        assert_eq!(log.begin(session(1, "ops", "anna", None)).is_ok(), is_known);
+        let note =
+            Note { caller: "ops".into(), subject: "ci:1".into(), person: "anna".into(), ..Note::default() };
+        let declared = Declared::Account(Arc::new(Account { name: "a".into(), ..Account::default() }));
+        let action = Action::PutObject { declared, expected: None };
+        let command = Command { now: UnixMillis(0), request: None, note: Some(note.clone()), action };
+        log.state.apply(LogPosition { term: 1, index: 3 }, command).outcome.unwrap();
+        let (_, change) = log.state.changes_before(u64::MAX).next().unwrap();
+        assert_eq!(
+            change.note,
+            if is_known { note } else { Note { caller: "ops".into(), ..Note::default() } }
+        );
+    }
 }

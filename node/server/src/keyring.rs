@@ -2,7 +2,7 @@
 //!
 //! - KEYS-1: a file that cannot be used leaves the former keys in force.
 //! - KEYS-2: a connection ends when the key that secured it has left the file, and one between nodes when any key
-//!   has. So a key that was stolen is of no use after it was replaced.
+//!   has. The tokens that name the key are refused, too (ACCESS-5). So a stolen key is of no use after it was replaced.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use belfry_trust::{CertificateError, ClusterKeys, Fingerprint, KeyError, NodeTls
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::config::Config;
+use crate::config::{Config, Security};
 use crate::issuers::Issuers;
 
 /// Time between two looks at the file. A copy of it arrives without a signal.
@@ -39,7 +39,7 @@ pub enum KeyFileError {
 #[derive(Clone, Debug)]
 pub struct Keyring {
     keys: watch::Receiver<Arc<Keys>>,
-    takes_plain: bool,
+    settings: Arc<Security>,
     issuers: Arc<Issuers>,
 }
 
@@ -84,10 +84,10 @@ impl Keyring {
         let tls_dir = Some(&config.security.tls_dir).filter(|folder| !folder.is_empty()).map(PathBuf::from);
         let own = tls_dir.as_deref().map(OwnCertificate::load).transpose()?;
         let (sender, receiver) = watch::channel(Arc::new(Keys::new(keys, &hosts, own.clone(), None)));
-        let takes_plain = config.security.migrating;
-        let issuers = Arc::new(Issuers::new(&config.security.issuers));
+        let settings = Arc::new(config.security.clone());
+        let issuers = Arc::new(Issuers::new(&settings.issuers, config.node.data.as_ref()));
         let file = KeyFile { path, hosts, tls_dir, own, issuers: issuers.clone(), keys: sender, said: None };
-        Ok(Some((Self { keys: receiver, takes_plain, issuers }, file)))
+        Ok(Some((Self { keys: receiver, settings, issuers }, file)))
     }
 
     /// The identity providers.
@@ -102,7 +102,12 @@ impl Keyring {
 
     /// Returns true if others may come without TLS and without a token (`security.migrating`).
     pub fn takes_plain(&self) -> bool {
-        self.takes_plain
+        self.settings.migrating
+    }
+
+    /// The section `[security]`.
+    pub(crate) fn settings(&self) -> &Security {
+        &self.settings
     }
 }
 
@@ -115,6 +120,11 @@ impl Keys {
         let any_retired =
             former.filter(all_stay).map(|former| former.any_retired.clone()).unwrap_or_default();
         Self { tls: NodeTls::new(&keys, hosts, own), keys, retired, any_retired }
+    }
+
+    /// Returns true if this key is in the file.
+    pub(crate) fn has(&self, key: Fingerprint) -> bool {
+        self.retired.contains_key(&key)
     }
 
     /// The signal that any key has left the file.

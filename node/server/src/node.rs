@@ -324,6 +324,9 @@ impl Node {
         let (serving, peering) = (CancellationToken::new(), CancellationToken::new());
         let (mut tasks, owner) = (JoinSet::new(), owner(replica.clone(), serving.clone()));
 
+        if keyring.is_some() {
+            tasks.spawn(owner.task("contact", until(&serving, guard.clone().follow_leadership())));
+        }
         let peers = nodes(peer, keyring.clone());
         let peers = peer_server(started.service, peers, peering.clone());
         tasks.spawn(owner.task("peer service", peers));

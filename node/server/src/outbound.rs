@@ -2,27 +2,20 @@
 
 use std::time::Duration;
 
-use reqwest::{Client, ClientBuilder};
+use reqwest::{Certificate, Client, ClientBuilder, RequestBuilder, Url, header};
 
 /// Longest time to connect.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time limit of a request of [`Documents`].
+const DOCUMENT_TIMEOUT: Duration = Duration::from_secs(8);
+/// Characters of an answer with an error status that are passed on to people.
+const ERROR_CHARS_MAX: usize = 300;
 
 /// A client that trusts the certificate authorities of the system. Without any, only `http://` works.
 pub(crate) fn client(timeout: Duration) -> Option<Client> {
-    // An error only means that the process has chosen a provider already.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let settings = || -> ClientBuilder {
-        Client::builder()
-            .connect_timeout(CONNECT_TIMEOUT.min(timeout))
-            .timeout(timeout)
-            .redirect(reqwest::redirect::Policy::none())
-            .retry(reqwest::retry::never())
-            .referer(false)
-            .user_agent(concat!("belfry/", env!("CARGO_PKG_VERSION")))
-    };
-    let built = settings().build().or_else(|error| {
+    let built = settings(timeout).build().or_else(|error| {
         tracing::warn!(%error, "no certificate authorities: requests by https will fail");
-        settings().tls_certs_only([]).build()
+        settings(timeout).tls_certs_only([]).build()
     });
     built
         .map_err(
@@ -31,22 +24,94 @@ pub(crate) fn client(timeout: Duration) -> Option<Client> {
         .ok()
 }
 
-/// Time limit of [`get`].
-const GET_TIMEOUT: Duration = Duration::from_secs(10);
+fn settings(timeout: Duration) -> ClientBuilder {
+    // An error only means that the process has chosen a provider already.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    Client::builder()
+        .connect_timeout(CONNECT_TIMEOUT.min(timeout))
+        .timeout(timeout)
+        .redirect(reqwest::redirect::Policy::none())
+        .retry(reqwest::retry::never())
+        .referer(false)
+        .user_agent(concat!("belfry/", env!("CARGO_PKG_VERSION")))
+}
 
-/// Reads a small document. The error is for people.
-pub(crate) async fn get(url: &str, bytes_max: usize) -> Result<Vec<u8>, String> {
-    let client = client(GET_TIMEOUT).ok_or("there is no HTTP client")?;
-    let mut response = client.get(url).send().await.map_err(|error| error.to_string())?;
-    if !response.status().is_success() {
-        return Err(format!("{url} answers {}", response.status()));
+/// A client for small documents. Its errors are for people. Clones share its connections.
+#[derive(Clone, Debug)]
+pub(crate) struct Documents {
+    client: Client,
+    bytes_max: usize,
+}
+
+impl Documents {
+    /// A client that trusts these certificate authorities in PEM, or else those of the system.
+    pub(crate) fn new(authorities: Option<&[u8]>, bytes_max: usize) -> Result<Self, String> {
+        let client = match authorities {
+            Some(pem) => {
+                let all = Certificate::from_pem_bundle(pem).ok().filter(|all| !all.is_empty());
+                let all = all.ok_or("ca_file has no certificate in PEM")?;
+                settings(DOCUMENT_TIMEOUT).tls_certs_only(all).build().map_err(|error| with_causes(&error))?
+            }
+            None => client(DOCUMENT_TIMEOUT).ok_or("there is no HTTP client")?,
+        };
+        Ok(Self { client, bytes_max })
     }
-    let mut body = Vec::new();
-    while let Some(part) = response.chunk().await.map_err(|error| error.to_string())? {
-        body.extend_from_slice(&part);
-        if body.len() > bytes_max {
-            return Err(format!("{url} sends more than {bytes_max} bytes"));
+
+    /// Reads a document. `token` is shown as a bearer token.
+    pub(crate) async fn get(&self, url: &str, token: Option<&str>) -> Result<Vec<u8>, String> {
+        let request = token.into_iter().fold(self.client.get(url), RequestBuilder::bearer_auth);
+        self.read(url, request).await
+    }
+
+    /// Sends a form, and reads the answer. `basic` has a name and a password, which are encoded as OAuth wants it.
+    pub(crate) async fn post(
+        &self,
+        url: &str,
+        basic: Option<(&str, &str)>,
+        form: &[(&str, &str)],
+    ) -> Result<Vec<u8>, String> {
+        let mut request = self.client.post(url).body(form_of(form));
+        if let Some((name, password)) = basic {
+            let encoded = |text| form_of(&[("", text)]).split_off(1);
+            request = request.basic_auth(encoded(name), Some(encoded(password)));
         }
+        self.read(url, request.header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")).await
     }
-    Ok(body)
+
+    async fn read(&self, url: &str, request: RequestBuilder) -> Result<Vec<u8>, String> {
+        let mut response = request.send().await.map_err(|error| with_causes(&error))?;
+        let mut body = Vec::new();
+        while let Some(part) = response.chunk().await.map_err(|error| with_causes(&error))? {
+            body.extend_from_slice(&part);
+            if body.len() > self.bytes_max {
+                return Err(format!("{url} sends more than {} bytes", self.bytes_max));
+            }
+        }
+        if !response.status().is_success() {
+            let text = String::from_utf8_lossy(&body);
+            return Err(format!("{url} answers {}: {text:.ERROR_CHARS_MAX$}", response.status()));
+        }
+        Ok(body)
+    }
+}
+
+/// An error with its innermost cause. The outer one says only that the request failed.
+fn with_causes(error: &reqwest::Error) -> String {
+    let causes = std::iter::successors(std::error::Error::source(error), |cause| cause.source());
+    causes.last().map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
+}
+
+/// Encodes pairs as a form or a query.
+pub(crate) fn form_of(pairs: &[(&str, &str)]) -> String {
+    let url = Url::parse_with_params("form:", pairs).expect("the base is an address");
+    url.query().unwrap_or_default().to_owned()
+}
+
+/// Returns true if no other host can read or change requests to this address: it has TLS, or is on this host.
+pub(crate) fn is_protected(url: &str) -> bool {
+    let Ok(url) = Url::parse(url) else { return false };
+    let host = url.host_str().unwrap_or_default();
+    let address = host.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
+    let is_near = host == "localhost" || address.is_ok_and(|address| address.is_loopback());
+    url.scheme() == "https" || (url.scheme() == "http" && is_near)
 }

@@ -12,8 +12,8 @@ use super::documents::{self, ChangeArgs, DeleteArgs, PAGE_SIZE};
 use super::{Context, converse};
 use crate::exit::{Exit, Failure};
 use crate::names::Noun;
-use crate::output::prose;
 use crate::output::view::AccountView;
+use crate::output::{prose, warning};
 use crate::text::{self, Pair};
 
 #[derive(Debug, Subcommand)]
@@ -70,7 +70,8 @@ pub(crate) struct SetArgs {
     /// Know its holder by JSON Web Tokens of this issuer, one of the nodes' `security.issuers`. `none` takes that back.
     #[arg(long, value_name = "ISSUER")]
     login: Option<String>,
-    /// Claim that the JSON Web Token must have with this value; repeatable.
+    /// Claim that the JSON Web Token must have with this value; repeatable. A list must contain the value, and dots lead
+    /// into nested claims.
     #[arg(long, value_name = "NAME=VALUE", value_parser = Pair::parse_equals, requires = "login")]
     claim: Vec<Pair>,
     /// Let it do everything. `--admin=false` takes that back.
@@ -237,7 +238,25 @@ async fn set(context: &Context, args: &SetArgs) -> Result<(), Failure> {
         };
         client.put_account(request).await
     };
-    show(context, documents::change(change, read, edit, write).await?)
+    let account = documents::change(change, read, edit, write).await?;
+    if let Some(issuer) = args.login.as_ref().filter(|_| account.login.is_some()) {
+        warn_of_unknown_issuer(&client, issuer).await;
+    }
+    show(context, account)
+}
+
+/// Warns of a login that cannot work yet. It is no error: the nodes may get the issuer later.
+async fn warn_of_unknown_issuer(client: &Client, issuer: &String) {
+    let Ok(status) = client.get_cluster_status(pb::GetClusterStatusRequest {}).await else { return };
+    let issuers = status.security.unwrap_or_default().issuers;
+    // Older nodes do not name their issuers.
+    if status.feature_level >= 7 && !issuers.contains(issuer) {
+        let known = if issuers.is_empty() { "none".to_owned() } else { issuers.join(", ") };
+        warning(&format!(
+            "node {} has no issuer {issuer:?} (it has {known}): add it to security.issuers of every node, or this login fits nobody",
+            status.node_id
+        ));
+    }
 }
 
 async fn delete(context: &Context, args: &DeleteArgs) -> Result<(), Failure> {
@@ -280,7 +299,19 @@ async fn token(context: &Context, args: &TokenArgs) -> Result<(), Failure> {
     })?;
     let expires = text::token(&added, text::now_millis());
     prose(&format!("token {expires} of {}: keep it, it cannot be shown again", args.name));
+    if is_output_open_to_all() {
+        warning("every user of this host can read the file that gets the token: chmod 600 it");
+    }
     context.printer.text(&format!("{}\n", drawn.of_cluster(key).reveal()))
+}
+
+/// Returns true if standard output is a file that all users may read.
+fn is_output_open_to_all() -> bool {
+    use std::os::fd::AsFd as _;
+    use std::os::unix::fs::PermissionsExt as _;
+    let about =
+        std::io::stdout().as_fd().try_clone_to_owned().and_then(|own| std::fs::File::from(own).metadata());
+    about.is_ok_and(|about| about.is_file() && about.permissions().mode() & 0o004 != 0)
 }
 
 async fn revoke(context: &Context, args: &RevokeArgs) -> Result<(), Failure> {

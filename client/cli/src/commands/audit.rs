@@ -17,7 +17,7 @@ const ASKED_EVERY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 pub(crate) struct AuditArgs {
-    /// Only changes by this account.
+    /// Only changes by this account, or by this person or subject of a login.
     #[arg(long, value_name = "ACCOUNT")]
     by: Option<String>,
     /// Only changes of this last span of time.

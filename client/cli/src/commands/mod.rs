@@ -23,6 +23,7 @@ pub(crate) mod pool;
 pub(crate) mod report;
 pub(crate) mod run;
 pub(crate) mod schedule;
+pub(crate) mod session;
 pub(crate) mod simulate;
 mod timings;
 mod values;
@@ -145,7 +146,8 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
         Command::Account(command) => account::run(&context, command),
         Command::Audit(args) => audit::run(&context, &args),
         Command::Login(args) => login::login(&context, &args),
-        Command::Logout => login::logout(),
+        Command::Logout => login::logout(&context),
+        Command::Session(command) => session::run(&context, command),
         Command::Whoami => login::who_am_i(&context),
         Command::Key(command) => key::run(&context, command),
         Command::Report(args) => report::run(&context, &args),

@@ -49,7 +49,10 @@ const SHAPES: [(&str, &str); 26] = [
          update_time- pools?",
     ),
     ("Account", "name etag- description admin namespaces pools login? update_time- tokens-"),
-    ("Change", "id change_time caller token_id? address? method resource request_id? former?"),
+    (
+        "Change",
+        "id change_time caller subject? person? token_id? address? method resource request_id? former?",
+    ),
     ("Verdict", "actor reason time-"),
     (
         "Run",
@@ -100,6 +103,7 @@ macro_rules! documented {
 
 documented!(Account Backfill Calendar Change ClusterStatus Concern Discrepancy ExecutorStatus Member Namespace);
 documented!(Coverage DismissDebtResponse NodeStatus Period Pool Run Schedule ScheduleReport Step Timing);
+documented!(Session);
 
 /// The fields of a message, in the order of its documents.
 #[derive(Debug)]

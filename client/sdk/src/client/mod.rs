@@ -330,6 +330,12 @@ calls! {
         mutation revoke_token(RevokeTokenRequest) -> ();
         /// Reads who the caller is, and what it may do.
         read who_am_i(WhoAmIRequest) -> pb::WhoAmIResponse;
+        /// Begins a short session with a token that the caller drew. Safe to repeat.
+        read create_session(CreateSessionRequest) -> pb::CreateSessionResponse;
+        /// Reads one page of sessions, in order of id.
+        read list_sessions(ListSessionsRequest) -> pb::ListSessionsResponse;
+        /// Ends a session. Safe to repeat: it is not found then.
+        read end_session(EndSessionRequest) -> ();
     }
     AuditService {
         /// Reads one page of the changes that callers made, newest first.

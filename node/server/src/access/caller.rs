@@ -4,12 +4,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use arcstr::ArcStr;
-use belfry_core::account::{Account, Right, Token};
+use belfry_core::account::{Account, Person, Right, Session, SessionKind, Token};
 use belfry_core::change::Note;
 use belfry_core::object::token_id;
 use belfry_core::{State, UnixMillis};
 use belfry_trust::Fingerprint;
 
+use super::force::Shown;
 use super::strangers::Stranger;
 use crate::errors::Denied;
 
@@ -23,6 +24,8 @@ pub struct Caller {
     address: Option<IpAddr>,
     /// The name of the call.
     method: &'static str,
+    /// The place among its accounts of the one that has the right for this call.
+    acting: u16,
 }
 
 #[derive(Clone, Debug)]
@@ -31,10 +34,20 @@ enum Identity {
     Anybody,
     /// The holder of this cluster key.
     KeyHolder(Fingerprint),
-    /// An account, by one of its tokens.
-    Account(Arc<Account>, Arc<Token>),
-    /// An account, by the statement of an identity provider. The token stands for the statement.
-    Login(Arc<Account>, Arc<Token>),
+    /// The holder of a token, of a session, or of the statement of an identity provider.
+    Account(Arc<Holder>),
+}
+
+/// A caller with accounts.
+#[derive(Debug)]
+struct Holder {
+    /// The accounts, in order of name. There is at least one, and only a login has more.
+    accounts: Vec<Arc<Account>>,
+    /// The first account, with the rights of all.
+    sum: Arc<Account>,
+    /// The token. For a JSON Web Token it stands for the statement.
+    token: Token,
+    person: Option<Arc<Person>>,
 }
 
 /// The proof that a caller may do what it asks for (ACCESS-3).
@@ -51,13 +64,15 @@ impl Caller {
         Self::from(Identity::KeyHolder(key))
     }
 
-    pub(super) fn of_account(account: Arc<Account>, token: Token) -> Self {
-        Self::from(Identity::Account(account, Arc::new(token)))
-    }
-
-    /// A caller that an identity provider named. The token stands for its statement.
-    pub(super) fn of_login(account: Arc<Account>, token: Token) -> Self {
-        Self::from(Identity::Login(account, Arc::new(token)))
+    /// A caller with at least one account.
+    pub(super) fn of_accounts(
+        accounts: Vec<Arc<Account>>,
+        token: Token,
+        person: Option<Arc<Person>>,
+    ) -> Self {
+        let mut sum = accounts[0].clone();
+        accounts[1..].iter().for_each(|other| Arc::make_mut(&mut sum).add_rights(other));
+        Self::from(Identity::Account(Arc::new(Holder { accounts, sum, token, person })))
     }
 
     /// Adds the address from which the caller calls, and the name of the call.
@@ -66,7 +81,7 @@ impl Caller {
     }
 
     /// The caller of the same call as a former one.
-    pub(super) fn like(self, former: &Self) -> Self {
+    pub(crate) fn like(self, former: &Self) -> Self {
         self.at(former.address, former.method)
     }
 
@@ -76,19 +91,15 @@ impl Caller {
         Some(Stranger { address, method: self.method, at: now })
     }
 
-    /// The cluster key that the caller holds.
-    pub(super) fn held_key(&self) -> Option<Fingerprint> {
+    /// The credentials that the caller has shown.
+    pub(super) fn shown(&self) -> Shown {
         match &self.identity {
-            Identity::KeyHolder(key) => Some(*key),
-            Identity::Anybody | Identity::Account(..) | Identity::Login(..) => None,
-        }
-    }
-
-    /// The account and the statement of a caller that an identity provider named.
-    pub(super) fn by_login(&self) -> Option<(&Account, &Token)> {
-        match &self.identity {
-            Identity::Login(account, token) => Some((account, token)),
-            Identity::Anybody | Identity::KeyHolder(_) | Identity::Account(..) => None,
+            Identity::Anybody => Shown::Nothing,
+            Identity::KeyHolder(key) => Shown::Key(*key),
+            Identity::Account(holder) => match (&holder.token.session, &holder.person) {
+                (None, Some(person)) => Shown::Login(holder.token.clone(), person.clone()),
+                (Some(_), _) | (None, None) => Shown::Token(holder.token.hash),
+            },
         }
     }
 
@@ -97,8 +108,11 @@ impl Caller {
         request.extensions().get::<Self>().expect("the edge knows every caller").clone()
     }
 
-    fn permit(&self) -> Permit {
-        Permit(self.clone())
+    /// A permit in the name of the first account that has the right.
+    fn permit(&self, has_right: impl Fn(&Account) -> bool) -> Permit {
+        let mut accounts = (0..).zip(self.accounts());
+        let acting = accounts.find(|(_, account)| has_right(account)).map_or(0, |(place, _)| place);
+        Permit(Self { acting, ..self.clone() })
     }
 
     /// The account, if the caller has one that is no administrator.
@@ -106,22 +120,36 @@ impl Caller {
         self.account().map(Arc::as_ref).filter(|account| !account.admin)
     }
 
-    /// The account, with the token that the caller shows.
-    fn shown(&self) -> Option<(&Arc<Account>, &Token)> {
+    fn holder(&self) -> Option<&Holder> {
         match &self.identity {
-            Identity::Account(account, token) | Identity::Login(account, token) => Some((account, token)),
+            Identity::Account(holder) => Some(holder),
             Identity::Anybody | Identity::KeyHolder(_) => None,
         }
     }
 
-    /// The account.
+    /// The account. If several fit a login, this is the first one with the rights of all.
     pub(crate) fn account(&self) -> Option<&Arc<Account>> {
-        self.shown().map(|(account, _)| account)
+        self.holder().map(|holder| &holder.sum)
+    }
+
+    /// All accounts whose rights the caller has.
+    pub(crate) fn accounts(&self) -> &[Arc<Account>] {
+        self.holder().map_or(&[], |holder| &holder.accounts)
     }
 
     /// The token that the caller shows.
     pub(crate) fn token(&self) -> Option<&Token> {
-        self.shown().map(|(_, token)| token)
+        self.holder().map(|holder| &holder.token)
+    }
+
+    /// The session that the caller shows.
+    pub(crate) fn session(&self) -> Option<&Session> {
+        self.token()?.session.as_deref()
+    }
+
+    /// The person that an identity provider named.
+    pub(crate) fn person(&self) -> Option<&Arc<Person>> {
+        self.holder()?.person.as_ref()
     }
 
     /// Returns true for the holder of the cluster key.
@@ -141,11 +169,11 @@ impl Caller {
 
     /// Judges a right on a namespace.
     pub(crate) fn may(&self, needs: Right, namespace: &str) -> Result<Permit, Denied> {
-        let Some(account) = self.limited() else { return Ok(self.permit()) };
+        let has_right = |account: &Account| account.right_on(namespace) >= Some(needs);
+        let Some(account) = self.account().filter(|account| !has_right(account)) else {
+            return Ok(self.permit(has_right));
+        };
         let has = account.right_on(namespace);
-        if has >= Some(needs) {
-            return Ok(self.permit());
-        }
         Err(Denied::Namespace { account: account.name.clone(), namespace: namespace.into(), has, needs })
     }
 
@@ -154,10 +182,11 @@ impl Caller {
         if let Some(namespace) = namespace {
             return self.may(needs, namespace);
         }
-        let Some(account) = self.limited() else { return Ok(self.permit()) };
-        if account.right_on(belfry_core::account::EVERY_NAMESPACE) >= Some(needs) {
-            return Ok(self.permit());
-        }
+        let has_right =
+            |account: &Account| account.right_on(belfry_core::account::EVERY_NAMESPACE) >= Some(needs);
+        let Some(account) = self.account().filter(|account| !has_right(account)) else {
+            return Ok(self.permit(has_right));
+        };
         let own = account.namespaces.iter().filter(|(_, right)| **right >= needs);
         let own: Vec<&str> = own.map(|(name, _)| name.as_str()).take(NAMED_MAX).collect();
         Err(Denied::EveryNamespace { account: account.name.clone(), own: own.join(", ") })
@@ -167,13 +196,13 @@ impl Caller {
     pub(crate) fn administers(&self) -> Result<Permit, Denied> {
         match self.limited() {
             Some(account) => Err(Denied::Admin { account: account.name.clone() }),
-            None => Ok(self.permit()),
+            None => Ok(self.permit(|account| account.admin)),
         }
     }
 
     /// The permit for what every known caller may read.
     pub(crate) fn is_known(&self) -> Permit {
-        self.permit()
+        self.permit(|_| true)
     }
 
     /// Reports whether the caller may read a namespace.
@@ -196,18 +225,31 @@ impl Caller {
         }
     }
 
-    /// An id that the caller chose, as the cluster keeps it. Accounts have ids of their own, so that nobody learns or
-    /// uses those of another.
+    /// A request id that the caller chose, as the cluster keeps it. Accounts have ids of their own, so that nobody learns
+    /// or uses those of another. A person with several accounts shares theirs with none of these accounts.
     pub(crate) fn own_id(&self, id: String) -> String {
-        match self.account() {
+        match self.accounts() {
+            [] => id,
+            [account] => format!("{}/{id}", account.name),
+            _several => format!(":{:016x}/{id}", xxhash_rust::xxh3::xxh3_64(self.name().as_bytes())),
+        }
+    }
+
+    /// The id that an executor chose, as the cluster keeps it. It belongs to the account that may execute the pool.
+    pub(crate) fn executor_id(&self, pool: &str, id: String) -> String {
+        match self.accounts().iter().find(|account| account.may_execute(pool)) {
             Some(account) => format!("{}/{id}", account.name),
             None => id,
         }
     }
 
-    /// The author of a change. The name that the client gives stands behind that of the account.
+    /// The author of a change: the person if the issuer gave a readable name, or else the account. The name that the
+    /// client gives stands behind it.
     pub(crate) fn signed(&self, actor: &str) -> String {
-        let name = self.name();
+        let name = match self.person().filter(|person| !person.name.is_empty()) {
+            Some(person) => arcstr::format!("{}:{}", person.issuer, person.name),
+            None => self.account_name(),
+        };
         match (name.as_str(), actor) {
             ("", actor) => actor.to_owned(),
             (name, "") => name.to_owned(),
@@ -216,19 +258,26 @@ impl Caller {
         }
     }
 
-    /// The name of the account. Empty if the cluster knows nothing of the caller.
+    /// The stable identity of the caller: the subject of a login, or else the account. It is equal for all tokens and
+    /// sessions of that caller. Empty if the cluster knows nothing of the caller.
     pub(crate) fn name(&self) -> ArcStr {
+        let subject = self.person().map(|person| &person.subject).filter(|subject| !subject.is_empty());
+        subject.cloned().unwrap_or_else(|| self.account_name())
+    }
+
+    /// The name of the account that acts. Empty if the cluster knows nothing of the caller.
+    fn account_name(&self) -> ArcStr {
         match &self.identity {
             Identity::Anybody => ArcStr::new(),
             Identity::KeyHolder(_) => arcstr::literal!("cluster key"),
-            Identity::Account(account, _) | Identity::Login(account, _) => account.name.clone(),
+            Identity::Account(holder) => holder.accounts[usize::from(self.acting)].name.clone(),
         }
     }
 }
 
 impl From<Identity> for Caller {
     fn from(identity: Identity) -> Self {
-        Self { identity, address: None, method: "" }
+        Self { identity, address: None, method: "", acting: 0 }
     }
 }
 
@@ -238,12 +287,23 @@ impl Permit {
         self.0.signed(actor)
     }
 
+    /// Returns true if the caller shows the token with this hash.
+    pub(crate) fn shows(&self, hash: &belfry_core::account::TokenHash) -> bool {
+        self.0.token().is_some_and(|token| token.hash == *hash)
+    }
+
     /// Notes a change of this caller.
     pub(crate) fn note(&self, method: &'static str, resource: String) -> Note {
         let Self(caller) = self;
+        // The session of a browser stands for the token that was pasted into it.
+        let pasted = caller.session().filter(|session| session.kind == SessionKind::Browser);
+        let token = pasted.and_then(|session| session.parent).or(caller.token().map(|token| token.hash));
+        let person = caller.person();
         Note {
-            caller: caller.name(),
-            token: caller.token().map_or_else(ArcStr::new, |token| token_id(&token.hash).into()),
+            caller: caller.account_name(),
+            token: token.map_or_else(ArcStr::new, |hash| token_id(&hash).into()),
+            subject: person.map(|person| person.subject.clone()).unwrap_or_default(),
+            person: person.map(|person| person.name.clone()).unwrap_or_default(),
             address: caller.address,
             method: method.into(),
             resource: resource.into(),

@@ -7,37 +7,42 @@
 //! - ACCESS-2: the node that answers a call judges it. A node that passes a call on adds nothing to it.
 //! - ACCESS-3: reads and changes need a [`Permit`]. Only a judgement of the names in the request gives one.
 //! - ACCESS-4: without a cluster key everybody may do everything.
+//! - ACCESS-5: one judgement says whether a caller is in force, for new calls and for open streams (`force.rs`).
 
 mod caller;
+mod force;
 mod refusals;
 mod strangers;
+mod touch;
 
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use arcstr::ArcStr;
-use belfry_core::{State, account};
-use belfry_trust::{StatementError, Token};
+use belfry_core::State;
+use belfry_proto::v1::create_session_request::SignOn;
+use belfry_trust::Token;
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
 pub use self::caller::{Caller, Permit};
+use self::force::Shown;
 use self::refusals::Refusals;
 pub(crate) use self::strangers::Stranger;
 use self::strangers::Strangers;
+use self::touch::Touch;
 use crate::clock::SharedClock;
 use crate::errors::{ApiError, UnknownCaller};
-use crate::issuers::{JwtError, Statement, claim_text};
+use crate::issuers::JwtError;
 use crate::keyring::Keyring;
 use crate::raft::{Leadership, Replica};
 use crate::transport::{ConnectInfo, Peer};
 
 /// Time within which a follower learns of a token that the leader has answered: some heartbeats.
 const LEARNED_WITHIN: Duration = Duration::from_millis(500);
-/// Callers that may wait for that at once. The tokens of others are refused at once.
+/// Callers that may wait for that, or for the keys of an issuer, at once. The tokens of others are refused at once.
 const LEARNING_MAX: usize = 64;
 /// Log entries by which a node may be behind and still know that a token does not exist.
 const BEHIND_MAX: u64 = 1000;
@@ -55,12 +60,15 @@ struct On {
     strangers: Strangers,
     refusals: Refusals,
     learning: Semaphore,
+    touch: Touch,
 }
 
 /// The purpose for which a token is shown.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Purpose {
     Call,
+    /// A call that a node answers even while it is cut off, or the look at a caller before its call.
+    Probe,
     /// An executor. Its token may have expired: then it only reports the ends of runs.
     Session,
 }
@@ -69,9 +77,9 @@ impl Guard {
     /// The guard of a node. Without a keyring it lets everybody in (ACCESS-4).
     pub(crate) fn new(keyring: Option<Keyring>, replica: Replica, clock: SharedClock) -> Self {
         let on = |keyring| {
-            let (strangers, refusals) = Default::default();
+            let (strangers, refusals, touch) = Default::default();
             let learning = Semaphore::new(LEARNING_MAX);
-            Arc::new(On { keyring, replica, clock, strangers, refusals, learning })
+            Arc::new(On { keyring, replica, clock, strangers, refusals, learning, touch })
         };
         Self(keyring.map(on))
     }
@@ -99,79 +107,43 @@ impl Guard {
     /// Knows the caller of a request, by the state of this node as it is now.
     pub(crate) fn identify(&self, headers: &HeaderMap, purpose: Purpose) -> Result<Caller, UnknownCaller> {
         let Some(on) = &self.0 else { return Ok(Caller::anybody()) };
-        let Some(shown) = headers.get(AUTHORIZATION) else {
-            return if on.keyring.takes_plain() {
-                Ok(Caller::anybody())
-            } else {
-                Err(UnknownCaller::NoToken)
-            };
-        };
-        let shown = shown.to_str().ok().and_then(|shown| shown.split_once(' '));
-        let shown = shown.filter(|(kind, _)| kind.eq_ignore_ascii_case("bearer"));
-        let shown = shown.ok_or(UnknownCaller::Malformed)?.1.trim();
-        // The guarded clock differs from that of the key holder by as much as clocks may.
-        let now = UNIX_EPOCH + Duration::from_millis(u64::try_from(on.clock.now().0).unwrap_or(0));
-        match on.keyring.now().keys.check_statement(shown, now) {
-            Some(Ok(key)) => return Ok(Caller::key_holder(key)),
-            Some(Err(error)) => return Err(UnknownCaller::Statement(error)),
-            None => {}
-        }
-        if let Some(statement) = on.keyring.issuers().check(shown, on.clock.now()) {
-            return on.known_by_login(statement?);
-        }
-        let token: Token = shown.parse().map_err(|_| UnknownCaller::Malformed)?;
-        on.known(&token.hash().0, purpose)
+        on.in_force(on.shown_in(headers)?, purpose)
     }
 
-    /// Knows the caller of a request. A token that this node does not know may be so new that only the leader
-    /// knows it: then this waits for a moment.
+    /// Knows the caller of a request. Waits for a moment if its token or the issuer's key may be too new for this node.
     pub(crate) async fn identify_patiently(
         &self,
         headers: &HeaderMap,
         purpose: Purpose,
     ) -> Result<Caller, ApiError> {
-        let on = match (self.identify(headers, purpose), &self.0) {
-            (Err(UnknownCaller::Token { .. }), Some(on)) if on.follows() => on,
-            (known, _) => return Ok(known?),
-        };
-        let Ok(_place) = on.learning.try_acquire() else { return Ok(self.identify(headers, purpose)?) };
-        let until = Instant::now() + LEARNED_WITHIN;
-        let mut applied = on.replica.applied();
-        loop {
-            applied.borrow_and_update();
-            match self.identify(headers, purpose) {
-                Err(UnknownCaller::Token { .. }) => {}
-                known => return Ok(known?),
-            }
-            if !matches!(timeout_at(until, applied.changed()).await, Ok(Ok(()))) {
-                on.check_has_caught_up()?;
-                return Ok(self.identify(headers, purpose)?);
-            }
-        }
+        let Some(on) = &self.0 else { return Ok(Caller::anybody()) };
+        on.patiently(|| self.identify(headers, purpose)).await
     }
 
-    /// Knows a caller again, with the rights that it has now (ACCESS-1).
+    /// Knows the person that a single sign-on has named.
+    pub(crate) async fn sign_on(&self, sign_on: &SignOn) -> Result<Caller, ApiError> {
+        let on = self.0.as_ref().ok_or(ApiError::NoKey)?;
+        on.patiently(|| on.in_force(on.shown_by(sign_on)?, Purpose::Call)).await
+    }
+
+    /// Knows a caller again, with the rights that it has now (ACCESS-1, ACCESS-5).
     pub(crate) fn again(&self, caller: &Caller, purpose: Purpose) -> Result<Caller, UnknownCaller> {
         let Some(on) = &self.0 else { return Ok(caller.clone()) };
-        if let Some((account, token)) = caller.by_login() {
-            let now = |state: &State| {
-                let now = state.account(&account.name)?;
-                (now.login == account.login).then(|| now.clone())
-            };
-            let now = on.replica.read(now);
-            let now =
-                now.ok_or_else(|| UnknownCaller::Token { id: belfry_core::object::token_id(&token.hash) })?;
-            on.check_end(token, Purpose::Call)?;
-            return Ok(Caller::of_login(now, token.clone()).like(caller));
-        }
-        if let Some(token) = caller.token() {
-            return Ok(on.known(&token.hash, purpose)?.like(caller));
-        }
-        if caller.held_key().is_some_and(|key| !on.keyring.now().keys.fingerprints().contains(&key)) {
-            return Err(UnknownCaller::Statement(StatementError::OtherKey));
-        }
         self.note_stranger(caller);
-        Ok(caller.clone())
+        Ok(on.in_force(caller.shown(), purpose)?.like(caller))
+    }
+
+    /// Notes when this node loses its leader. It never returns.
+    pub(crate) async fn follow_leadership(self) {
+        if let Some(on) = &self.0 {
+            on.touch.follow(on.replica.leadership()).await;
+        }
+        std::future::pending().await
+    }
+
+    /// Returns true if the feature level has sessions.
+    pub(crate) fn has_sessions(&self) -> bool {
+        self.0.as_ref().is_some_and(|on| on.replica.read(State::knows_level_7))
     }
 
     /// Notes a caller that shows no token, while that is allowed.
@@ -199,6 +171,74 @@ impl Guard {
 }
 
 impl On {
+    /// Reads the credentials of a request, and checks their signatures.
+    fn shown_in(&self, headers: &HeaderMap) -> Result<Shown, UnknownCaller> {
+        let Some(shown) = headers.get(AUTHORIZATION) else { return Ok(Shown::Nothing) };
+        let shown = shown.to_str().ok().and_then(|shown| shown.split_once(' '));
+        let shown = shown.filter(|(kind, _)| kind.eq_ignore_ascii_case("bearer"));
+        let shown = shown.ok_or(UnknownCaller::Malformed)?.1.trim();
+        // The guarded clock differs from that of the key holder by as much as clocks may.
+        let now = UNIX_EPOCH + Duration::from_millis(u64::try_from(self.clock.now().0).unwrap_or(0));
+        if let Some(key) = self.keyring.now().keys.check_statement(shown, now) {
+            return key.map(Shown::Key).map_err(UnknownCaller::Statement);
+        }
+        if shown.split('.').count() == 3 {
+            let statement = self.keyring.issuers().check(shown, self.clock.now())?;
+            return Ok(self.replica.read(|state| Shown::login(&statement, state))?);
+        }
+        let token: Token = shown.parse().map_err(|_| UnknownCaller::Malformed)?;
+        Ok(Shown::Token(token.hash().0))
+    }
+
+    /// Checks the ID token of a single sign-on (OpenID Connect Core 1.0, 3.1.3.7).
+    fn shown_by(&self, SignOn { id_token, nonce, user_info }: &SignOn) -> Result<Shown, JwtError> {
+        let issuers = self.keyring.issuers();
+        let mut statement = issuers.check(id_token, self.clock.now())?;
+        let asked = &issuers.of_sign_on().ok_or(JwtError::OtherSignOn)?.configured;
+        let claims = &statement.claims;
+        let is_for_us = claims.text("azp").is_none_or(|client| client == asked.audience);
+        if statement.issuer != asked.name || !is_for_us || claims.text("nonce") != Some(nonce) {
+            return Err(JwtError::OtherSignOn);
+        }
+        if let Ok(more) = serde_json::from_str(user_info) {
+            statement.claims.complete(more);
+        }
+        self.replica.read(|state| Shown::login(&statement, state))
+    }
+
+    /// Repeats a judgement that failed for want of news: a token that only the leader knows yet, or a new key of an
+    /// issuer.
+    async fn patiently(&self, judge: impl Fn() -> Result<Caller, UnknownCaller>) -> Result<Caller, ApiError> {
+        let mut judged = judge();
+        if judged.is_ok() {
+            return Ok(judged?);
+        }
+        let Ok(_place) = self.learning.try_acquire() else { return Ok(judged?) };
+        let is_unknown = |judged: &Result<_, _>| matches!(judged, Err(UnknownCaller::Token { .. }));
+        if is_unknown(&judged) && self.follows() {
+            let (until, mut applied) = (Instant::now() + LEARNED_WITHIN, self.replica.applied());
+            applied.mark_changed();
+            while is_unknown(&judged) {
+                if !matches!(timeout_at(until, applied.changed()).await, Ok(Ok(()))) {
+                    self.check_has_caught_up()?;
+                    break;
+                }
+                judged = judge();
+            }
+        }
+        let lacking_keys = |judged: &Result<Caller, UnknownCaller>| match judged {
+            Err(UnknownCaller::Jwt(JwtError::Key { issuer } | JwtError::NotReady { issuer })) => {
+                self.keyring.issuers().named(issuer)
+            }
+            _other => None,
+        };
+        if let Some(issuer) = lacking_keys(&judged) {
+            issuer.fetch_unless(|| lacking_keys(&judge()).is_none()).await;
+            judged = judge();
+        }
+        Ok(judged?)
+    }
+
     /// Fails if this node is far behind, for example because it is new: then it knows few tokens.
     fn check_has_caught_up(&self) -> Result<(), ApiError> {
         let raft = self.replica.status();
@@ -212,56 +252,5 @@ impl On {
     /// Returns true unless this node leads. The leader knows every token.
     fn follows(&self) -> bool {
         !matches!(&*self.replica.leadership().borrow(), Leadership::Leader { .. })
-    }
-
-    fn known(&self, hash: &account::TokenHash, purpose: Purpose) -> Result<Caller, UnknownCaller> {
-        let found = self.replica.read(|state| {
-            let token = state.token(hash)?;
-            Some((state.account(&token.account)?.clone(), token.clone()))
-        });
-        let Some((account, token)) = found else {
-            return Err(UnknownCaller::Token { id: belfry_core::object::token_id(hash) });
-        };
-        self.check_end(&token, purpose)?;
-        Ok(Caller::of_account(account, token))
-    }
-
-    fn check_end(&self, token: &account::Token, purpose: Purpose) -> Result<(), UnknownCaller> {
-        let now = self.clock.now();
-        let is_over = match purpose {
-            Purpose::Call => token.is_expired(now),
-            Purpose::Session => token.is_spent(now),
-        };
-        match token.expires_at {
-            Some(at) if is_over => Err(UnknownCaller::Expired { account: token.account.clone(), at }),
-            _good => Ok(()),
-        }
-    }
-
-    /// Knows the one account whose login fits the statement of an identity provider (JWT-3).
-    fn known_by_login(&self, statement: Statement) -> Result<Caller, UnknownCaller> {
-        let Statement { issuer, claims, expires_at, hash } = statement;
-        let has = |(name, value): (&ArcStr, &ArcStr)| {
-            claims.get(name.as_str()).and_then(claim_text).is_some_and(|claim| claim == value.as_str())
-        };
-        let fits = |login: &account::Login| *login.issuer == *issuer && login.claims.iter().all(has);
-        let found: Vec<_> = self.replica.read(|state| {
-            let accounts = state.accounts().filter(|account| account.login.as_ref().is_some_and(fits));
-            accounts.cloned().collect()
-        });
-        let [account] = found.as_slice() else {
-            return Err(JwtError::Account { issuer, count: found.len() }.into());
-        };
-        let (cluster_key, created_at) = Default::default();
-        let token = account::Token {
-            account: account.name.clone(),
-            hash,
-            cluster_key,
-            created_at,
-            expires_at: Some(expires_at),
-        };
-        // Holders have a new one in time, also executors.
-        self.check_end(&token, Purpose::Call)?;
-        Ok(Caller::of_login(account.clone(), token))
     }
 }

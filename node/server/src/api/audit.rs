@@ -59,14 +59,14 @@ struct Selection {
 
 impl Selection {
     fn has(&self, Change { at, note, .. }: &Change) -> bool {
-        let at = *at;
+        let (at, by) = (*at, self.request.caller.as_str());
         let is_end = |rest: &str| rest.is_empty() || rest.starts_with('/');
         let is_within =
             |parent: &str| parent.is_empty() || note.resource.strip_prefix(parent).is_some_and(is_end);
         self.start_at.is_none_or(|start_at| at >= start_at)
             && is_within(&self.parent)
             && is_within(&self.request.resource)
-            && (self.request.caller.is_empty() || *note.caller == *self.request.caller)
+            && (by.is_empty() || [&note.caller, &note.subject, &note.person].iter().any(|name| *name == by))
     }
 }
 
@@ -139,6 +139,8 @@ impl Api {
                 Declared::Pool(pool) => ("PutPool", pool_name(&pool.name)),
                 Declared::Namespace(namespace) => ("PutNamespace", namespace_name(&namespace.name)),
                 Declared::Account(account) => ("PutAccount", account_name(&account.name)),
+                // Any account can log in and out as often as it likes, which must not fill the audit.
+                Declared::Token(token) if token.session.is_some() => return None,
                 Declared::Token(token) => ("AddToken", token_name(&token.account, &token.hash)),
             },
             Action::DeleteObject { name, .. } => match name {
@@ -146,6 +148,10 @@ impl Api {
                 ObjectName::Pool(name) => ("DeletePool", pool_name(name)),
                 ObjectName::Namespace(name) => ("DeleteNamespace", namespace_name(name)),
                 ObjectName::Account(name) => ("DeleteAccount", account_name(name)),
+                ObjectName::Token(account, hash) if account.is_empty() && permit.shows(hash) => return None,
+                ObjectName::Token(account, hash) if account.is_empty() => {
+                    ("EndSession", format!("sessions/{}", token_id(hash)))
+                }
                 ObjectName::Token(account, hash) => ("RevokeToken", token_name(account, hash)),
             },
             Action::CreateBackfill { key, .. } => ("CreateBackfill", schedule_name(key)),
@@ -187,9 +193,10 @@ impl Api {
             Ok(Err(error)) => error.to_string(),
             Err(_elapsed) => "a majority of the nodes did not store it in time".to_owned(),
         };
-        let Note { caller, token, address, method, resource, .. } = note;
+        let Note { caller, token, subject, address, method, resource, .. } = note;
+        let subject = Some(subject.as_str()).filter(|subject| !subject.is_empty());
         let address = address.map(tracing::field::display);
-        tracing::warn!(target: AUDIT, %caller, %token, address, %method, %resource, why, "the call goes on without an entry in the audit");
+        tracing::warn!(target: AUDIT, %caller, %token, subject, address, %method, %resource, why, "the call goes on without an entry in the audit");
     }
 
     /// Writes a log line about a change that this node answered. A cluster without a key has none.
@@ -197,11 +204,13 @@ impl Api {
         if self.0.guard.keyring().is_none() || !tracing::enabled!(target: AUDIT, tracing::Level::INFO) {
             return;
         }
-        let Note { caller, token, address, method, resource } = &change.note;
+        let Note { caller, token, subject, person, address, method, resource } = &change.note;
+        let [subject, person] =
+            [subject, person].map(|name| Some(name.as_str()).filter(|name| !name.is_empty()));
         let address = address.map(tracing::field::display);
-        let request = change.request.as_ref().map(|id| own_part(caller, id));
+        let request = change.request.as_ref().map(|id| own_part(&change.note, id));
         let [before, after] = rights(change).map(|rights| (!rights.is_empty()).then(|| rights.join(", ")));
-        tracing::info!(target: AUDIT, %caller, %token, address, %method, %resource, request, before, after, "changed");
+        tracing::info!(target: AUDIT, %caller, %token, subject, person, address, %method, %resource, request, before, after, "changed");
     }
 }
 
@@ -280,10 +289,12 @@ fn encode(id: u64, change: &Change, with_former: bool) -> pb::Change {
         change_time: Some(timestamp(*at)),
         caller: note.caller.to_string(),
         token_id: note.token.to_string(),
+        subject: note.subject.to_string(),
+        person: note.person.to_string(),
         address: note.address.map_or_else(String::new, |address| address.to_string()),
         method: note.method.to_string(),
         resource: note.resource.to_string(),
-        request_id: request.as_ref().map_or_else(String::new, |id| own_part(&note.caller, id)),
+        request_id: request.as_ref().map_or_else(String::new, |id| own_part(note, id)),
         former,
         actor: change.actor.to_string(),
         reason: change.reason.to_string(),
@@ -292,10 +303,10 @@ fn encode(id: u64, change: &Change, with_former: bool) -> pb::Change {
     }
 }
 
-/// The request id as the caller chose it: the ids of an account have its name before them.
-fn own_part(caller: &str, id: &DrawnId) -> String {
+/// The request id as the caller chose it: the ids of a caller with a token have their owner before them.
+fn own_part(note: &Note, id: &DrawnId) -> String {
     id.with_text(|id| {
-        let own = id.strip_prefix(caller).and_then(|rest| rest.strip_prefix('/'));
-        own.unwrap_or(id).to_owned()
+        let own = id.split_once('/').filter(|_| !note.token.is_empty());
+        own.map_or(id, |(_, own)| own).to_owned()
     })
 }

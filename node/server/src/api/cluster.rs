@@ -261,6 +261,7 @@ impl Api {
             cluster_keys: keys.iter().map(ToString::to_string).collect(),
             callers_without_token: self.0.guard.strangers().into_iter().map(stranger).collect(),
             next_token_expiry: ends.min().map(timestamp),
+            issuers: keyring.iter().flat_map(|it| &it.settings().issuers).map(|it| it.name.clone()).collect(),
         }
     }
 }

@@ -99,6 +99,11 @@ impl<S: std::fmt::Debug> std::fmt::Debug for EdgeService<S> {
 }
 
 impl<S> EdgeService<S> {
+    /// The guard that knows the callers.
+    pub(crate) fn guard(&self) -> &Guard {
+        &self.shared.guard
+    }
+
     /// Judges a caller before its request is read. The call itself judges again.
     pub(crate) async fn check_caller(
         &self,
@@ -109,7 +114,7 @@ impl<S> EdgeService<S> {
         let guard = &self.shared.guard;
         let judged = async {
             guard.check_connection(connection)?;
-            guard.identify_patiently(headers, Purpose::Call).await?;
+            guard.identify_patiently(headers, Purpose::Probe).await?;
             Ok::<_, ApiError>(())
         };
         let Err(refusal) = judged.await else { return Ok(()) };
@@ -364,7 +369,11 @@ impl Call {
     /// Adds the caller to a request that is answered here (ACCESS-2).
     async fn judge(&self, request: &mut Request<Body>) -> Result<(), ApiError> {
         let guard = &self.shared.guard;
-        let purpose = if self.method.kind == Kind::Executor { Purpose::Session } else { Purpose::Call };
+        let purpose = match self.method.kind {
+            Kind::Call | Kind::Stream => Purpose::Call,
+            Kind::Probe => Purpose::Probe,
+            Kind::Executor => Purpose::Session,
+        };
         let caller = match self.method.needs {
             Needs::Nothing => return Ok(()),
             Needs::Known | Needs::View | Needs::Run | Needs::Edit | Needs::Execute | Needs::Admin => {

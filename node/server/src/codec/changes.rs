@@ -39,6 +39,8 @@ pub(super) fn encode_note(note: &Note) -> pb::Note {
     pb::Note {
         caller: note.caller.to_string(),
         token: note.token.to_string(),
+        subject: note.subject.to_string(),
+        person: note.person.to_string(),
         address: note.address.map_or_else(String::new, |address| address.to_string()),
         method: note.method.to_string(),
         resource: note.resource.to_string(),
@@ -57,14 +59,16 @@ pub(super) struct NoteDecoder {
 pub(super) struct NoteTexts<'a> {
     caller: &'a str,
     token: &'a str,
+    subject: &'a str,
+    person: &'a str,
     address: &'a str,
     method: &'a str,
     resource: &'a str,
 }
 
 impl<'a> From<&'a pb::Note> for NoteTexts<'a> {
-    fn from(pb::Note { caller, token, address, method, resource }: &'a pb::Note) -> Self {
-        Self { caller, token, address, method, resource }
+    fn from(pb::Note { caller, token, subject, person, address, method, resource }: &'a pb::Note) -> Self {
+        Self { caller, token, subject, person, address, method, resource }
     }
 }
 
@@ -77,6 +81,8 @@ impl NoteDecoder {
         };
         share(&mut self.last.caller, texts.caller);
         share(&mut self.last.token, texts.token);
+        share(&mut self.last.subject, texts.subject);
+        share(&mut self.last.person, texts.person);
         share(&mut self.last.method, texts.method);
         // A text that is no address has none.
         self.last.address = texts.address.parse().ok();
@@ -165,6 +171,8 @@ fn read_note(message: &[u8]) -> Result<NoteTexts<'_>, CodecError> {
             3 => read.address = field.text()?,
             4 => read.method = field.text()?,
             5 => read.resource = field.text()?,
+            120 => read.subject = field.text()?,
+            121 => read.person = field.text()?,
             _ => {}
         }
     }

@@ -197,6 +197,7 @@ mod tests {
             cluster_key: [8; 16],
             created_at: UnixMillis(5),
             expires_at: Some(UnixMillis(6)),
+            session: None,
         })
     }
 
@@ -578,6 +579,7 @@ mod tests {
             address: Some([10, 0, 0, 7].into()),
             method: "CreateSchedule".into(),
             resource: "namespaces/a/schedules/b".into(),
+            ..Note::default()
         };
         for (index, (now, action)) in (1..).zip(story) {
             let note = (index % 2 == 0).then(|| note.clone());

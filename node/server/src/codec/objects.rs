@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arcstr::ArcStr;
-use belfry_core::account::{Account, Login, Right, Token};
+use belfry_core::account::{Account, Login, Person, Right, Session, SessionKind, Token};
 use belfry_core::backfill::{Backfill, BackfillCounts, BackfillMode, BackfillScope, BackfillState};
 use belfry_core::object::{Calendar, Closed, Declared, Namespace, Object, ObjectKind, Pool, Rate};
 use belfry_core::{BackfillId, ObjectId, Revision, ScheduleId, ScheduleKey, UnixMillis};
@@ -126,7 +126,41 @@ fn encode_token(token: &Token) -> pb::Token {
         cluster_key: token.cluster_key.to_vec().into(),
         created_unix_ms: token.created_at.0,
         expires_unix_ms: token.expires_at.map(|at| at.0),
+        session: token.session.as_deref().map(encode_session),
     }
+}
+
+fn encode_session(session: &Session) -> pb::Session {
+    pb::Session {
+        is_for_command_line: session.kind == SessionKind::CommandLine,
+        parent: session.parent.map(|parent| parent.to_vec().into()).unwrap_or_default(),
+        account: session.account.to_string(),
+        person: session.person.as_deref().map(|person| pb::session::Person {
+            issuer: person.issuer.to_string(),
+            key: person.key.to_vec().into(),
+            subject: person.subject.to_string(),
+            name: person.name.to_string(),
+            accounts: person.accounts.iter().map(|(name, login)| (name.to_string(), *login)).collect(),
+        }),
+    }
+}
+
+fn decode_session(session: &pb::Session) -> Result<Arc<Session>, CodecError> {
+    let person = |person: &pb::session::Person| {
+        Ok::<_, CodecError>(Arc::new(Person {
+            issuer: person.issuer.as_str().into(),
+            key: fixed(&person.key, "key of an issuer")?,
+            subject: person.subject.as_str().into(),
+            name: person.name.as_str().into(),
+            accounts: person.accounts.iter().map(|(name, login)| (name.into(), *login)).collect(),
+        }))
+    };
+    Ok(Arc::new(Session {
+        kind: if session.is_for_command_line { SessionKind::CommandLine } else { SessionKind::Browser },
+        parent: (!session.parent.is_empty()).then(|| fixed(&session.parent, "token hash")).transpose()?,
+        account: session.account.as_str().into(),
+        person: session.person.as_ref().map(person).transpose()?,
+    }))
 }
 
 fn decode_token(token: &pb::Token) -> Result<Token, CodecError> {
@@ -136,6 +170,7 @@ fn decode_token(token: &pb::Token) -> Result<Token, CodecError> {
         cluster_key: fixed(&token.cluster_key, "cluster key")?,
         created_at: UnixMillis(token.created_unix_ms),
         expires_at: token.expires_unix_ms.map(UnixMillis),
+        session: token.session.as_ref().map(decode_session).transpose()?,
     })
 }
 

@@ -254,15 +254,30 @@ fn check_security(config: &Config, check: &mut Check<'_>) {
     check.that(has_key || security.issuers.is_empty(), key, || needs_key("them"));
     check.that(security.issuers.len() <= 16, key, || "has more than 16 issuers".to_owned());
     for (index, issuer) in security.issuers.iter().enumerate() {
-        let Issuer { name, url, audience, keys } = issuer;
-        let is_whole = [name, url, audience, keys].iter().all(|text| !text.is_empty());
-        check.that(is_whole, key, || format!("{name:?} needs name, url, audience and keys"));
+        let Issuer { name, url, audience, keys, sso, .. } = issuer;
+        let is_whole = [name, url, audience].iter().all(|text| !text.is_empty());
+        check.that(is_whole, key, || format!("{name:?} needs name, url and audience"));
+        check.that(!keys.is_empty() || crate::outbound::is_protected(url), key, || {
+            format!("{name:?} has no url for discovery: write https://host/path, or give keys")
+        });
+        check.that(!sso || keys.is_empty(), key, || {
+            format!("{name:?} has sso, which needs discovery: leave keys out")
+        });
+        check.that(!issuer.lifetime_max.0.is_zero(), key, || {
+            format!("{name:?} has a lifetime_max of 0s, which refuses all tokens: give a longer one")
+        });
         let is_second = security.issuers[..index].iter().any(|other| other.name == *name);
         check.that(!is_second, key, || format!("has two issuers named {name:?}"));
         check.that(!keys.starts_with("http://"), key, || {
             format!("{name:?} has its keys at an address without TLS: anybody on the way could change them")
         });
     }
+    check.that(security.issuers.iter().filter(|issuer| issuer.sso).count() <= 1, key, || {
+        "has several issuers with sso: keep it for one of them".to_owned()
+    });
+    check.period("security.session_for", security.session_for, 60, 7 * DAY);
+    check.period("security.token_lifetime_max", security.token_lifetime_max, 0, 3650 * DAY);
+    check.period("security.cut_off_for", security.cut_off_for, 1, 30 * DAY);
     check.that(!has_key || !security.insecure, "security.insecure", || {
         "is set beside security.key_file: leave one of the two out".to_owned()
     });

@@ -363,8 +363,38 @@ pub struct Issuer {
     pub url: String,
     /// The claim `aud` of tokens that are for this cluster.
     pub audience: String,
-    /// Its public keys (RFC 7517).
+    /// Its public keys (RFC 7517): a file or an address. Empty: they are found by discovery.
+    #[serde(default)]
     pub keys: String,
+    /// A file with the certificate authorities that its addresses are checked by. Empty: those of the system.
+    #[serde(default)]
+    pub ca_file: String,
+    /// A file with a token that is shown when its keys are fetched, as the API server of Kubernetes wants it.
+    #[serde(default)]
+    pub token_file: String,
+    /// The longest lifetime of a token that is taken.
+    #[serde(default = "Issuer::usual_lifetime_max")]
+    pub lifetime_max: Period,
+    /// True if the dashboard offers single sign-on by it. `audience` is the id of the client.
+    #[serde(default)]
+    pub sso: bool,
+    /// A file with the secret of the client. Empty for a public client.
+    #[serde(default)]
+    pub client_secret_file: String,
+    /// The scopes that single sign-on asks for, beside `openid`.
+    #[serde(default = "Issuer::usual_scopes")]
+    pub scopes: Vec<String>,
+}
+
+impl Issuer {
+    /// Kubernetes extends the tokens of pods to a year.
+    fn usual_lifetime_max() -> Period {
+        Period::from_secs(400 * 24 * 3600)
+    }
+
+    fn usual_scopes() -> Vec<String> {
+        vec!["profile".to_owned(), "email".to_owned()]
+    }
 }
 
 /// An address that receives events.
@@ -407,9 +437,16 @@ section! {
         /// which a running cluster and its users get their keys and tokens.
         migrating: bool = false,
         /// Identity providers whose JSON Web Tokens name callers:
-        /// `[{ name = "k8s", url = "https://kubernetes.default.svc", audience = "belfry", keys = "/etc/belfry/jwks.json" }, …]`.
-        /// `keys` is a file, or an address that begins with `https://`.
+        /// `[{ name = "company", url = "https://login.example.com", audience = "belfry", sso = true }, …]`.
+        /// docs/logins.md lists all keys of an issuer.
         issuers: Vec<Issuer> = Vec::new(),
+        /// The lifetime of a session of the dashboard, and of the tokens that it gives out for `belfry login`.
+        session_for: Period = Period::from_secs(8 * 3600),
+        /// The longest lifetime that `belfry account token` may give a new token. 0s: no limit.
+        token_lifetime_max: Period = Period::from_secs(0),
+        /// The time for which a node without a leader still answers stale reads and watches of accounts. It cannot
+        /// learn of revoked tokens meanwhile.
+        cut_off_for: Period = Period::from_secs(60),
         /// A folder with `tls.crt` and `tls.key` of your own certificate authority, for callers that check names. Nodes
         /// and tokens do not need it.
         tls_dir: String = String::new(),

@@ -313,7 +313,25 @@ fn settings_of_access_are_checked_together() {
     };
     assert!(load(&issuer("/etc/jwks.json"), &[], &[]).is_ok());
     assert!(refusal(&issuer("http://a/jwks"), &[], &[]).contains("without TLS"));
-    assert!(refusal(&issuer(""), &[], &[]).contains("needs name, url, audience and keys"));
+    assert!(refusal(&issuer(""), &[], &[]).contains("no url for discovery"));
+    let issuers = |all: &[&str]| {
+        let each = all
+            .iter()
+            .enumerate()
+            .map(|(name, rest)| format!("{{ name = \"{name}\", audience = \"b\", {rest} }}"));
+        format!("[security]\nkey_file = \"k\"\nissuers = [{}]", each.collect::<Vec<_>>().join(", "))
+    };
+    let sso = "url = \"https://login.example\", sso = true";
+    assert!(load(&issuers(&[sso, "url = \"http://127.0.0.1:5556/dex\""]), &[], &[]).is_ok());
+    for (wrong, why) in [
+        (&[sso, sso][..], "several issuers with sso"),
+        (&["url = \"http://login.example\""], "no url for discovery"),
+        (&["url = \"http://127.0.0.1.example\""], "no url for discovery"),
+        (&["url = \"u\", keys = \"k\", sso = true"], "leave keys out"),
+        (&["url = \"u\", keys = \"k\", lifetime_max = \"0s\""], "refuses all tokens"),
+    ] {
+        assert!(refusal(&issuers(wrong), &[], &[]).contains(why), "{wrong:?}");
+    }
     assert!(refusal("[security]\nmigrating = true", &[], &[]).contains("security.key_file"));
     assert!(refusal("[security]\ntls_dir = \"/x\"", &[], &[]).contains("security.key_file"));
 }

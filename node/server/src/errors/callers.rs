@@ -24,7 +24,7 @@ pub enum UnknownCaller {
     Malformed,
     /// Its token is not known.
     #[error(
-        "the token {id} is unknown: it was revoked, or its account is gone; an administrator makes another by `belfry account token`"
+        "the token {id} is unknown: it was revoked, its session has ended, or its account is gone; log in again, or ask an administrator for another by `belfry account token`"
     )]
     Token {
         /// The id of the token.
@@ -41,6 +41,34 @@ pub enum UnknownCaller {
         /// The instant.
         at: UnixMillis,
     },
+    /// Its token names a cluster key that has left the file.
+    #[error(
+        "the token {id} names a cluster key that was removed: an administrator makes another by `belfry account token {account}`"
+    )]
+    KeyRemoved {
+        /// The id of the token.
+        id: String,
+        /// The account.
+        account: ArcStr,
+    },
+    /// Its JSON Web Token has expired.
+    #[error("the JSON Web Token expired at {}: get a new one from {issuer}", belfry_timing::format_time(at.0))]
+    LoginExpired {
+        /// The provider.
+        issuer: ArcStr,
+        /// The instant.
+        at: UnixMillis,
+    },
+    /// Its session has expired, or names a cluster key that has left the file.
+    #[error(
+        "the session has expired: log in to the dashboard again, which has a new token for `belfry login`, too"
+    )]
+    SessionExpired,
+    /// This node cannot tell whether its token is still in force.
+    #[error(
+        "this node has been without a leader for too long (security.cut_off_for), and cannot know whether your token was revoked: ask another node, or use --key-file"
+    )]
+    CutOff,
     /// Its statement about the cluster key is refused.
     #[error(transparent)]
     Statement(StatementError),
@@ -55,11 +83,18 @@ impl UnknownCaller {
         match self {
             Self::Plain => "NO_TLS",
             Self::NoToken | Self::Malformed => "NO_TOKEN",
-            Self::Token { .. } => "TOKEN_UNKNOWN",
-            Self::Expired { .. } => "TOKEN_EXPIRED",
+            Self::Token { .. } | Self::KeyRemoved { .. } => "TOKEN_UNKNOWN",
+            Self::Expired { .. } | Self::LoginExpired { .. } | Self::SessionExpired => "TOKEN_EXPIRED",
+            Self::CutOff => "CUT_OFF",
             Self::Statement(_) => "KEY_REFUSED",
+            Self::Jwt(JwtError::NotReady { .. }) => "ISSUER_NOT_READ",
             Self::Jwt(_) => "LOGIN_REFUSED",
         }
+    }
+
+    /// Returns true if the cause lies with this node, so that another node or a later try may know the caller.
+    pub(crate) fn is_of_node(&self) -> bool {
+        matches!(self, Self::CutOff | Self::Jwt(JwtError::NotReady { .. }))
     }
 }
 
@@ -97,6 +132,12 @@ pub enum Denied {
     Admin {
         /// The account.
         account: ArcStr,
+    },
+    /// The caller may not begin this session.
+    #[error("this caller cannot begin a session: {why}")]
+    Session {
+        /// The rule.
+        why: &'static str,
     },
     /// The account may not execute the runs of a pool.
     #[error(

@@ -23,7 +23,6 @@ use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _, pb};
 
 pub use self::callers::{Denied, NoRoom, UnknownCaller};
-use crate::issuers::JwtError;
 use crate::names;
 use crate::raft::{
     Leadership, Member, MembershipError, NodeId, ProposeError, Replica, SavingError, TransferError,
@@ -75,8 +74,8 @@ pub enum ApiError {
         /// Its id.
         executor: String,
     },
-    /// The account has no such token.
-    #[error("the account has no token {id}: `belfry account get` shows those that it has")]
+    /// The account has no such token, or the cluster no such session.
+    #[error("{id} is not found: `belfry account get` shows tokens, and `belfry session list` sessions")]
     TokenNotFound {
         /// The id in the request.
         id: String,
@@ -362,8 +361,8 @@ impl ApiError {
                 .with("start_revision", asked)
                 .with("newest_revision", newest)
                 .retry(RETRY_LEADER),
-            ApiError::Unknown(UnknownCaller::Jwt(JwtError::NotReady { .. })) => {
-                Row::new(Code::Unavailable, "ISSUER_NOT_READ").retry(RETRY_LEADER)
+            ApiError::Unknown(unknown) if unknown.is_of_node() => {
+                Row::new(Code::Unavailable, unknown.reason()).retry(RETRY_LEADER)
             }
             ApiError::Unknown(unknown) => Row::new(Code::Unauthenticated, unknown.reason()),
             ApiError::Denied(Denied::Pool { pool, .. }) => {

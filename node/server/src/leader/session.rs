@@ -201,7 +201,7 @@ async fn hello(
     caller.may_execute(pool).map_err(ApiError::from)?;
     let executor = Executor::new(
         // An id belongs to its account: it is shown to others, and they could say it.
-        caller.own_id(hello.executor_id).into(),
+        caller.executor_id(pool, hello.executor_id).into(),
         clipped(hello.display_name, NAME_BYTES_MAX),
         clipped(hello.version, NAME_BYTES_MAX),
         pool.into(),

@@ -82,8 +82,17 @@ const OWN_COMMANDS: [&str; 10] = [
     "raise feature level",
 ];
 /// The reasons of refused calls, as callers get them.
-const REFUSALS: [&str; 7] =
-    ["NO_TLS", "NO_TOKEN", "TOKEN_UNKNOWN", "TOKEN_EXPIRED", "KEY_REFUSED", "LOGIN_REFUSED", "NOT_ALLOWED"];
+const REFUSALS: [&str; 9] = [
+    "NO_TLS",
+    "NO_TOKEN",
+    "TOKEN_UNKNOWN",
+    "TOKEN_EXPIRED",
+    "KEY_REFUSED",
+    "LOGIN_REFUSED",
+    "ISSUER_NOT_READ",
+    "CUT_OFF",
+    "NOT_ALLOWED",
+];
 /// The results of events for webhooks.
 const WEBHOOK_OUTCOMES: [&str; 3] = ["delivered", "failed", "dropped"];
 /// The results of spans for the collector.

@@ -21,7 +21,7 @@ use super::streams::{self, Form};
 use super::{Web, json_response, patch, read, write};
 
 /// Time limit of a call that asks for none. A person waits for the answer.
-const TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest time until the body of a request has arrived.
 pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -1,27 +1,46 @@
-//! The login of browsers: a token becomes a cookie that scripts cannot read. Streams of events need it, because a browser
-//! adds no header to them.
+//! The login of browsers: a pasted token or a single sign-on becomes a session in a cookie.
 //!
+//! ```text
+//!   page ── POST /sso ──► node: the address of the provider, and a cookie with the secret of this sign-on
+//!   page ──► provider ──► page?code=…&state=…
+//!   page ── POST /login ──► any node ── code ──► provider ── ID token ──► leader: CreateSession
+//! ```
 //! - LOGIN-1: a token never travels in plain from one host to another. Such a login is refused, and says why. A browser
 //!   would drop its cookie in silence.
-//! - LOGIN-2: the cookie goes to the pages of this node only. It has no `Path`, so a browser takes the folder of the page,
-//!   which a proxy may have moved.
+//! - LOGIN-4: a node redirects nobody. The provider sends the browser back to the page, and the page makes the call. So
+//!   that call passes the guard against foreign pages, and carries cookies with `SameSite=Strict`.
 
-use http::header::{AUTHORIZATION, COOKIE, HOST, ORIGIN, SET_COOKIE};
+use std::time::{Duration, SystemTime};
+
+use belfry_proto::v1 as pb;
+use belfry_proto::v1::account_service_client::AccountServiceClient;
+use belfry_proto::v1::create_session_request::SignOn;
+use belfry_trust::{Fingerprint, Token};
+use http::header::{AUTHORIZATION, ORIGIN};
+use http::request::Parts;
 use http::uri::Authority;
-use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 use tokio::time::timeout;
 use tonic::body::Body;
+use tonic::{Code, Status};
+use tonic_types::StatusExt as _;
 
-use super::call::BODY_TIMEOUT;
-use super::errors::Refused;
+use super::call::{BODY_TIMEOUT, TIMEOUT};
+use super::cookies::{self, Cookie, SESSION};
+use super::errors::{Refused, failed};
 use super::{Web, guard, json_response};
+use crate::errors::{ApiError, UnknownCaller};
+use crate::issuers::{Flow, Issuer};
+use crate::keyring::Keyring;
 
-/// Largest body of a login. JSON Web Tokens have up to a few KiB.
-const BODY_BYTES_MAX: usize = 16 * 1024;
-/// Seconds for which a browser keeps the cookie: as long as tokens live by default. The token may expire before.
-const KEPT_FOR: u32 = 90 * 24 * 3600;
+/// Largest body of a login: twice the largest JSON Web Token, so that a larger one is refused with its size.
+const BODY_BYTES_MAX: usize = 32 * 1024;
+/// Time that a person has at the provider.
+const SIGN_ON_LASTS: Duration = Duration::from_secs(15 * 60);
 
 /// The way on which a request has come.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -34,71 +53,271 @@ pub(super) enum Way {
     Open,
 }
 
+/// A request about the login.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Step {
+    /// Lists the ways to log in.
+    Ways,
+    /// Begins a single sign-on.
+    SignOn,
+    LogIn,
+    /// Gives out a token for `belfry login`.
+    Token,
+    LogOut,
+}
+
+impl Step {
+    pub(super) fn of(method: &Method, path: &str) -> Option<Self> {
+        match (method, path) {
+            (&Method::GET, "/login") => Some(Self::Ways),
+            (&Method::POST, "/sso") => Some(Self::SignOn),
+            (&Method::POST, "/login") => Some(Self::LogIn),
+            (&Method::POST, "/token") => Some(Self::Token),
+            (&Method::POST, "/logout") => Some(Self::LogOut),
+            _other => None,
+        }
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(untagged, deny_unknown_fields)]
+enum Login {
+    Pasted { token: String },
+    Returned { page: String, code: String, state: String },
+}
+
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Login {
-    token: String,
+struct Departure {
+    /// The address of the page, to which the provider sends the browser back.
+    page: String,
+}
+
+/// The reason why a step fails.
+enum Failure {
+    Web(Refused),
+    Api(Status),
+}
+
+impl From<Status> for Failure {
+    fn from(status: Status) -> Self {
+        Self::Api(status)
+    }
+}
+
+fn refuse(status: StatusCode, reason: &'static str, why: impl Into<String>) -> Failure {
+    Failure::Web(Refused::new(status, reason, why))
 }
 
 impl Web {
-    /// Answers `POST /login`.
-    pub(super) async fn login(&self, request: Request<Body>) -> Response<Body> {
-        if self.keyring.is_none() {
-            let why = "this cluster has no key, and asks nobody who they are: use it without a login";
-            return Refused::new(StatusCode::BAD_REQUEST, "NO_LOGIN", why).response();
-        }
+    /// Answers a request about the login.
+    pub(super) async fn login(&self, step: Step, request: Request<Body>) -> Response<Body> {
         let (parts, body) = request.into_parts();
-        let way = parts.extensions.get::<Way>().copied().unwrap_or(Way::Open);
-        let is_secure = match is_secure(way, parts.headers.get(ORIGIN)) {
-            Ok(is_secure) => is_secure,
-            Err(why) => return Refused::new(StatusCode::FORBIDDEN, "NO_TLS", why).response(),
+        let answer = match step {
+            Step::Ways => Ok(self.ways(&parts.headers)),
+            Step::SignOn => self.begin_sign_on(&parts, body).await,
+            Step::LogIn => Box::pin(self.log_in(&parts, body)).await,
+            Step::Token => self.give_token(&parts).await,
+            Step::LogOut => self.log_out(&parts).await,
         };
-        let body = timeout(BODY_TIMEOUT, Limited::new(body, BODY_BYTES_MAX).collect()).await;
-        let read = body.ok().and_then(Result::ok).map(|body| body.to_bytes());
-        let login = read.and_then(|bytes| serde_json::from_slice::<Login>(&bytes).ok());
-        let token = login.map(|login| login.token.trim().to_owned()).filter(|token| fits_cookie(token));
-        let Some(token) = token else {
-            let why = "send a token as {\"token\": \"belfry_…\"}: `belfry account token` makes one";
-            return Refused::new(StatusCode::BAD_REQUEST, "INVALID_LOGIN", why).response();
-        };
-        let mut who = Request::new(Body::empty());
-        *who.uri_mut() = http::Uri::from_static("/v1/whoami");
-        *who.extensions_mut() = parts.extensions;
-        let shown = HeaderValue::try_from(format!("Bearer {token}")).expect("a token for a cookie is plain");
-        who.headers_mut().insert(AUTHORIZATION, shown);
-        let mut response = self.call(who).await;
-        if response.status() == StatusCode::OK {
-            set(&mut response, &parts.headers, &token, KEPT_FOR, is_secure);
+        answer.unwrap_or_else(|failure| match failure {
+            Failure::Web(refused) => refused.response(),
+            Failure::Api(status) => failed(&status),
+        })
+    }
+
+    fn ways(&self, asked: &HeaderMap) -> Response<Body> {
+        let issuer = self.keyring.as_ref().and_then(|keyring| keyring.issuers().of_sign_on());
+        let mut response = answer(&json!({ "sso": issuer.map(|issuer| &issuer.configured.name) }));
+        // LOGIN-3: the browser must not keep a pasted token that is of no use.
+        if self.api.guard().has_sessions()
+            && Cookie::Login.of(asked).is_some()
+            && cookies::session(asked).is_none()
+        {
+            Cookie::Login.clear(&mut response, asked);
         }
         response
     }
+
+    async fn begin_sign_on(&self, parts: &Parts, body: Body) -> Result<Response<Body>, Failure> {
+        let (keyring, is_secure) = self.admit(parts)?;
+        let Departure { page } =
+            read(body, "send the address of the dashboard as {\"page\": \"https://…\"}").await?;
+        let (issuer, flow) = (self.issuer_for(keyring, &page, &parts.headers)?, Flow::draw());
+        let address = issuer.address_for(&flow, &page).await.map_err(|why| provider_failed(issuer, &why))?;
+        let mut response = answer(&json!({ "address": address }));
+        Cookie::SignOn.set(&mut response, &parts.headers, &flow.reveal(), SIGN_ON_LASTS, is_secure);
+        Ok(response)
+    }
+
+    async fn log_in(&self, parts: &Parts, body: Body) -> Result<Response<Body>, Failure> {
+        let (keyring, is_secure) = self.admit(parts)?;
+        let usage = "send a token as {\"token\": \"belfry_…\"}: `belfry account token` makes one";
+        let (token, prefix) = match read(body, usage).await? {
+            Login::Pasted { token } if !cookies::fits(token.trim()) => return Err(invalid(usage)),
+            Login::Pasted { token } if self.api.guard().has_sessions() => {
+                (self.create_session(parts, token.trim(), None).await?.0.reveal(), SESSION)
+            }
+            // LOGIN-3
+            Login::Pasted { token } if token.len() <= cookies::VALUE_BYTES_MAX => {
+                (token.trim().to_owned(), "")
+            }
+            Login::Pasted { token } => {
+                return Err(needs_upgrade(&format!("a login with a token of {} bytes", token.len())));
+            }
+            Login::Returned { page, code, state } => {
+                let issuer = self.issuer_for(keyring, &page, &parts.headers)?;
+                let flow = Cookie::SignOn.of(&parts.headers).and_then(Flow::read);
+                let why = "this browser has not begun this sign-on, or it took too long: log in again";
+                let flow = flow.filter(|flow| flow.state() == state).ok_or_else(|| invalid(why))?;
+                let sign_on =
+                    issuer.redeem(&flow, &page, &code).await.map_err(|why| provider_failed(issuer, &why))?;
+                (self.create_session_as_node(parts, keyring, sign_on).await?.reveal(), SESSION)
+            }
+        };
+        let mut who = Request::new(Body::empty());
+        *who.uri_mut() = http::Uri::from_static("/v1/whoami");
+        *who.extensions_mut() = parts.extensions.clone();
+        who.headers_mut().insert(AUTHORIZATION, bearer(&token));
+        let mut response = self.call(who).await;
+        if response.status() == StatusCode::OK {
+            let (value, lasts) = (format!("{prefix}{token}"), keyring.settings().session_for.0);
+            Cookie::Login.set(&mut response, &parts.headers, &value, lasts, is_secure);
+            Cookie::SignOn.clear(&mut response, &parts.headers);
+        }
+        Ok(response)
+    }
+
+    async fn give_token(&self, parts: &Parts) -> Result<Response<Body>, Failure> {
+        self.admit(parts)?;
+        let shown = cookies::session(&parts.headers).filter(|shown| cookies::fits(shown));
+        let shown = shown.ok_or_else(|| ApiError::from(UnknownCaller::NoToken).status())?;
+        let (token, session) = self.create_session(parts, shown, None).await?;
+        let expire_time = session.expire_time.map(|time| belfry_timing::format_time(time.seconds * 1000));
+        Ok(answer(&json!({ "token": token.reveal(), "expire_time": expire_time })))
+    }
+
+    /// Ends the session of the cookie. After a failure the cookie stays, so that the person can try again.
+    async fn log_out(&self, parts: &Parts) -> Result<Response<Body>, Failure> {
+        if let Some(token) = cookies::session(&parts.headers).and_then(|token| token.parse::<Token>().ok()) {
+            let request =
+                showing(parts, &token.reveal(), pb::EndSessionRequest { session_id: token.hash().id() });
+            match AccountServiceClient::new(self.api.clone()).end_session(request).await {
+                Err(status) if !matches!(status.code(), Code::Unauthenticated | Code::NotFound) => {
+                    return Err(status.into());
+                }
+                _ended => {}
+            }
+        }
+        let mut response = answer(&json!({}));
+        Cookie::Login.clear(&mut response, &parts.headers);
+        Ok(response)
+    }
+
+    /// Refuses a login that cannot work, or that others could read. Says whether its cookies are for TLS alone.
+    fn admit(&self, parts: &Parts) -> Result<(&Keyring, bool), Failure> {
+        let why = "this cluster has no key, and asks nobody who they are: use it without a login";
+        let keyring =
+            self.keyring.as_ref().ok_or_else(|| refuse(StatusCode::BAD_REQUEST, "NO_LOGIN", why))?;
+        let way = parts.extensions.get::<Way>().copied().unwrap_or(Way::Open);
+        let is_secure = is_secure(way, parts.headers.get(ORIGIN));
+        Ok((keyring, is_secure.map_err(|why| refuse(StatusCode::FORBIDDEN, "NO_TLS", why))?))
+    }
+
+    /// The provider for a sign-on that returns to `page`.
+    fn issuer_for<'a>(
+        &self,
+        keyring: &'a Keyring,
+        page: &str,
+        asked: &HeaderMap,
+    ) -> Result<&'a Issuer, Failure> {
+        let why = "this node has no single sign-on: give one of security.issuers `sso = true`";
+        let issuer =
+            keyring.issuers().of_sign_on().ok_or_else(|| refuse(StatusCode::BAD_REQUEST, "NO_LOGIN", why))?;
+        if !self.api.guard().has_sessions() {
+            return Err(needs_upgrade("single sign-on"));
+        }
+        let path = asked.get(ORIGIN).and_then(|origin| page.strip_prefix(origin.to_str().ok()?));
+        if !path.is_some_and(|path| path.starts_with('/')) {
+            return Err(invalid("`page` must be an address of the site in the header Origin"));
+        }
+        Ok(issuer)
+    }
+
+    /// Draws a token, and begins its session. The cluster sees only the hash.
+    async fn create_session(
+        &self,
+        parts: &Parts,
+        shown: &str,
+        sign_on: Option<SignOn>,
+    ) -> Result<(Token, pb::Session), Status> {
+        let drawn = Token::draw(Fingerprint::from_bytes([0; 16]));
+        let request =
+            showing(parts, shown, pb::CreateSessionRequest { hash: drawn.hash().0.to_vec().into(), sign_on });
+        let begun = AccountServiceClient::new(self.api.clone()).create_session(request).await?.into_inner();
+        let key = begun.cluster_key.parse().map_err(|_| ApiError::WrongOutcome.status())?;
+        Ok((drawn.of_cluster(key), begun.session.unwrap_or_default()))
+    }
+
+    /// Reports a sign-on to the leader. During a rotation, the leader may lack one of this node's keys.
+    async fn create_session_as_node(
+        &self,
+        parts: &Parts,
+        keyring: &Keyring,
+        sign_on: SignOn,
+    ) -> Result<Token, Status> {
+        let keys = keyring.now();
+        let mut begun = Err(ApiError::NoKey.status());
+        for key in keys.keys.fingerprints() {
+            let statement = keys.keys.state(key, SystemTime::now()).expect("the key is one of these");
+            begun = self.create_session(parts, &statement, Some(sign_on.clone())).await;
+            let info = begun.as_ref().err().and_then(|status| status.get_details_error_info());
+            if info.is_none_or(|info| info.reason != "KEY_REFUSED") {
+                break;
+            }
+        }
+        begun.map(|(token, _)| token)
+    }
 }
 
-/// Answers `POST /logout`.
-pub(super) fn logout(request: &Request<Body>) -> Response<Body> {
-    let mut response = json_response(StatusCode::OK, b"{}".to_vec());
-    let is_secure =
-        request.headers().get(ORIGIN).is_some_and(|origin| origin.as_bytes().starts_with(b"https:"));
-    set(&mut response, request.headers(), "", 0, is_secure);
-    response
+async fn read<T: DeserializeOwned>(body: Body, usage: &str) -> Result<T, Failure> {
+    let body = timeout(BODY_TIMEOUT, Limited::new(body, BODY_BYTES_MAX).collect()).await;
+    let read = body.ok().and_then(Result::ok).and_then(|body| serde_json::from_slice(&body.to_bytes()).ok());
+    read.ok_or_else(|| invalid(usage))
 }
 
-/// Shows the token of a cookie as a program would. A header of the request goes before it.
-pub(super) fn show_cookie(headers: &mut HeaderMap) {
-    // A proxy may have asked for a password of its own, which is no token.
-    let is_token =
-        |shown: &HeaderValue| shown.as_bytes().get(..7).is_some_and(|of| of.eq_ignore_ascii_case(b"bearer "));
-    if headers.get(AUTHORIZATION).is_some_and(is_token) {
-        return;
-    }
-    let name = cookie_name(headers);
-    let cookies = headers.get_all(COOKIE).iter().filter_map(|value| value.to_str().ok());
-    let mut pairs = cookies.flat_map(|value| value.split(';')).filter_map(|pair| pair.trim().split_once('='));
-    let token = pairs.find(|(known, token)| *known == name && !token.is_empty()).map(|(_, token)| token);
-    let shown = token.and_then(|token| HeaderValue::try_from(format!("Bearer {token}")).ok());
-    if let Some(shown) = shown {
-        headers.insert(AUTHORIZATION, shown);
-    }
+/// A call of the API on the connection of a request, by the holder of `shown`.
+fn showing<T>(parts: &Parts, shown: &str, message: T) -> tonic::Request<T> {
+    let mut call = tonic::Request::new(message);
+    let headers: &mut HeaderMap = call.metadata_mut().as_mut();
+    headers.insert(AUTHORIZATION, bearer(shown));
+    *call.extensions_mut() = parts.extensions.clone();
+    call.set_timeout(TIMEOUT);
+    call
+}
+
+fn bearer(token: &str) -> HeaderValue {
+    HeaderValue::try_from(format!("Bearer {token}")).expect("a token for a cookie is plain")
+}
+
+fn answer(value: &Value) -> Response<Body> {
+    json_response(StatusCode::OK, value.to_string().into_bytes())
+}
+
+fn invalid(why: &str) -> Failure {
+    refuse(StatusCode::BAD_REQUEST, "INVALID_LOGIN", why)
+}
+
+fn needs_upgrade(what: &str) -> Failure {
+    let why = format!(
+        "{what} needs feature level 7: upgrade all nodes, or log in with a token of `belfry account token`"
+    );
+    refuse(StatusCode::BAD_REQUEST, "FEATURE_LEVEL", why)
+}
+
+fn provider_failed(issuer: &Issuer, why: &str) -> Failure {
+    let why = format!("the sign-on by {} has failed: {why}", issuer.configured.name);
+    refuse(StatusCode::BAD_GATEWAY, "PROVIDER_FAILED", why)
 }
 
 /// Judges the way of a token (LOGIN-1). Returns whether the browser may send the cookie by TLS only.
@@ -120,25 +339,6 @@ fn is_secure(way: Way, origin: Option<&HeaderValue>) -> Result<bool, &'static st
             "the browser speaks plain HTTP to the proxy of this page, and others could read the token: open the page by https://",
         ),
     }
-}
-
-/// The characters that a cookie takes (RFC 6265), of which tokens need few.
-fn fits_cookie(token: &str) -> bool {
-    !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-~+/=".contains(&byte))
-}
-
-/// The name of the cookie. Browsers send a cookie to all ports of a host, and each port may be another cluster.
-fn cookie_name(headers: &HeaderMap) -> String {
-    let host = headers.get(HOST).and_then(|host| host.to_str().ok()?.parse::<Authority>().ok());
-    host.and_then(|host| host.port_u16()).map_or_else(|| "belfry".to_owned(), |port| format!("belfry-{port}"))
-}
-
-fn set(response: &mut Response<Body>, asked: &HeaderMap, token: &str, seconds: u32, is_secure: bool) {
-    let secure = if is_secure { "; Secure" } else { "" };
-    let cookie =
-        format!("{}={token}; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}", cookie_name(asked));
-    let cookie = HeaderValue::try_from(cookie).expect("a token for a cookie is plain");
-    response.headers_mut().append(SET_COOKIE, cookie);
 }
 
 #[cfg(test)]
@@ -166,17 +366,5 @@ mod tests {
         ] {
             assert_eq!(judged(way, origin), None, "{way:?} {origin}");
         }
-    }
-
-    #[test]
-    fn a_cookie_is_shown_unless_a_header_says_more() {
-        let mut headers = HeaderMap::new();
-        headers.insert(HOST, HeaderValue::from_static("localhost:7403"));
-        headers.insert(COOKIE, HeaderValue::from_static("a=b; belfry-7500=other; belfry-7403=belfry_x"));
-        show_cookie(&mut headers);
-        assert_eq!(headers[AUTHORIZATION], "Bearer belfry_x");
-        headers.insert(AUTHORIZATION, HeaderValue::from_static("Bearer mine"));
-        show_cookie(&mut headers);
-        assert_eq!(headers[AUTHORIZATION], "Bearer mine");
     }
 }

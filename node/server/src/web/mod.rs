@@ -11,6 +11,7 @@
 //!   API (CONN-2). One whose answer is on its way is not idle (SENT-1 in `sending.rs`).
 
 mod call;
+mod cookies;
 mod errors;
 mod files;
 mod guard;
@@ -163,11 +164,8 @@ impl Web {
 
     async fn dispatch(&self, mut request: Request<Body>) -> Response<Body> {
         let (method, path) = (request.method(), request.uri().path());
-        if *method == Method::POST && path == "/login" {
-            return self.login(request).await;
-        }
-        if *method == Method::POST && path == "/logout" {
-            return login::logout(&request);
+        if let Some(step) = login::Step::of(method, path) {
+            return self.login(step, request).await;
         }
         if matches!(*method, Method::GET | Method::HEAD) {
             if path == "/openapi.json" {
@@ -178,7 +176,7 @@ impl Web {
                 return file;
             }
         }
-        login::show_cookie(request.headers_mut());
+        cookies::show(request.headers_mut(), self.api.guard().has_sessions());
         self.call(request).await
     }
 }

@@ -38,7 +38,7 @@ impl WaitArgs {
         run: &RunView,
     ) -> Result<(), Failure> {
         prose(&format!("waiting for {}", run.short_name()));
-        let ended = ended(client, &run.name);
+        let ended = async { ended(client, &run.name).await.map_err(|failure| goes_on(failure, run)) };
         let run = match self.wait_timeout {
             Some(limit) => match timeout(limit, ended).await {
                 Ok(run) => run?,
@@ -55,6 +55,18 @@ impl WaitArgs {
             format!("{} did not succeed: it is {}", run.short_name(), run.state_name()),
         ))
     }
+}
+
+/// Adds to a failure of the wait that the run is not affected. A short-lived token may expire before the run ends.
+fn goes_on(mut failure: Failure, run: &RunView) -> Failure {
+    if failure.exit() != Exit::NotFound {
+        let name = run.short_name();
+        let hint = format!(
+            "only the wait has failed, and {name} goes on: do not start it again, but look with `belfry run get {name}`"
+        );
+        failure.also(Failure::new(failure.exit(), hint));
+    }
+    failure
 }
 
 fn still_open(run: &RunView, limit: Duration) -> String {

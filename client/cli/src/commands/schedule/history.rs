@@ -99,7 +99,7 @@ fn entries(changes: Vec<pb::Change>, current: Option<pb::Schedule>) -> Result<Ve
             generation,
             changes: fields,
             former_dropped,
-            by: view.by().to_owned(),
+            by: view.by(),
         });
     }
     Ok(entries)

@@ -1,13 +1,14 @@
-//! Accounts for people.
+//! Accounts and sessions for people.
 
 use belfry_sdk::pb;
 use pb::account::Right;
 
-use super::{AccountView, Shown, described};
+use super::{AccountView, SessionView, Shown, described};
 use crate::output::{Cell, Printer, Row};
 use crate::text;
 
 impl Shown for pb::Account {}
+impl Shown for pb::Session {}
 
 impl AccountView {
     /// Its rights in one line: `edit billing, view shop, execute reports`.
@@ -61,5 +62,29 @@ impl Row for AccountView {
 
     fn name(&self) -> &str {
         &self.name
+    }
+}
+
+impl Row for SessionView {
+    fn headers(_is_wide: bool) -> Vec<&'static str> {
+        vec!["SESSION", "FOR", "PERSON", "SUBJECT", "ACCOUNTS", "BEGAN", "EXPIRES"]
+    }
+
+    fn cells(&self, _is_wide: bool, now: i64) -> Vec<Cell> {
+        let kind = match self.kind() {
+            pb::session::Kind::Browser => "browser",
+            pb::session::Kind::CommandLine => "command line",
+            pb::session::Kind::Unspecified => "?",
+        };
+        let names = [&self.person, &self.subject, &self.accounts.join(", ")];
+        let names =
+            names.map(|name| if name.is_empty() { "-".to_owned() } else { text::shortened(name, 60) });
+        let times = [self.create_time, self.expire_time].map(|time| text::millis(&time.unwrap_or_default()));
+        let texts = [self.id.clone(), kind.to_owned()].into_iter().chain(names);
+        texts.chain(times.map(|at| text::relative(at, now))).map(Cell::from).collect()
+    }
+
+    fn name(&self) -> &str {
+        &self.id
     }
 }

@@ -10,12 +10,14 @@ use crate::text;
 impl Shown for pb::Change {}
 
 impl ChangeView {
-    /// The caller as people know it: its account, or else its address.
-    pub(crate) fn by(&self) -> &str {
+    /// The caller as people know it: its account, with the person of a login, or else its address.
+    pub(crate) fn by(&self) -> String {
+        let person = if self.person.is_empty() { &self.subject } else { &self.person };
         match (self.caller.as_str(), self.address.as_str()) {
-            ("", "") => "-",
-            ("", address) => address,
-            (caller, _) => caller,
+            ("", "") => "-".to_owned(),
+            ("", address) => address.to_owned(),
+            (caller, _) if person.is_empty() => caller.to_owned(),
+            (caller, _) => format!("{caller} ({person})"),
         }
     }
 

@@ -45,6 +45,7 @@ pub(crate) type NamespaceView = View<pb::Namespace>;
 pub(crate) type PeriodView = View<pb::Period>;
 pub(crate) type PoolView = View<pb::Pool>;
 pub(crate) type ScheduleView = View<pb::Schedule>;
+pub(crate) type SessionView = View<pb::Session>;
 pub(crate) type StepView = View<pb::Step>;
 pub(crate) type TimingView = View<pb::Timing>;
 

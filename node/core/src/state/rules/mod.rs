@@ -19,6 +19,7 @@ mod repeats;
 mod requests;
 mod restoration;
 mod schedules;
+mod sessions;
 mod triggers;
 mod unfinished;
 mod verdicts;

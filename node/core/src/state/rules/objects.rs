@@ -26,7 +26,10 @@ impl Step<'_> {
         let found = current.and_then(|id| self.state.objects.get(&id));
         check_revision(&name, found, expected)?;
         if let Declared::Token(token) = &declared {
-            self.make_room_for(token)?;
+            match token.session.as_deref().filter(|_| self.state.knows_level_7()) {
+                Some(session) => self.make_room_for_session(token, session)?,
+                None => self.make_room_for(token)?,
+            }
         }
         let found = current.and_then(|id| self.state.objects.get(&id));
         let kind = ObjectKind::from(declared);
@@ -65,6 +68,9 @@ impl Step<'_> {
             self.state.stale.extend(users);
         }
         self.state.object_ids.insert(name, id);
+        if matches!(object.kind, ObjectKind::Token(_)) {
+            self.drop_ended_sessions();
+        }
         Ok(Outcome::Object(Box::new(object)))
     }
 
@@ -82,6 +88,9 @@ impl Step<'_> {
             tokens.iter().for_each(|token| self.remove_object(token));
         }
         self.remove_object(&name);
+        if matches!(name, ObjectName::Account(_) | ObjectName::Token(..)) {
+            self.drop_ended_sessions();
+        }
         Ok(Outcome::Object(Box::new(object)))
     }
 
@@ -349,9 +358,9 @@ impl State {
         self.object_ids.range(from..=to).filter_map(|(_, id)| self.objects.get(id))
     }
 
-    /// All tokens.
+    /// The tokens of all accounts.
     pub fn tokens(&self) -> impl Iterator<Item = &Token> {
-        self.tokens.keys().filter_map(|hash| self.token(hash))
+        self.tokens.keys().filter_map(|hash| self.token(hash)).filter(|token| token.session.is_none())
     }
 
     /// Number of runs that hold a slot of a pool.

@@ -70,6 +70,10 @@ impl Step<'_> {
         if !has_changed || !self.state.knows_level_6() {
             return;
         }
+        let note = match self.state.knows_level_7() {
+            true => note,
+            false => Note { subject: ArcStr::new(), person: ArcStr::new(), ..note },
+        };
         let request = request.map(|request| request.id.clone());
         let after = match outcome {
             Outcome::Object(object) => self.state.for_the_audit(self.state.objects.get(&object.id)),

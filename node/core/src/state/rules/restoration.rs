@@ -100,6 +100,7 @@ impl State {
         let mut tally = RestoreTally { running: running as u64, ..RestoreTally::default() };
         let mut step = Step::new(self, at, now);
         step.raise_feature_level(LEVEL);
+        step.drop_all_sessions();
         if drop_tokens {
             tally.dropped_tokens = step.drop_tokens();
         }

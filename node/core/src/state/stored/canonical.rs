@@ -6,6 +6,7 @@
 use std::net::IpAddr;
 
 use super::records::Record;
+use crate::account::Session;
 use crate::answer::Subject;
 use crate::backfill::{Backfill, BackfillScope, BackfillState};
 use crate::change::{Change, Note};
@@ -139,6 +140,9 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                     out.bytes(&scope.map(u8::from))
                 })
             }
+            ObjectKind::Token(token) => out.unless_default(120, token.session.as_deref(), |out, session| {
+                out.option(session, write_session)
+            }),
             _other => out,
         },
         Record::Change(_, change) => {
@@ -149,6 +153,8 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
             };
             out.unless_default(70, change.actor.as_str(), Canonical::text)
                 .unless_default(71, change.reason.as_str(), Canonical::text)
+                .unless_default(120, change.note.subject.as_str(), Canonical::text)
+                .unless_default(121, change.note.person.as_str(), Canonical::text)
                 .unless_default(140, change.before.as_deref(), object)
                 .unless_default(141, change.after.as_deref(), object)
         }
@@ -161,6 +167,14 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
             }),
         Record::Run(_) | Record::Answer(..) => out,
     }
+}
+
+fn write_session(out: Canonical, Session { kind, parent, account, person }: &Session) -> Canonical {
+    let out = out.number(*kind as u64).option(parent.as_ref(), |out, parent| out.written(parent));
+    out.text(account).option(person.as_deref(), |out, person| {
+        let out = out.text(&person.issuer).written(&person.key).text(&person.subject).text(&person.name);
+        out.each(person.accounts.iter(), |out, (account, login)| out.text(account).number(*login))
+    })
 }
 
 fn write_coverage(out: Canonical, coverage: &Coverage) -> Canonical {
@@ -230,7 +244,7 @@ fn write_zone_change(out: Canonical, change: &ZoneChange) -> Canonical {
 }
 
 fn write_change(out: Canonical, change: &Change) -> Canonical {
-    let Note { caller, token, address, method, resource } = &change.note;
+    let Note { caller, token, address, method, resource, subject: _, person: _ } = &change.note;
     out.signed(change.at.0)
         .number(change.revision.0)
         .option(change.request.as_ref(), Canonical::drawn)

@@ -11,9 +11,11 @@ use belfry_proto::v1 as pb;
 use belfry_proto::v1::account_service_server::AccountService;
 use belfry_schedule::Violations;
 use belfry_schedule::names::check_segment;
+use belfry_timing::format_duration;
 use belfry_trust::Fingerprint;
 use tonic::{Request, Response, Status};
 
+use super::sessions::encode_kind;
 use super::{Deletion, Listing, Putting, etag};
 use crate::access::{Caller, Permit};
 use crate::api::encode::timestamp;
@@ -31,6 +33,8 @@ const CLAIM_BYTES_MAX: usize = 1024;
 /// Lifetime of a token unless another one is asked for. Tokens of accounts that only execute runs live on: an
 /// executor that nobody looks after must not stop one day.
 const TOKEN_LASTS: Duration = Duration::from_secs(90 * 24 * 3600);
+/// The clock of a client that asks for the longest lifetime may be ahead by this much.
+const CLIENT_AHEAD_MAX: Duration = Duration::from_secs(60);
 /// The feature level that accounts need.
 const LEVEL: u32 = 6;
 
@@ -144,7 +148,34 @@ impl AccountService for Api {
             kind: kind.into(),
             account: caller.account().map(|account| encode_rights(account)),
             token: caller.token().map(encode_token),
+            accounts: caller.accounts().iter().map(|account| account.name.to_string()).collect(),
+            subject: caller.person().map(|person| person.subject.to_string()).unwrap_or_default(),
+            person: caller.person().map(|person| person.name.to_string()).unwrap_or_default(),
+            session_kind: caller
+                .session()
+                .map(|session| encode_kind(session.kind))
+                .unwrap_or_default()
+                .into(),
         }))
+    }
+
+    async fn create_session(
+        &self,
+        request: Request<pb::CreateSessionRequest>,
+    ) -> Result<Response<pb::CreateSessionResponse>, Status> {
+        Ok(Response::new(self.begin_session(Caller::of(&request), request.into_inner()).await?))
+    }
+
+    async fn list_sessions(
+        &self,
+        request: Request<pb::ListSessionsRequest>,
+    ) -> Result<Response<pb::ListSessionsResponse>, Status> {
+        let (freshness, caller) = (Freshness::of(&request), Caller::of(&request));
+        Ok(Response::new(self.sessions(&caller, request.into_inner(), freshness).await?))
+    }
+
+    async fn end_session(&self, request: Request<pb::EndSessionRequest>) -> Result<Response<()>, Status> {
+        Ok(Response::new(self.withdraw_session(&Caller::of(&request), &request.get_ref().session_id).await?))
     }
 }
 
@@ -205,10 +236,7 @@ impl Api {
         let request_key = request_key(&mut request, caller, &mut found);
         let now = self.0.clock.now();
         let account = found.take("name", names::parse_account(&request.name, self.name_max()));
-        let hash = account::TokenHash::try_from(request.hash.as_ref()).ok();
-        if hash.is_none() {
-            found.add("hash", "is no SHA-256: it has 32 bytes");
-        }
+        let hash = read_hash(&request.hash, &mut found);
         let expires_at = request.expire_time.as_ref().and_then(instant);
         match expires_at {
             Some(at) if at <= now => found.add("expire_time", "has passed: give a later time"),
@@ -217,6 +245,22 @@ impl Api {
         }
         if expires_at.is_some() && request.never_expires {
             found.add("never_expires", "is given beside expire_time: give one of the two");
+        }
+        let longest = self.0.guard.keyring().map(|keyring| keyring.settings().token_lifetime_max.0);
+        let longest = longest.filter(|longest| !longest.is_zero());
+        if let Some(longest) = longest
+            && (request.never_expires || expires_at > Some(now.plus(longest + CLIENT_AHEAD_MAX)))
+        {
+            let (field, longest) = (
+                if request.never_expires { "never_expires" } else { "expire_time" },
+                format_duration(longest),
+            );
+            found.add(
+                field,
+                format!(
+                    "asks for more than {longest} (security.token_lifetime_max): give a shorter lifetime"
+                ),
+            );
         }
         let (account, hash) = found.or(account.zip(hash))?;
         let permit = self.may_keep_accounts(caller)?;
@@ -233,7 +277,12 @@ impl Api {
             hash,
             cluster_key: self.key_of_all(&own).await.to_bytes(),
             created_at: now,
-            expires_at: expires_at.or(lasts),
+            expires_at: expires_at
+                .or(lasts)
+                .into_iter()
+                .chain(longest.map(|longest| now.plus(longest)))
+                .min(),
+            session: None,
         };
         let declared = Declared::Token(token);
         let (expected, validate_only) = (None, request.validate_only);
@@ -250,7 +299,7 @@ impl Api {
 
     /// The newest key that all members have: a token that names another one fails at some of them. Members that do
     /// not answer do not count.
-    async fn key_of_all(&self, own: &[Fingerprint]) -> Fingerprint {
+    pub(super) async fn key_of_all(&self, own: &[Fingerprint]) -> Fingerprint {
         let members = self.0.replica.members().await;
         let is_known = |key: &&Fingerprint| {
             members.iter().filter_map(|member| member.cluster_keys.as_ref()).all(|keys| keys.contains(key))
@@ -271,6 +320,11 @@ fn encode(state: &State, object: &Object) -> Result<pb::Account, ApiError> {
         tokens: tokens.collect(),
         ..encode_rights(account)
     })
+}
+
+/// Reads the hash of a token that the caller drew.
+pub(super) fn read_hash(hash: &[u8], found: &mut Violations) -> Option<account::TokenHash> {
+    hash.try_into().inspect_err(|_| found.add("hash", "is no SHA-256: it has 32 bytes")).ok()
 }
 
 fn read_login(login: pb::Login, found: &mut Violations) -> Login {

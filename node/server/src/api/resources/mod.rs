@@ -8,6 +8,7 @@ mod backfills;
 mod calendars;
 mod namespaces;
 mod pools;
+mod sessions;
 
 use belfry_core::account::Right;
 use belfry_core::command::RequestKey;

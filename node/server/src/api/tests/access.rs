@@ -24,12 +24,13 @@ use crate::issuers::tests::{Provider, configured};
 /// A node with a key, and a connection to it by TLS.
 pub(super) struct Guarded {
     pub(super) alone: Alone,
-    keys: ClusterKeys,
+    pub(super) keys: ClusterKeys,
     secured: Channel,
     _folder: TempDir,
 }
 
-type Shown = InterceptedService<Channel, Box<dyn FnMut(Request<()>) -> Result<Request<()>, Status> + Send>>;
+pub(super) type Shown =
+    InterceptedService<Channel, Box<dyn FnMut(Request<()>) -> Result<Request<()>, Status> + Send>>;
 
 impl Guarded {
     pub(super) async fn start() -> Self {
@@ -50,6 +51,13 @@ impl Guarded {
         Self { alone, keys, secured, _folder: folder }
     }
 
+    /// Starts the node again with other keys in its file.
+    pub(super) async fn with_keys(self, keys: ClusterKeys) -> Self {
+        std::fs::write(&self.alone.config.security.key_file, keys.to_pem()).unwrap();
+        let alone = self.alone.be_away_for(0).await;
+        Self { secured: by_tls(alone.api, &keys), alone, keys, _folder: self._folder }
+    }
+
     /// The proof of the holder of the cluster key.
     pub(super) fn statement(&self) -> String {
         self.keys.state(self.keys.fingerprints()[0], SystemTime::now()).unwrap()
@@ -64,7 +72,7 @@ impl Guarded {
         InterceptedService::new(self.secured.clone(), Box::new(add))
     }
 
-    fn accounts(&self) -> AccountServiceClient<Shown> {
+    pub(super) fn accounts(&self) -> AccountServiceClient<Shown> {
         AccountServiceClient::new(self.by(&self.statement()))
     }
 
@@ -81,7 +89,7 @@ impl Guarded {
         self.token(name, None).await
     }
 
-    async fn token(&self, name: &str, expire_time: Option<prost_types::Timestamp>) -> String {
+    pub(super) async fn token(&self, name: &str, expire_time: Option<prost_types::Timestamp>) -> String {
         let token = Token::draw(self.keys.fingerprints()[0]);
         let request = pb::AddTokenRequest {
             name: format!("accounts/{name}"),
@@ -438,7 +446,7 @@ async fn a_request_id_belongs_to_its_account() {
 }
 
 /// Opens the session of an executor. Returns its first answer.
-async fn session(
+pub(super) async fn session(
     guarded: &Guarded,
     shown: &str,
     pool: &str,
@@ -494,11 +502,16 @@ async fn an_executor_takes_the_runs_of_its_pools_alone() {
 
 #[tokio::test]
 async fn an_expired_executor_reports_its_runs_and_begins_no_others() {
-    use pb::executor_reply::Message as Reply;
     let guarded = Guarded::start().await;
     guarded.account("executor", &[], &["default"]).await;
     let soon = guarded.alone.clock.now().plus(std::time::Duration::from_secs(60));
     let token = guarded.token("executor", Some(crate::api::encode::timestamp(soon))).await;
+    reports_after_its_token_expired(guarded, &token).await;
+}
+
+/// Lets an executor begin a run, and report its end after the token has expired. The token must last 60 s.
+pub(super) async fn reports_after_its_token_expired(guarded: Guarded, token: &str) {
+    use pb::executor_reply::Message as Reply;
     let admin = guarded.statement();
     let mut schedules = guarded.schedules_by(&admin);
     schedules.create_schedule(creation("a", "a")).await.unwrap();
@@ -508,7 +521,7 @@ async fn an_expired_executor_reports_its_runs_and_begins_no_others() {
         ..Default::default()
     };
     schedules.trigger_schedule(trigger.clone()).await.unwrap();
-    let (messages, mut replies) = session(&guarded, &token, "").await.unwrap();
+    let (messages, mut replies) = session(&guarded, token, "").await.unwrap();
     say(&messages, Message::Credits(pb::Credits { count: 4 })).await;
     let (mut fencing_token, mut run_id) = (0, 0);
     while fencing_token == 0 {
@@ -527,7 +540,7 @@ async fn an_expired_executor_reports_its_runs_and_begins_no_others() {
     }
     guarded.alone.clock.step_ms(61_000);
     // It dials again, as after a change of the leader.
-    let (messages, mut replies) = session(&guarded, &token, "").await.unwrap();
+    let (messages, mut replies) = session(&guarded, token, "").await.unwrap();
     schedules.trigger_schedule(trigger).await.unwrap();
     say(&messages, Message::Credits(pb::Credits { count: 4 })).await;
     // The answer to the begin of its own run may have been lost.
@@ -604,19 +617,12 @@ async fn an_identity_provider_names_callers() {
     let who = async |subject: &str| {
         guarded.call("/belfry.v1.AccountService/WhoAmI", Vec::new(), Some(&token(subject))).await
     };
-    // The keys are read right after the start.
-    while who("x").await.1 == "LOGIN_REFUSED" {
-        tokio::time::sleep(std::time::Duration::from_millis(10)).await;
-    }
     assert_eq!(who("x").await, (Code::Ok, String::new()));
     assert_eq!(who("y").await, (Code::Unauthenticated, "LOGIN_REFUSED".into()));
     let made = guarded.schedules_by(&token("x")).create_schedule(creation("a", "a")).await;
     made.unwrap();
     let refused = guarded.schedules_by(&token("x")).create_schedule(creation("b", "b")).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
-    // Two accounts that fit are none.
-    put("others", &[("sub", "x")]).await.unwrap();
-    assert_eq!(who("x").await, (Code::Unauthenticated, "LOGIN_REFUSED".into()));
     guarded.alone.clock.step_ms(61_000);
     assert_eq!(who("x").await.0, Code::Unauthenticated);
     guarded.alone.stop().await;

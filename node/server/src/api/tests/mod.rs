@@ -16,6 +16,7 @@ mod hand;
 mod levels;
 mod lists;
 mod liveness;
+mod logins;
 mod outage;
 mod previews;
 mod repeats;

@@ -12,6 +12,9 @@ use tempfile::TempDir;
 use tokio::net::TcpStream;
 
 use super::Site;
+use crate::config::Issuer;
+use crate::issuers::Flow;
+use crate::issuers::tests::{Provider, configured};
 
 /// A node with a key, and the token of an account that may view one namespace.
 struct Guarded {
@@ -23,18 +26,32 @@ struct Guarded {
 
 impl Guarded {
     async fn start() -> Self {
+        Self::start_with(Vec::new()).await
+    }
+
+    async fn start_with(issuers: Vec<Issuer>) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("cluster.key");
         let keys = ClusterKeys::generate();
         std::fs::write(&path, keys.to_pem()).unwrap();
-        let site = Site::start_by(|config| config.security.key_file = path.display().to_string()).await;
+        let site = Site::start_by(|config| {
+            config.security.key_file = path.display().to_string();
+            config.security.issuers = issuers;
+        })
+        .await;
         let key = keys.fingerprints()[0];
         let statement = keys.state(key, SystemTime::now()).unwrap();
         let as_admin = async |method: Method, path: &str, body: Value| {
             let request = site.request(method, path).header("authorization", format!("Bearer {statement}"));
             site.send(request, body.to_string()).await.json(StatusCode::OK)
         };
-        as_admin(Method::PUT, "/v1/accounts/ben", json!({ "namespaces": { "billing": "VIEW" } })).await;
+        let login = json!({ "issuer": "ci", "claims": { "sub": "ben" } });
+        as_admin(
+            Method::PUT,
+            "/v1/accounts/ben",
+            json!({ "namespaces": { "billing": "VIEW" }, "login": login }),
+        )
+        .await;
         let token = Token::draw(key);
         let hash = base64::Engine::encode(&base64::prelude::BASE64_STANDARD, token.hash().0);
         as_admin(Method::POST, "/v1/accounts/ben/tokens", json!({ "hash_base64": hash })).await;
@@ -60,6 +77,8 @@ async fn a_browser_logs_in_and_out() {
     let cookie = entered.header("set-cookie");
     assert!(cookie.contains("; HttpOnly; SameSite=Strict") && !cookie.contains("Secure"), "{cookie}");
 
+    assert!(cookie.contains("; Max-Age=28800;") && !cookie.contains(&token), "{cookie}");
+
     let shown = cookie.split(';').next().unwrap();
     let by_cookie =
         async |path: &str| site.send(site.request(Method::GET, path).header("cookie", shown), "").await;
@@ -67,8 +86,66 @@ async fn a_browser_logs_in_and_out() {
     let denied = by_cookie("/v1/namespaces/shop/schedules").await;
     assert_eq!(denied.error(StatusCode::FORBIDDEN)["reason"], "NOT_ALLOWED");
 
-    let left = site.post("/logout", json!({})).await;
-    assert!(left.header("set-cookie").contains("=; Max-Age=0"), "{}", left.header("set-cookie"));
+    let post =
+        async |path: &str| site.send(site.request(Method::POST, path).header("cookie", shown), "").await;
+    let given = post("/token").await.json(StatusCode::OK);
+    let bearer = format!("Bearer {}", given["token"].as_str().unwrap());
+    let by_token = async || {
+        let request = site.request(Method::GET, "/v1/whoami").header("authorization", &bearer);
+        site.send(request, "").await.head.status()
+    };
+    assert_eq!(by_token().await, StatusCode::OK);
+
+    for _ in 0..2 {
+        let left = post("/logout").await;
+        assert!(left.header("set-cookie").contains("=; Max-Age=0"), "{}", left.text);
+    }
+    assert_eq!(by_cookie("/v1/whoami").await.head.status(), StatusCode::UNAUTHORIZED);
+    assert_eq!(by_token().await, StatusCode::UNAUTHORIZED);
+
+    // LOGIN-3: the cookie of an older release.
+    let old = format!("{}={token}", shown.split('=').next().unwrap());
+    let by_old =
+        async |path: &str| site.send(site.request(Method::GET, path).header("cookie", &old), "").await;
+    assert_eq!(by_old("/v1/whoami").await.head.status(), StatusCode::UNAUTHORIZED);
+    assert!(by_old("/login").await.header("set-cookie").contains("=; Max-Age=0"));
+    site.node.stop().await;
+}
+
+#[tokio::test]
+async fn a_token_that_is_too_large_for_a_cookie_logs_in() {
+    let (provider, keys) = (Provider::new(), tempfile::NamedTempFile::new().unwrap());
+    std::fs::write(&keys, provider.keys()).unwrap();
+    let Guarded { site, .. } = Guarded::start_with(vec![configured(keys.path().display().to_string())]).await;
+    let exp = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs() + 300;
+    let claims = json!({"iss": "https://ci.example", "aud": "belfry", "exp": exp, "sub": "ben", "groups": "g".repeat(5000)});
+    let token = provider.signed(&json!({"alg": "ES256"}), &claims);
+    let entered = site.post("/login", json!({ "token": token })).await;
+    assert_eq!(entered.json(StatusCode::OK)["subject"], "ci:ben");
+    assert!((1..200).contains(&entered.header("set-cookie").len()));
+    site.node.stop().await;
+}
+
+/// SSO-1. The provider is never asked: each of these requests is refused before.
+#[tokio::test]
+async fn a_sign_on_ends_in_the_browser_that_began_it() {
+    let keys = tempfile::NamedTempFile::new().unwrap();
+    let issuer = Issuer { sso: true, ..configured(keys.path().display().to_string()) };
+    let Guarded { site, .. } = Guarded::start_with(vec![issuer]).await;
+    let address = site.node.web.unwrap();
+    let (origin, own, other) = (format!("http://{address}"), Flow::draw(), Flow::draw());
+    let refusal = async |path: &str, flow: &str, body: Value| {
+        let cookie = format!("belfry-sso-{}={flow}", address.port());
+        let request = site.request(Method::POST, path).header("origin", &origin).header("cookie", cookie);
+        site.send(request, body.to_string()).await.error(StatusCode::BAD_REQUEST)["message"].to_string()
+    };
+    for page in ["https://elsewhere.example/".to_owned(), format!("{origin}@elsewhere.example/")] {
+        assert!(refusal("/sso", "", json!({ "page": page })).await.contains("`page` must be"), "{page}");
+    }
+    for flow in [String::new(), "short".to_owned(), other.reveal()] {
+        let returned = json!({ "page": format!("{origin}/"), "code": "c", "state": own.state() });
+        assert!(refusal("/login", &flow, returned).await.contains("has not begun this sign-on"));
+    }
     site.node.stop().await;
 }
 

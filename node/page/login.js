@@ -1,0 +1,89 @@
+// The login: by single sign-on or with a pasted token, and the line that says who reads.
+
+import { Refused, accountName, change, hasSession, read } from "./api.js";
+import { say } from "./dialogs.js";
+import { h, patch } from "./dom.js";
+import { away } from "./words.js";
+
+const byId = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
+
+/** The address to which the provider sends the browser back. It must be registered there. */
+const PAGE = location.origin + location.pathname;
+/** Keeps the part of the address behind `#` during a sign-on. It cannot lead to another site. */
+const PLACE = "place";
+
+/** @param {unknown} error */
+const inWords = (error) => (error instanceof Refused ? error.message : "This node does not answer. Try again.");
+
+/** Ends a sign-on if the provider has just sent the browser back. @returns {Promise<string>} The reason of a failure. */
+export async function endSignOn() {
+  const { code, state, error, error_description: description } = Object.fromEntries(new URLSearchParams(location.search));
+  const place = sessionStorage.getItem(PLACE);
+  if (!state || !(code || error)) return "";
+  sessionStorage.removeItem(PLACE);
+  history.replaceState(null, "", `${PAGE}#${place ?? ""}`);
+  // Any site can link here with a text of its own, so it counts only in a tab that began a sign-on.
+  if (error) return place === null ? "" : `The provider refused the sign-on: ${description ?? error}`;
+  return change("POST", "login", { page: PAGE, code, state }).then(() => "", inWords);
+}
+
+/**
+ * Asks who the reader is.
+ *
+ * @param {string} trouble - The reason why the last login failed.
+ * @param {() => Promise<void>} start - Opens the pages after a login.
+ */
+export async function askForLogin(trouble, start) {
+  const { sso } = await read("login").catch(() => ({}));
+  const wrong = h("p.wrong", { role: "alert" }, trouble);
+  const fail = (/** @type {unknown} */ error) => { wrong.textContent = inWords(error); };
+  const signOn = async () => {
+    const { address } = await change("POST", "sso", { page: PAGE });
+    sessionStorage.setItem(PLACE, location.hash.slice(1));
+    location.assign(address);
+  };
+  const byProvider = sso && h("button.main", { type: "button", onclick: () => signOn().catch(fail) }, `Log in with ${sso}`);
+  const token = h("input", { type: "password", name: "token", required: true, autocomplete: "current-password" });
+  // Browsers keep a password only together with a name.
+  const username = h("input", { name: "username", value: "belfry", autocomplete: "username", hidden: true });
+  const form = h("form.login", {}, h("h1", {}, "Who are you?"), byProvider, wrong,
+    h("p", {}, sso ? "Or use a token. " : "This cluster asks for a token. ", h("code", {}, "belfry account token NAME"), " makes one."),
+    username, h("label", {}, "Token", token), h("div.do", {}, h(sso ? "button" : "button.main", {}, "Log in")));
+  form.onsubmit = async (/** @type {Event} */ event) => {
+    event.preventDefault();
+    try {
+      await change("POST", "login", { token: token.value.trim() });
+    } catch (error) {
+      fail(error);
+      const isNone = error instanceof Refused && ["NO_TOKEN", "INVALID_LOGIN"].includes(error.reason ?? "");
+      if (isNone) wrong.textContent = "This is no token of Belfry. It begins with belfry_.";
+      return;
+    }
+    await start().catch(fail);
+  };
+  patch(byId("who"), []);
+  byId("main").replaceChildren(form);
+  (byProvider || token).focus();
+}
+
+/** Shows the account below each page. */
+export function showWho() {
+  const name = accountName();
+  const logOut = () => change("POST", "logout").then(() => location.reload(), (error) => say([`You are still logged in. ${inWords(error)}`]));
+  const offer = () => showToken().catch((error) => say([inWords(error)]));
+  if (!name) return;
+  patch(byId("who"), [
+    `You are ${name}.`, hasSession() && h("button", { onclick: offer }, "Token for the command line"), h("button", { onclick: logOut }, "Log out"),
+  ]);
+}
+
+async function showToken() {
+  const { token, expire_time: end } = await change("POST", "token");
+  const dialog = /** @type {HTMLDialogElement} */ (byId("dialog"));
+  const field = h("input", { name: "token", readonly: true, value: token, onfocus: () => field.select() });
+  dialog.replaceChildren(h("form", { method: "dialog" }, h("h2", {}, "Token for the command line"),
+    h("p", {}, "Run ", h("code", {}, "belfry login NODE:7400"), ` and paste it. It has your rights, and expires ${away(end)} or when you log out here.`),
+    h("label", {}, "Token", field), h("div.do", {}, h("button.main", {}, "Close"))));
+  dialog.addEventListener("close", () => field.remove(), { once: true });
+  dialog.showModal();
+}
