@@ -6,7 +6,7 @@ cd "$(dirname "$0")"
 copy=$(cd ../.. && pwd)/target/page-tools
 mkdir -p "$copy"
 find "$copy" -maxdepth 1 -type f ! -name installed -delete
-cp ./* "$copy"
+cp ./* ../../tests/provider/provider.mjs "$copy"
 cd "$copy"
 if ! cmp -s package-lock.json installed; then
     npm ci --silent --no-audit --no-fund

@@ -15,6 +15,7 @@
 //! - [`scenario`] is the common begin and end of tests: schedules that fire every second, and the verdict.
 //! - [`kubernetes`] is a small API server that keeps Jobs, and fails on request.
 //! - [`browser`] is a browser without a screen, for the dashboard. [`prefix`] serves it below a path.
+//! - [`provider`] is an OpenID provider, for single sign-on.
 //! - [`by_hand`] makes schedules that run only when they are triggered.
 //! - [`writes`] makes writes and reads through the SDK, [`history`] checks the answers.
 
@@ -34,6 +35,7 @@ pub mod needs;
 pub mod netns;
 pub mod pods;
 pub mod prefix;
+pub mod provider;
 pub mod proxy;
 pub mod rolling;
 pub mod scenario;

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 /// The path below which the node is seen.
@@ -14,21 +15,39 @@ pub const PREFIX: &str = "/tools/belfry/";
 #[derive(Debug)]
 pub struct PrefixProxy {
     address: SocketAddr,
+    nodes: watch::Sender<Vec<SocketAddr>>,
     accepting: JoinHandle<()>,
 }
 
 impl PrefixProxy {
     /// Listens on a port of the system's choice, and passes requests on to the web address of a node.
     pub async fn start(node: SocketAddr) -> io::Result<Self> {
+        let proxy = Self::without_nodes().await?;
+        proxy.balance(vec![node]);
+        Ok(proxy)
+    }
+
+    /// Listens, and closes each connection until it has nodes.
+    pub async fn without_nodes() -> io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
+        let (nodes, known) = watch::channel(Vec::<SocketAddr>::new());
         let accepting = tokio::spawn(async move {
+            let mut turn = 0;
             while let Ok((stream, _)) = listener.accept().await {
+                let nodes = known.borrow().clone();
+                turn = (turn + 1) % nodes.len().max(1);
+                let Some(&node) = nodes.get(turn) else { continue };
                 // A browser may leave at any time.
                 tokio::spawn(async move { serve(stream, node).await.ok() });
             }
         });
-        Ok(Self { address, accepting })
+        Ok(Self { address, nodes, accepting })
+    }
+
+    /// Passes each request on to the next of these nodes, as a load balancer does.
+    pub fn balance(&self, nodes: Vec<SocketAddr>) {
+        self.nodes.send_replace(nodes);
     }
 
     /// The address of the dashboard behind the proxy.
@@ -43,7 +62,8 @@ impl Drop for PrefixProxy {
     }
 }
 
-/// Passes one request on. The path loses its prefix, and the node is asked by its own name.
+/// Passes one request on. The path loses its prefix, and the node is asked by its own address. The
+/// port is left out: it is part of the name of the cookie, and equal on the nodes of real clusters.
 async fn serve(browser: TcpStream, node: SocketAddr) -> io::Result<()> {
     let mut browser = BufReader::new(browser);
     let mut line = String::new();
@@ -63,7 +83,7 @@ async fn serve(browser: TcpStream, node: SocketAddr) -> io::Result<()> {
             _other => head.push_str(&line),
         }
     }
-    head += &format!("host: {node}\r\nconnection: close\r\n\r\n");
+    head += &format!("host: {}\r\nconnection: close\r\n\r\n", node.ip());
     let Ok(mut upstream) = TcpStream::connect(node).await else {
         let away = b"HTTP/1.1 502 Bad Gateway\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
         return browser.write_all(away).await;

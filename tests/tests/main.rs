@@ -12,6 +12,7 @@ mod executor_access;
 mod failover;
 mod faults;
 mod jobs;
+mod logins;
 mod membership;
 mod page;
 mod recovery;
