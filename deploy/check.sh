@@ -51,7 +51,7 @@ cp -rL helm "$out/chart"
 chart() { helm template belfry "$out/chart" --namespace belfry --kube-version 1.37 "$@"; }
 
 find . -name '*.sh' -exec shellcheck {} +
-shellcheck package/debian/p* ../.ci/*
+shellcheck package/debian/p* ../.ci/* ../tests/provider/install.sh
 image/check.sh
 
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' ../Cargo.toml | head -1)
@@ -101,7 +101,7 @@ for way in "" -secured; do
 done
 
 # A misspelt value is an error, and so is one that the chart writes itself.
-for wrong in replicas=3 replicaCount=none persistence.size=big config='[cluster]'; do
+for wrong in replicas=3 replicaCount=none persistence.size=big config='[cluster]' dashboard.hosts='{without.a.key}'; do
     if chart --set "$wrong" >/dev/null 2>"$out/refused"; then fail "the chart takes --set $wrong"; fi
     grep -q "${wrong%%[.=]*}" "$out/refused" || fail "--set $wrong:" "$(cat "$out/refused")"
 done

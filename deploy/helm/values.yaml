@@ -29,6 +29,11 @@ security:
   keySecret: ""                # a Secret with the file cluster.key
   executorSecret: ""           # a Secret with the executors' token under `token`
   migrating: false             # also takes callers without a token, until they have theirs
+  issuers: []                  # identity providers, with the keys of docs/logins.md: [{name: company, url: …, audience: belfry, sso: true}]
+  issuerSecret: ""             # a Secret with their files, which appear in /etc/belfry-issuers
+# With hosts, the Service has the dashboard on port 7403, by TLS. It needs a cluster key.
+dashboard:
+  hosts: []                    # the names by which browsers reach it: [belfry.example.com]
 # Belfry itself may reach port 7400, and pods and namespaces with the label belfry/client.
 networkPolicy:
   enabled: true

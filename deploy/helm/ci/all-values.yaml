@@ -19,7 +19,16 @@ updateStrategy: {rollingUpdate: {partition: 2}}
 service:
   type: LoadBalancer
   annotations: {example/internal: "true"}
-security: {keySecret: belfry-key, executorSecret: belfry-executor, migrating: true}
+security:
+  keySecret: belfry-key
+  executorSecret: belfry-executor
+  migrating: true
+  issuers:
+    - {name: company, url: "https://login.example", audience: belfry, sso: true, scopes: [email, groups], client_secret_file: /etc/belfry-issuers/secret}
+    - {name: github, url: "https://token.example", audience: belfry, lifetime_max: 1h}
+  issuerSecret: belfry-issuers
+dashboard:
+  hosts: [belfry.example]
 networkPolicy:
   from: [{ipBlock: {cidr: 10.0.0.0/24}}]
 podAnnotations: {prometheus.io/scrape: "true", prometheus.io/port: "7402"}

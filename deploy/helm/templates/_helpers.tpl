@@ -46,6 +46,23 @@ join = [{{ join ", " $join }}]
 
 {{ trim . }}
 {{- end }}
+{{- range .Values.security.issuers }}
+
+[[security.issuers]]
+{{- range $key, $value := . }}
+{{ $key }} = {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* The names of the dashboard, as a list. Empty if it is not served. An upgrade with --reuse-values has no section `dashboard`. */}}
+{{- define "belfry.dashboardHosts" -}}
+{{- with (.Values.dashboard | default dict).hosts }}
+{{- if not $.Values.security.keySecret }}
+{{- fail "dashboard.hosts needs a cluster key: set security.keySecret" }}
+{{- end }}
+{{- toJson . }}
+{{- end }}
 {{- end }}
 
 {{- /* Where the pods of nodes, or of executors, may run. */}}

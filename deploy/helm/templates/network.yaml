@@ -15,6 +15,9 @@ spec:
   selector: {{- $selector | nindent 4 }}
   ports:
     - {name: api, port: 7400, targetPort: api, appProtocol: {{ $protocol }}}
+    {{- if include "belfry.dashboardHosts" . }}
+    - {name: web, port: 7403, targetPort: web, appProtocol: https}
+    {{- end }}
 ---
 # Gives each node a name. Nodes find each other by it before they are ready.
 apiVersion: v1
@@ -44,7 +47,7 @@ spec:
     matchLabels: {{- $selector | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: 7400}]
+    - ports: [{port: 7400}{{ if include "belfry.dashboardHosts" . }}, {port: 7403}{{ end }}]
       from:
         - podSelector:
             matchLabels: {{- include "belfry.selector" . | nindent 14 }}

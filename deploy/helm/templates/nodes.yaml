@@ -76,6 +76,10 @@ spec:
             {{- else }}
             - {name: BELFRY_SECURITY__INSECURE, value: "true"}
             {{- end }}
+            {{- with include "belfry.dashboardHosts" . }}
+            - {name: BELFRY_LISTEN__WEB, value: "0.0.0.0:7403"}
+            - {name: BELFRY_WEB__HOSTS, value: {{ quote . }}}
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -83,6 +87,9 @@ spec:
             - {name: api, containerPort: 7400}
             - {name: peer, containerPort: 7401}
             - {name: admin, containerPort: 7402}
+            {{- if include "belfry.dashboardHosts" . }}
+            - {name: web, containerPort: 7403}
+            {{- end }}
           # The state is read from disk first: up to ten minutes.
           startupProbe:
             httpGet: {path: /healthz, port: admin}
@@ -105,6 +112,9 @@ spec:
             {{- if .Values.security.keySecret }}
             - {name: key, mountPath: /etc/belfry-key}
             {{- end }}
+            {{- if .Values.security.issuerSecret }}
+            - {name: issuers, mountPath: /etc/belfry-issuers}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -112,6 +122,9 @@ spec:
         - {name: config, configMap: {name: {{ $name }}}}
         {{- with .Values.security.keySecret }}
         - {name: key, secret: {secretName: {{ . }}, defaultMode: 0440}}
+        {{- end }}
+        {{- with .Values.security.issuerSecret }}
+        - {name: issuers, secret: {secretName: {{ . }}, defaultMode: 0440}}
         {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
