@@ -32,6 +32,7 @@
 //! - COMP-1 to COMP-4 are in `composition`, RULE-1 to RULE-3 in `calendar_rule`, CAL-1 and CAL-2 in
 //!   `calendar`, SPREAD-1 and SPREAD-2 in `spread`, QUARTZ-1 to QUARTZ-3 in `cron::quartz`.
 
+mod budget;
 mod calendar;
 mod calendar_rule;
 mod civil;
@@ -53,6 +54,7 @@ mod words;
 mod zone;
 
 pub use self::{
+    budget::{Budget, Spent},
     calendar::{CALENDAR_DAYS_MAX, CALENDAR_PERIODS_MAX, Calendar, CalendarError, Coverage},
     calendar_rule::{
         CALENDAR_RULE_BYTES_MAX, CALENDAR_TIMES_MAX, CalendarField, CalendarRule, CalendarRuleError,

@@ -1,6 +1,10 @@
 //! A validated timing: the public face of this crate.
 
-use std::{fmt, hash, sync::Arc, time::Duration};
+use std::{
+    fmt, hash,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use crate::{
     calendar_rule::{CalendarRule, CalendarRuleError},
@@ -27,6 +31,8 @@ pub struct Timing {
     /// The expression with `H` resolved.
     resolved: Option<Arc<str>>,
     warnings: Arc<[Warning]>,
+    /// The warnings of a composition. They take a search, which is made when they are first asked for.
+    searched: Option<Arc<OnceLock<Vec<Warning>>>>,
 }
 
 impl Timing {
@@ -69,7 +75,7 @@ impl Timing {
                 NeverFiring::Allow => warnings.push(Warning::NeverFires),
             }
         }
-        Ok(Timing { rule, resolved: Some(parsed.resolved.into()), warnings: warnings.into() })
+        Ok(Timing { rule, resolved: Some(parsed.resolved.into()), warnings: warnings.into(), searched: None })
     }
 
     /// Fires at epoch + n · `every` + `phase`, independent of zones and of the begin of the schedule.
@@ -124,7 +130,7 @@ impl Timing {
                 NeverFiring::Allow => warnings.push(Warning::NeverFires),
             }
         }
-        Ok(Timing { rule, resolved: None, warnings: warnings.into() })
+        Ok(Timing { rule, resolved: None, warnings: warnings.into(), searched: None })
     }
 
     /// Fires by several rules, without the instants of others, within calendars and between two instants.
@@ -144,18 +150,20 @@ impl Timing {
         // The other warnings are about fires, which an exclusion does not have.
         let of_exclusions = composition.exclude.iter().flat_map(|timing| timing.warnings());
         let misread = of_exclusions.filter(|warning| matches!(warning, Warning::LooksLikeQuartz { .. }));
-        let mut warnings: Vec<Warning> = of_rules.chain(misread).cloned().collect();
-        if rule.next(i64::MIN).is_none() {
-            match never {
-                NeverFiring::Refuse => return Err(CompositionError::NeverFires),
-                NeverFiring::Allow => warnings.push(Warning::NeverFires),
-            }
+        let warnings = of_rules.chain(misread).cloned().collect();
+        if matches!(never, NeverFiring::Refuse) && rule.next(i64::MIN).is_none() {
+            return Err(CompositionError::NeverFires);
         }
-        Ok(Timing { rule, resolved: None, warnings: warnings.into() })
+        Ok(Timing { rule, resolved: None, warnings, searched: Some(Arc::default()) })
     }
 
     fn plain(canonical: String, kind: Kind) -> Timing {
-        Timing { rule: Arc::new(Rule { canonical, kind }), resolved: None, warnings: Arc::new([]) }
+        Timing {
+            rule: Arc::new(Rule { canonical, kind }),
+            resolved: None,
+            warnings: Arc::new([]),
+            searched: None,
+        }
     }
 
     /// The first fire strictly after `after_unix_millis`, or `None` if there is none before the horizon.
@@ -213,7 +221,11 @@ impl Timing {
 
     /// Warnings about the text, which always hold.
     pub fn warnings(&self) -> &[Warning] {
-        &self.warnings
+        let Some(searched) = &self.searched else { return &self.warnings };
+        searched.get_or_init(|| {
+            let never = self.next(i64::MIN).is_none().then_some(Warning::NeverFires);
+            self.warnings.iter().cloned().chain(never).collect()
+        })
     }
 
     /// Warnings that hold at `instant`: times that the next change of the clocks doubles, delays or drops,

@@ -30,6 +30,11 @@ struct Search<'a> {
 impl Composed {
     /// The first fire strictly behind `from` in a direction.
     pub(crate) fn neighbour(&self, direction: Direction, from: i64) -> Option<i64> {
+        self.search(direction, from, SEARCH_QUESTIONS_MAX).0
+    }
+
+    /// Searches with a number of questions. Returns the fire, and the questions that are left.
+    pub(crate) fn search(&self, direction: Direction, from: i64, questions: u32) -> (Option<i64>, u32) {
         let (start, end) = self.bounds();
         // A search from outside begins at the bound.
         let from = match direction {
@@ -39,13 +44,13 @@ impl Composed {
         let mut search = Search {
             composed: self,
             direction,
-            questions_left: SEARCH_QUESTIONS_MAX,
+            questions_left: questions,
             candidates: vec![None; self.include.len()],
             excluded: vec![None; self.exclude.len()],
             pattern: None,
         };
-        let fire = search.run(from)?;
-        (start..end).contains(&fire).then_some(fire)
+        let fire = search.run(from).filter(|fire| (start..end).contains(fire));
+        (fire, search.questions_left)
     }
 }
 
@@ -133,7 +138,9 @@ impl Search<'_> {
         let is_known = self.pattern.is_some_and(|pattern| pattern.holds_at(candidate));
         if !is_known {
             let rules = u32::try_from(self.composed.include.len()).expect("COMPOSITION_RULES_MAX rules");
-            self.questions_left = self.questions_left.checked_sub(rules.div_ceil(8))?;
+            let left = self.questions_left.checked_sub(rules.div_ceil(8));
+            self.questions_left = left.unwrap_or(0);
+            left?;
             self.pattern = self.composed.pattern_at(candidate).filter(|pattern| pattern.holds_at(candidate));
         }
         let rule = &self.composed.exclude[index];
@@ -188,7 +195,7 @@ impl Direction {
 
 impl Rule {
     /// The first fire strictly behind `from` in a direction.
-    fn neighbour(&self, direction: Direction, from: i64) -> Option<i64> {
+    pub(crate) fn neighbour(&self, direction: Direction, from: i64) -> Option<i64> {
         match direction {
             Direction::Forward => self.next(from),
             Direction::Backward => self.previous(from),

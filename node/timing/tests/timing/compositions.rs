@@ -253,3 +253,19 @@ fn long_exclusions_are_jumped_over() {
         compose(&Composition { exclude: vec![exclude], ..Composition::of(vec![every(60)], berlin()) });
     assert_eq!(fires(&timing, "2026-01-01T01:00", 2), ["12-01 01:00", "12-01 01:01"]);
 }
+
+#[test]
+fn a_budget_gives_the_same_fires_or_says_that_it_is_spent() {
+    let zone = TimeZone::utc();
+    let rule = |text: &str| {
+        Timing::parse_cron(text, &zone, NeverFiring::Refuse, &belfry_timing::HashSeed::new("", "")).unwrap()
+    };
+    let exclude = ["1-59/2 * * * * *", "2-58/2 * * * * *", "0 1-59 * * * *"].map(rule).into();
+    let composition = Composition { exclude, ..Composition::of(vec![rule("* * * * * *")], zone.clone()) };
+    let hourly = Timing::compose(&composition, NeverFiring::Refuse).unwrap();
+    let answers =
+        (0..10_000).step_by(97).map(|questions| belfry_timing::Budget::new(questions).next(&hourly, 0));
+    let mut answers: Vec<_> = answers.collect();
+    answers.dedup();
+    assert_eq!(answers, [Err(belfry_timing::Spent), Ok(Some(3_600_000))]);
+}
