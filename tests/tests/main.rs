@@ -16,6 +16,7 @@ mod logins;
 mod membership;
 mod page;
 mod recovery;
+mod requests;
 mod service;
 mod slow_link;
 mod strangers;

@@ -9,12 +9,16 @@ use belfry_core::command::Freeze as Verdict;
 use belfry_core::run::Series;
 use belfry_core::{Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
+use belfry_timing::Budget;
 
 use crate::codec::normal::timestamp;
 use crate::timings::{CompiledTiming, Timings};
 
 /// Limit on freezes that follow each other without a gap.
 const FOLLOWED_MAX: usize = 1000;
+
+/// Questions for the next times of one schedule: two of the longest searches. A costly timing shows fewer times.
+pub(crate) const QUESTIONS_MAX: u32 = 2 * belfry_timing::SEARCH_QUESTIONS_MAX;
 
 /// Time after the end of a freeze in which the runs that it held are not overdue: they need a moment to begin.
 const THAW: Duration = Duration::from_secs(10);
@@ -67,14 +71,14 @@ pub(crate) fn moment(
     (now, if is_frozen { Verdict::Frozen } else { Verdict::Open })
 }
 
-/// Returns the first instant from `at` on that no calendar freezes. `at` must be an instant of the timing.
-pub(crate) fn first_open(timing: &CompiledTiming, at: UnixMillis) -> Option<UnixMillis> {
-    let mut next = at;
-    for _ in 0..FOLLOWED_MAX {
-        let Some(freeze) = Freeze::around(timing, next) else { return Some(next) };
-        next = timing.next(freeze.ends_at.0.saturating_sub(1)).map(UnixMillis)?;
+/// Returns the first instant from `at` on that no calendar freezes. `at` must be an instant of the timing. `None` also if
+/// it lies beyond the budget.
+pub(crate) fn first_open(timing: &CompiledTiming, at: UnixMillis, budget: &mut Budget) -> Option<UnixMillis> {
+    let mut next = at.0;
+    while let Some((_, end)) = timing.freeze_at(next) {
+        next = budget.next(timing, end.saturating_sub(1)).ok().flatten()?;
     }
-    None
+    Some(UnixMillis(next))
 }
 
 #[cfg(test)]
@@ -110,9 +114,15 @@ mod tests {
         let inside = at("2026-12-20T13:00");
         let freeze = Freeze::around(&timing, inside).unwrap();
         assert_eq!((freeze.calendar.as_str(), freeze.ends_at), ("holidays", at("2027-01-07T00:00:10")));
-        assert_eq!(first_open(&timing, inside), Some(at("2027-01-07T00:00:30")));
+        assert_eq!(
+            first_open(&timing, inside, &mut Budget::new(QUESTIONS_MAX)),
+            Some(at("2027-01-07T00:00:30"))
+        );
         let before = at("2026-12-17T13:00");
-        assert_eq!((Freeze::around(&timing, before), first_open(&timing, before)), (None, Some(before)));
-        assert_eq!(first_open(&every, inside), Some(inside));
+        assert_eq!(
+            (Freeze::around(&timing, before), first_open(&timing, before, &mut Budget::new(QUESTIONS_MAX))),
+            (None, Some(before))
+        );
+        assert_eq!(first_open(&every, inside, &mut Budget::new(QUESTIONS_MAX)), Some(inside));
     }
 }

@@ -32,6 +32,7 @@ pub mod process;
 pub mod raft;
 pub mod random;
 pub mod selector;
+pub mod shares;
 pub mod store;
 pub mod tasks;
 pub mod timings;

@@ -374,7 +374,7 @@ impl Node {
             let hosts = [config.web.hosts.clone(), config.hosts()].concat();
             let web = web::Web::new(server.service(), hosts, config.limits.message_bytes_max, keyring);
             // A watch keeps its turn if another request stands behind it, so there is one for each connection.
-            let max = web::CONNECTIONS_MAX;
+            let max = web::connections_max();
             let incoming = Incoming::limited(listener, max, "the web listener", max);
             tasks.spawn_on(owner.task("web", web.run(incoming, serving.clone())), &runtime);
         }

@@ -102,6 +102,19 @@ impl Timings {
         known.map_or_else(|| remember(&self.with_calendars, key, COMPILED_MAX, fresh), Ok)
     }
 
+    /// Compiles a timing unless that may take long: the days of calendars are resolved for 130 years.
+    pub fn compile_quickly(
+        &self,
+        timing: &Timing,
+        calendars: &Calendars,
+    ) -> Result<Option<CompiledTiming>, TimingFault> {
+        if calendars.is_empty() {
+            return self.compile(timing, calendars).map(Some);
+        }
+        let key = (timing.declared.clone(), calendars.versions());
+        Ok(self.with_calendars.lock().unwrap_or_else(PoisonError::into_inner).get(&key).cloned())
+    }
+
     /// Compiles a timing that is not stored, without a place in the cache.
     pub fn compile_once(timing: &Timing, calendars: &Calendars) -> Result<CompiledTiming, TimingFault> {
         let used: Vec<_> = calendars.used.iter().map(|(_, calendar)| calendar.clone()).collect();
@@ -193,21 +206,6 @@ impl Timings {
             return Ok(None);
         }
         Ok(self.compile(timing, calendars)?.previous(before.0).map(UnixMillis))
-    }
-
-    /// Counts the instants in `[from, until)`, up to `at_most`.
-    pub fn count(
-        &self,
-        timing: &Timing,
-        calendars: &Calendars,
-        (from_at, until_at): (UnixMillis, UnixMillis),
-        at_most: usize,
-    ) -> Result<usize, TimingFault> {
-        if timing.fixed_delay.is_some() {
-            return Ok(0);
-        }
-        let compiled = self.compile(timing, calendars)?;
-        Ok(compiled.count_between(from_at.0.saturating_sub(1), until_at.0.saturating_sub(1), at_most))
     }
 }
 

@@ -13,6 +13,7 @@ use belfry_trust::Fingerprint;
 use super::force::Shown;
 use super::strangers::Stranger;
 use crate::errors::Denied;
+use crate::shares::Party;
 
 /// Namespaces or pools that a refusal names.
 const NAMED_MAX: usize = 5;
@@ -256,6 +257,11 @@ impl Caller {
             (name, actor) if name == actor => name.to_owned(),
             (name, actor) => format!("{name} ({actor})"),
         }
+    }
+
+    /// The owner of the share that the caller spends.
+    pub(crate) fn party(&self) -> Party {
+        if self.is_anybody() { Party::Anybody } else { Party::Named(self.name()) }
     }
 
     /// The stable identity of the caller: the subject of a login, or else the account. It is equal for all tokens and

@@ -14,12 +14,13 @@ use belfry_core::command::{Command, Outcome};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::batch_schedules_response::{Result as ItemResult, result::Result as Item};
 use belfry_schedule::Violations;
-use futures_util::future::join;
+use futures_util::future::{BoxFuture, FutureExt as _, join};
 use futures_util::{Stream, StreamExt as _, stream};
 use prost::Message as _;
 use tonic::Status;
 use tonic_types::pb as rpc;
 
+use super::creation::{Creation, NoCreation};
 use super::encode::{NEXT_TIMES_IN_LIST, with_words};
 use super::lists::recent_count;
 use super::pages::PAGE_BYTES_MAX;
@@ -28,6 +29,8 @@ use crate::access::{Caller, Permit, Purpose};
 use crate::errors::ApiError;
 use crate::names;
 use crate::raft::TOGETHER_MAX;
+use crate::shares::pace::breathe;
+use futures_util::stream::{BoxStream, FuturesOrdered};
 
 /// Items of one batch.
 const ITEMS_MAX: usize = 1000;
@@ -37,8 +40,8 @@ const UNDER_WAY_MAX: usize = 512;
 /// meanwhile.
 const PROPOSED_TOGETHER_MAX: usize = 128;
 const _: () = assert!(PROPOSED_TOGETHER_MAX <= PROPOSALS_MAX && PROPOSED_TOGETHER_MAX <= TOGETHER_MAX);
-/// Lists that are streamed at once. Each can hold a page in memory for a client that stopped reading.
-pub(super) const LISTS_MAX: usize = 256;
+/// Bytes after which such a part takes no further item. The writes of other callers wait behind it.
+const PROPOSED_BYTES_MAX: usize = 1 << 20;
 
 /// An item that is one proposal in most cases.
 pub(super) trait Single: Send + Sync {
@@ -71,6 +74,7 @@ impl Api {
         self.barrier(&caller.is_known(), freshness).await?;
         let (mut results, mut bytes) = (Vec::with_capacity(request.names.len()), 0);
         for name in request.names {
+            breathe().await;
             let read = self.get_with_recent(caller, &name, Freshness::Stale, recent).await;
             let result = item(read.map(|schedule| Item::Schedule(with_words(schedule, request.with_words))));
             bytes += result.encoded_len();
@@ -93,47 +97,47 @@ impl Api {
         };
         let names: Vec<_> = request.requests.iter().map(name).collect();
         check("requests", names.iter().map(String::as_str))?;
-        let mut requests = request.requests.into_iter();
-        let parts = std::iter::from_fn(|| {
-            let part: Vec<_> = requests.by_ref().take(PROPOSED_TOGETHER_MAX).collect();
-            (!part.is_empty()).then(|| self.create_together(caller, part))
-        });
-        let done: Vec<_> =
-            stream::iter(parts).buffered(UNDER_WAY_MAX / PROPOSED_TOGETHER_MAX).collect().await;
+        let parts = parts(request.requests, |request| self.read_item(caller, request));
+        let parts = parts.map(|part| self.create_together(part));
+        let done: Vec<_> = parts.buffered(UNDER_WAY_MAX / PROPOSED_TOGETHER_MAX).collect().await;
         let done = done.into_iter().flatten();
         Ok(answer(names.len(), done.map(|done| done.map(|schedule| Item::Schedule(*schedule)))))
     }
 
+    /// Reads a creation. Its parsed form takes less memory than the request.
+    fn read_item(&self, caller: &Caller, request: pb::CreateScheduleRequest) -> NewItem {
+        match self.read_creation(caller, request) {
+            Ok(creation) if !creation.validate_only => NewItem::Plain(self.creation_command(creation)),
+            read => NewItem::Other(read),
+        }
+    }
+
     /// Proposes the plain creations together. Requests that need more than a proposal run separately.
-    fn create_together(
-        &self,
-        caller: &Caller,
-        requests: Vec<pb::CreateScheduleRequest>,
-    ) -> impl Future<Output = Vec<Result<Box<pb::Schedule>, ApiError>>> + Send + use<'_> {
-        // Read all requests before the first await. Their parsed form takes less memory.
-        let (mut commands, mut others) = (Vec::with_capacity(requests.len()), Vec::new());
-        for (index, request) in requests.into_iter().enumerate() {
-            match self.read_creation(caller, request) {
-                Ok(creation) if !creation.validate_only => {
-                    commands.push((index, self.creation_command(creation)));
-                }
-                read => others.push((index, read)),
+    async fn create_together(&self, items: Vec<NewItem>) -> Vec<Result<Box<pb::Schedule>, ApiError>> {
+        let (mut commands, mut others) = (Vec::with_capacity(items.len()), Vec::new());
+        for (index, item) in items.into_iter().enumerate() {
+            match item {
+                NewItem::Plain(command) => commands.push((index, command)),
+                NewItem::Other(read) => others.push((index, read)),
             }
         }
-        async move {
-            let (places, commands): (Vec<_>, Vec<_>) = commands.into_iter().unzip();
-            let (other_places, others): (Vec<_>, Vec<_>) = others.into_iter().unzip();
-            // On the heap, because these futures are large and rare.
-            let others =
-                others.into_iter().map(|read| Box::pin(self.make_or_repeat(read, NEXT_TIMES_IN_LIST)));
-            let (proposed, others) = join(self.propose_together(commands), all(others)).await;
-            let made = proposed.into_iter().map(|outcome| self.encode_outcome(outcome?, NEXT_TIMES_IN_LIST));
-            let done = places.into_iter().zip(made).chain(other_places.into_iter().zip(others));
-            // On the heap, because schedules are large, and are moved several times from here.
-            let mut done: Vec<_> = done.map(|(index, done)| (index, done.map(Box::new))).collect();
-            done.sort_unstable_by_key(|(index, _)| *index);
-            done.into_iter().map(|(_, done)| done).collect()
+        let (places, commands): (Vec<_>, Vec<_>) = commands.into_iter().unzip();
+        let (other_places, others): (Vec<_>, Vec<_>) = others.into_iter().unzip();
+        // On the heap, because these futures are large and rare.
+        let others = others.into_iter().map(|read| Box::pin(self.make_or_repeat(read, NEXT_TIMES_IN_LIST)));
+        let (proposed, others) = join(self.propose_together(commands), all(others)).await;
+        // On the heap, because schedules are large, and are moved several times from here.
+        let mut done: Vec<_> =
+            other_places.into_iter().zip(others.into_iter().map(|it| it.map(Box::new))).collect();
+        for (index, outcome) in places.into_iter().zip(proposed) {
+            breathe().await;
+            done.push((
+                index,
+                outcome.and_then(|it| self.encode_outcome(it, NEXT_TIMES_IN_LIST)).map(Box::new),
+            ));
         }
+        done.sort_unstable_by_key(|(index, _)| *index);
+        done.into_iter().map(|(_, done)| done).collect()
     }
 
     pub(super) async fn batch_update(
@@ -165,18 +169,13 @@ impl Api {
     }
 
     /// Carries out items, many of them together.
-    async fn in_parts<R, I: Single>(
+    async fn in_parts<R: prost::Message, I: Single>(
         &self,
         requests: Vec<R>,
-        read: impl Fn(R) -> Result<I, ApiError>,
+        read: impl Fn(R) -> Result<I, ApiError> + Send + Sync,
     ) -> Vec<Result<I::Answer, ApiError>> {
-        let mut requests = requests.into_iter();
-        let parts = std::iter::from_fn(|| {
-            let part: Vec<_> = requests.by_ref().take(PROPOSED_TOGETHER_MAX).map(&read).collect();
-            (!part.is_empty()).then(|| self.together(part))
-        });
-        let done: Vec<_> =
-            stream::iter(parts).buffered(UNDER_WAY_MAX / PROPOSED_TOGETHER_MAX).collect().await;
+        let parts = parts(requests, read).map(|part| self.together(part));
+        let done: Vec<_> = parts.buffered(UNDER_WAY_MAX / PROPOSED_TOGETHER_MAX).collect().await;
         done.into_iter().flatten().collect()
     }
 
@@ -184,7 +183,9 @@ impl Api {
     async fn together<I: Single>(&self, items: Vec<Result<I, ApiError>>) -> Vec<Result<I::Answer, ApiError>> {
         let command = |item: &Result<I, ApiError>| item.as_ref().ok()?.command(self);
         let (mut proposed, mut commands) = (Vec::with_capacity(items.len()), Vec::with_capacity(items.len()));
-        for command in items.iter().map(command) {
+        for item in &items {
+            breathe().await;
+            let command = command(item);
             proposed.push(command.is_some());
             commands.extend(command.map(Ok));
         }
@@ -215,11 +216,8 @@ impl Api {
         if let Ok(namespace) = names::parse_namespaces(&request.parent, self.name_max()) {
             caller.may_on(Right::View, namespace)?;
         }
-        let place = self.0.lists.clone().try_acquire_owned();
-        let place = place.map_err(|_| ApiError::TooManyLists { max: LISTS_MAX })?;
         let api = self.clone();
-        // The permit lives as long as the stream.
-        Ok(stream::try_unfold((place, Some(request)), move |(place, request)| {
+        Ok(stream::try_unfold(Some(request), move |request| {
             let (api, caller) = (api.clone(), caller.clone());
             async move {
                 let Some(request) = request else { return Ok(None) };
@@ -232,17 +230,46 @@ impl Api {
                 let page_token = page.next_page_token.clone();
                 let next =
                     (!page_token.is_empty()).then_some(pb::ListSchedulesRequest { page_token, ..request });
-                Ok(Some((page, (place, next))))
+                Ok(Some((page, next)))
             }
         }))
     }
 }
 
-/// Runs items concurrently, and returns their answers in order.
-async fn all<T, F: Future<Output = Result<T, ApiError>>>(
+/// A creation that was read.
+enum NewItem {
+    /// It is one proposal.
+    Plain(Result<(Permit, Command), ApiError>),
+    Other(Result<Creation, NoCreation>),
+}
+
+/// Reads the items of a batch, in the parts that are proposed together.
+fn parts<'a, R: prost::Message + 'a, I: Send + 'a>(
+    requests: Vec<R>,
+    read: impl Fn(R) -> I + Send + 'a,
+) -> BoxStream<'a, Vec<I>> {
+    let parts = stream::unfold((requests.into_iter(), read), |(mut requests, read)| async move {
+        let (mut part, mut bytes) = (Vec::with_capacity(requests.len().min(PROPOSED_TOGETHER_MAX)), 0);
+        while part.len() < PROPOSED_TOGETHER_MAX && bytes < PROPOSED_BYTES_MAX {
+            breathe().await;
+            let Some(request) = requests.next() else { break };
+            bytes += request.encoded_len();
+            part.push(read(request));
+        }
+        (!part.is_empty()).then_some((part, (requests, read)))
+    });
+    parts.boxed()
+}
+
+/// Runs the items of a part concurrently, and returns their answers in order.
+fn all<'a, F: Future<Output: Send> + Send + 'a>(
     items: impl Iterator<Item = F>,
-) -> Vec<Result<T, ApiError>> {
-    stream::iter(items).buffered(UNDER_WAY_MAX).collect().await
+) -> BoxFuture<'a, Vec<F::Output>> {
+    async fn after_a_breath<F: Future>(item: F) -> F::Output {
+        breathe().await;
+        item.await
+    }
+    FuturesOrdered::from_iter(items.map(after_a_breath)).collect().boxed()
 }
 
 /// Refuses an invalid batch (BATCH-1, BATCH-2). An item without a name is refused as an item.

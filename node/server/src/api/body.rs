@@ -1,4 +1,4 @@
-//! Wrappers for response bodies: one observes the end of a call, the other cuts a stream off.
+//! Wrappers for response bodies: they observe the end of a call, pace a stream, or cut it off.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -6,8 +6,11 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use http::HeaderMap;
 use http_body::{Body as HttpBody, Frame, SizeHint};
+use http_body_util::StreamBody;
 use tonic::body::Body;
 use tonic::{Code, Status};
+
+use crate::shares::pace::Purse;
 
 /// Reports the code of a call exactly once: at the end of its body, or CANCELLED if the body is dropped
 /// earlier.
@@ -84,6 +87,22 @@ impl<F: FnOnce(Code)> Drop for Observed<F> {
     }
 }
 
+/// Makes a stream keep to the pace of its caller.
+pub(super) fn paced(mut inner: Body, purse: Purse) -> Body {
+    if inner.is_end_stream() {
+        return inner;
+    }
+    let mut pacer = purse.pacer();
+    Body::new(StreamBody::new(futures_util::stream::poll_fn(move |context| {
+        let frame =
+            std::task::ready!(pacer.poll(context, |context| Pin::new(&mut inner).poll_frame(context)));
+        if let Some(bytes) = frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref()) {
+            purse.charge_message(bytes.len());
+        }
+        Poll::Ready(frame)
+    })))
+}
+
 /// Ends a body with `status` as soon as `until` completes.
 pub(super) fn cut_off<U>(inner: Body, until: U, status: Status) -> Body
 where
@@ -128,7 +147,7 @@ impl HttpBody for CutOff {
 mod tests {
     use std::sync::{Arc, Mutex};
 
-    use http_body_util::{BodyExt as _, Full, StreamBody};
+    use http_body_util::{BodyExt as _, Full};
     use tokio::sync::oneshot;
 
     use super::*;

@@ -1,9 +1,9 @@
-//! The layer around every call: it adds a span, a concurrency limit, a deadline, forwarding to the leader,
+//! The layer around every call: it adds a span, the caller's share, a deadline, forwarding to the leader,
 //! the caller with its rights, and metrics.
 //!
 //! ```text
-//!   call ──► span ──► limit ──► deadline ──► forward ──► access ──► services
-//!     ◄── metrics and traces: one observation when the answer has ended, been refused or been given up ──┘
+//!   call ──► span ──► share ──► deadline ──► forward ──► access ──► pace ──► services
+//!     ◄── metrics and traces: one observation when the answer has ended, been refused or been given up ───────────┘
 //! ```
 
 use std::net::IpAddr;
@@ -14,21 +14,23 @@ use std::time::Duration;
 
 use arcstr::ArcStr;
 use http::{HeaderMap, Request, Response};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 use tonic::body::Body;
 use tonic::{Code, Status};
 use tower::{Layer, Service};
 use tracing::Instrument as _;
 
+use super::allowance::{Allowance, Stocks};
 use super::audit::AUDIT;
 use super::body;
 use super::failures::{Failure, Failures};
 use super::forward::{Forward, FromLeader, caller_of, disbelieve, is_stale};
 use super::methods::{self, Kind, Method, Needs, Place};
-use crate::access::{Guard, Purpose};
+use crate::access::{Caller, Guard, Purpose};
+use crate::config::Limits;
 use crate::errors::{ApiError, code_name};
 use crate::metrics::Metrics;
+use crate::shares::{self, Party};
 use crate::traces::{CallSpan, Traces};
 use crate::transport;
 
@@ -48,18 +50,8 @@ struct Shared {
     metrics: Metrics,
     traces: Traces,
     failures: Failures,
-    calls: Arc<Semaphore>,
-    calls_max: usize,
+    stocks: Arc<Stocks>,
     timeout_max: Duration,
-}
-
-/// The limits of the edge.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct EdgeLimits {
-    /// Calls worked on at once.
-    pub(super) calls_max: usize,
-    /// Longest time for one of them.
-    pub(super) timeout_max: Duration,
 }
 
 impl Edge {
@@ -68,12 +60,11 @@ impl Edge {
         guard: Guard,
         metrics: Metrics,
         traces: Traces,
-        limits: EdgeLimits,
+        limits: &Limits,
     ) -> Self {
-        let EdgeLimits { calls_max, timeout_max } = limits;
-        let calls = Arc::new(Semaphore::new(calls_max));
+        let (stocks, timeout_max) = (Arc::new(Stocks::new(limits)), limits.request_timeout_max.0);
         let failures = Failures::default();
-        Self(Arc::new(Shared { forward, guard, metrics, traces, failures, calls, calls_max, timeout_max }))
+        Self(Arc::new(Shared { forward, guard, metrics, traces, failures, stocks, timeout_max }))
     }
 }
 
@@ -104,21 +95,27 @@ impl<S> EdgeService<S> {
         &self.shared.guard
     }
 
-    /// Judges a caller before its request is read. The call itself judges again.
+    /// Judges a caller before its request is read, and returns what it may spend. The call itself judges again.
     pub(crate) async fn check_caller(
         &self,
         path: &str,
         headers: &HeaderMap,
         connection: Option<&transport::ConnectInfo>,
-    ) -> Result<(), Status> {
+    ) -> Result<Allowance, Status> {
         let guard = &self.shared.guard;
         let judged = async {
             guard.check_connection(connection)?;
-            guard.identify_patiently(headers, Purpose::Probe).await?;
-            Ok::<_, ApiError>(())
+            guard.identify_patiently(headers, Purpose::Probe).await
         };
-        let Err(refusal) = judged.await else { return Ok(()) };
-        let call = Call::new(methods::find(path), self.shared.clone());
+        let method = methods::find(path);
+        let refusal = match judged.await {
+            Ok(caller) => {
+                connection.iter().for_each(|connection| connection.belongs_to(&caller.party()));
+                return Ok(Allowance::new(&self.shared.stocks, method, caller.party()));
+            }
+            Err(refusal) => refusal,
+        };
+        let call = Call::new(method, self.shared.clone(), Party::Strangers);
         call.refuse(&refusal, connection.and_then(|connection| connection.address));
         Err(refusal.status())
     }
@@ -154,23 +151,27 @@ where
         let inner = std::mem::replace(&mut self.inner, next);
         let method = methods::find(request.uri().path());
         let span = tracing::info_span!("rpc", method = method.name());
-        // The deadline counts from here, not from the first poll. Tonic's own timeout starts later, and would
-        // answer CANCELLED.
-        let call = Call::new(method, self.shared.clone());
         let guard = &self.shared.guard;
         if !guard.believes(request.extensions().get()) {
             disbelieve(request.headers_mut());
         }
+        // This only chooses the share. The node that answers judges the caller.
+        let purpose = if method.kind == Kind::Executor { Purpose::Session } else { Purpose::Probe };
+        let is_taken = guard.check_connection(request.extensions().get()).is_ok();
+        let caller = is_taken.then(|| guard.identify(request.headers(), purpose).ok()).flatten();
+        let party = caller.as_ref().map_or(Party::Strangers, Caller::party);
         // Strangers get no place on the threads that schedule. An executor whose token is so new that this node
         // does not know it dials again.
-        let is_executor = method.kind == Kind::Executor
-            && guard.check_connection(request.extensions().get()).is_ok()
-            && guard.identify(request.headers(), Purpose::Session).is_ok_and(|caller| caller.executes());
+        let is_executor = method.kind == Kind::Executor && caller.is_some_and(|caller| caller.executes());
         // Mark the connection now: the next request on it depends on the mark. A probe that only watches the
         // health of the node, or a tool that reads the contract, keeps no other caller out (CONN-3).
         let connection = request.extensions().get::<transport::ConnectInfo>();
         let connection = connection.filter(|_| !UNIMPORTANT.contains(&request.uri().path()));
+        connection.iter().for_each(|connection| connection.belongs_to(&party));
         let on_connection = connection.and_then(|it| it.begin(is_executor));
+        // The deadline counts from here, not from the first poll. Tonic's own timeout starts later, and would
+        // answer CANCELLED.
+        let call = Call::new(method, self.shared.clone(), party);
         let traces = Some(&self.shared.traces).filter(|_| method.is_of_callers());
         let of_trace = traces.and_then(|it| it.open_call(request.headers_mut(), method.is_change));
         of_trace.iter().for_each(|span| _ = request.extensions_mut().insert(span.clone()));
@@ -188,26 +189,23 @@ struct Call {
     of_trace: Option<CallSpan>,
     /// The name of the caller, once a node that answers knows it.
     caller: OnceLock<ArcStr>,
+    allowance: Allowance,
     shared: Arc<Shared>,
 }
 
-/// A call in progress: it holds a permit, and records one observation when it ends.
+/// A call in progress: it holds its place, and records one observation when it ends.
 struct InProgress {
     call: Call,
     ended_with: Code,
-    _permit: Option<OwnedSemaphorePermit>,
-    on_connection: Option<transport::Request>,
+    _place: shares::Place,
+    _on_connection: Option<transport::Request>,
 }
 
 impl InProgress {
-    fn new(
-        call: Call,
-        permit: Option<OwnedSemaphorePermit>,
-        on_connection: Option<transport::Request>,
-    ) -> Self {
+    fn new(call: Call, place: shares::Place, on_connection: Option<transport::Request>) -> Self {
         call.shared.metrics.rpcs_in_progress.inc();
         // CANCELLED is right unless `end` is called: then the caller went away.
-        Self { call, ended_with: Code::Cancelled, _permit: permit, on_connection }
+        Self { call, ended_with: Code::Cancelled, _place: place, _on_connection: on_connection }
     }
 
     fn end(mut self, code: Code) {
@@ -223,9 +221,17 @@ impl Drop for InProgress {
 }
 
 impl Call {
-    fn new(method: &'static Method, shared: Arc<Shared>) -> Self {
-        let started_at = Instant::now();
-        Self { method, is_executor: false, started_at, of_trace: None, caller: OnceLock::new(), shared }
+    fn new(method: &'static Method, shared: Arc<Shared>, party: Party) -> Self {
+        let (started_at, allowance) = (Instant::now(), Allowance::new(&shared.stocks, method, party));
+        Self {
+            method,
+            is_executor: false,
+            started_at,
+            of_trace: None,
+            caller: OnceLock::new(),
+            allowance,
+            shared,
+        }
     }
 
     async fn answer<S>(
@@ -237,26 +243,30 @@ impl Call {
     where
         S: Service<Request<Body>, Response = Response<Body>>,
     {
-        let permit = match self.method.kind {
-            Kind::Probe | Kind::Stream | Kind::Executor => None,
-            Kind::Call => match self.shared.calls.clone().try_acquire_owned() {
-                Ok(permit) => Some(permit),
-                Err(_) => {
-                    let refusal = ApiError::Overloaded { max: self.shared.calls_max }.status();
-                    self.tell_failure(&refusal, caller_of(&request), None);
-                    self.observe(refusal.code());
-                    return Ok(refusal.into_http());
-                }
-            },
+        let place = match self.allowance.enter() {
+            Ok(place) => place,
+            Err(refusal) => {
+                let refusal = ApiError::from(refusal).status();
+                self.tell_failure(&refusal, caller_of(&request), None);
+                self.observe(refusal.code());
+                return Ok(refusal.into_http());
+            }
         };
         let address = caller_of(&request);
-        let in_progress = InProgress::new(self, permit, on_connection);
+        let in_progress = InProgress::new(self, place, on_connection);
         let call = &in_progress.call;
         let response = match call.method.kind {
             Kind::Stream | Kind::Executor => call.route(inner, request).await?,
             Kind::Call | Kind::Probe => {
                 let deadline = call.started_at + call.limit(request.headers());
-                match timeout_at(deadline, call.route(inner, request)).await {
+                let whole = async {
+                    let (parts, body) = call.route(inner, request).await?.into_parts();
+                    Ok(match call.allowance.answer(body).await {
+                        Ok(body) => Response::from_parts(parts, body),
+                        Err(failure) => failure.into_http(),
+                    })
+                };
+                match timeout_at(deadline, whole).await {
                     Ok(response) => response?,
                     Err(_elapsed) => ApiError::DeadlineExceeded.status().into_http(),
                 }
@@ -268,9 +278,6 @@ impl Call {
         let by_leader = parts.extensions.get::<FromLeader>();
         failure.iter().for_each(|status| in_progress.call.tell_failure(status, address, by_leader));
         let code = failure.map(|status| status.code());
-        if code.is_none() && in_progress.call.method.needs != Needs::Nothing {
-            in_progress.on_connection.iter().for_each(transport::Request::know_caller);
-        }
         let body = body::observed(body, code, move |code| in_progress.end(code));
         Ok(Response::from_parts(parts, body))
     }
@@ -314,7 +321,18 @@ impl Call {
         if let Err(refusal) = self.judge(&mut request).await {
             return Ok(self.refuse(&refusal, address));
         }
-        let response = inner.call(request).await?;
+        let (parts, body) = request.into_parts();
+        let (body, received) = match self.allowance.receive(body).await {
+            Ok(received) => received,
+            Err(refusal) => return Ok(refusal.into_http()),
+        };
+        let work = inner.call(Request::from_parts(parts, body));
+        let size = received.as_ref().map_or(0, |(_place, size)| *size);
+        let response = match self.method.kind {
+            Kind::Executor => work.await?,
+            Kind::Call | Kind::Probe => self.allowance.pace(size, work).await?,
+            Kind::Stream => self.allowance.pace(size, work).await?.map(|it| self.allowance.pace_stream(it)),
+        };
         if let Some(status) = Status::from_header_map(response.headers())
             && status.code() == Code::PermissionDenied
         {

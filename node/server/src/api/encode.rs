@@ -1,17 +1,20 @@
 //! Encodes schedules and runs as the contract has them, with what the ledger says about them.
 
+use std::sync::Arc;
+
 use belfry_core::coverage::Owed;
 use belfry_core::run::{Ending, OutputFile, Report, RunState, Trigger, Verdict};
 use belfry_core::schedule::Pause;
-use belfry_core::{Run, Schedule, ScheduleId, State, UnixMillis};
+use belfry_core::{Definition, Run, Schedule, ScheduleId, State, UnixMillis};
 use belfry_proto::v1 as pb;
+use belfry_timing::Budget;
 
 use crate::codec::definition;
 pub(super) use crate::codec::normal::{duration, timestamp};
 use crate::freeze::{self, Freeze};
 use crate::names;
 pub(super) use crate::names::run_state;
-use crate::timings::{Assumed, CompiledTiming, Timings};
+use crate::timings::{Assumed, Calendars, CompiledTiming, Timings};
 
 /// Next times shown for one schedule, and for each schedule of a list.
 pub(super) const NEXT_TIMES: usize = 10;
@@ -21,8 +24,7 @@ pub(super) const NEXT_TIMES_IN_LIST: usize = 1;
 #[derive(Clone, Debug)]
 pub(super) struct ScheduleView {
     pub(super) schedule: Schedule,
-    /// The compiled timing; `None` if this build cannot read it.
-    pub(super) compiled: Option<CompiledTiming>,
+    pub(super) timing: Uncompiled,
     pub(super) due: usize,
     pub(super) running: usize,
     pub(super) owed: Option<Owed>,
@@ -39,26 +41,37 @@ impl ScheduleView {
     /// in the ledger.
     pub(super) fn assuming(state: &State, timings: &Timings, schedule: Schedule, assumed: &Assumed) -> Self {
         let (due, running) = state.active_counts(schedule.id);
-        let compiled = compiled_assuming(state, timings, &schedule, assumed);
+        let timing = Uncompiled::assuming(state, timings, &schedule, assumed);
         let has_account = schedule.coverage().is_some() && state.schedule(schedule.id).is_some();
         let owed = has_account.then(|| state.periods(schedule.id).debts().all).flatten();
-        Self { schedule, compiled, due, running, owed, recent: String::new() }
+        Self { schedule, timing, due, running, owed, recent: String::new() }
     }
 }
 
-pub(super) fn compiled(state: &State, timings: &Timings, schedule: &Schedule) -> Option<CompiledTiming> {
-    compiled_assuming(state, timings, schedule, &Assumed::new())
+/// The timing of a schedule with its calendars. It is read under the lock and compiled outside.
+#[derive(Clone, Debug)]
+pub(super) struct Uncompiled {
+    timings: Timings,
+    pub(super) definition: Arc<Definition>,
+    calendars: Option<Calendars>,
 }
 
-fn compiled_assuming(
-    state: &State,
-    timings: &Timings,
-    schedule: &Schedule,
-    assumed: &Assumed,
-) -> Option<CompiledTiming> {
-    let timing = &schedule.definition.timing;
-    let calendars = timings.calendars_assuming(state, &schedule.key.namespace, timing, assumed).ok()?;
-    timings.compile(timing, &calendars).ok()
+impl Uncompiled {
+    pub(super) fn of(state: &State, timings: &Timings, schedule: &Schedule) -> Self {
+        Self::assuming(state, timings, schedule, &Assumed::new())
+    }
+
+    fn assuming(state: &State, timings: &Timings, schedule: &Schedule, assumed: &Assumed) -> Self {
+        let definition = schedule.definition.clone();
+        let calendars =
+            timings.calendars_assuming(state, &schedule.key.namespace, &definition.timing, assumed);
+        Self { timings: timings.clone(), definition, calendars: calendars.ok() }
+    }
+
+    /// Returns `None` if this build cannot read the timing.
+    pub(super) fn compile(&self) -> Option<CompiledTiming> {
+        self.timings.compile(&self.definition.timing, self.calendars.as_ref()?).ok()
+    }
 }
 
 /// A run with its schedule, its report, and the names of the run that it was merged into and of its newest repeat.
@@ -152,19 +165,24 @@ pub(super) fn schedule_state(schedule: &Schedule) -> pb::schedule::State {
 }
 
 fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::ScheduleStatus {
-    let ScheduleView { schedule, compiled, due, running, owed, recent } = view;
+    let ScheduleView { schedule, timing, due, running, owed, recent } = view;
+    let (compiled, mut budget) = (timing.compile(), Budget::new(freeze::QUESTIONS_MAX));
     let counters = &schedule.counters;
     // A timing that this build cannot read has no further times to show, and neither has a fixed delay. A
     // paused schedule shows its next times, too: they become SKIPPED rows unless it is resumed before.
-    let open = |at: UnixMillis| compiled.as_ref().map_or(Some(at), |timing| freeze::first_open(timing, at));
-    let following = |at: &UnixMillis| compiled.as_ref()?.next(at.0).map(UnixMillis).and_then(open);
-    let mut next: Vec<_> = schedule.next_fire_at.and_then(open).into_iter().take(next_times).collect();
-    let freeze = compiled.as_ref().zip(schedule.next_fire_at);
-    while next.len() < next_times
-        && let Some(at) = next.last().and_then(following)
-    {
-        next.push(at);
+    let mut next = Vec::with_capacity(next_times);
+    let mut candidate = schedule.next_fire_at.filter(|_| next_times > 0);
+    while let Some(at) = candidate {
+        let Some(timing) = &compiled else {
+            next.push(at);
+            break;
+        };
+        let Some(open) = freeze::first_open(timing, at, &mut budget) else { break };
+        next.push(open);
+        let following = (next.len() < next_times).then(|| budget.next(timing, open.0).ok().flatten());
+        candidate = following.flatten().map(UnixMillis);
     }
+    let freeze = compiled.as_ref().zip(schedule.next_fire_at);
     let warnings = compiled.as_ref().map_or(&[][..], |compiled| compiled.warnings());
     let count = |size: usize| u32::try_from(size).unwrap_or(u32::MAX);
     pb::ScheduleStatus {

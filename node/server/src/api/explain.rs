@@ -38,7 +38,7 @@ struct Found {
 struct Reading {
     key: ScheduleKey,
     definition: std::sync::Arc<Definition>,
-    compiled: Option<CompiledTiming>,
+    timing: encode::Uncompiled,
     time: UnixMillis,
     created_at: UnixMillis,
     deleted_at: Option<UnixMillis>,
@@ -142,8 +142,9 @@ impl Api {
 
     async fn explained(&self, caller: &Caller, reading: Reading, now: UnixMillis) -> pb::RunExplanation {
         let timing = &reading.definition.timing;
+        let compiled = reading.timing.compile();
         // A timing that this build cannot read has no other instants to show.
-        let next_after = |at: UnixMillis| reading.compiled.as_ref()?.next(at.0).map(UnixMillis);
+        let next_after = |at: UnixMillis| compiled.as_ref()?.next(at.0).map(UnixMillis);
         let Reading { time, next_fire_at, .. } = reading;
         let is_instant = next_after(UnixMillis(time.0 - 1)) == Some(time) || next_fire_at == Some(time);
         let has_row = reading.found.is_some();
@@ -171,7 +172,7 @@ impl Api {
                 explanation.facts = found.facts;
                 explanation.facts.extend(waits);
                 let froze = found.run.run.reason() == Some(Reason::Blackout);
-                let froze = reading.compiled.as_ref().filter(|_| froze);
+                let froze = compiled.as_ref().filter(|_| froze);
                 explanation.facts.extend(froze.and_then(|timing| freeze_ends(timing, time)));
                 let deadline = explanation.facts.iter_mut().find(|fact| fact.kind() == Kind::AttemptDeadline);
                 if let (Some(until), Some(deadline)) = (extended, deadline) {
@@ -198,11 +199,15 @@ impl Api {
         if reading.deleted_at.is_none() {
             explanation.facts.extend(reading.ahead_until.map(|until| at(Kind::Ahead, until)));
             let is_told = explanation.facts.iter().any(|fact| fact.kind() == Kind::FreezeEnds);
-            let timing = reading.compiled.as_ref();
+            let timing = compiled.as_ref();
             let frozen = timing.zip(next_fire_at).filter(|_| !is_told);
             explanation.facts.extend(frozen.and_then(|(timing, next)| freeze_ends(timing, next)));
             // An instant inside a pause starts nothing.
-            let open = |next| timing.map_or(Some(next), |timing| freeze::first_open(timing, next));
+            let open = |next| {
+                timing.map_or(Some(next), |timing| {
+                    freeze::first_open(timing, next, &mut belfry_timing::Budget::new(freeze::QUESTIONS_MAX))
+                })
+            };
             let next = next_fire_at.filter(|_| !reading.is_paused).and_then(open);
             explanation.facts.extend(next.map(|next| at(Kind::NextInstant, next)));
             explanation.facts.extend(pause);
@@ -320,7 +325,7 @@ fn read(
     Some(Reading {
         key: schedule.key.clone(),
         definition: schedule.definition.clone(),
-        compiled: encode::compiled(state, timings, schedule),
+        timing: encode::Uncompiled::of(state, timings, schedule),
         time,
         created_at: schedule.created_at,
         deleted_at: schedule.rare().deleted_at,

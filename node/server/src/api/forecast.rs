@@ -5,19 +5,22 @@
 //! until the next minute.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
 
 use arcstr::ArcStr;
 use belfry_core::account::Right;
-use belfry_core::{Schedule, ScheduleKey, State, UnixMillis};
+use belfry_core::{DrawnId, Schedule, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
+use belfry_timing::Budget;
 use bytes::Bytes;
 
 use super::{Api, Freshness, encode};
 use crate::access::Caller;
 use crate::errors::ApiError;
 use crate::names;
+use crate::shares::pace::breathe;
 use crate::timings::{Timings, spread_for};
 
 const MINUTE: i64 = 60_000;
@@ -25,12 +28,11 @@ const MINUTE: i64 = 60_000;
 const MINUTES: usize = 60;
 /// Schedules looked at under one lock: about a millisecond.
 const SCHEDULES_PER_SLICE: usize = 2_000;
-/// Steps under one lock. A fire is one.
-const STEPS_PER_SLICE: usize = 10_000;
-/// Steps of one forecast: about a second. Beyond them, a schedule whose timing is not known yet counts once.
-const STEPS_MAX: usize = 5_000_000;
-/// Steps that it takes to read a timing, about.
-const STEPS_PER_TIMING: usize = 50;
+/// The budget of one forecast: about a second. A fire is one question at least. Beyond it, a schedule whose timing is not
+/// known yet counts once.
+const QUESTIONS_MAX: u32 = 5_000_000;
+/// The cost of reading a timing in questions, about.
+const QUESTIONS_PER_TIMING: usize = 50;
 /// Timings whose fires are kept while a forecast is made. A full cache is emptied.
 const KNOWN_MAX: usize = 65_536;
 /// Schedules from which on an answer is kept until the next minute. Fewer are counted within some milliseconds.
@@ -48,6 +50,16 @@ struct Fires {
     counts: Counts,
 }
 
+/// A schedule that fires within the forecast. It is read under the lock and counted outside.
+struct Firing {
+    /// Its first instant that is not paused.
+    first: UnixMillis,
+    uid: DrawnId,
+    namespace: ArcStr,
+    spread: Option<Duration>,
+    timing: encode::Uncompiled,
+}
+
 /// A forecast in progress.
 struct Forecast {
     now: UnixMillis,
@@ -57,7 +69,7 @@ struct Forecast {
     /// By declaration, and by namespace if the timing uses calendars.
     known: HashMap<(Bytes, ArcStr), Arc<Fires>>,
     looked_at: usize,
-    steps: usize,
+    budget: Budget,
     is_partial: bool,
 }
 
@@ -73,11 +85,10 @@ impl Api {
         let namespace = found.or(namespace)?;
         let permit = caller.may_on(Right::View, namespace)?;
         self.barrier(&permit, freshness).await?;
-        // Held until the answer is there: callers who ask at once share one.
-        let mut kept = self.0.forecast.lock().await;
+        let kept = || self.0.forecast.lock().unwrap_or_else(PoisonError::into_inner);
         let mut forecast = Forecast::from(self.0.clock.now());
         let begin = Some(encode::timestamp(forecast.begin));
-        if let Some((of, answer)) = &*kept
+        if let Some((of, answer)) = &*kept()
             && (of.as_deref(), answer.from_time) == (namespace, begin)
         {
             return Ok(answer.clone());
@@ -85,14 +96,18 @@ impl Api {
         let mut next = Some(ScheduleKey::new(namespace.unwrap_or_default(), ""));
         while let Some(from) = next {
             let timings = &self.0.timings;
-            next = self.0.replica.read(|state| forecast.read_slice(state, timings, namespace, &from));
-            // Let other calls go on in between.
-            tokio::task::yield_now().await;
+            let firing;
+            (firing, next) =
+                self.0.replica.read(|state| forecast.read_slice(state, timings, namespace, &from));
+            breathe().await;
+            for schedule in firing {
+                forecast.count(&schedule).await;
+            }
         }
         let is_large = forecast.looked_at >= KEPT_FROM;
         let answer = forecast.answer();
         if is_large {
-            *kept = Some((namespace.map(str::to_owned), answer.clone()));
+            *kept() = Some((namespace.map(str::to_owned), answer.clone()));
         }
         Ok(answer)
     }
@@ -106,42 +121,44 @@ impl Forecast {
             pools: BTreeMap::new(),
             known: HashMap::new(),
             looked_at: 0,
-            steps: 0,
+            budget: Budget::new(QUESTIONS_MAX),
             is_partial: false,
         }
     }
 
-    /// Counts the fires of some schedules. Gives the schedule to go on with.
+    /// Reads some schedules. Gives those that fire, and the schedule to go on with.
     fn read_slice(
         &mut self,
         state: &State,
         timings: &Timings,
         namespace: Option<&str>,
         from: &ScheduleKey,
-    ) -> Option<ScheduleKey> {
-        let (schedules_max, steps_max) = (self.looked_at + SCHEDULES_PER_SLICE, self.steps + STEPS_PER_SLICE);
+    ) -> (Vec<Firing>, Option<ScheduleKey>) {
         let inside = |schedule: &&Schedule| namespace.is_none_or(|name| *schedule.key.namespace == *name);
-        for schedule in state.schedules_from(from).take_while(inside) {
-            if self.looked_at == schedules_max || self.steps >= steps_max {
-                return Some(schedule.key.clone());
-            }
+        let mut schedules = state.schedules_from(from).take_while(inside);
+        let mut firing = Vec::new();
+        for schedule in schedules.by_ref().take(SCHEDULES_PER_SLICE) {
             self.looked_at += 1;
-            self.count(state, timings, schedule);
+            firing.extend(self.read(state, timings, schedule));
         }
-        None
+        (firing, schedules.next().map(|schedule| schedule.key.clone()))
     }
 
-    fn count(&mut self, state: &State, timings: &Timings, schedule: &Schedule) {
-        let Some(next) = schedule.next_fire_at.filter(|next| self.minute(*next).is_some()) else { return };
-        let first = match schedule.pause.as_deref().map(|pause| pause.until) {
+    fn read(&self, state: &State, timings: &Timings, schedule: &Schedule) -> Option<Firing> {
+        let next = schedule.next_fire_at.filter(|next| self.minute(*next).is_some())?;
+        let first = match schedule.pause.as_deref() {
             None => next,
-            Some(Some(until)) => next.max(until),
-            Some(None) => return,
+            Some(pause) => next.max(pause.until?),
         };
-        let definition = &schedule.definition;
-        let of_namespace = || state.namespace(&schedule.key.namespace)?.spread;
-        let spread = definition.timing.spread.or_else(of_namespace);
-        let fires = self.fires(state, timings, schedule);
+        let namespace = schedule.key.namespace.clone();
+        let spread = schedule.definition.timing.spread.or_else(|| state.namespace(&namespace)?.spread);
+        let timing = encode::Uncompiled::of(state, timings, schedule);
+        Some(Firing { first, uid: schedule.uid.clone(), namespace, spread, timing })
+    }
+
+    async fn count(&mut self, schedule: &Firing) {
+        let (first, spread, definition) = (schedule.first, schedule.spread, &schedule.timing.definition);
+        let fires = self.fires(schedule).await;
         let mut counts = self.pools.get(&definition.pool).copied().unwrap_or([0; MINUTES]);
         match (&fires, spread) {
             (Some(fires), None) if fires.instants.first().is_none_or(|(at, _)| *at >= first) => {
@@ -150,7 +167,9 @@ impl Forecast {
                 }
             }
             (Some(fires), spread) => {
-                self.steps += fires.instants.len();
+                // A spent budget shows at the next timing.
+                let _ = self.budget.pay(fires.instants.len());
+                breathe().await;
                 for (at, next) in fires.instants.iter().filter(|(at, _)| *at >= first) {
                     let delay = spread.map(|window| spread_for(&schedule.uid, window, *at, *next));
                     self.add(&mut counts, at.plus(delay.unwrap_or_default()));
@@ -178,25 +197,29 @@ impl Forecast {
 
     /// The fires of a schedule's timing. `None` if only the next one is known: a fixed delay has no others, and
     /// a forecast has a limit.
-    fn fires(&mut self, state: &State, timings: &Timings, schedule: &Schedule) -> Option<Arc<Fires>> {
-        let timing = &schedule.definition.timing;
+    async fn fires(&mut self, schedule: &Firing) -> Option<Arc<Fires>> {
+        let timing = &schedule.timing.definition.timing;
         if timing.fixed_delay.is_some() {
             return None;
         }
-        let scope = if timing.calendars.is_empty() { ArcStr::new() } else { schedule.key.namespace.clone() };
+        let scope = if timing.calendars.is_empty() { ArcStr::new() } else { schedule.namespace.clone() };
         let key = (timing.declared.clone(), scope);
         if let Some(known) = self.known.get(&key) {
             return Some(known.clone());
         }
-        if self.steps >= STEPS_MAX {
-            self.is_partial = true;
+        self.is_partial |= self.budget.pay(QUESTIONS_PER_TIMING).is_err();
+        if self.is_partial {
             return None;
         }
-        let compiled = encode::compiled(state, timings, schedule)?;
+        let compiled = schedule.timing.compile()?;
         let end = self.begin.0 + MINUTE * MINUTES as i64;
         let mut instants: Vec<(UnixMillis, Option<UnixMillis>)> = Vec::new();
         // One more, so that each has the one after it.
-        for at in compiled.between(self.now.0 - 1, i64::MAX).map(UnixMillis) {
+        loop {
+            breathe().await;
+            let after = instants.last().map_or(self.now.0 - 1, |(at, _)| at.0);
+            let found = self.budget.next(&compiled, after).inspect_err(|_| self.is_partial = true).ok()?;
+            let Some(at) = found.map(UnixMillis) else { break };
             if let Some((_, next)) = instants.last_mut() {
                 *next = Some(at);
             }
@@ -205,7 +228,6 @@ impl Forecast {
             }
             instants.push((at, None));
         }
-        self.steps += STEPS_PER_TIMING + instants.len();
         instants.retain(|(at, _)| compiled.frozen_by(at.0).is_none());
         let mut counts = [0; MINUTES];
         instants.iter().for_each(|(at, _)| self.add(&mut counts, *at));

@@ -46,6 +46,9 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// HTTP/2 window. The default of 64 KiB would slow down the batches of a storm.
 const WINDOW_BYTES: u32 = 2 * 1024 * 1024;
+/// The largest window of HTTP/2. Streams whose readers have stalled must leave room for all others on the connection.
+/// The shares of streams bound the memory.
+const CONNECTION_WINDOW_BYTES: u32 = i32::MAX as u32;
 /// Connections kept: two for each node of a large cluster.
 const CHANNELS_MAX: usize = 32;
 
@@ -186,7 +189,7 @@ impl Forward {
             .connect_timeout(CONNECT_TIMEOUT)
             .tcp_nodelay(true)
             .initial_stream_window_size(WINDOW_BYTES)
-            .initial_connection_window_size(WINDOW_BYTES)
+            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .http2_keep_alive_interval(PROBE_INTERVAL)
             .keep_alive_timeout(PROBE_TIMEOUT);
         let channel = self.dialer.channel(&endpoint);

@@ -16,6 +16,7 @@ use crate::access::Caller;
 use crate::errors::ApiError;
 use crate::filter::{Filter, Subject};
 use crate::names;
+use crate::shares::pace::breathe;
 use crate::timings::Timings;
 
 /// Schedules looked at under one lock: about a millisecond.
@@ -79,7 +80,9 @@ impl Api {
                 self.0.replica.read_at(|at, state| (at.index, read_slice(state, &question, &from, room)));
             revision.get_or_insert(at);
             next = slice.next;
+            breathe().await;
             for view in slice.views {
+                breathe().await;
                 let schedule = encode::schedule(&view, now, NEXT_TIMES_IN_LIST);
                 let schedule = encode::with_words(schedule, request.with_words);
                 bytes += schedule.encoded_len();

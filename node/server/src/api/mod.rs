@@ -1,7 +1,7 @@
 //! The gRPC API: serves the calls of clients and the streams of executors.
 //!
 //! ```text
-//!   edge (span, limit, deadline, metrics) ──► forward ──► the leader
+//!   edge (span, share, deadline, metrics) ──► forward ──► the leader
 //!                                                └──► schedules, runs, resources, cluster, executors, health, reflection
 //! ```
 //! A handler reads: decode, validate, propose or read, encode. [`crate::errors`] is the one table from our
@@ -12,6 +12,7 @@
 //! - API-2: a request id is carried out once, across changes of the leader. A repeated request is answered
 //!   with the current state of what it created or changed.
 
+mod allowance;
 mod attention;
 mod audit;
 mod batch;
@@ -29,6 +30,7 @@ mod forward;
 mod health;
 mod lists;
 mod members;
+mod messages;
 mod methods;
 mod pages;
 mod preview;
@@ -45,11 +47,12 @@ mod tail;
 mod updates;
 mod verbs;
 mod watch;
+mod weight;
 
 #[cfg(test)]
 pub(crate) mod tests;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use belfry_core::ScheduleKey;
 use belfry_proto::v1 as pb;
@@ -73,8 +76,7 @@ use tonic::service::Routes;
 use tonic_health::pb::health_server::HealthServer;
 use tower::Layer as _;
 
-use self::batch::LISTS_MAX;
-use self::edge::{Edge, EdgeLimits};
+use self::edge::Edge;
 use self::forward::Forward;
 use self::health::NodeHealth;
 use crate::access::{Guard, Permit};
@@ -94,8 +96,14 @@ use crate::transport::Dialer;
 /// a permit; items of a batch wait until their whole group has permits.
 const PROPOSALS_MAX: usize = 1024;
 
+/// Questions that the searches of one call may ask: about half a second. Counting the most instants of a backfill takes
+/// a sixth of them with a calendar and an exclusion.
+const QUESTIONS_MAX: u32 = 3_000_000;
+
+pub(crate) use self::allowance::Allowance;
 pub(crate) use self::edge::EdgeService;
 pub(crate) use self::serve::{Runtimes, Server};
+pub(crate) use self::weight::ITEMS_MAX;
 
 /// The parts that the API needs.
 pub struct ApiParts<E = ExecutorSessions> {
@@ -132,11 +140,8 @@ pub(crate) fn server<E: ExecutorService>(parts: ApiParts<E>, window_bytes: u32) 
     let leadership = parts.replica.leadership();
     let forward = Forward::new(parts.replica.node_id(), leadership, parts.stop.clone(), parts.dialer.clone())
         .unless(parts.replica.standing_down());
-    let limits = EdgeLimits {
-        calls_max: parts.limits.request_concurrency_max,
-        timeout_max: parts.limits.request_timeout_max.0,
-    };
-    let edge = Edge::new(forward, parts.guard.clone(), parts.metrics.clone(), parts.traces.clone(), limits);
+    let edge =
+        Edge::new(forward, parts.guard.clone(), parts.metrics.clone(), parts.traces.clone(), &parts.limits);
     // A forwarding node can send all executor streams and all calls through one connection. Beyond the
     // default of 200 streams, calls would wait without an error.
     let streams_max = parts.limits.executors_max.saturating_add(parts.limits.request_concurrency_max);
@@ -163,8 +168,7 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>) -> Routes {
         board,
         ..
     } = parts;
-    let watchers = Arc::new(Semaphore::new(limits.watchers_max));
-    let (proposals, lists) = (Semaphore::new(PROPOSALS_MAX), Arc::new(Semaphore::new(LISTS_MAX)));
+    let proposals = Arc::new(Semaphore::new(PROPOSALS_MAX));
     let shared = Shared {
         replica,
         clock,
@@ -175,11 +179,9 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>) -> Routes {
         leader,
         limits,
         proposals,
-        watchers,
-        lists,
         stop,
         guard,
-        forecast: tokio::sync::Mutex::default(),
+        forecast: Mutex::default(),
         board,
     };
     let api = Api(Arc::new(shared));
@@ -231,17 +233,13 @@ struct Shared {
     leader: Arc<Leader>,
     limits: Limits,
     /// Permits for commands that are being proposed.
-    proposals: Semaphore,
-    /// Permits for watches.
-    watchers: Arc<Semaphore>,
-    /// Permits for streamed lists.
-    lists: Arc<Semaphore>,
+    proposals: Arc<Semaphore>,
     /// Ends watches and streamed lists.
     stop: CancellationToken,
     /// Knows callers again while their watches go on.
     guard: Guard,
     /// The last forecast of many schedules.
-    forecast: tokio::sync::Mutex<Option<forecast::Kept>>,
+    forecast: Mutex<Option<forecast::Kept>>,
     board: Board,
 }
 

@@ -6,16 +6,17 @@ use belfry_core::{ScheduleKey, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 use belfry_schedule::names::check_segment;
-use belfry_timing::{HashSeed, TimeZone, Warning, format_clock, format_duration};
+use belfry_timing::{Budget, HashSeed, Spent, TimeZone, Warning, format_clock, format_duration};
 use pb::rule::Rule;
 use prost::Message as _;
 
 use super::report::instant;
-use super::{Api, Freshness, encode};
+use super::{Api, Freshness, QUESTIONS_MAX, encode};
 use crate::access::Caller;
 use crate::codec::definition::declared;
 use crate::errors::ApiError;
 use crate::names;
+use crate::shares::pace::breathe;
 use crate::timings::{CompiledTiming, Timings};
 
 /// Fires in an answer.
@@ -45,10 +46,10 @@ impl Api {
         let key = ScheduleKey::new(namespace, request.schedule_id.as_str());
         let current = self.0.replica.read(|state| {
             let schedule = state.schedule_named(&key)?;
-            Some((schedule.definition.clone(), encode::compiled(state, &self.0.timings, schedule)))
+            Some((schedule.definition.clone(), encode::Uncompiled::of(state, &self.0.timings, schedule)))
         });
         let (stored, current) = match current {
-            Some((definition, compiled)) => (declared(&definition), compiled),
+            Some((definition, timing)) => (declared(&definition), timing.compile()),
             None => (pb::Schedule::default(), None),
         };
         let mut found = Violations::default();
@@ -61,7 +62,10 @@ impl Api {
         let compiled = self.compile_unstored(namespace, &timing)?;
         let zone = TimeZone::parse(&timing.time_zone).unwrap_or_else(|_| TimeZone::utc());
         let seed = HashSeed::new(&key.namespace, &key.name);
-        let mut preview = preview(&compiled, current.as_ref(), &zone, from, count);
+        let mut preview = preview(&compiled, current.as_ref(), &zone, from, count).await.map_err(|Spent| {
+            let why = "is too high for this timing, whose excludes make each fire costly to find: ask for fewer";
+            Violations::one("count", why, belfry_schedule::INVALID_FIELD)
+        })?;
         // The warnings quote the steps of `H/7`, which the normal form has resolved.
         let as_written = belfry_schedule::compile_as_written(&written, seed);
         let of_text = as_written.iter().flat_map(|timing| timing.warnings()).map(ToString::to_string);
@@ -137,39 +141,67 @@ fn of_delay(delay: std::time::Duration) -> pb::TimingPreview {
 }
 
 /// Computes the next fires of a timing, and those that it adds to and removes from the current one.
-fn preview(
+async fn preview(
     timing: &CompiledTiming,
     current: Option<&CompiledTiming>,
     zone: &TimeZone,
     from: UnixMillis,
     count: usize,
-) -> pb::TimingPreview {
-    let fires: Vec<i64> = timing.between(from.0, i64::MAX).take(count).collect();
-    let fire = |timing: &CompiledTiming, at: i64| pb::Fire {
-        time: Some(encode::timestamp(UnixMillis(at))),
-        local_time: format_clock(at, zone),
-        note: note(timing, zone, at),
-    };
-    let has = |timing: &CompiledTiming, at: i64| timing.next(at.saturating_sub(1)) == Some(at);
+) -> Result<pb::TimingPreview, Spent> {
+    let mut search = Search(Budget::new(QUESTIONS_MAX));
+    let (mut fires, mut added, mut removed) = (Vec::new(), Vec::new(), Vec::new());
+    let mut last = from.0;
+    while fires.len() < count
+        && let Some(at) = search.next(timing, last).await?
+    {
+        let shown = fire(timing, zone, at);
+        if let Some(current) = current
+            && !search.has(current, at).await?
+        {
+            added.push(shown.clone());
+        }
+        fires.push(shown);
+        last = at;
+    }
     // A timing that ends removes every later fire of the current one: name as many as were asked for.
-    let (until, removed_max) = match fires.last() {
-        Some(last) if fires.len() == count => (*last, FIRES_MAX),
-        Some(_) | None => (i64::MAX, count),
-    };
-    let (mut added, mut removed) = (Vec::new(), Vec::new());
-    if let Some(current) = current {
-        added.extend(fires.iter().filter(|at| !has(current, **at)).map(|at| fire(timing, *at)));
-        let gone = current.between(from.0, until).filter(|at| !has(timing, *at));
-        removed.extend(gone.take(removed_max).map(|at| fire(current, at)));
+    let (until, removed_max) = if fires.len() == count { (last, FIRES_MAX) } else { (i64::MAX, count) };
+    let mut last = from.0;
+    while let Some(current) = current
+        && removed.len() < removed_max
+        && let Some(at) = search.next(current, last).await?.filter(|at| *at <= until)
+    {
+        if !search.has(timing, at).await? {
+            removed.push(fire(current, zone, at));
+        }
+        last = at;
     }
     let never = timing.warnings().iter().filter(|warning| matches!(warning, Warning::NeverFires));
-    pb::TimingPreview {
+    Ok(pb::TimingPreview {
         description: timing.describe(),
         warnings: never.chain(&timing.warnings_from(from.0)).map(ToString::to_string).collect(),
-        fires: fires.iter().map(|at| fire(timing, *at)).collect(),
+        fires,
         added,
         removed,
+    })
+}
+
+/// The searches of one preview.
+struct Search(Budget);
+
+impl Search {
+    async fn next(&mut self, timing: &CompiledTiming, after: i64) -> Result<Option<i64>, Spent> {
+        breathe().await;
+        self.0.next(timing, after)
     }
+
+    async fn has(&mut self, timing: &CompiledTiming, at: i64) -> Result<bool, Spent> {
+        Ok(self.next(timing, at.saturating_sub(1)).await? == Some(at))
+    }
+}
+
+fn fire(timing: &CompiledTiming, zone: &TimeZone, at: i64) -> pb::Fire {
+    let (local_time, note) = (format_clock(at, zone), note(timing, zone, at));
+    pb::Fire { time: Some(encode::timestamp(UnixMillis(at))), local_time, note }
 }
 
 /// The effects of a change of the clocks and of a freeze on a fire.
@@ -195,12 +227,12 @@ mod tests {
         fires.iter().map(|fire| format!("{} {}", fire.local_time, fire.note).trim_end().to_owned()).collect()
     }
 
-    #[test]
-    fn an_edit_adds_and_removes_fires_up_to_the_last_one_shown() {
+    #[tokio::test]
+    async fn an_edit_adds_and_removes_fires_up_to_the_last_one_shown() {
         let zone = TimeZone::parse("Europe/Berlin").unwrap();
         let from = UnixMillis(parse_time("2026-03-28T00:00", &zone).unwrap());
         let (new, old) = (cron("30 2 * * *", &zone), cron("30 2,14 * * 6", &zone));
-        let preview = preview(&new, Some(&old), &zone, from, 3);
+        let preview = preview(&new, Some(&old), &zone, from, 3).await.unwrap();
         assert_eq!(
             shown(&preview.fires),
             [
@@ -213,14 +245,16 @@ mod tests {
         assert_eq!(shown(&preview.removed), ["Sat 2026-03-28 14:30:00 CET"]);
     }
 
-    #[test]
-    fn a_timing_that_ends_removes_as_many_as_were_asked_for() {
+    #[tokio::test]
+    async fn a_timing_that_ends_removes_as_many_as_were_asked_for() {
         let zone = TimeZone::utc();
         let never =
-            preview(&cron("0 0 30 2 *", &zone), Some(&cron("* * * * *", &zone)), &zone, UnixMillis(0), 5);
+            preview(&cron("0 0 30 2 *", &zone), Some(&cron("* * * * *", &zone)), &zone, UnixMillis(0), 5)
+                .await
+                .unwrap();
         assert_eq!((never.fires.len(), never.added.len(), never.removed.len()), (0, 0, 5));
         assert_eq!(never.warnings.len(), 1, "{:?}", never.warnings);
-        let alone = preview(&cron("* * * * *", &zone), None, &zone, UnixMillis(0), 5);
+        let alone = preview(&cron("* * * * *", &zone), None, &zone, UnixMillis(0), 5).await.unwrap();
         assert_eq!((alone.fires.len(), alone.added.len(), alone.removed.len()), (5, 0, 0));
     }
 }

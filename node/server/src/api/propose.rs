@@ -20,6 +20,7 @@ use crate::access::{Caller, Permit};
 use crate::codec::CommandEncoder;
 use crate::codec::definition::{self, TooNew};
 use crate::errors::ApiError;
+use crate::shares::pace;
 
 /// Longest request id; a ULID has 26 bytes, a UUID 36.
 const REQUEST_ID_BYTES_MAX: usize = 64;
@@ -106,29 +107,38 @@ impl Api {
             }
             command.note = self.note(&permit, &command.action);
             let demand = permit.is_limited().then(|| replica.read(|state| Demand::of(state, &command)));
-            prepared.push((replica.prepare(&mut encoder, &command)?, demand));
+            let encoded = replica.prepare(&mut encoder, &command)?;
+            pace::charge_command(encoded.bytes());
+            prepared.push((encoded, demand));
             Ok(())
         }));
         // The encoder remembers the last definition, which may have a large payload.
         drop(encoder);
         let places = u32::try_from(prepared.len()).unwrap_or(u32::MAX);
-        let _turn = self.0.proposals.acquire_many(places).await.expect("the semaphore is never closed");
-        // Check the room only now: commands that waited for their turn at the same time may have taken it.
-        let mut admitted = Vec::with_capacity(prepared.len());
-        for (result, (command, demand)) in results.iter_mut().filter(|result| result.is_ok()).zip(prepared) {
-            match demand.map(|demand| replica.read(|state| demand.check(state, &self.0.limits))) {
-                Some(Err(no_room)) => *result = Err(no_room.into()),
-                Some(Ok(())) | None => admitted.push(command),
+        let api = self.clone();
+        pace::unpaced(async move {
+            let replica = &api.0.replica;
+            let _turn = api.0.proposals.acquire_many(places).await.expect("the semaphore is never closed");
+            // Check the room only now: commands that waited for their turn at the same time may have taken it.
+            let mut admitted = Vec::with_capacity(prepared.len());
+            for (result, (command, demand)) in
+                results.iter_mut().filter(|result| result.is_ok()).zip(prepared)
+            {
+                match demand.map(|demand| replica.read(|state| demand.check(state, &api.0.limits))) {
+                    Some(Err(no_room)) => *result = Err(no_room.into()),
+                    Some(Ok(())) | None => admitted.push(command),
+                }
             }
-        }
-        let mut written = replica.propose_together(admitted).await.into_iter();
-        let written = |proposed: Result<(), ApiError>| {
-            proposed?;
-            let (_, applied) = written.next().ok_or(ApiError::WrongOutcome)??;
-            applied.noted.iter().for_each(|change| self.log_change(change));
-            Ok(applied.outcome?)
-        };
-        results.into_iter().map(written).collect()
+            let mut written = replica.propose_together(admitted).await.into_iter();
+            let written = |proposed: Result<(), ApiError>| {
+                proposed?;
+                let (_, applied) = written.next().ok_or(ApiError::WrongOutcome)??;
+                applied.noted.iter().for_each(|change| api.log_change(change));
+                Ok(applied.outcome?)
+            };
+            results.into_iter().map(written).collect()
+        })
+        .await
     }
 
     /// True if the commands that were just made may be dated too early (CLOCK-6).

@@ -25,7 +25,9 @@ use crate::access::{Caller, Permit};
 use crate::errors::ApiError;
 use crate::names;
 use crate::selector::Selector;
+use crate::shares::pace::breathe;
 use crate::timings::{CompiledTiming, Timings};
+use belfry_timing::Budget;
 
 /// Rows and schedules looked at under one lock: some milliseconds.
 const STEPS_PER_SLICE: usize = 2_000;
@@ -34,6 +36,8 @@ const STEPS_PER_CALL: usize = 200_000;
 /// Limit on counted instants without a row, for each schedule. The newest are counted. A minutely schedule
 /// misses fewer in a week.
 const MISSING_MAX: usize = 12_000;
+/// Questions for them. A costly timing has fewer instants counted, and always its newest ones.
+const MISSING_QUESTIONS_MAX: u32 = 500_000;
 
 /// A parsed request.
 struct Question {
@@ -71,7 +75,7 @@ struct Draft {
     paused: bool,
     /// The first instant without a row.
     next_fire_at: Option<UnixMillis>,
-    timing: Option<CompiledTiming>,
+    timing: Option<encode::Uncompiled>,
     ledger_start: Option<UnixMillis>,
     success_missed_at: Option<UnixMillis>,
     wrong_now: WrongNow,
@@ -123,8 +127,9 @@ impl Api {
                 return Err(ApiError::ScheduleNotFound { name: request.parent });
             }
             steps += slice.steps;
+            breathe().await;
             for done in slice.done {
-                let report = encoded(done, &question);
+                let report = encoded(done, &question).await;
                 if report.discrepancy_count > 0 || !request.only_discrepancies {
                     bytes += report.encoded_len();
                     schedules.push(report);
@@ -135,7 +140,7 @@ impl Api {
             draft = slice.unfinished;
         }
         if let Some(unfinished) = draft {
-            let report = encoded(unfinished, &question);
+            let report = encoded(unfinished, &question).await;
             if report.discrepancy_count > 0 || !request.only_discrepancies {
                 schedules.push(report);
             }
@@ -286,7 +291,7 @@ fn begin(
     }
     // Needed on the first page of a schedule only.
     let next_fire_at = schedule.next_fire_at.filter(|next| whole && *next <= question.now);
-    let timing = next_fire_at.and_then(|_| encode::compiled(state, &question.timings, schedule));
+    let timing = next_fire_at.map(|_| encode::Uncompiled::of(state, &question.timings, schedule));
     let judgement = liveness::judge(state, id, moment, steps);
     let wrong_now = if whole && question.is_current {
         WrongNow::of(state, schedule, &judgement, question.executors.as_deref(), moment, steps)
@@ -311,10 +316,11 @@ fn begin(
 }
 
 /// Adds the instants without a row, outside the lock, and encodes the report.
-fn encoded(mut draft: Draft, question: &Question) -> pb::ScheduleReport {
+async fn encoded(mut draft: Draft, question: &Question) -> pb::ScheduleReport {
     if let Some(first) = draft.next_fire_at {
         let until = question.now.min(UnixMillis(question.to.0.saturating_sub(1)));
-        let instants = without_rows(first, draft.timing.take().as_ref(), question.from, until);
+        let timing = draft.timing.take().and_then(|timing| timing.compile());
+        let instants = without_rows(first, timing.as_ref(), question.from, until).await;
         draft.tally.without_rows(instants);
     }
     let report = pb::ScheduleReport {
@@ -334,7 +340,7 @@ fn encoded(mut draft: Draft, question: &Question) -> pb::ScheduleReport {
 /// Lists the instants from `first` on that lie in `[from, until]`, newest first. Starting with the newest
 /// covers the range however long the schedule has been behind. If this build cannot read the timing, only
 /// `first` is known.
-fn without_rows(
+async fn without_rows(
     first: UnixMillis,
     timing: Option<&CompiledTiming>,
     from: UnixMillis,
@@ -342,8 +348,19 @@ fn without_rows(
 ) -> Vec<UnixMillis> {
     let is_inside = |at: &UnixMillis| *at >= from && *at <= until;
     let after = first.max(from.minus(Duration::from_millis(1)));
-    let later = timing.into_iter().flat_map(|timing| timing.between_rev(after.0, until.0)).map(UnixMillis);
-    later.chain([first].into_iter().filter(is_inside)).take(MISSING_MAX).collect()
+    let (mut budget, mut before, mut instants) =
+        (Budget::new(MISSING_QUESTIONS_MAX), until.0.saturating_add(1), Vec::new());
+    while instants.len() < MISSING_MAX {
+        breathe().await;
+        let found = timing.and_then(|timing| budget.previous(timing, before).ok()?);
+        let Some(at) = found.filter(|at| *at > after.0) else {
+            instants.extend(Some(first).filter(is_inside));
+            break;
+        };
+        instants.push(UnixMillis(at));
+        before = at;
+    }
+    instants
 }
 
 #[cfg(test)]
@@ -351,6 +368,8 @@ mod tests {
     use belfry_core::command::{Action, Begin, BeginGroup, Command, Fire, FireGroup, LeaseLoss};
     use belfry_core::run::{Reason, Resolution};
     use belfry_core::{AttemptNo, Generation, LogPosition};
+
+    use futures_util::FutureExt as _;
 
     use super::*;
     use crate::liveness::frozen;
@@ -406,7 +425,7 @@ mod tests {
         };
         let begin = Cursor { schedule: ScheduleId::default(), before: None };
         let slice = read(state, &question, begin, None, 1);
-        encoded(slice.done.into_iter().next().expect("there is one"), &question)
+        encoded(slice.done.into_iter().next().expect("there is one"), &question).now_or_never().unwrap()
     }
 
     /// A clock was an hour ahead for a while.
@@ -454,7 +473,7 @@ mod tests {
     fn seconds(first: i64, from: i64, until: i64) -> Vec<i64> {
         let timing = CompiledTiming::every(Duration::from_secs(1), Duration::ZERO).unwrap();
         let at = |seconds: i64| UnixMillis(seconds * SECOND);
-        let found = without_rows(at(first), Some(&timing), at(from), at(until));
+        let found = without_rows(at(first), Some(&timing), at(from), at(until)).now_or_never().unwrap();
         found.into_iter().map(|at| at.0 / SECOND).collect()
     }
 
@@ -471,7 +490,8 @@ mod tests {
 
     #[test]
     fn a_timing_that_cannot_be_read_has_the_instant_that_is_known() {
-        let at = |from| without_rows(UnixMillis(5), None, UnixMillis(from), UnixMillis(9));
+        let at =
+            |from| without_rows(UnixMillis(5), None, UnixMillis(from), UnixMillis(9)).now_or_never().unwrap();
         assert_eq!(at(0), [UnixMillis(5)]);
         assert_eq!(at(6), []);
     }

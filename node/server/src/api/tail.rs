@@ -19,7 +19,7 @@ use belfry_core::{FencingToken, LogPosition, RunId, State};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 use bytes::Bytes;
-use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::watch::{Changes, Watching};
@@ -129,7 +129,6 @@ struct Reader {
     begun_at: Instant,
     told_at: Option<Instant>,
     is_over: bool,
-    _permit: OwnedSemaphorePermit,
 }
 
 impl Api {
@@ -143,8 +142,6 @@ impl Api {
         let (key, run) = found.or(name)?;
         let watching = Watching::begin(caller, Some(key.namespace.to_string()))?;
         let (run, _) = self.find_run(&caller.is_known(), &key, run, &request.name).await?;
-        let max = self.0.limits.watchers_max;
-        let permit = self.0.watchers.clone().try_acquire_owned();
         let reader = Reader {
             api: self.clone(),
             watching,
@@ -157,7 +154,6 @@ impl Api {
             begun_at: Instant::now(),
             told_at: None,
             is_over: false,
-            _permit: permit.map_err(|_| ApiError::TooManyWatchers { max })?,
         };
         Ok(Box::pin(futures_util::stream::unfold(Some(reader), |reader| async {
             let mut reader = reader.filter(|reader| !reader.is_over)?;

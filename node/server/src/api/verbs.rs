@@ -172,7 +172,8 @@ impl Api {
         }
         let earliest = paused_at.max(now.minus(window));
         let compiled = self.0.timings.compile(&definition.timing, &calendars?)?;
-        let newest: Vec<_> = compiled.between_rev(earliest.0, now.0).take(count_max as usize).collect();
+        let newest = compiled.between_rev(earliest.0, now.0).take(count_max as usize);
+        let newest: Vec<_> = crate::shares::pace::aside(|| newest.collect());
         Ok(match newest.last() {
             Some(first) => {
                 ResumeMissed::FireAll { from_at: UnixMillis(*first), expected: newest.len() as u64 }

@@ -265,18 +265,19 @@ section! {
         message_bytes_max: usize = 16 * 1024 * 1024,
         /// Items on a page of a list.
         page_size_max: usize = 1000,
-        /// Executors connected to the cluster.
-        executors_max: usize = 10_000,
+        /// Executors connected to the cluster. One account may have half of them.
+        executors_max: usize = 20_000,
         /// Slots of one executor.
         slots_max: u32 = 10_000,
         /// Calls that this node works on at once, without the streams of executors. Further ones are refused,
-        /// and may be tried again.
+        /// and may be tried again. One account may have half of them.
         request_concurrency_max: usize = 4096,
         /// Connections of clients and executors to this node. A further one takes the place of the one that
         /// has been idle for longest. Their number never exceeds half of the files that the process may open.
         connections_max: usize = 16_384,
-        /// Streams of changes (WatchRuns, WatchSchedules) that this node serves at once.
-        watchers_max: usize = 256,
+        /// Streams of changes and of live output (WatchRuns, WatchSchedules, TailRun) that this node serves at
+        /// once. One account may have half of them.
+        watchers_max: usize = 512,
         /// Longest time for one call. Clients may ask for less.
         request_timeout_max: Period = Period::from_secs(60),
     }

@@ -27,6 +27,7 @@ use crate::names;
 use crate::raft::{
     Leadership, Member, MembershipError, NodeId, ProposeError, Replica, SavingError, TransferError,
 };
+use crate::shares::{NoPlace, Stock};
 use crate::timings::TimingFault;
 
 const DOMAIN: &str = "belfry";
@@ -155,29 +156,16 @@ pub enum ApiError {
     /// An executor stream ends, because leadership moved or the right of the executor did.
     #[error("the stream has ended: dial again")]
     DialAgain,
-    /// The limit on concurrent calls is reached.
-    #[error("this node works on {max} calls already (limits.request_concurrency_max)")]
-    Overloaded {
-        /// The limit.
-        max: usize,
-    },
-    /// The limit on connected executors is reached.
-    #[error("{max} executors are connected already (limits.executors_max)")]
-    TooManyExecutors {
-        /// The limit.
-        max: usize,
-    },
-    /// The limit on streamed lists is reached.
+    /// The node or the caller has no place left for a call, a stream or a message.
+    #[error(transparent)]
+    NoPlace(#[from] NoPlace),
+    /// A message is over the limit.
     #[error(
-        "{max} lists are streamed from this node already: ask another one, or for single pages (ListSchedules)"
+        "the message has {bytes} bytes, and at most {max} are accepted (for calls of the API: limits.message_bytes_max)"
     )]
-    TooManyLists {
-        /// The limit.
-        max: usize,
-    },
-    /// The limit on watches is reached.
-    #[error("{max} watch already at this node (limits.watchers_max): ask another one")]
-    TooManyWatchers {
+    MessageTooLarge {
+        /// Its size.
+        bytes: usize,
         /// The limit.
         max: usize,
     },
@@ -339,18 +327,19 @@ impl ApiError {
                 Row::new(Code::Unavailable, "FORWARDING_FAILED").retry(RETRY_LEADER)
             }
             ApiError::DialAgain => Row::new(Code::Unavailable, "LEADERSHIP_MOVED").retry(Duration::ZERO),
-            ApiError::TooManyExecutors { max } => Row::new(Code::ResourceExhausted, "TOO_MANY_EXECUTORS")
-                .with("limit", max)
-                .retry(RETRY_EXECUTORS),
-            ApiError::Overloaded { max } => {
-                Row::new(Code::ResourceExhausted, "TOO_MANY_CALLS").with("max", max).retry(RETRY_LIMIT)
+            ApiError::NoPlace(NoPlace { stock, max, .. }) => {
+                let (reason, key, retry) = match stock {
+                    Stock::Calls | Stock::Probes => ("TOO_MANY_CALLS", "max", RETRY_LIMIT),
+                    Stock::Watches => ("TOO_MANY_WATCHERS", "limit", RETRY_EXECUTORS),
+                    Stock::Lists => ("TOO_MANY_LISTS", "limit", RETRY_LIMIT),
+                    Stock::Executors => ("TOO_MANY_EXECUTORS", "limit", RETRY_EXECUTORS),
+                    Stock::Bytes => ("TOO_MANY_BYTES", "limit", RETRY_LIMIT),
+                };
+                Row::new(Code::ResourceExhausted, reason).with(key, max).retry(retry)
             }
-            ApiError::TooManyLists { max } => {
-                Row::new(Code::ResourceExhausted, "TOO_MANY_LISTS").with("limit", max).retry(RETRY_LIMIT)
+            ApiError::MessageTooLarge { max, .. } => {
+                Row::new(Code::OutOfRange, "MESSAGE_TOO_LARGE").with("limit", max)
             }
-            ApiError::TooManyWatchers { max } => Row::new(Code::ResourceExhausted, "TOO_MANY_WATCHERS")
-                .with("limit", max)
-                .retry(RETRY_EXECUTORS),
             ApiError::RevisionCompacted { asked, oldest } => Row::new(Code::OutOfRange, "REVISION_COMPACTED")
                 .with("start_revision", asked)
                 .with("oldest_revision", oldest),
@@ -690,10 +679,9 @@ mod tests {
             ApiError::TokenNotFound { id: "3f9a2c".into() },
             ApiError::ForwardingFailed { address: "n2:7400".into(), cause: "reset".into() },
             ApiError::DialAgain,
-            ApiError::TooManyExecutors { max: 1 },
-            ApiError::Overloaded { max: 1 },
-            ApiError::TooManyLists { max: 1 },
-            ApiError::TooManyWatchers { max: 1 },
+            NoPlace { stock: Stock::Calls, max: 1, held: None }.into(),
+            NoPlace { stock: Stock::Watches, max: 2, held: Some(1) }.into(),
+            ApiError::MessageTooLarge { bytes: 2, max: 1 },
             ApiError::RevisionCompacted { asked: 1, oldest: 2 },
             ApiError::RevisionAhead { asked: 2, newest: 1 },
             ApiError::NodeBehind { asked: 2, newest: 1 },

@@ -14,11 +14,16 @@ use belfry_core::{BackfillId, ScheduleKey, State, UnixMillis};
 
 use super::Shared;
 use crate::names;
+use crate::shares::pace;
 use crate::timings::{Calendars, TimingFault, Timings};
+use belfry_timing::{Budget, SEARCH_QUESTIONS_MAX, Spent};
 
 /// Instants proposed at once. Most instants of a range may have run already; they are
 /// skipped in steps of this size.
 const INSTANTS_PER_STEP: usize = 256;
+
+/// Questions of one step: enough for its first instant, and for all those of an ordinary timing.
+const QUESTIONS_PER_STEP: u32 = SEARCH_QUESTIONS_MAX + 1000;
 
 /// Backfills looked at under one lock.
 const BACKFILLS_PER_ROUND: usize = 64;
@@ -42,7 +47,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
             continue;
         }
         for wanting in wanting {
-            let action = match step(timings, &wanting) {
+            let action = match pace::aside(|| step(timings, &wanting)) {
                 Ok(action) => action,
                 Err(fault) => {
                     give_up(&wanting.schedule, wanting.id, &fault, &mut faulty);
@@ -112,17 +117,20 @@ fn give_up(key: &ScheduleKey, id: BackfillId, fault: &TimingFault, faulty: &mut 
 /// Computes the next instants of a backfill.
 fn step(timings: &Timings, wanting: &Wanting) -> Result<Action, TimingFault> {
     let mut instants = Vec::new();
-    let mut after = wanting.cursor;
-    while instants.len() < INSTANTS_PER_STEP {
-        match timings.next(&wanting.timing, &wanting.calendars, after)? {
-            Some(next) if next < wanting.until_at => {
-                instants.push(next);
-                after = next;
+    let (mut after, mut budget) = (wanting.cursor, Budget::new(QUESTIONS_PER_STEP));
+    let timing = Some(&wanting.timing).filter(|timing| timing.fixed_delay.is_none());
+    let timing = timing.map(|timing| timings.compile(timing, &wanting.calendars)).transpose()?;
+    let mut last = LastInstants::No;
+    while last == LastInstants::No && instants.len() < INSTANTS_PER_STEP {
+        match timing.as_ref().map_or(Ok(None), |timing| budget.next(timing, after.0)) {
+            Ok(Some(next)) if next < wanting.until_at.0 => {
+                after = UnixMillis(next);
+                instants.push(after);
             }
-            Some(_) | None => break,
+            Ok(Some(_) | None) => last = LastInstants::Yes,
+            Err(Spent) => break,
         }
     }
-    let last = if instants.len() < INSTANTS_PER_STEP { LastInstants::Yes } else { LastInstants::No };
     let previous = match (wanting.has_windows, instants.first()) {
         (true, Some(first)) => {
             let previous = timings.previous(&wanting.timing, &wanting.calendars, *first)?;

@@ -267,7 +267,9 @@ impl Leader {
         tasks.spawn(owner.task("begins", commit::run_begins(shared.clone(), begins_in, events.clone())));
         let completed = commit::run_completions(shared.clone(), completions_in, events.clone());
         tasks.spawn(owner.task("completions", completed));
-        tasks.spawn(owner.task("ticker", ticker::run(shared.clone(), self.watchdog.clone())));
+        let (handover, searcher) = ticker::searches::open();
+        tasks.spawn(owner.task("ticker", ticker::run(shared.clone(), self.watchdog.clone(), handover)));
+        tasks.spawn(owner.task("searches", searcher.run(shared.clone())));
         tasks.spawn(owner.task("expiry", expiry::run(shared.clone())));
         tasks.spawn(owner.task("housekeeping", housekeeping::run(shared.clone())));
         tasks.spawn(owner.task("upgrade", upgrade::run(shared.clone())));

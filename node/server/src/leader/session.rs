@@ -6,8 +6,8 @@
 
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use arcstr::ArcStr;
@@ -191,10 +191,6 @@ async fn hello(
             "hello.handler_slots",
             format!("`{}` is not one of the handlers", clipped(handler.clone(), 80)),
         );
-    }
-    let connected = reign.executors.lock().unwrap_or_else(PoisonError::into_inner).len();
-    if connected >= limits.executors_max {
-        return Err(ApiError::TooManyExecutors { max: limits.executors_max }.status());
     }
     let handlers = hello.handlers.iter().map(|handler| handler.as_str().into()).collect();
     let pool = if hello.pool.is_empty() { "default" } else { &hello.pool };

@@ -3,17 +3,22 @@
 //! It reads the due index and never computes "the next time after now". An instant that passed without a
 //! leader is therefore due, not lost. One timer serves all schedules; an idle schedule costs nothing.
 
+pub(super) mod searches;
+
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use belfry_core::command::{Action, Command, Fire, FireGroup, Freeze, Outcome, Retimed};
+use belfry_core::definition::Timing;
 use belfry_core::{Definition, DrawnId, Generation, Revision, ScheduleId, State, UnixMillis};
 use bytes::Bytes;
 
+use self::searches::{Handover, Search};
 use super::{Shared, Watchdog, pace};
 use crate::names;
 use crate::timings::{Calendars, TimingFault, Timings, spread_for};
+use belfry_timing::Budget;
 
 /// Instants of one schedule in one batch while it catches up. The limit keeps a long
 /// backlog from delaying other schedules.
@@ -35,11 +40,26 @@ const SLEEP_MAX: Duration = Duration::from_millis(500);
 /// Pause after a proposal that failed.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
-/// Schedules whose timing this build cannot evaluate, each with its generation. An edit makes a new
-/// generation, which is tried at once. The text is the fault, until it is in the log.
-type Faulty = HashMap<(ScheduleId, Generation), Option<String>>;
+/// Questions of the ticker for one instant: about what firing a schedule costs in any case. Longer searches are made
+/// beside the ticker.
+const QUICK_QUESTIONS: u32 = 128;
+
+/// Schedules that the ticker leaves out, each with its generation: this build cannot evaluate their timing, or they are
+/// handed over for a search. An edit makes a new generation, which is tried at once. The text is the fault, until it is
+/// in the log.
+type LeftOut = HashMap<(ScheduleId, Generation), Option<String>>;
+
+/// The time that a search for instants may take.
+#[derive(Clone, Copy)]
+enum Effort {
+    /// [`QUICK_QUESTIONS`] for each instant.
+    Quick,
+    /// Searches go to their end, and none begins after this instant.
+    Until(tokio::time::Instant),
+}
 
 /// A schedule whose instant has come.
+#[derive(Clone)]
 struct DueSchedule {
     id: ScheduleId,
     generation: Generation,
@@ -60,37 +80,49 @@ struct StaleSchedule {
 }
 
 /// Proposes fires until the reign ends.
-pub(super) async fn run(shared: Arc<Shared>, watchdog: Arc<Watchdog>) {
+pub(super) async fn run(shared: Arc<Shared>, watchdog: Arc<Watchdog>, mut handover: Handover) {
     let mut applied = shared.replica.applied();
     // Each fault is logged once. The next leader tries these schedules again.
-    let (mut faulty, mut told) = (Faulty::new(), 0);
+    let (mut left_out, mut known) = (LeftOut::new(), 0);
     let batch_max = shared.limits.fire_batch_max;
     let mut batch = FIRST_BATCH.min(batch_max);
+    let mut returned = Vec::new();
     loop {
-        if faulty.len() > told {
-            told = faulty.len();
-            tell(&shared, &mut faulty);
+        if left_out.len() > known {
+            tell(&shared, &mut left_out);
         }
+        returned.extend(std::iter::from_fn(|| handover.back.try_recv().ok()).flatten());
+        returned.drain(..).for_each(|key| _ = left_out.remove(&key));
+        known = left_out.len();
+        let hand_over = |search: Search, left_out: &mut LeftOut| {
+            left_out.insert(search.key(), None);
+            // The owner of the other task ends the process if it has failed.
+            let _ = handover.give.send(search);
+        };
         applied.mark_unchanged();
-        let now = shared.clock.now();
-        let timings = &shared.timings;
-        let stale = shared.replica.read(|state| collect_stale(state, timings, batch_max, &mut faulty));
-        if !stale.is_empty() {
-            let retimed = retime(timings, stale, now, &mut faulty);
-            let command = Command { now, request: None, note: None, action: Action::Retime(retimed) };
-            match shared.propose("retime", &command).await {
-                Some(_) => watchdog.note_round(),
-                None => tokio::time::sleep(RETRY_AFTER).await,
+        let (now, timings) = (shared.clock.now(), &shared.timings);
+        // A round of firing follows each round of retiming, so that edits of calendars hold up no other schedule.
+        let stale = shared.replica.read(|state| collect_stale(state, timings, batch_max, &mut left_out));
+        let had_stale = !stale.is_empty();
+        if had_stale {
+            let (retimed, costly) = retime(timings, stale, now, Effort::Quick, &mut left_out);
+            costly.into_iter().for_each(|stale| hand_over(Search::Stale(stale), &mut left_out));
+            if propose_retimed(&shared, now, retimed).await {
+                watchdog.note_round();
+            } else {
+                tokio::time::sleep(RETRY_AFTER).await;
+                continue;
             }
-            continue;
         }
-        let (due, next) = shared.replica.read(|state| collect(state, timings, now, batch, &mut faulty));
+        let now = shared.clock.now();
+        let (due, next) = shared.replica.read(|state| collect(state, timings, now, batch, &mut left_out));
         let is_full = due.len() == batch;
         if !due.is_empty() {
             let pace = pace::FIRES.begin();
             let size = due.len();
-            let groups = compute(timings, due, now, batch_max, &mut faulty);
-            if groups.is_empty() || propose(&shared, now, groups).await {
+            let (groups, costly) = compute(timings, due, now, (batch_max, Effort::Quick), &mut left_out);
+            costly.into_iter().for_each(|due| hand_over(Search::Due(due), &mut left_out));
+            if propose(&shared, now, groups).await {
                 watchdog.note_round();
             } else {
                 // Leadership is ending, or the disk is slow. The instants stay due.
@@ -105,23 +137,28 @@ pub(super) async fn run(shared: Arc<Shared>, watchdog: Arc<Watchdog>) {
             }
             continue;
         }
+        if had_stale {
+            continue;
+        }
         watchdog.note_round();
         let sleep = next.map_or(SLEEP_MAX, |next| next.since(now).min(SLEEP_MAX));
         tokio::select! {
-            () = tokio::time::sleep(sleep) => {}
+            biased;
             changed = applied.changed() => if changed.is_err() { return },
+            Some(back) = handover.back.recv() => returned = back,
+            () = tokio::time::sleep(sleep) => {}
         }
     }
 }
 
 /// Records that this build cannot evaluate the timing of a schedule.
-fn give_up(id: ScheduleId, generation: Generation, fault: &TimingFault, faulty: &mut Faulty) {
-    faulty.insert((id, generation), Some(fault.to_string()));
+fn give_up(id: ScheduleId, generation: Generation, fault: &TimingFault, left_out: &mut LeftOut) {
+    left_out.insert((id, generation), Some(fault.to_string()));
 }
 
 /// Logs new faults, with the names of their schedules.
-fn tell(shared: &Shared, faulty: &mut Faulty) {
-    for ((id, _), fault) in faulty {
+fn tell(shared: &Shared, left_out: &mut LeftOut) {
+    for ((id, _), fault) in left_out {
         let Some(fault) = fault.take() else { continue };
         let schedule = shared.replica.read(|state| Some(names::schedule_name(&state.schedule(*id)?.key)));
         tracing::error!(schedule, fault, "this node cannot fire a schedule");
@@ -135,10 +172,10 @@ fn collect(
     timings: &Timings,
     now: UnixMillis,
     batch_max: usize,
-    faulty: &mut Faulty,
+    left_out: &mut LeftOut,
 ) -> (Vec<DueSchedule>, Option<UnixMillis>) {
     let mut due = Vec::new();
-    let mut look = |due| look_at(state, timings, due, faulty);
+    let mut look = |due| look_at(state, timings, due, left_out);
     let mut earliest = state.due().until(now).peekable();
     let earliest_max = batch_max - batch_max / LATEST_PART;
     while due.len() < earliest_max {
@@ -153,26 +190,27 @@ fn collect(
         let rest = earliest.take_while(|(at, _)| *at == reached).filter_map(look);
         due.extend(rest.take(batch_max - due.len()));
     }
-    let is_faulty = |id: ScheduleId| {
-        state.schedule(id).is_some_and(|schedule| faulty.contains_key(&(id, schedule.generation)))
+    let is_left_out = |id: ScheduleId| {
+        state.schedule(id).is_some_and(|schedule| left_out.contains_key(&(id, schedule.generation)))
     };
-    let mut rest = state.due().all().filter(|(_, id)| faulty.is_empty() || !is_faulty(*id));
+    let mut rest = state.due().all().filter(|(_, id)| left_out.is_empty() || !is_left_out(*id));
     (due, rest.next().map(|(at, _)| at))
 }
 
-/// Gathers the data that firing a schedule needs. Returns `None` if its timing cannot be evaluated.
+/// Gathers the data that firing a schedule needs. Returns `None` if it is left out, or must be retimed first.
 fn look_at(
     state: &State,
     timings: &Timings,
     (nominal_at, id): (UnixMillis, ScheduleId),
-    faulty: &mut Faulty,
+    left_out: &mut LeftOut,
 ) -> Option<DueSchedule> {
-    let schedule = state.schedule(id).filter(|schedule| !faulty.contains_key(&(id, schedule.generation)))?;
+    let schedule = state.schedule(id).filter(|schedule| !left_out.contains_key(&(id, schedule.generation)));
+    let schedule = schedule.filter(|_| !state.is_stale(id))?;
     let (generation, definition) = (schedule.generation, schedule.definition.clone());
     let calendars = match timings.calendars(state, &schedule.key.namespace, &definition.timing) {
         Ok(calendars) => calendars,
         Err(fault) => {
-            give_up(id, generation, &fault, faulty);
+            give_up(id, generation, &fault, left_out);
             return None;
         }
     };
@@ -186,14 +224,15 @@ fn collect_stale(
     state: &State,
     timings: &Timings,
     batch_max: usize,
-    faulty: &mut Faulty,
+    left_out: &mut LeftOut,
 ) -> Vec<StaleSchedule> {
     let mut stale = Vec::new();
     for id in state.stale() {
         if stale.len() == batch_max {
             break;
         }
-        let schedule = state.schedule(id).filter(|schedule| !faulty.contains_key(&(id, schedule.generation)));
+        let schedule =
+            state.schedule(id).filter(|schedule| !left_out.contains_key(&(id, schedule.generation)));
         let Some(schedule) = schedule else { continue };
         let definition = schedule.definition.clone();
         match timings.calendars(state, &schedule.key.namespace, &definition.timing) {
@@ -201,7 +240,7 @@ fn collect_stale(
                 let (generation, watermark) = (schedule.generation, schedule.watermark);
                 stale.push(StaleSchedule { id, generation, definition, calendars, watermark });
             }
-            Err(fault) => give_up(id, schedule.generation, &fault, faulty),
+            Err(fault) => give_up(id, schedule.generation, &fault, left_out),
         }
     }
     stale
@@ -210,47 +249,52 @@ fn collect_stale(
 /// Computes the next instant of each schedule by its current calendars. The search starts at the
 /// change of the calendars, but never before the watermark, because earlier instants have their
 /// rows. If the change lies ahead of this leader's clock, the search starts at `now`, so that no
-/// instant before the change is lost.
+/// instant before the change is lost. Also returns the schedules that need more effort.
 fn retime(
     timings: &Timings,
     stale: Vec<StaleSchedule>,
     now: UnixMillis,
-    faulty: &mut Faulty,
-) -> Vec<Retimed> {
-    let mut retimed = Vec::with_capacity(stale.len());
-    for schedule in stale {
+    effort: Effort,
+    left_out: &mut LeftOut,
+) -> (Vec<Retimed>, Vec<StaleSchedule>) {
+    let (mut retimed, mut costly) = (Vec::with_capacity(stale.len()), Vec::new());
+    for (index, schedule) in stale.into_iter().enumerate() {
         let after = schedule.watermark.max(schedule.calendars.changed_at().min(now));
-        match timings.next(&schedule.definition.timing, &schedule.calendars, after) {
-            Ok(next_fire_at) => retimed.push(Retimed {
+        let timing = (&schedule.definition.timing, &schedule.calendars);
+        match evaluate(timings, timing, after, effort, index == 0) {
+            Ok(Some(instant)) => retimed.push(Retimed {
                 schedule: schedule.id,
                 generation: schedule.generation,
                 calendars: schedule.calendars.revision(),
-                next_fire_at,
+                next_fire_at: instant.next,
             }),
-            Err(fault) => give_up(schedule.id, schedule.generation, &fault, faulty),
+            Ok(None) => costly.push(schedule),
+            Err(fault) => give_up(schedule.id, schedule.generation, &fault, left_out),
         }
     }
-    retimed
+    (retimed, costly)
 }
 
 /// Computes the fires of due schedules, each with the instant that follows. A schedule that is behind gets a
-/// chain of fires, each of which continues at the end of the one before.
+/// chain of fires, each of which continues at the end of the one before. Also returns the schedules that need more effort.
 fn compute(
     timings: &Timings,
     due: Vec<DueSchedule>,
     now: UnixMillis,
-    batch_max: usize,
-    faulty: &mut Faulty,
-) -> Vec<FireGroup> {
+    (batch_max, effort): (usize, Effort),
+    left_out: &mut LeftOut,
+) -> (Vec<FireGroup>, Vec<DueSchedule>) {
+    let mut costly = Vec::new();
     let mut groups = BTreeMap::<UnixMillis, Vec<Fire>>::new();
     // In a storm most schedules share their timing: compute each (timing, instant) once.
     let mut known = HashMap::<(&Bytes, Revision, UnixMillis), Instant>::new();
     // Many schedules in a row share their whole definition: compare pointers before hashing.
     let mut last = None::<(&Arc<Definition>, Revision, UnixMillis, Instant)>;
     let mut room = batch_max.saturating_sub(due.len());
-    for schedule in &due {
+    for (index, schedule) in due.iter().enumerate() {
         let (timing, revision) = (&schedule.definition.timing.declared, schedule.calendars.revision());
-        let mut nominal_at = schedule.nominal_at;
+        let (rules, mut nominal_at) =
+            ((&schedule.definition.timing, &schedule.calendars), schedule.nominal_at);
         for link in 0..CHAIN_MAX {
             if link > 0 {
                 if room == 0 {
@@ -265,10 +309,15 @@ fn compute(
                 Some((.., instant)) => instant,
                 None => match known.get(&(timing, revision, nominal_at)) {
                     Some(instant) => *instant,
-                    None => match evaluate(timings, schedule, nominal_at) {
-                        Ok(instant) => *known.entry((timing, revision, nominal_at)).or_insert(instant),
+                    None => match evaluate(timings, rules, nominal_at, effort, (index, link) == (0, 0)) {
+                        Ok(Some(instant)) => *known.entry((timing, revision, nominal_at)).or_insert(instant),
+                        Ok(None) => {
+                            // A chain that ends early is due again in the next round.
+                            costly.extend((link == 0).then(|| schedule.clone()));
+                            break;
+                        }
                         Err(fault) => {
-                            give_up(schedule.id, schedule.generation, &fault, faulty);
+                            give_up(schedule.id, schedule.generation, &fault, left_out);
                             break;
                         }
                     },
@@ -287,7 +336,7 @@ fn compute(
             }
         }
     }
-    groups.into_iter().map(|(nominal_at, fires)| FireGroup { nominal_at, fires }).collect()
+    (groups.into_iter().map(|(nominal_at, fires)| FireGroup { nominal_at, fires }).collect(), costly)
 }
 
 /// The evaluation of a timing at one of its instants.
@@ -297,16 +346,44 @@ struct Instant {
     freeze: Freeze,
 }
 
-fn evaluate(timings: &Timings, schedule: &DueSchedule, at: UnixMillis) -> Result<Instant, TimingFault> {
-    let timing = &schedule.definition.timing;
-    let next = timings.next(timing, &schedule.calendars, at)?;
-    // Only a calendar can freeze an instant.
-    let frozen = !schedule.calendars.is_empty()
-        && timings.compile(timing, &schedule.calendars)?.frozen_by(at.0).is_some();
-    Ok(Instant { next, freeze: if frozen { Freeze::Frozen } else { Freeze::Open } })
+/// Evaluates a timing. Returns `None` if that needs more effort. The first search of a turn is always made.
+fn evaluate(
+    timings: &Timings,
+    (timing, calendars): (&Timing, &Calendars),
+    at: UnixMillis,
+    effort: Effort,
+    is_first: bool,
+) -> Result<Option<Instant>, TimingFault> {
+    // The state machine counts a fixed delay from the end of a run.
+    if timing.fixed_delay.is_some() {
+        return Ok(Some(Instant { next: None, freeze: Freeze::Open }));
+    }
+    let (compiled, questions) = match effort {
+        Effort::Quick => (timings.compile_quickly(timing, calendars)?, QUICK_QUESTIONS),
+        Effort::Until(end) if !is_first && tokio::time::Instant::now() >= end => return Ok(None),
+        Effort::Until(_) => (Some(timings.compile(timing, calendars)?), u32::MAX),
+    };
+    Ok(compiled.and_then(|compiled| {
+        let next = Budget::new(questions).next(&compiled, at.0).ok()?.map(UnixMillis);
+        let freeze = if compiled.frozen_by(at.0).is_some() { Freeze::Frozen } else { Freeze::Open };
+        Some(Instant { next, freeze })
+    }))
 }
 
+/// Proposes new next instants. Returns false if the proposal failed.
+async fn propose_retimed(shared: &Shared, now: UnixMillis, retimed: Vec<Retimed>) -> bool {
+    if retimed.is_empty() {
+        return true;
+    }
+    let command = Command { now, request: None, note: None, action: Action::Retime(retimed) };
+    shared.propose("retime", &command).await.is_some()
+}
+
+/// Proposes fires. Returns false if the proposal failed.
 async fn propose(shared: &Shared, now: UnixMillis, groups: Vec<FireGroup>) -> bool {
+    if groups.is_empty() {
+        return true;
+    }
     let metrics = &shared.metrics;
     let size: usize = groups.iter().map(|group| group.fires.len()).sum();
     metrics.fire_batch_size.observe(size as f64);
@@ -321,6 +398,8 @@ async fn propose(shared: &Shared, now: UnixMillis, groups: Vec<FireGroup>) -> bo
 
 #[cfg(test)]
 mod tests {
+    use belfry_proto::v1 as pb;
+
     use super::*;
     use crate::codec::testing::{definition, every};
 
@@ -348,12 +427,12 @@ mod tests {
 
     #[test]
     fn schedules_of_one_instant_share_a_group() {
-        let groups = compute(
+        let (groups, _) = compute(
             &Timings::default(),
             vec![due(1, 5000), due(2, 5000)],
             UnixMillis(5000),
-            100,
-            &mut Faulty::new(),
+            (100, Effort::Quick),
+            &mut LeftOut::new(),
         );
         assert_eq!(fires(&groups), [(5000, vec![1, 2])]);
         assert_eq!(groups[0].fires[0].next_fire_at, Some(UnixMillis(6000)));
@@ -361,24 +440,50 @@ mod tests {
 
     #[test]
     fn a_schedule_that_is_behind_gets_a_chain() {
-        let groups = compute(
+        let (groups, _) = compute(
             &Timings::default(),
             vec![due(1, 5000), due(2, 7000)],
             UnixMillis(7500),
-            100,
-            &mut Faulty::new(),
+            (100, Effort::Quick),
+            &mut LeftOut::new(),
         );
         assert_eq!(fires(&groups), [(5000, vec![1]), (6000, vec![1]), (7000, vec![1, 2])]);
     }
 
     #[test]
+    fn a_costly_search_is_left_to_a_greater_effort() {
+        let cron = |expression: &str| {
+            let (expression, resolved_expression) = (expression.to_owned(), expression.to_owned());
+            let cron = pb::Cron { expression, resolved_expression, ..Default::default() };
+            pb::Rule { rule: Some(pb::rule::Rule::Cron(cron)) }
+        };
+        let exclude = ["1-59/2 * * * * *", "2-58/2 * * * * *", "0 1-59 * * * *"].map(cron).into();
+        let hourly = pb::Timing { include: vec![cron("* * * * * *")], exclude, ..Default::default() };
+        let timing = Timing::of(prost::Message::encode_to_vec(&hourly));
+        let costly = DueSchedule {
+            definition: Arc::new(Definition { timing, ..(*every_second()).clone() }),
+            ..due(1, 0)
+        };
+        let at_most = |due, effort| {
+            compute(&Timings::default(), due, UnixMillis(0), (100, effort), &mut LeftOut::new())
+        };
+
+        let (groups, left) = at_most(vec![costly, due(2, 0)], Effort::Quick);
+        assert_eq!((fires(&groups), left.len()), (vec![(0, vec![2])], 1));
+        // A turn that is over still makes its first search.
+        let (groups, left) =
+            at_most([left, vec![due(3, 0)]].concat(), Effort::Until(tokio::time::Instant::now()));
+        assert_eq!((groups[0].fires[0].next_fire_at, left.len()), (Some(UnixMillis(3_600_000)), 1));
+    }
+
+    #[test]
     fn a_long_backlog_leaves_room_for_others() {
-        let groups = compute(
+        let (groups, _) = compute(
             &Timings::default(),
             vec![due(1, 0), due(2, 900_000)],
             UnixMillis(900_500),
-            10,
-            &mut Faulty::new(),
+            (10, Effort::Quick),
+            &mut LeftOut::new(),
         );
         let count: usize = groups.iter().map(|group| group.fires.len()).sum();
         assert_eq!(count, 10);
@@ -389,11 +494,16 @@ mod tests {
     fn a_timing_that_cannot_be_evaluated_stops_nobody_else() {
         let mut broken = due(1, 5000);
         broken.definition = definition(vec![]);
-        let mut faulty = Faulty::new();
-        let groups =
-            compute(&Timings::default(), vec![broken, due(2, 5000)], UnixMillis(5000), 100, &mut faulty);
+        let mut left_out = LeftOut::new();
+        let (groups, _) = compute(
+            &Timings::default(),
+            vec![broken, due(2, 5000)],
+            UnixMillis(5000),
+            (100, Effort::Quick),
+            &mut left_out,
+        );
         assert_eq!(fires(&groups), [(5000, vec![2])]);
-        assert!(faulty.into_keys().eq([(ScheduleId(1), Generation(1))]));
+        assert!(left_out.into_keys().eq([(ScheduleId(1), Generation(1))]));
     }
 
     /// A state with one schedule due at each instant of `next`.
@@ -415,7 +525,7 @@ mod tests {
     }
 
     fn collected(state: &State, batch_max: usize) -> Vec<(i64, u64)> {
-        let (due, _) = collect(state, &Timings::default(), UnixMillis(5000), batch_max, &mut Faulty::new());
+        let (due, _) = collect(state, &Timings::default(), UnixMillis(5000), batch_max, &mut LeftOut::new());
         due.iter().map(|due| (due.nominal_at.0, due.id.0)).collect()
     }
 
@@ -447,12 +557,12 @@ mod tests {
     #[test]
     fn a_faulty_schedule_keeps_nobody_else_waiting() {
         let state = state([1000, 9000]);
-        let mut faulty = Faulty::from([((ScheduleId(1), Generation(1)), None)]);
-        let (due, next) = collect(&state, &Timings::default(), UnixMillis(5000), 100, &mut faulty);
+        let mut left_out = LeftOut::from([((ScheduleId(1), Generation(1)), None)]);
+        let (due, next) = collect(&state, &Timings::default(), UnixMillis(5000), 100, &mut left_out);
         assert!(due.is_empty());
         assert_eq!(next, Some(UnixMillis(9000)), "the timer is set for the next one that can fire");
-        let mut faulty = Faulty::from([((ScheduleId(1), Generation(7)), None)]);
-        let (due, _) = collect(&state, &Timings::default(), UnixMillis(5000), 100, &mut faulty);
+        let mut left_out = LeftOut::from([((ScheduleId(1), Generation(7)), None)]);
+        let (due, _) = collect(&state, &Timings::default(), UnixMillis(5000), 100, &mut left_out);
         assert_eq!(due.len(), 1, "another generation is tried at once");
     }
 }

@@ -10,10 +10,11 @@ use std::time::Duration;
 
 use belfry_core::command::{Action, Command, Outcome, Rezoned};
 use belfry_core::zones::LastPart;
-use belfry_core::{Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
+use belfry_core::{Definition, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
 
 use super::Shared;
-use crate::timings::Timings;
+use crate::shares::pace;
+use crate::timings::{Calendars, Timings};
 
 /// Schedules checked under one lock.
 const SLICE: usize = 1024;
@@ -42,7 +43,8 @@ async fn bring_up(shared: &Shared, version: &str) {
     let mut moved = 0;
     loop {
         let now = shared.clock.now();
-        let (rezoned, next) = shared.replica.read(|state| look(state, &shared.timings, now, from));
+        let (zoned, next) = shared.replica.read(|state| look(state, &shared.timings, now, from));
+        let rezoned = pace::aside(|| moves(&shared.timings, zoned));
         let last = if next.is_none() { LastPart::Yes } else { LastPart::No };
         if !rezoned.is_empty() || last == LastPart::Yes {
             let action = Action::Rezone { version: version.to_owned(), rezoned, last };
@@ -63,35 +65,49 @@ async fn bring_up(shared: &Shared, version: &str) {
     tracing::info!(version, moved, "time-zone data: the next instants follow this version now");
 }
 
-/// Finds the instants to move among the next [`SLICE`] schedules. Also returns the schedule to
+/// A schedule whose next instant depends on the rules of a zone.
+struct Zoned {
+    unmoved: Rezoned,
+    definition: Arc<Definition>,
+    calendars: Calendars,
+    after: UnixMillis,
+}
+
+/// Reads those among the next [`SLICE`] schedules whose instants may move. Also returns the schedule to
 /// continue from, if there are more.
 fn look(
     state: &State,
     timings: &Timings,
     now: UnixMillis,
     from: ScheduleId,
-) -> (Vec<Rezoned>, Option<ScheduleId>) {
-    let mut rezoned = Vec::new();
-    for (seen, id) in state.schedule_ids_from(from).enumerate() {
-        if seen == SLICE {
-            return (rezoned, Some(id));
-        }
-        rezoned.extend(move_of(state, timings, now, id));
-    }
-    (rezoned, None)
+) -> (Vec<Zoned>, Option<ScheduleId>) {
+    let mut ids = state.schedule_ids_from(from);
+    let zoned = ids.by_ref().take(SLICE).filter_map(|id| read(state, timings, now, id)).collect();
+    (zoned, ids.next())
 }
 
-fn move_of(state: &State, timings: &Timings, now: UnixMillis, id: ScheduleId) -> Option<Rezoned> {
+fn read(state: &State, timings: &Timings, now: UnixMillis, id: ScheduleId) -> Option<Zoned> {
     let schedule = state.schedule(id).filter(|schedule| !schedule.is_deleted())?;
-    let timing = &schedule.definition.timing;
+    let timing = Some(&schedule.definition.timing).filter(|timing| timing.fixed_delay.is_none())?;
     let former = schedule.next_fire_at.filter(|former| *former > now && has_zone(state, schedule))?;
-    // Skip a timing that cannot be evaluated: the ticker reports it.
     let calendars = timings.calendars(state, &schedule.key.namespace, timing).ok()?;
-    let after = schedule.watermark.max(now);
-    let next_fire_at = timings.next(timing, &calendars, after).ok()?;
-    let counts_from_end = timing.fixed_delay.is_some();
-    let moves = !counts_from_end && next_fire_at != Some(former);
-    moves.then_some(Rezoned { schedule: id, generation: schedule.generation, former, next_fire_at })
+    let unmoved =
+        Rezoned { schedule: id, generation: schedule.generation, former, next_fire_at: Some(former) };
+    Some(Zoned {
+        unmoved,
+        definition: schedule.definition.clone(),
+        calendars,
+        after: schedule.watermark.max(now),
+    })
+}
+
+/// Finds the instants that move. It skips a timing that cannot be evaluated: the ticker reports that.
+fn moves(timings: &Timings, zoned: Vec<Zoned>) -> Vec<Rezoned> {
+    let move_of = |Zoned { unmoved, definition, calendars, after }| {
+        let next_fire_at = timings.next(&definition.timing, &calendars, after).ok()?;
+        (next_fire_at != unmoved.next_fire_at).then_some(Rezoned { next_fire_at, ..unmoved })
+    };
+    zoned.into_iter().filter_map(move_of).collect()
 }
 
 /// True if the instants of a schedule depend on the rules of a time zone: its own, or
@@ -139,13 +155,23 @@ mod tests {
         state.apply(LogPosition { term: 1, index }, command).outcome.unwrap()
     }
 
+    fn moved(
+        state: &State,
+        timings: &Timings,
+        now: UnixMillis,
+        from: ScheduleId,
+    ) -> (Vec<Rezoned>, Option<ScheduleId>) {
+        let (zoned, next) = look(state, timings, now, from);
+        (moves(timings, zoned), next)
+    }
+
     #[test]
     fn newer_data_moves_what_lies_ahead_and_says_what() {
         // 2026-11-24T02:00:00Z is 03:00 in Berlin. The older data had put it an hour later.
         let right = UnixMillis(NOW.0 + 24 * 3_600_000);
         let wrong = UnixMillis(right.0 + 3_600_000);
         let mut state = state("Europe/Berlin", wrong);
-        let (rezoned, next) = look(&state, &Timings::default(), NOW, ScheduleId::default());
+        let (rezoned, next) = moved(&state, &Timings::default(), NOW, ScheduleId::default());
         assert_eq!(next, None);
         assert_eq!((rezoned.len(), rezoned[0].former, rezoned[0].next_fire_at), (1, wrong, Some(right)));
         let action = Action::Rezone { version: "2026b".into(), rezoned, last: LastPart::Yes };
@@ -156,7 +182,7 @@ mod tests {
         assert_eq!(state.violations(), []);
         // Applying the same version again moves nothing.
         assert_eq!(apply(&mut state, 3, action), Outcome::Retimed(0));
-        assert_eq!(look(&state, &Timings::default(), NOW, ScheduleId::default()).0, []);
+        assert_eq!(moved(&state, &Timings::default(), NOW, ScheduleId::default()).0, []);
     }
 
     #[test]
@@ -185,7 +211,7 @@ mod tests {
             pause: None,
         };
         apply(&mut state, 2, action);
-        let (rezoned, _) = look(&state, &Timings::default(), NOW, ScheduleId::default());
+        let (rezoned, _) = moved(&state, &Timings::default(), NOW, ScheduleId::default());
         assert_eq!(rezoned.len(), 1);
         assert_eq!(rezoned[0].next_fire_at, Some(UnixMillis(wrong.0 - 3_600_000)));
     }
@@ -193,9 +219,9 @@ mod tests {
     #[test]
     fn what_no_zone_moves_and_what_has_come_stays() {
         let wrong = UnixMillis(NOW.0 + 5);
-        assert_eq!(look(&state("UTC", wrong), &Timings::default(), NOW, ScheduleId::default()).0, []);
+        assert_eq!(moved(&state("UTC", wrong), &Timings::default(), NOW, ScheduleId::default()).0, []);
         let state = state("Europe/Berlin", wrong);
         let later = UnixMillis(NOW.0 + 10);
-        assert_eq!(look(&state, &Timings::default(), later, ScheduleId::default()).0, []);
+        assert_eq!(moved(&state, &Timings::default(), later, ScheduleId::default()).0, []);
     }
 }

@@ -43,7 +43,7 @@ const EDIT_WAIT_MAX: Duration = Duration::from_millis(5);
 /// Tries of one handover.
 const TRANSFER_TRIES: u32 = 3;
 /// Read barriers that may wait. Further callers wait for a place.
-pub(super) const BARRIERS_WAITING_MAX: usize = 1024;
+pub(super) const BARRIERS_WAITING_MAX: usize = 1 << 16;
 
 /// This node's replica of the state. Clones share it.
 #[derive(Clone)]
@@ -134,6 +134,13 @@ fn leader_text(leader: Option<&(NodeId, Member)>) -> String {
 pub struct Prepared {
     command: Bytes,
     edited: Option<ScheduleKey>,
+}
+
+impl Prepared {
+    /// The size of the command in the log.
+    pub fn bytes(&self) -> usize {
+        self.command.len()
+    }
 }
 
 /// Commands that may be proposed together.

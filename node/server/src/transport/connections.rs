@@ -2,11 +2,12 @@
 //!
 //! - CONN-1: there are never more connections than the limit, nor than half of the files that the process may
 //!   open. So a flood of connections leaves the node its files and its memory.
-//! - CONN-2: a new connection takes the place of the one that has been idle for longest. So idle clients keep
-//!   no others out. They dial again when they have something to send. Connections whose callers have never made
-//!   themselves known go first.
-//! - CONN-3: a connection with a call or a stream under way is not closed for another one, unless the stream
-//!   only watches the health of the node or reads the contract. If all of them are busy, a new one waits.
+//! - CONN-2: a new connection takes the place of another one. Strangers go first, even in the middle of a request. Then
+//!   comes the connection that has been idle for longest. Its client dials again when it has something to send.
+//! - CONN-3: a known caller's connection with a call or a stream under way is not closed for another one, unless the
+//!   stream only watches the health of the node or reads the contract. If all of them are busy, a new one waits.
+//! - CONN-4: an account that holds more than half of the places gives way before other accounts, even if it is busy. It
+//!   also gives way before a few strangers, because every caller is a stranger until its first request.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -17,11 +18,21 @@ use std::time::Duration;
 use futures_util::task::AtomicWaker;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::shares::Party;
 
 /// Time after which a connection that waits for a place looks again for an idle one.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 /// Time between two warnings about too many connections.
 const SAY_PERIOD: Duration = Duration::from_secs(60);
+
+/// The owner of a connection without a known caller.
+const STRANGER: u64 = 0;
+/// The owner of a connection of another node, and of all connections in a cluster without a key.
+const SHARED: u64 = 1;
+/// The places are divided by this number for the few strangers of CONN-4.
+const NEWCOMERS_PART: usize = 8;
 
 /// The smaller one of `max` and half of the files that the process may open.
 pub(super) fn within_open_files(max: usize, files_max: Option<u64>) -> usize {
@@ -62,8 +73,8 @@ pub(crate) struct Use {
     begun_at: Instant,
     /// Milliseconds from `begun_at` until the connection became idle.
     idle_from: AtomicU64,
-    /// A request on it was answered, and not refused because of its caller.
-    is_known: AtomicBool,
+    /// [`STRANGER`], [`SHARED`], or a hash of the latest known caller.
+    owner: AtomicU64,
     taken_away: AtomicBool,
     waker: AtomicWaker,
     handed_over: AtomicBool,
@@ -112,7 +123,7 @@ impl Connections {
             );
         }
         loop {
-            self.close_idlest();
+            self.close_one();
             let place = self.places.clone().acquire_owned();
             if let Ok(place) = timeout(LOOK_AGAIN, place).await {
                 return place.expect("places are never closed");
@@ -120,13 +131,29 @@ impl Connections {
         }
     }
 
-    /// Closes the connection that has been idle for longest (CONN-2). Busy ones stay (CONN-3).
-    fn close_idlest(&self) {
+    /// Closes the connection that gives way first (CONN-2 to CONN-4).
+    fn close_one(&self) {
         let seats = self.lock();
-        let idle = seats.values().filter(|of| of.is_idle());
-        let rank =
-            |of: &&Arc<Use>| (of.is_known.load(Ordering::Relaxed), of.idle_from.load(Ordering::Relaxed));
-        if let Some(of) = idle.min_by_key(rank) {
+        let open = || seats.values().filter(|of| !of.taken_away.load(Ordering::Acquire));
+        let mut counts = HashMap::<u64, usize>::new();
+        open().for_each(|of| *counts.entry(of.owner.load(Ordering::Relaxed)).or_default() += 1);
+        let is_crowd = counts.get(&STRANGER).is_some_and(|count| *count > self.max / NEWCOMERS_PART);
+        let greedy = counts.iter().find(|(owner, count)| **owner > SHARED && **count > self.max / 2);
+        let rank = |of: &Use| {
+            let (owner, is_idle) = (of.owner.load(Ordering::Relaxed), of.is_idle());
+            let is_greedy = greedy.is_some_and(|(greedy, _)| *greedy == owner);
+            let class = match owner {
+                STRANGER if is_crowd => 0,
+                _ if is_greedy && !of.carries_executors() => 1,
+                STRANGER => 2,
+                _ if is_idle => 3,
+                _ if is_greedy => 4,
+                _busy => return None,
+            };
+            // A stranger's age counts, idle or not: the newest one may be about to show its token.
+            Some((class, owner != STRANGER && !is_idle, of.idle_from.load(Ordering::Relaxed)))
+        };
+        if let Some((_, of)) = open().filter_map(|of| Some((rank(of)?, of))).min_by_key(|(rank, _)| *rank) {
             of.taken_away.store(true, Ordering::Release);
             of.waker.wake();
         }
@@ -162,7 +189,7 @@ impl Use {
             executors: AtomicUsize::new(0),
             begun_at,
             idle_from: AtomicU64::new(0),
-            is_known: AtomicBool::new(false),
+            owner: AtomicU64::new(STRANGER),
             taken_away: AtomicBool::new(false),
             waker: AtomicWaker::new(),
             handed_over: AtomicBool::new(false),
@@ -180,6 +207,16 @@ impl Use {
         Request { of: self.clone(), is_executor }
     }
 
+    /// Notes the caller of a request (CONN-2, CONN-4).
+    pub(super) fn belongs_to(&self, party: &Party) {
+        let owner = match party {
+            Party::Strangers => return,
+            Party::Anybody => SHARED,
+            Party::Named(name) => xxh3_64(name.as_bytes()).max(SHARED + 1),
+        };
+        self.owner.store(owner, Ordering::Relaxed);
+    }
+
     pub(crate) fn carries_executors(&self) -> bool {
         self.executors.load(Ordering::Acquire) > 0
     }
@@ -194,19 +231,12 @@ impl Use {
     }
 
     fn is_idle(&self) -> bool {
-        self.requests.load(Ordering::Acquire) == 0 && !self.taken_away.load(Ordering::Acquire)
+        self.requests.load(Ordering::Acquire) == 0
     }
 
     fn idle_from_now(&self) {
         let at = u64::try_from(self.begun_at.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.idle_from.store(at, Ordering::Relaxed);
-    }
-}
-
-impl Request {
-    /// Notes that the caller is known (CONN-2).
-    pub(crate) fn know_caller(&self) {
-        self.of.is_known.store(true, Ordering::Relaxed);
     }
 }
 

@@ -30,6 +30,7 @@ pub(crate) use self::connections::{Request, Use};
 pub(crate) use self::secured::{Peer, Secured, greet, greet_web, nodes};
 use self::turns::{Caller, Turns};
 use crate::keyring::Keyring;
+use crate::shares::Party;
 
 /// Wait before the next try if the system gives no connection. Usually there is no file handle left, and
 /// asking again at once would take a whole processor.
@@ -229,6 +230,12 @@ impl ConnectInfo {
     /// Counts a request on its connection until the result is dropped. `None` if connections have no limits.
     pub(crate) fn begin(&self, is_executor: bool) -> Option<Request> {
         Some(self.of.as_ref()?.begin(is_executor))
+    }
+
+    /// Notes the caller of a request. The connection of a node carries the calls of many, and belongs to none of them.
+    pub(crate) fn belongs_to(&self, party: &Party) {
+        let party = if self.peer == Peer::Node { &Party::Anybody } else { party };
+        self.of.iter().for_each(|of| of.belongs_to(party));
     }
 
     /// The use of the connection. `None` if connections have no limits.

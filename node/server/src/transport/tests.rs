@@ -99,6 +99,7 @@ async fn turn_1_executors_need_no_turn_and_keep_none() {
 async fn conn_2_who_comes_takes_the_place_of_who_has_been_idle_for_longest() {
     let (address, mut arriving) = listen(2, 4).await;
     let (_one, busy) = connect(address, &mut arriving).await;
+    busy.info(Peer::Plain).belongs_to(&Party::Anybody);
     let call = busy.info(Peer::Plain).begin(false);
     let (mut two, mut idle) = connect(address, &mut arriving).await;
     let three = TcpStream::connect(address).await.unwrap();
@@ -114,6 +115,7 @@ async fn conn_2_who_comes_takes_the_place_of_who_has_been_idle_for_longest() {
     assert_eq!(two.read(&mut byte).await.unwrap(), 0, "its peer is told");
 
     // CONN-3: while all connections are busy, a new one waits.
+    third.info(Peer::Plain).belongs_to(&Party::Anybody);
     let watch = third.info(Peer::Plain).begin(false);
     let _four = TcpStream::connect(address).await.unwrap();
     let ends = async {
@@ -135,8 +137,9 @@ async fn conn_2_who_comes_takes_the_place_of_who_has_been_idle_for_longest() {
 async fn conn_2_callers_that_never_made_themselves_known_go_first() {
     let (address, mut arriving) = listen(2, 4).await;
     let (_one, known) = connect(address, &mut arriving).await;
-    known.info(Peer::Plain).begin(false).expect("it is counted").know_caller();
+    known.info(Peer::Plain).belongs_to(&Party::Anybody);
     let (_two, mut stranger) = connect(address, &mut arriving).await;
+    let _unfinished = stranger.info(Peer::Plain).begin(false);
     let _three = TcpStream::connect(address).await.unwrap();
     let served = async {
         assert_eq!(stranger.read(&mut [0]).await.unwrap(), 0);
@@ -145,6 +148,27 @@ async fn conn_2_callers_that_never_made_themselves_known_go_first() {
     let ((), third) = tokio::join!(served, arriving.next());
     third.unwrap().unwrap();
     drop(known);
+}
+
+#[tokio::test]
+async fn conn_4_an_account_with_most_places_gives_way_though_it_is_busy() {
+    let (address, mut arriving) = listen(3, 4).await;
+    let mut all = Vec::new();
+    for name in ["ben", "anna", "anna"] {
+        let (peer, accepted) = connect(address, &mut arriving).await;
+        let info = accepted.info(Peer::Caller);
+        info.belongs_to(&Party::Named(name.into()));
+        all.push((peer, accepted, (name == "anna").then(|| info.begin(false))));
+    }
+    let _four = TcpStream::connect(address).await.unwrap();
+    let _idle = all.remove(0);
+    let served = async {
+        let reads = all.iter_mut().map(|(_, accepted, _)| Box::pin(accepted.read_u8()));
+        futures_util::future::select_all(reads).await.0.unwrap_err();
+        drop(all);
+    };
+    let ((), fourth) = tokio::join!(served, arriving.next());
+    fourth.unwrap().unwrap();
 }
 
 #[test]

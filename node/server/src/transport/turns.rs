@@ -137,6 +137,9 @@ impl Caller {
         if written.is_pending() {
             // TURN-2.
             self.give_way();
+            if self.seat.poll_taken_away(cx).is_ready() {
+                return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+            }
         }
         written
     }

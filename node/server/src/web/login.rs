@@ -29,7 +29,8 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
-use super::call::{BODY_TIMEOUT, TIMEOUT};
+use super::body::BODY_TIMEOUT;
+use super::call::TIMEOUT;
 use super::cookies::{self, Cookie, SESSION};
 use super::errors::{Refused, failed};
 use super::{Web, guard, json_response};

@@ -10,6 +10,7 @@
 //! - HTTP-1: a connection has [`HEAD_TIMEOUT`] for the head of a request. An idle one makes room for others, as at the
 //!   API (CONN-2). One whose answer is on its way is not idle (SENT-1 in `sending.rs`).
 
+mod body;
 mod call;
 mod cookies;
 mod errors;
@@ -37,7 +38,6 @@ use http_body_util::Full;
 use hyper::body::Incoming as IncomingBody;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::body::Body;
@@ -48,14 +48,20 @@ use self::rules::Rules;
 use self::sending::{Sending, Unsent};
 use crate::api::EdgeService;
 use crate::keyring::Keyring;
+use crate::shares::Party;
 use crate::transport::{Accepted, Incoming, Peer, Secured, greet_web};
 
-/// Connections served at once: as many as there can be watches by default. Each browser has up to six.
-pub(crate) const CONNECTIONS_MAX: usize = 256;
-/// Large bodies that are read at once. The JSON of one takes up to 50 times its size.
-const LARGE_BODIES_MAX: usize = 4;
+/// Connections served at once: twice as many as there can be watches by default. Each browser has up to six.
+const CONNECTIONS_MAX: usize = 1024;
 /// Longest time until the head of a request has arrived, and longest rest of a connection between two requests.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Returns the number of connections that are served at once. The API has half of the files that the process may open, and
+/// this listener a quarter.
+pub(crate) fn connections_max() -> usize {
+    let quarter = crate::process::open_files_max().and_then(|files| usize::try_from(files / 4).ok());
+    quarter.map_or(CONNECTIONS_MAX, |quarter| quarter.clamp(1, CONNECTIONS_MAX))
+}
 
 /// The web listener of a node.
 pub(crate) struct Web {
@@ -66,8 +72,6 @@ pub(crate) struct Web {
     body_bytes_max: usize,
     keyring: Option<Keyring>,
     openapi: OnceLock<Bytes>,
-    /// Places for large bodies that are being read.
-    large_bodies: Semaphore,
 }
 
 impl Web {
@@ -78,8 +82,7 @@ impl Web {
         keyring: Option<Keyring>,
     ) -> Self {
         let rules = Rules::read(belfry_proto::descriptors());
-        let large_bodies = Semaphore::new(LARGE_BODIES_MAX);
-        Self { api, rules, hosts, body_bytes_max, keyring, openapi: OnceLock::new(), large_bodies }
+        Self { api, rules, hosts, body_bytes_max, keyring, openapi: OnceLock::new() }
     }
 
     /// Serves connections until `stop`, and then until the last one has its answer.
@@ -117,6 +120,9 @@ impl Web {
         };
         // A token in plain that stays on this host crosses no network, so it may come.
         info.peer = if way == Way::Open { Peer::Plain } else { Peer::Caller };
+        if self.keyring.is_none() {
+            info.belongs_to(&Party::Anybody);
+        }
         let unsent = Unsent::default();
         let stream = Sending::new(stream, unsent.clone());
         let answer = hyper::service::service_fn(move |request: Request<IncomingBody>| {
@@ -169,8 +175,8 @@ impl Web {
         }
         if matches!(*method, Method::GET | Method::HEAD) {
             if path == "/openapi.json" {
-                let document = self.openapi.get_or_init(|| openapi::document(&self.rules).to_string().into());
-                return json_response(StatusCode::OK, document.to_vec());
+                let document = || line(openapi::document(&self.rules).to_string().into_bytes());
+                return response_of(StatusCode::OK, self.openapi.get_or_init(document).clone());
             }
             if let Some(file) = files::answer(path, request.headers()) {
                 return file;
@@ -181,10 +187,18 @@ impl Web {
     }
 }
 
-fn json_response(status: StatusCode, mut json: Vec<u8>) -> Response<Body> {
-    // A prompt of a shell would stand behind the last brace.
+fn json_response(status: StatusCode, json: Vec<u8>) -> Response<Body> {
+    response_of(status, line(json))
+}
+
+/// Ends JSON with a line break. A prompt of a shell would stand behind the last brace.
+fn line(mut json: Vec<u8>) -> Bytes {
     json.push(b'\n');
-    let mut response = Response::new(Body::new(Full::new(Bytes::from(json))));
+    json.into()
+}
+
+fn response_of(status: StatusCode, json: Bytes) -> Response<Body> {
+    let mut response = Response::new(Body::new(Full::new(json)));
     *response.status_mut() = status;
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));

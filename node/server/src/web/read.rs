@@ -200,7 +200,11 @@ impl Place<'_> {
             }
             ("google.protobuf.FieldMask", value) => {
                 let paths: Option<Vec<String>> = match value {
-                    Value::String(text) => Some(text.split(',').map(|path| path.trim().to_owned()).collect()),
+                    Value::String(text) => {
+                        // One more than the API takes, so that it refuses them.
+                        let paths = text.split(',').map(str::trim).filter(|path| !path.is_empty());
+                        Some(paths.take(crate::api::ITEMS_MAX + 1).map(str::to_owned).collect())
+                    }
                     Value::Array(paths) => {
                         paths.iter().map(|path| path.as_str().map(str::to_owned)).collect()
                     }

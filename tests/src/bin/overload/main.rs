@@ -6,12 +6,15 @@
 //! ```text
 //! cargo build --release && cargo run --release -p belfry-tests --bin overload -- flood
 //! cargo build --release && cargo run --release -p belfry-tests --bin overload -- backlog
+//! cargo build --release && cargo run --release -p belfry-tests --bin overload -- teams
 //! ```
 
 mod backlog;
 mod begins;
 mod callers;
 mod flood;
+mod teams;
+mod vices;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -29,6 +32,8 @@ enum Command {
     Flood(flood::FloodOptions),
     /// Runs that are due, and no executor.
     Backlog(backlog::BacklogOptions),
+    /// One team that does its worst, beside another.
+    Teams(teams::TeamsOptions),
     /// An executor for this program, which starts it by itself.
     Executor(begins::ExecutorOptions),
     /// The callers of a flood, which this program starts by itself.
@@ -40,6 +45,7 @@ async fn main() -> anyhow::Result<()> {
     match Options::parse().command {
         Command::Flood(options) => Box::pin(flood::run(options)).await,
         Command::Backlog(options) => backlog::run(options).await,
+        Command::Teams(options) => Box::pin(teams::run(options)).await,
         Command::Executor(options) => begins::run(options).await,
         Command::Callers(options) => callers::run(options).await,
     }

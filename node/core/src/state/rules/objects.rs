@@ -292,6 +292,11 @@ impl State {
         self.stale.iter().copied()
     }
 
+    /// Reports whether a schedule is one of [`State::stale`].
+    pub fn is_stale(&self, id: ScheduleId) -> bool {
+        self.stale.contains(&id)
+    }
+
     /// A calendar, with the instant of its last change.
     pub fn calendar(&self, key: &ScheduleKey) -> Option<(&Calendar, UnixMillis)> {
         match self.object(&ObjectName::Calendar(key.clone())) {

@@ -18,11 +18,13 @@ use super::object_of;
 use crate::access::Caller;
 use crate::api::encode::timestamp;
 use crate::api::propose::request_key;
-use crate::api::{Api, Freshness};
+use crate::api::{Api, Freshness, QUESTIONS_MAX};
 use crate::codec::normal::instant;
 use crate::errors::ApiError;
 use crate::names;
+use crate::shares::pace::breathe;
 use crate::timings::CompiledTiming;
+use belfry_timing::{Budget, Spent};
 
 /// Limit on the instants of one backfill. They run one at a time, so this is days of work.
 const INSTANTS_MAX: usize = 100_000;
@@ -140,9 +142,11 @@ impl Api {
         if scope != BackfillScope::default() {
             self.needs_accounts("a backfill of failed or partial periods")?;
         }
-        let counted = has_passed(until_at, now)
-            .and_then(|()| self.count_for_backfill(&key, mode, scope, (from_at, until_at)));
-        let (expected, left_out) = match counted {
+        let counted = async {
+            has_passed(until_at, now)?;
+            self.count_for_backfill(&key, mode, scope, (from_at, until_at)).await
+        };
+        let (expected, left_out) = match counted.await {
             Ok(counted) => counted,
             // A repeated request can be refused because of its own backfill, or by a leader whose clock is
             // behind.
@@ -167,7 +171,7 @@ impl Api {
 
     /// Counts the instants of a range, and lists the rests of windows that stay out. It refuses what the state machine
     /// would refuse, in words that name the field.
-    fn count_for_backfill(
+    async fn count_for_backfill(
         &self,
         key: &ScheduleKey,
         mode: BackfillMode,
@@ -181,22 +185,25 @@ impl Api {
             let calendars = self.0.timings.calendars(state, &key.namespace, &schedule.definition.timing)?;
             let account =
                 (state.knows_level_7() && mode == BackfillMode::Missing).then(|| state.periods(schedule.id));
-            Ok((schedule.definition.clone(), calendars, account))
+            Ok::<_, ApiError>((schedule.definition.clone(), calendars, account))
         });
         let mut left_out = Vec::new();
         // Count outside the lock: a range can have many instants.
-        let counted = found.and_then(|(definition, calendars, account)| {
-            let timed = self.0.timings.count(&definition.timing, &calendars, range, INSTANTS_MAX + 1)?;
-            let Some(account) = account else { return Ok(timed) };
-            let within = Window::of_range(from_at, until_at);
-            if definition.timing.fixed_delay.is_none() {
-                left_out = rests(&account, &self.0.timings.compile(&definition.timing, &calendars)?, within);
+        let counted = async {
+            let (definition, calendars, account) = found?;
+            let timing = Some(&definition.timing).filter(|timing| timing.fixed_delay.is_none());
+            let timing = timing.map(|timing| self.0.timings.compile(timing, &calendars)).transpose()?;
+            let (mut timed, within) = (0, Window::of_range(from_at, until_at));
+            if let Some(timing) = &timing {
+                timed = count_instants(timing, range).await?;
+                left_out = account.as_ref().map(|account| rests(account, timing, within)).unwrap_or_default();
             }
+            let Some(account) = account else { return Ok(timed) };
             let rests = if scope.partial { std::mem::take(&mut left_out).len() } else { 0 };
             let unserved = account.ending_in(within).filter(|span| scope.takes(span.kind));
             Ok(timed.max(unserved.map(|span| span.count as usize).sum()).max(rests))
-        });
-        match counted {
+        };
+        match counted.await {
             Err(ApiError::Rejected(Rejection::LedgerTooShort { pruned_until, .. })) => Err(Violations::one(
                 "backfill.start_time",
                 format_args!(
@@ -282,6 +289,25 @@ impl Api {
 fn find<'a>(state: &'a State, key: &ScheduleKey, id: BackfillId) -> Option<&'a Backfill> {
     let schedule = state.schedule_named(key)?;
     state.backfill(id).filter(|backfill| backfill.schedule == schedule.id)
+}
+
+/// Counts the instants in `[from_at, until_at)`, up to one more than a backfill may have.
+async fn count_instants(
+    timing: &CompiledTiming,
+    (from_at, until_at): (UnixMillis, UnixMillis),
+) -> Result<usize, Violations> {
+    let too_costly = |Spent| {
+        let why = "the excludes of the timing make the instants of this range too costly to find: take a shorter one";
+        Violations::one("backfill.end_time", why, INVALID_FIELD)
+    };
+    let (mut budget, mut last, mut count) = (Budget::new(QUESTIONS_MAX), from_at.0.saturating_sub(1), 0);
+    while count <= INSTANTS_MAX
+        && let Some(at) = budget.next(timing, last).map_err(too_costly)?.filter(|at| *at < until_at.0)
+    {
+        (last, count) = (at, count + 1);
+        breathe().await;
+    }
+    Ok(count)
 }
 
 /// The rests of windows that are partly handed out, and end in a range: time at the borders of time that is not.

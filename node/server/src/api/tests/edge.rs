@@ -21,7 +21,7 @@ use tower::{Layer as _, ServiceExt as _};
 
 use super::*;
 use crate::access::Guard;
-use crate::api::edge::{Edge, EdgeLimits};
+use crate::api::edge::Edge;
 use crate::api::forward::Forward;
 use crate::api::{Runtimes, Server as ApiServer};
 use crate::metrics::{Format, Metrics, Sample};
@@ -156,7 +156,7 @@ impl Site {
         let (leadership, watched) = watch::channel(Leadership::Follower { leader: None });
         let (metrics, stop) = (Metrics::new(), CancellationToken::new());
         let forward = Forward::new(NodeId(id), watched, stop.clone(), Dialer::default());
-        let limits = EdgeLimits { calls_max: CALLS_MAX, timeout_max: Duration::from_secs(30) };
+        let limits = crate::config::Limits { request_concurrency_max: CALLS_MAX, ..Default::default() };
         let stand_in = StandIn { name, ..StandIn::default() };
         let connections = Arc::new(AtomicUsize::new(0));
         let counted = connections.clone();
@@ -164,7 +164,7 @@ impl Site {
             counted.fetch_add(1, Ordering::SeqCst);
         });
         let served = Server::builder()
-            .layer(Edge::new(forward, Guard::default(), metrics.clone(), Traces::default(), limits))
+            .layer(Edge::new(forward, Guard::default(), metrics.clone(), Traces::default(), &limits))
             .add_service(RunServiceServer::new(stand_in.clone()))
             .add_service(ExecutorServiceServer::new(stand_in.clone()))
             .serve_with_incoming(incoming);
@@ -236,11 +236,11 @@ async fn fwd_1_a_call_is_passed_on_once() {
 async fn a_call_waits_for_a_leader_to_come() {
     let (leadership, watched) = watch::channel(Leadership::Follower { leader: None });
     let forward = Forward::new(NodeId(1), watched, CancellationToken::new(), Dialer::default());
-    let limits = EdgeLimits { calls_max: 1, timeout_max: Duration::from_secs(30) };
+    let limits = crate::config::Limits { request_concurrency_max: 1, ..Default::default() };
     let here =
         tower::service_fn(|_request| async { Ok::<_, Infallible>(Status::ok("here").into_http::<Body>()) });
     let request = http::Request::post("/belfry.v1.RunService/GetRun").body(Body::empty()).unwrap();
-    let answer = Edge::new(forward, Guard::default(), Metrics::new(), Traces::default(), limits)
+    let answer = Edge::new(forward, Guard::default(), Metrics::new(), Traces::default(), &limits)
         .layer(here)
         .oneshot(request);
     let elected = async {
@@ -330,11 +330,12 @@ async fn answer_within(leadership: Leadership) -> (Status, Metrics) {
     let (_leadership, watched) = watch::channel(leadership);
     let metrics = Metrics::new();
     let forward = Forward::new(NodeId(1), watched, CancellationToken::new(), Dialer::default());
-    let limits = EdgeLimits { calls_max: 1, timeout_max: Duration::from_secs(30) };
+    let limits = crate::config::Limits { request_concurrency_max: 1, ..Default::default() };
     let silent =
         tower::service_fn(|_request| std::future::pending::<Result<http::Response<Body>, Infallible>>());
     let request = http::Request::post("/belfry.v1.RunService/GetRun").header("grpc-timeout", "50m");
-    let edge = Edge::new(forward, Guard::default(), metrics.clone(), Traces::default(), limits).layer(silent);
+    let edge =
+        Edge::new(forward, Guard::default(), metrics.clone(), Traces::default(), &limits).layer(silent);
     let answer = edge.oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
     (Status::from_header_map(answer.headers()).unwrap(), metrics)
 }
@@ -377,11 +378,11 @@ async fn serve_1_executors_are_heard_while_the_threads_of_callers_are_busy() {
     let (_leadership, watched) = watch::channel(Leadership::Leader { term: 1 });
     let stop = CancellationToken::new();
     let forward = Forward::new(NodeId(1), watched, stop.clone(), Dialer::default());
-    let limits = EdgeLimits { calls_max: CALLS_MAX, timeout_max: Duration::from_secs(30) };
+    let limits = crate::config::Limits { request_concurrency_max: CALLS_MAX, ..Default::default() };
     let stand_in = StandIn { name: "one", ..StandIn::default() };
     let routes = tonic::service::Routes::new(RunServiceServer::new(stand_in.clone()));
     let routes = routes.add_service(ExecutorServiceServer::new(stand_in));
-    let service = Edge::new(forward, Guard::default(), Metrics::new(), Traces::default(), limits)
+    let service = Edge::new(forward, Guard::default(), Metrics::new(), Traces::default(), &limits)
         .layer(routes.prepare());
     let callers = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let runtimes =

@@ -25,6 +25,7 @@ mod resources;
 mod room;
 mod runs;
 mod schedules;
+mod shares;
 mod tail;
 mod tasks;
 mod traces;

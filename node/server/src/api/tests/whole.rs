@@ -58,7 +58,7 @@ async fn health_and_reflection_are_on() {
     let unknown = HealthCheckRequest { service: "x".into() };
     assert_eq!(health.check(unknown).await.unwrap_err().code(), Code::NotFound);
     let endless = HealthCheckRequest { service: "x".repeat(1_000_000) };
-    assert_eq!(health.check(endless).await.unwrap_err().code(), Code::NotFound);
+    assert_eq!(health.check(endless).await.unwrap_err().code(), Code::OutOfRange);
 
     let ask = ServerReflectionRequest {
         message_request: Some(MessageRequest::ListServices(String::new())),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use belfry_core::LogPosition;
 use belfry_core::account::Right;
-use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -72,7 +72,6 @@ pub(super) struct Cursor {
     part_max: usize,
     stop: CancellationToken,
     metrics: Metrics,
-    _place: OwnedSemaphorePermit,
 }
 
 impl Drop for Cursor {
@@ -90,9 +89,6 @@ impl Cursor {
         part_max: usize,
     ) -> Result<Self, ApiError> {
         let shared = &api.0;
-        let max = shared.limits.watchers_max;
-        let permit = shared.watchers.clone().try_acquire_owned();
-        let permit = permit.map_err(|_| ApiError::TooManyWatchers { max })?;
         let log = shared.replica.changes();
         let mut applied = shared.replica.applied();
         let (place, revision) = match revision {
@@ -137,7 +133,6 @@ impl Cursor {
             part_max,
             stop: shared.stop.clone(),
             metrics: shared.metrics.clone(),
-            _place: permit,
         })
     }
 
