@@ -322,7 +322,9 @@ fn refuse_framing(name: &str, value: &str, body_bytes: usize) -> Result<(), Http
 
 fn set(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), HttpError> {
     let bad = || HttpError::Header { name: name.to_owned() };
-    let value = HeaderValue::from_str(value).map_err(|_| bad())?;
+    let mut value = HeaderValue::from_str(value).map_err(|_| bad())?;
+    // The value may be a secret, and libraries log headers at the level `trace`.
+    value.set_sensitive(true);
     headers.insert(name.parse::<HeaderName>().map_err(|_| bad())?, value);
     Ok(())
 }
@@ -344,10 +346,10 @@ async fn judge(mut response: Response, success_codes: &[StatusCode], run: &RunCo
     let is_cut = tokio::select! {
         biased;
         ended = read_start(&mut response, &mut body) => {
-            if let Err(error) = ended {
-                message.push_str(&format!(", its body broke off: {}", innermost(&error)));
+            if let Err(error) = &ended {
+                message.push_str(&format!(", its body broke off: {}", innermost(error)));
             }
-            body.len() == OUTPUT_TAIL_BYTES
+            ended.is_err() || body.len() == OUTPUT_TAIL_BYTES
         }
         () = sleep(in_time) => {
             message.push_str(", its body did not end in time");
@@ -358,7 +360,11 @@ async fn judge(mut response: Response, success_codes: &[StatusCode], run: &RunCo
             true
         }
     };
-    run.output.write(if is_cut { whole_characters(&body) } else { &body });
+    if is_cut {
+        run.output.write_start(whole_characters(&body));
+    } else {
+        run.output.write(&body);
+    }
     let exit_code = i32::from(status.as_u16());
     let success =
         if success_codes.is_empty() { status.is_success() } else { success_codes.contains(&status) };

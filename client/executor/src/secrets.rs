@@ -67,8 +67,8 @@ fn read_text(path: &Path) -> io::Result<String> {
     Ok(end.to_owned())
 }
 
-/// The values of the secrets that a target names, by the names of its variables or headers. The output of the run
-/// shows none of them from now on.
+/// The values of the secrets that a target names, by the names of its variables or headers. The texts of the run
+/// show none of them from now on.
 pub(crate) fn values(
     secrets: Option<&Secrets>,
     wanted: BTreeMap<String, String>,

@@ -284,3 +284,26 @@ async fn bad_targets_fail_with_a_clear_message() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_token_is_masked_without_its_scheme_and_at_the_end_of_the_kept_body() {
+    const TOKEN: &str = "tok_live_0123456789abcd";
+    let folder = tempfile::tempdir().unwrap();
+    let namespace = folder.path().join(run(&pb::HttpTarget::default()).run.namespace());
+    std::fs::create_dir(&namespace).unwrap();
+    std::fs::write(namespace.join("hook"), format!("Bearer {TOKEN}\n")).unwrap();
+    let handler = HttpHandler::new().secrets(belfry_executor::Secrets::new(folder.path()).unwrap());
+    let filled = "x".repeat(belfry_sdk::executor::OUTPUT_TAIL_BYTES - 20);
+    let broken = format!("HTTP/1.1 200 OK\r\ncontent-length: 99\r\n\r\nkey={}", &TOKEN[..20]);
+    for (answer, expected) in [
+        (answer("401 Unauthorized", &format!("invalid token {TOKEN}")), "invalid token [secret hook]"),
+        (answer("200 OK", &format!("{filled}{TOKEN}")), filled.as_str()),
+        (broken, "key="),
+    ] {
+        let url = Server::answering(answer).await.url;
+        let secret_headers = [("Authorization".to_owned(), "hook".to_owned())].into();
+        let run = run(&pb::HttpTarget { url, secret_headers, ..Default::default() });
+        let _ = handler.run(run.clone()).await;
+        assert!(run.output.text() == expected, "{:.80}", run.output.text().trim_start_matches('x'));
+    }
+}

@@ -147,7 +147,7 @@ async fn until_told(user_code: &mut Boxed<'_>, told: &Told, abort_after: Duratio
                 is_told = true;
                 // The attempt timeout has a line of its own.
                 if let Some(cancellation) = stop.cancellation().filter(|_| !timed_out) {
-                    tracing::info!(%cancellation, "the run is to end");
+                    tracing::info!(cancellation = cancellation.to_string(), "the run is to end");
                 }
             }
             outcome = &mut *user_code => return Some(outcome),
@@ -240,7 +240,7 @@ fn completion(run_id: u64, fencing_token: u64, outcome: Outcome, output: &Output
         fencing_token,
         result: result.into(),
         exit_code,
-        message: shortened(message),
+        message: shortened(output.masked(&message).into_owned()),
         output_tail,
         output_bytes,
         output_file,
@@ -397,6 +397,20 @@ mod tests {
             carry_out(lease, ABORT_AFTER, Span::none()).await;
             assert_eq!(began_at.elapsed(), waits_for);
         }
+    }
+
+    #[tokio::test]
+    async fn mask_2_messages_and_notes_are_masked_before_they_are_cut() {
+        let (lease, told) = lease(|run: RunContext| async move {
+            run.output.hide([("db", "correct horse battery")]);
+            run.progress("x".repeat(240) + "correct horse battery");
+            assert!(run.latest_progress().unwrap().ends_with("x[secret db]"));
+            run.blocked("no login by correct horse battery");
+            Outcome::failed("x".repeat(1010) + "correct horse battery")
+        });
+        carry_out(lease, ABORT_AFTER, Span::none()).await;
+        assert!(said(&told).message.ends_with("x[secret db]"));
+        assert_eq!(told.note.text().unwrap(), "no login by [secret db]");
     }
 
     /// A log that panics when a span ends.

@@ -297,7 +297,7 @@ impl RunContext {
     /// Costs next to nothing and never waits. The latest note is passed on about once a second, and others
     /// are dropped. Notes are no part of the ledger, and nothing depends on them.
     pub fn progress(&self, note: impl AsRef<str>) {
-        if self.told.note.write(note.as_ref()) {
+        if self.told.note.write(&self.output.masked(note.as_ref())) {
             self.told.shared.noted.notify_one();
         }
     }
@@ -307,7 +307,7 @@ impl RunContext {
     ///
     /// This is for a wait that must go on within the attempt. Prefer [`Outcome::NotStarted`], which frees the slot.
     pub fn blocked(&self, note: impl AsRef<str>) {
-        if self.told.note.write_blocked(note.as_ref()) {
+        if self.told.note.write_blocked(&self.output.masked(note.as_ref())) {
             self.told.shared.noted.notify_one();
         }
     }

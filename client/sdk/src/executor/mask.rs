@@ -1,7 +1,11 @@
-//! Secrets in the output of a run: the name of each takes its place.
+//! Secrets in the texts of a run: the name of each takes its place.
 //!
 //! - MASK-1: a secret is found wherever the output was cut into pieces, and before the oldest output makes room.
-//!   Encoded forms of it are not found.
+//! - MASK-2: messages and notes pass the same mask, before they are cut to their limits.
+//! - MASK-3: a secret is also found without its `Bearer`, and as shells, JSON and URLs quote it. Other encodings are not
+//!   found.
+
+use std::collections::BTreeSet;
 
 use aho_corasick::{AhoCorasick, AhoCorasickKind, MatchKind};
 
@@ -9,11 +13,13 @@ use aho_corasick::{AhoCorasick, AhoCorasickKind, MatchKind};
 const BYTES_MIN: usize = 8;
 /// Output without a line break is shown in pieces of this size.
 const LINE_BYTES_MAX: usize = 64 * 1024;
+/// Words before the secret part of the header `Authorization`.
+const SCHEMES: [&str; 3] = ["Bearer", "Basic", "Token"];
 
 /// Replaces secrets, line by line.
 #[derive(Debug)]
 pub(super) struct Mask {
-    /// The lines of values, with the names of their secrets.
+    /// The forms of the lines of values, with the names of their secrets.
     secrets: Vec<(String, String)>,
     lines: AhoCorasick,
     names: Vec<String>,
@@ -30,8 +36,12 @@ impl Mask {
         secrets: impl IntoIterator<Item = (&'a str, &'a str)>,
     ) -> Option<Self> {
         let lines = secrets.into_iter().flat_map(|(name, value)| {
-            let lines = value.lines().map(str::trim).filter(|line| line.len() >= BYTES_MIN);
-            lines.map(move |line| (name.to_owned(), line.to_owned()))
+            let lines =
+                value.lines().map(str::trim).flat_map(|line| [Some(line), behind_scheme(line)]).flatten();
+            lines
+                .filter(|line| line.len() >= BYTES_MIN)
+                .flat_map(forms)
+                .map(move |form| (name.to_owned(), form))
         });
         let (mut secrets, line) = former.map(|former| (former.secrets, former.line)).unwrap_or_default();
         secrets.extend(lines);
@@ -57,6 +67,23 @@ impl Mask {
         self.masked(&whole)
     }
 
+    /// Takes output that was cut off, and returns all of it but an end that may be the start of a secret.
+    pub(super) fn take_start(&mut self, bytes: &[u8]) -> Vec<u8> {
+        self.line.extend_from_slice(bytes);
+        let mut shown = self.rest();
+        self.line.clear();
+        let begins_one =
+            |at: &usize| self.secrets.iter().any(|(_, form)| form.as_bytes().starts_with(&shown[*at..]));
+        let end = (shown.len().saturating_sub(self.longest)..shown.len()).find(begins_one);
+        shown.truncate(end.unwrap_or(shown.len()));
+        shown
+    }
+
+    /// A whole text without its secrets.
+    pub(super) fn text(&self, text: &str) -> String {
+        self.lines.replace_all(text, &self.names)
+    }
+
     /// The last line as far as it has come.
     pub(super) fn rest(&self) -> Vec<u8> {
         self.masked(&self.line)
@@ -71,6 +98,43 @@ impl Mask {
 
     fn masked(&self, bytes: &[u8]) -> Vec<u8> {
         self.lines.replace_all_bytes(bytes, &self.names)
+    }
+}
+
+/// The part of a line behind its scheme, if it has one.
+fn behind_scheme(line: &str) -> Option<&str> {
+    let (word, rest) = line.split_once([' ', '\t'])?;
+    SCHEMES.iter().any(|scheme| scheme.eq_ignore_ascii_case(word)).then(|| rest.trim_start())
+}
+
+/// A line as it is, and as programs quote it (MASK-3).
+fn forms(line: &str) -> BTreeSet<String> {
+    let with_escapes = |escape: fn(u8) -> Option<String>| {
+        let bytes = line.bytes().flat_map(|byte| escape(byte).map_or_else(|| vec![byte], String::into_bytes));
+        String::from_utf8_lossy(&bytes.collect::<Vec<u8>>()).into_owned()
+    };
+    let json = serde_json::Value::from(line).to_string();
+    BTreeSet::from([
+        line.to_owned(),
+        // `bash -x` writes '…', and $'…' for a value with other than printable characters. The locale decides whether
+        // those beyond ASCII are printable.
+        line.replace('\'', r"'\''"),
+        with_escapes(in_dollar_quotes),
+        with_escapes(|byte| {
+            in_dollar_quotes(byte).or_else(|| (!byte.is_ascii()).then(|| format!("\\{byte:03o}")))
+        }),
+        json[1..json.len() - 1].to_owned(),
+        with_escapes(|byte| {
+            (!byte.is_ascii_alphanumeric() && !b"-_.~".contains(&byte)).then(|| format!("%{byte:02X}"))
+        }),
+    ])
+}
+
+/// The escape of an ASCII character within bash's `$'…'`, if it has one.
+fn in_dollar_quotes(byte: u8) -> Option<String> {
+    match b"\\'\t\r\x07\x08\x0b\x0c\x1b".iter().position(|named| *named == byte) {
+        Some(at) => Some(format!("\\{}", char::from(br"\'trabvfE"[at]))),
+        None => byte.is_ascii_control().then(|| format!("\\{byte:03o}")),
     }
 }
 
@@ -112,5 +176,46 @@ mod tests {
     #[test]
     fn short_values_are_no_secrets() {
         assert!(Mask::with(None, [("pin", "1234"), ("empty", "")]).is_none());
+    }
+
+    #[test]
+    fn mask_3_a_token_is_found_without_its_scheme_and_in_quotes() {
+        for value in ["Bearer tok/live+\"1\"", "basic  tok/live+\"1\"", "Token tok/live+\"1\""] {
+            let mask = Mask::with(None, [("hook", value)]).unwrap();
+            for form in [value, "tok/live+\"1\"", r#"tok/live+\"1\""#, "tok%2Flive%2B%221%22"] {
+                assert_eq!(mask.text(&format!("<{form}>")), "<[secret hook]>");
+            }
+        }
+    }
+
+    #[test]
+    fn mask_3_a_value_is_found_in_the_trace_of_bash() {
+        for value in [
+            "horse's battery",
+            "horse's\tb\\attery\x01",
+            "horse's b\u{e4}ttery",
+            "horse's \u{e4}ne\nhorse\\two",
+        ] {
+            for locale in ["C", "C.UTF-8"] {
+                let mut bash = std::process::Command::new("bash");
+                let ended = bash
+                    .args(["-xc", r#"A=$V; : "$V""#])
+                    .env("V", value)
+                    .env("LC_ALL", locale)
+                    .output()
+                    .unwrap();
+                let shown =
+                    Mask::with(None, [("db", value)]).unwrap().text(&String::from_utf8_lossy(&ended.stderr));
+                assert!(shown.contains("[secret db]") && !shown.contains("horse"), "{shown}");
+            }
+        }
+    }
+
+    #[test]
+    fn output_that_was_cut_off_ends_before_a_secret() {
+        for end in 0.."correct horse".len() {
+            let output = format!("battery staple={}", &"correct horse"[..end]);
+            assert_eq!(mask().take_start(output.as_bytes()), b"[secret key]=");
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! The tail of a run's output.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -53,11 +54,29 @@ impl OutputTail {
         }
     }
 
-    /// Shows the names of these secrets instead of their values, in everything that is written from now on. Values of
-    /// less than 8 bytes are shown as they are. Each pair is a name and a value.
+    /// Appends the start of something that was cut off. An end that could be the start of a secret is left out.
+    pub fn write_start(&self, bytes: &[u8]) {
+        let tail = &mut *self.lock();
+        match &mut tail.mask {
+            Some(mask) => {
+                let shown = mask.take_start(bytes);
+                tail.push(&shown);
+            }
+            None => tail.push(bytes),
+        }
+    }
+
+    /// Shows the names of these secrets instead of their values from now on: in the output, in progress notes, and in the
+    /// message of the outcome. Values of less than 8 bytes are shown as they are. Each pair is a name and a value.
     pub fn hide<'a>(&self, secrets: impl IntoIterator<Item = (&'a str, &'a str)>) {
         let mut tail = self.lock();
         tail.mask = Mask::with(tail.mask.take(), secrets);
+    }
+
+    /// A text with the names of the hidden secrets in place of their values. Use it for lines of your own log.
+    #[must_use]
+    pub fn masked<'a>(&self, text: &'a str) -> Cow<'a, str> {
+        self.lock().mask.as_ref().map_or(text.into(), |mask| mask.text(text).into())
     }
 
     /// Appends a text and a line break in one piece.
