@@ -93,7 +93,7 @@ impl Failure {
     /// Adds the text that is wrong, with a caret under `column` (counted from 1). Shown on terminals only.
     pub(crate) fn with_caret(mut self, text: &str, column: usize) -> Self {
         let indent = " ".repeat(column.saturating_sub(1));
-        self.picture = Some(format!("    {text}\n    {indent}^"));
+        self.picture = Some(format!("    {}\n    {indent}^", printable(text)));
         self
     }
 

@@ -2,14 +2,19 @@
 //!
 //! - LOG-1: a line that cannot be written is lost, and nothing else happens.
 //! - LOG-2: after [`detach`] no thread waits for stderr, except briefly at a panic and at the end of the process.
+//! - LOG-3: an event is one line, and no value in it controls a terminal.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, Write as _};
 use std::panic::PanicHookInfo;
 use std::sync::OnceLock;
 
+use belfry_schedule::text::escaped;
 use clap::ValueEnum;
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::field::RecordFields;
+use tracing_subscriber::fmt::FormatFields;
+use tracing_subscriber::fmt::format::{DefaultFields, Writer};
 
 use crate::exit::Failure;
 use crate::outlet::Outlet;
@@ -44,12 +49,15 @@ pub(crate) fn start(format: LogFormat, usually: Usually, verbosity: u8) {
 }
 
 fn install(format: LogFormat, filter: EnvFilter) {
-    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(|| Stderr);
+    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(move || Stderr(format));
     // This fails only if logging was started before, and then logging works.
     let _ = match format {
         LogFormat::Text => {
             let is_terminal = std::io::IsTerminal::is_terminal(&std::io::stderr());
-            builder.with_ansi(is_terminal && std::env::var_os("NO_COLOR").is_none()).try_init()
+            builder
+                .with_ansi(is_terminal && std::env::var_os("NO_COLOR").is_none())
+                .fmt_fields(EscapedFields)
+                .try_init()
         }
         LogFormat::Json => builder.json().try_init(),
     };
@@ -95,12 +103,29 @@ pub(crate) fn flush() {
     }
 }
 
+/// Writes the fields of events and spans with their control characters escaped (LOG-3).
+struct EscapedFields;
+
+impl<'writer> FormatFields<'writer> for EscapedFields {
+    fn format_fields<R: RecordFields>(&self, mut writer: Writer<'writer>, fields: R) -> std::fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        writer.write_str(&escaped(&text))
+    }
+}
+
 /// The writer of the log. It never fails: the logger would report that by `eprintln`, which panics (LOG-1).
-struct Stderr;
+struct Stderr(LogFormat);
 
 impl io::Write for Stderr {
     fn write(&mut self, text: &[u8]) -> io::Result<usize> {
-        write(text);
+        match self.0 {
+            LogFormat::Text => write(text),
+            // LOG-3: JSON itself lets DEL and the C1 controls pass.
+            LogFormat::Json => {
+                write(format!("{}\n", escaped(String::from_utf8_lossy(text).trim_end())).as_bytes())
+            }
+        }
         Ok(text.len())
     }
 
@@ -177,5 +202,23 @@ mod tests {
             log.contains("' panicked at client/cli/src/logs.rs:") && log.ends_with("the reason\n"),
             "{log}"
         );
+    }
+
+    /// The test runs itself in a new process, because the log belongs to the process.
+    #[test]
+    fn log_3_an_event_is_one_line_without_control_characters() {
+        const FORMAT: &str = "BELFRY_TEST_FORMAT";
+        if let Ok(format) = std::env::var(FORMAT) {
+            install(LogFormat::from_str(&format, true).unwrap(), EnvFilter::new("info"));
+            let text = "one\ntwo\x1b[2J\u{9b}";
+            return tracing::info_span!("run", name = %text)
+                .in_scope(|| tracing::info!(id = %text, "said {text}"));
+        }
+        for format in ["text", "json"] {
+            let mut alone = std::process::Command::new(std::env::current_exe().unwrap());
+            let log =
+                String::from_utf8(alone.arg("log_3_").env(FORMAT, format).output().unwrap().stderr).unwrap();
+            assert!(log.contains("two") && !log.trim_end().contains(char::is_control), "{log}");
+        }
     }
 }

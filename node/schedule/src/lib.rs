@@ -26,6 +26,7 @@ mod policies;
 mod reader;
 mod resources;
 mod target;
+pub mod text;
 mod time;
 mod timing;
 mod violations;

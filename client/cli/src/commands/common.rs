@@ -150,7 +150,7 @@ pub(crate) fn agree(verb: &str, names: &[String]) -> Result<(), Failure> {
 /// Asks for confirmation at the terminal. Any answer but yes is a failure.
 pub(crate) fn confirm(question: &str) -> Result<(), Failure> {
     let mut stderr = io::stderr().lock();
-    write!(stderr, "{question} [y/N] ")?;
+    write!(stderr, "{} [y/N] ", crate::text::printable(question))?;
     stderr.flush()?;
     let mut answer = String::new();
     io::stdin().read_line(&mut answer)?;

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::{Cell, Format, Printer, Table, json, yaml};
 use crate::exit::Failure;
+use crate::text::printable;
 
 /// An item of a list.
 pub(crate) trait Row: Serialize {
@@ -69,7 +70,7 @@ impl<T: Row> Listing<T> {
                 let rows: Vec<_> = items.iter().map(|item| item.cells(is_wide, self.now)).collect();
                 Ok(self.printer.lay_out(&mut self.table, &rows))
             }
-            Format::Name => Ok(items.iter().map(|item| format!("{}\n", item.name())).collect()),
+            Format::Name => Ok(items.iter().map(|item| format!("{}\n", printable(item.name()))).collect()),
             Format::Json => {
                 let before = if is_first { format!("{{\"{}\":[", self.key) } else { ",".to_owned() };
                 // The brackets around this page are not those of the list.
@@ -121,6 +122,8 @@ mod tests {
         assert_eq!(two_pages(Format::Table), "NAME\na\nb\nc\n");
         assert_eq!(two_pages(Format::Name), "a\nb\nc\n");
         assert_eq!(two_pages(Format::Yaml), "items:\n- name: a\n- name: b\n- name: c\n");
+        let mut names = Printer::new(Format::Name, true).listing::<Item>("items", 0);
+        assert_eq!(names.written_as(&[Item { name: "a\nb\x1b[2J" }]).unwrap(), "a b\n");
         let json = two_pages(Format::Json) + "]}";
         assert_eq!(json, r#"{"items":[{"name":"a"},{"name":"b"},{"name":"c"}]}"#);
     }

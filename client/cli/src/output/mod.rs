@@ -6,7 +6,7 @@
 //!   otherwise the field is called `…_base64`.
 //! - OUT-3: a JSON document is one line.
 //! - OUT-4: colours appear on a terminal only, and never when NO_COLOR is set.
-//! - OUT-5: sentences may contain users' text, and none of it controls the terminal.
+//! - OUT-5: output may contain users' text, and none of it controls the terminal, in any format.
 
 mod lines;
 mod listing;
@@ -113,11 +113,21 @@ impl Printer {
         self.lay_out(&mut Table::plain(), &facts.into_iter().map(row).collect::<Vec<_>>())
     }
 
-    /// Writes text as it is.
+    /// Writes text (OUT-5).
     pub(crate) fn text(&self, text: &str) -> Result<(), Failure> {
         let mut stdout = io::stdout().lock();
-        stdout.write_all(text.as_bytes())?;
+        stdout.write_all(self.harmless(text).as_bytes())?;
         Ok(stdout.flush()?)
+    }
+
+    /// A text without control characters, except for line breaks, tabs and the colours of tables. Documents have none.
+    fn harmless(&self, text: &str) -> String {
+        let is_kept = |at: usize, letter: char| {
+            !letter.is_control()
+                || matches!(letter, '\n' | '\t')
+                || (self.has_colour && table::begins_with_colour(&text[at..]))
+        };
+        text.char_indices().map(|(at, letter)| if is_kept(at, letter) { letter } else { ' ' }).collect()
     }
 }
 
@@ -135,7 +145,8 @@ pub(crate) fn warning(text: &str) {
 /// A value as a line of JSON.
 pub(crate) fn json<T: Serialize + ?Sized>(value: &T) -> Result<String, Failure> {
     let text = serde_json::to_string(value).map_err(|error| unwritable(&error))?;
-    Ok(text + "\n")
+    // JSON itself lets DEL and the C1 controls pass.
+    Ok(format!("{}\n", belfry_schedule::text::escaped(&text)))
 }
 
 /// A value as a YAML document.
@@ -157,5 +168,21 @@ mod tests {
         let printer = Printer::new(Format::Table, true);
         let items = printer.items(&["it says \x1b[2J\x1b[1;31mhello\x1b[0m".to_owned()]);
         assert_eq!(items, "  - it says hello\n");
+    }
+
+    /// OUT-5
+    #[test]
+    fn no_format_steers_the_terminal_and_documents_lose_nothing() {
+        let printer = Printer { format: Format::Table, has_colour: true, width: None };
+        let coloured = printer.facts(vec![("state", Cell::new("ready", Tone::Good))]);
+        assert_eq!(printer.harmless(&coloured), coloured);
+        assert_eq!(printer.harmless("a\x1b[2J\r\u{9b}\x1b[8m\n"), "a [2J   [8m\n");
+        for control in ('\0'..='\u{9f}').filter(|letter| letter.is_control()) {
+            let value = vec![format!("a{control}b"), format!("a\n{control}b\n")];
+            let (json, yaml) =
+                (printer.harmless(&json(&value).unwrap()), printer.harmless(&yaml(&value).unwrap()));
+            assert_eq!(serde_json::from_str::<Vec<String>>(&json).unwrap(), value);
+            assert_eq!(serde_yaml_ng::from_str::<Vec<String>>(&yaml).unwrap(), value);
+        }
     }
 }

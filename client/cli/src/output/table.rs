@@ -207,6 +207,14 @@ fn width(headers: &[Cell], rows: &[Vec<Cell>]) -> usize {
     widths.saturating_sub(usize::from(GAP))
 }
 
+/// Returns true if a text begins with a colour of a cell, or with the end of one.
+pub(super) fn begins_with_colour(text: &str) -> bool {
+    let mut codes =
+        [Tone::Good, Tone::Bad, Tone::Open, Tone::Faint].into_iter().filter_map(Tone::code).chain(["0"]);
+    let rest = text.strip_prefix("\x1b[").unwrap_or_default();
+    codes.any(|code| rest.strip_prefix(code).is_some_and(|rest| rest.starts_with('m')))
+}
+
 /// Colours the cells of a line after its layout, because the layout would count the colour codes as letters.
 fn painted(line: &str, row: &[&Cell]) -> String {
     let (mut text, mut rest) = (String::new(), line);

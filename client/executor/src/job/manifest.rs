@@ -53,7 +53,7 @@ pub(super) enum ManifestError {
     #[error("{field}: {problem}")]
     Field { field: String, problem: String },
     #[error(
-        "metadata.namespace: this executor creates no Jobs in {namespace:?}, only in {allowed}: start it with --kube-namespace {namespace}, or give the schedule another pool"
+        "metadata.namespace: this executor creates no Jobs in {namespace:?}, only in {allowed}: start it with --kube-namespace for that namespace, or give the schedule another pool"
     )]
     Namespace { namespace: String, allowed: String },
 }

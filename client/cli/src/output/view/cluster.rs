@@ -190,7 +190,7 @@ impl ClusterView {
         match self.nodes.iter().find(|node| node.leader) {
             Some(leader) => format!(
                 "Executors are known to the leader only: `belfry cluster status --endpoint {}`.\n",
-                leader.api_address
+                belfry_schedule::text::quoted(&leader.api_address)
             ),
             None => "Executors are known to the leader only, and there is none.\n".to_owned(),
         }

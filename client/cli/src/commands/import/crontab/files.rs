@@ -89,7 +89,8 @@ pub(super) fn read(
         if kind.is_none() && may_be_per_user(place) {
             let name = place.file_name().unwrap_or_default().to_string_lossy();
             return Err(Failure::usage(format!(
-                "{path}: whose crontab is this? --per-user reads it as that of the user {name}; if {name} is no user, give it on stdin: `belfry import crontab - < {path}`"
+                "{path}: whose crontab is this? --per-user reads it as that of the user {name}; if {name} is no user, give it on stdin: `belfry import crontab - < {}`",
+                belfry_schedule::text::quoted(&place.to_string_lossy())
             )));
         }
         let kind = kind.unwrap_or(Kind::OneUser);
