@@ -83,7 +83,9 @@ impl Claim {
     /// may have another run of that name.
     #[must_use]
     pub fn is_of(&self, run: &pb::Run) -> bool {
-        let known = (run.idempotency_key.as_str(), run.executor.as_str(), run.fencing_token);
+        // In a cluster with a key, the name of the account stands before the id.
+        let executor = run.executor.split_once('/').map_or(run.executor.as_str(), |(_, id)| id);
+        let known = (run.idempotency_key.as_str(), executor, run.fencing_token);
         known == (self.grant.idempotency_key.as_str(), self.executor_id.as_str(), self.fencing_token)
     }
 
@@ -126,6 +128,10 @@ mod tests {
             ..Default::default()
         };
         assert!(claim.is_of(&known));
+        assert!(
+            claim.is_of(&pb::Run { executor: format!("jobs/{}", known.executor), ..known.clone() }),
+            "of an account"
+        );
         assert!(!claim.is_of(&pb::Run { fencing_token: 78, ..known.clone() }), "a later attempt");
         assert!(!claim.is_of(&pb::Run { idempotency_key: "other".to_owned(), ..known }), "another cluster");
         for text in ["", "01J", "01J:7:8:zz", "01J:7:8:", &format!("{claim}:"), &claim.to_string()[1..9]] {
