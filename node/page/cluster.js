@@ -112,12 +112,12 @@ function byPool(executors, pools, forecast) {
 
 /** @param {Executor} executor @param {Executor[]} members - All executors of its pool. */
 function executorLine(executor, members) {
-  const { executor_id: id, display_name: name, running = 0, slots = 0, handlers = [], draining, version } = executor;
+  const { executor_id: id, display_name: name, running = 0, slots = 0, handlers = [], namespaces = [], draining, refusal, version } = executor;
   return h("li", { "data-key": id },
     h("b", {}, name || id),
     h("meter", { min: 0, max: slots || 1, value: running, "aria-label": "slots in use" }), h("span", {}, `${running} of ${slots}`),
-    h("span.soft", {}, `${handlers.join(", ")} · ${version ?? ""}`),
-    draining ? h("span.wait", {}, "drains") : isAdmin() && h("button", { onclick: () => drain(executor, members) }, "Drain…"));
+    h("span.soft", {}, [handlers.join(", "), namespaces.length && `only ${namespaces.join(", ")}`, version].filter(Boolean).join(" · ")),
+    draining ? h("span.wait", {}, refusal ?? "drains") : isAdmin() && h("button", { onclick: () => drain(executor, members) }, "Drain…"));
 }
 
 /** The fires of each minute as bars. @param {Forecast} forecast @param {string | undefined} chosen @param {(minute: string) => void} choose */

@@ -212,6 +212,8 @@ export interface Executor {
   version?: string;
   draining?: boolean;
   labels?: Record<string, string>;
+  namespaces?: string[];
+  refusal?: string;
 }
 
 export interface Cluster {

@@ -199,6 +199,7 @@ fn executor(id: &str, name: &str, pool: &str) -> pb::ExecutorStatus {
         draining: false,
         labels: [("zone".to_owned(), "eu-1".to_owned())].into(),
         handler_slots: [("command".to_owned(), 4)].into(),
+        ..Default::default()
     }
 }
 
@@ -225,6 +226,21 @@ fn executors_are_listed_by_pool() {
     }
     node.lose_leader();
     assert_eq!(run(&node, &["executor", "list"]).code, Some(6));
+}
+
+#[test]
+fn the_list_of_executors_names_namespaces_and_an_expired_token() {
+    let node = StandIn::start();
+    let (namespaces, refusal) = (vec!["shop".into()], "account shop: the token expired".into());
+    node.connect(pb::ExecutorStatus {
+        namespaces,
+        refusal,
+        draining: true,
+        ..executor("01A", "web-1", "web")
+    });
+    let listed = run(&node, &["executor", "list", "-o", "wide"]);
+    assert!(listed.stdout.contains("token expired  command=4,http  shop"), "{}", listed.stdout);
+    assert_eq!(listed.stderr, "warning: web-1 of pool web is refused (account shop: the token expired)\n");
 }
 
 #[test]

@@ -1,10 +1,8 @@
 //! The handlers that an executor offers, with the guards of its host. They hold whatever the cluster says.
 
-use std::sync::Arc;
-
 use belfry_sdk::executor::{ExecutorBuilder, Handler, Outcome, RunContext};
 
-use crate::command::{HostCommandHandler, OfHost};
+use crate::command::{HostCommandHandler, OfHost, Users};
 use crate::{
     COMMAND, CONTAINER, CommandHandler, ContainerHandler, HTTP, HttpHandler, JOB, JobHandler, OutputFolder,
     ProgramHandler, Secrets,
@@ -23,7 +21,7 @@ pub struct Offer {
     pub jobs: Option<JobHandler>,
     /// Programs, by the names of their handlers.
     pub programs: Vec<(String, ProgramHandler)>,
-    /// The users that commands may run as. Empty: all that the executor may become.
+    /// The users that commands, programs and containers may run as. Empty: all that the executor may become.
     pub users: Vec<String>,
     /// The secrets for commands and HTTP requests.
     pub secrets: Option<Secrets>,
@@ -47,16 +45,30 @@ impl Offer {
         stock.chain(programs.iter().map(|(name, _)| name.clone())).collect()
     }
 
+    /// The kinds of work that may run as root if the executor is root.
+    pub fn work_as_root(&self) -> Vec<&'static str> {
+        if !Users::new(self.users.clone()).allow_root() {
+            return Vec::new();
+        }
+        let kinds = [
+            (self.commands.is_some(), "commands"),
+            (!self.programs.is_empty(), "programs"),
+            (self.containers.is_some(), "containers"),
+        ];
+        kinds.into_iter().filter(|(is_offered, _)| *is_offered).map(|(_, kind)| kind).collect()
+    }
+
     /// Adds the handlers to an executor.
     #[must_use]
     pub fn to(self, builder: ExecutorBuilder) -> ExecutorBuilder {
         let Self { commands, http, containers, jobs, programs, users, secrets, namespaces, outputs } = self;
-        let mut offering = Offering { builder, namespaces: namespaces.into(), outputs };
+        let builder = namespaces.into_iter().fold(builder, ExecutorBuilder::namespace);
+        let (mut offering, users) = (Offering { builder, outputs }, Users::new(users));
         // Only executors with secrets get the runs that need some.
         let with_secrets = |handler: &str| format!("{handler}+secrets");
         if let Some(commands) = commands {
             let commands =
-                HostCommandHandler(commands, OfHost { secrets: secrets.clone(), users: users.into() });
+                HostCommandHandler(commands, OfHost { secrets: secrets.clone(), users: users.clone() });
             if secrets.is_some() {
                 offering.add(&with_secrets(COMMAND), commands.clone());
             }
@@ -69,10 +81,10 @@ impl Offer {
             offering.add(HTTP, http);
         }
         if let Some(containers) = containers {
-            offering.add(CONTAINER, containers);
+            offering.add(CONTAINER, containers.of(users.clone()));
         }
         for (name, program) in programs {
-            offering.add(&name, program);
+            offering.add(&name, program.of(users.clone()));
         }
         match jobs {
             Some(jobs) => {
@@ -88,41 +100,28 @@ impl Offer {
 
 struct Offering {
     builder: ExecutorBuilder,
-    namespaces: Arc<[String]>,
     outputs: Option<OutputFolder>,
 }
 
 impl Offering {
     fn add(&mut self, name: &str, handler: impl Handler) {
-        let (namespaces, outputs) = (self.namespaces.clone(), self.outputs.clone());
-        let handler = Guarded { handler, namespaces, outputs };
+        let handler = Kept { handler, outputs: self.outputs.clone() };
         self.builder = std::mem::take(&mut self.builder).handler(name, handler);
     }
 }
 
-/// A handler for the runs of some namespaces, whose outputs may be kept.
-struct Guarded<H> {
+/// A handler whose outputs may be kept.
+struct Kept<H> {
     handler: H,
-    namespaces: Arc<[String]>,
     outputs: Option<OutputFolder>,
 }
 
-impl<H: Handler> Handler for Guarded<H> {
+impl<H: Handler> Handler for Kept<H> {
     async fn run(&self, run: RunContext) -> Outcome {
-        let namespace = run.run.namespace();
-        if self.namespaces.is_empty() || self.namespaces.iter().any(|allowed| allowed == namespace) {
-            if let Some(outputs) = &self.outputs {
-                outputs.keep(&run);
-            }
-            return self.handler.run(run).await;
+        if let Some(outputs) = &self.outputs {
+            outputs.keep(&run);
         }
-        let allowed = self.namespaces.join(", ");
-        let message = format!(
-            "this executor takes only runs of {allowed} (--allow-namespace): give {namespace} another pool"
-        );
-        run.output.line(&message);
-        // Handing the run back would have it offered here again and again.
-        Outcome::failed(message)
+        self.handler.run(run).await
     }
 }
 
@@ -148,27 +147,56 @@ mod tests {
         pb::CommandTarget { shell: shell.to_owned(), ..Default::default() }
     }
 
-    #[tokio::test]
-    async fn runs_of_other_namespaces_are_refused() {
-        let guarded = |namespaces: &[&str]| Guarded {
-            handler: CommandHandler::new(),
-            outputs: None,
-            namespaces: namespaces.iter().map(|name| (*name).to_owned()).collect(),
+    #[test]
+    fn root_is_named_for_the_work_that_may_run_as_root() {
+        let offer = |users: &[&str]| Offer {
+            programs: vec![("p".to_owned(), ProgramHandler::new("/bin/true"))],
+            containers: Some(ContainerHandler::new("docker")),
+            users: users.iter().map(|user| (*user).to_owned()).collect(),
+            ..Offer::default()
         };
-        let payload = command("echo done").encode_to_vec();
-        for allowed in [&[][..], &["billing", "shop"]] {
-            assert_eq!(outcome(&guarded(allowed), payload.clone()).await.1, "done\n");
+        for users in [&[][..], &["nobody", "root"], &["0"]] {
+            assert_eq!(offer(users).work_as_root(), ["programs", "containers"]);
         }
-        let (refused, output) = outcome(&guarded(&["billing"]), payload).await;
-        assert!(matches!(refused, Outcome::Failed { message, .. } if message.contains("runs of billing")));
-        assert!(output.contains("--allow-namespace"), "{output}");
+        assert!(offer(&["nobody"]).work_as_root().is_empty());
+        assert!(Offer::default().work_as_root().is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_program_runs_as_an_allowed_user_or_not_at_all() {
+        let program = ProgramHandler::new("/usr/bin/whoami").of(Users::new(vec!["nobody".to_owned()]));
+        let (ended, output) = outcome(&program, Vec::new()).await;
+        if nix::unistd::Uid::effective().is_root() {
+            assert_eq!(output, "nobody\n", "{ended:?}");
+        } else {
+            assert!(output.contains("may not become the user"), "{output}");
+        }
+    }
+
+    #[tokio::test]
+    async fn an_error_tells_nothing_of_folders_that_the_user_cannot_enter() {
+        // Only a privileged process may change its user.
+        if !nix::unistd::Uid::effective().is_root() {
+            return;
+        }
+        let closed = tempfile::tempdir().unwrap();
+        std::fs::set_permissions(closed.path(), std::fs::Permissions::from_mode(0o700)).unwrap();
+        std::fs::create_dir(closed.path().join("folder")).unwrap();
+        std::fs::write(closed.path().join("file"), "").unwrap();
+        for name in ["folder", "file", "absent"] {
+            let working_directory = closed.path().join(name).display().to_string();
+            let target =
+                pb::CommandTarget { user: "nobody".to_owned(), working_directory, ..command("true") };
+            let (_, output) = outcome(&CommandHandler::new(), target.encode_to_vec()).await;
+            assert!(output.starts_with("cannot enter") && output.contains("Permission denied"), "{output}");
+        }
     }
 
     #[tokio::test]
     async fn commands_run_as_the_users_of_the_host_alone() {
         let own = nix::unistd::User::from_uid(nix::unistd::Uid::effective()).unwrap().unwrap().name;
         let of = |users: &[&str]| OfHost {
-            users: users.iter().map(|user| (*user).to_owned()).collect(),
+            users: Users::new(users.iter().map(|user| (*user).to_owned()).collect()),
             ..OfHost::default()
         };
         let (done, _) =
@@ -180,7 +208,7 @@ mod tests {
             let handler = HostCommandHandler(CommandHandler::new(), of(&["somebody"]));
             let (refused, _) = outcome(&handler, target.encode_to_vec()).await;
             assert!(
-                matches!(&refused, Outcome::Failed { message, .. } if message.contains("--allow-user")),
+                matches!(&refused, Outcome::FailedForGood { message, .. } if message.contains("--allow-user")),
                 "{refused:?}"
             );
         }

@@ -5,18 +5,24 @@ use std::process::Command;
 
 use belfry_sdk::executor::{Handler, Outcome, RunContext};
 
-use crate::command::{HOLD_OFFERS_FOR, KILL_AFTER, clean_environment, is_without_room, supervise};
+use crate::command::{HOLD_OFFERS_FOR, Users, clean_environment, is_without_room, supervise_as};
 
 /// Runs one program: without arguments, with the variables of the run, and with its payload as standard input.
 #[derive(Clone, Debug)]
 pub struct ProgramHandler {
     program: PathBuf,
+    users: Users,
 }
 
 impl ProgramHandler {
     /// A handler for this program.
     pub fn new(program: impl Into<PathBuf>) -> Self {
-        Self { program: program.into() }
+        Self { program: program.into(), users: Users::default() }
+    }
+
+    /// Runs the program as one of these users.
+    pub(crate) fn of(self, users: Users) -> Self {
+        Self { users, ..self }
     }
 
     /// The program.
@@ -30,7 +36,7 @@ impl Handler for ProgramHandler {
         let mut command = Command::new(&self.program);
         clean_environment(&mut command);
         command.envs(run.environment());
-        let outcome = supervise(command, run.payload.clone(), &run, KILL_AFTER).await;
+        let outcome = supervise_as(&self.users, command, &run).await;
         outcome.unwrap_or_else(|cause| {
             if is_without_room(&cause) {
                 run.hold_offers(HOLD_OFFERS_FOR);

@@ -64,6 +64,9 @@ class Executor:
     token in BELFRY_TOKEN_FILE or BELFRY_TOKEN. ``ca`` is the fingerprint of the cluster key, for JSON Web Tokens.
     ``slots`` limits the runs at once, ``labels`` are for schedules that choose their executors, and ``grace`` is the
     time in seconds that runs have when the executor stops.
+
+    With ``own_namespace`` it takes only the runs of the namespace in BELFRY_NAMESPACE, or else of ``default``, and with
+    ``namespaces`` those of the named ones. Without either it takes the runs of every namespace that uses its pool.
     """
 
     def __init__(
@@ -72,6 +75,8 @@ class Executor:
         *,
         slots: int = 1,
         pool: str | None = None,
+        own_namespace: bool = False,
+        namespaces: str | Sequence[str] | None = None,
         name: str | None = None,
         labels: Mapping[str, str] | None = None,
         grace: float = 30.0,
@@ -86,6 +91,10 @@ class Executor:
             "ca": ca,
         }
         self._slots, self._pool, self._name, self._grace = slots, pool, name, grace
+        self._own_namespace = own_namespace
+        self._namespaces = [namespaces] if isinstance(namespaces, str) else list(namespaces or ())
+        if namespaces is not None and not self._namespaces:
+            raise ValueError("namespaces is empty: name at least one, or leave it out to take the runs of all")
         self._labels = dict(labels or {})
         self._handlers: list[Handler] = []
         self._engine: Engine | None = None
@@ -150,6 +159,10 @@ class Executor:
         if self._engine is not None:
             self._engine.stop()
 
+    def is_connected(self) -> bool:
+        """Tells a readiness probe whether the executor takes runs: it is connected, not refused, and not stopping."""
+        return self._engine is not None and self._engine.is_connected()
+
     def trial(self, handler: str, payload: object = None, *, run: Run | None = None) -> Trial:
         """Carries a handler out without a cluster, as a run would, for tests."""
         found = next((one for one in self._handlers if one.name == handler), None)
@@ -175,6 +188,8 @@ class Executor:
             name=self._name,
             labels=self._labels,
             grace=self._grace,
+            own_namespace=self._own_namespace,
+            namespaces=self._namespaces,
         )
         if self._is_stopped:
             self._engine.stop()

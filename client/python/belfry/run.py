@@ -139,6 +139,10 @@ class Run:
         self.check()
         self._attempt.progress(note)
 
+    def hide(self, name: str, value: str) -> None:
+        """Shows ``[secret NAME]`` instead of a value of 8 bytes or more in the output, notes and message of the run."""
+        self._attempt.hide(name, value)
+
     def extend(self) -> datetime:
         """Starts the attempt timeout again, because the run makes progress. Returns the new deadline."""
         self.check()

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import belfry
 
-executor = belfry.Executor(slots=8)
+executor = belfry.Executor(slots=8, own_namespace=True)
 
 
 @executor.handler("invoice")

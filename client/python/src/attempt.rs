@@ -253,6 +253,11 @@ impl Attempt {
         self.run().map(|run| run.extend().0)
     }
 
+    fn hide(&self, name: &str, value: &str) -> PyResult<()> {
+        self.run()?.output.hide([(name, value)]);
+        Ok(())
+    }
+
     fn write(&self, text: &str) -> PyResult<()> {
         self.run()?.output.write(text.as_bytes());
         Ok(())

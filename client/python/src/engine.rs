@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::os::fd::RawFd;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use belfry_sdk::executor::{Executor, ExecutorError, Summary};
+use belfry_sdk::executor::{Executor, ExecutorError, Probe, Summary};
 use pyo3::exceptions::{PyOSError, PyRuntimeError, PyValueError};
 use pyo3::{Bound, IntoPyObjectExt as _, Py, PyAny, PyResult, Python, pyclass, pymethods};
 use tokio::task::AbortHandle;
@@ -38,6 +38,7 @@ pub(crate) struct Engine {
     generation: Generation,
     /// Taken out when it starts.
     executor: Mutex<Option<Executor>>,
+    probe: Probe,
     shutdown: CancellationToken,
     running: Mutex<Option<AbortHandle>>,
     ended: Arc<Mutex<Option<Result<Summary, ExecutorError>>>>,
@@ -51,7 +52,8 @@ pub(crate) struct Engine {
 impl Engine {
     /// `handlers` are a name, a limit of its own, and whether it is a coroutine function.
     #[new]
-    #[pyo3(signature = (connection, handlers, *, slots, pool, name, labels, grace))]
+    #[pyo3(signature = (connection, handlers, *, slots, pool, name, labels, grace, own_namespace, namespaces))]
+    #[expect(clippy::too_many_arguments, reason = "they are Python's keywords")]
     fn new(
         connection: Connection,
         handlers: Vec<(String, Option<u32>, bool)>,
@@ -60,6 +62,8 @@ impl Engine {
         name: Option<String>,
         labels: BTreeMap<String, String>,
         grace: f64,
+        own_namespace: bool,
+        namespaces: Vec<String>,
     ) -> PyResult<Self> {
         let mailbox = |error: std::io::Error| PyOSError::new_err(format!("no socket can be opened: {error}"));
         let events = Arc::new(Mailbox::new().map_err(mailbox)?);
@@ -80,6 +84,12 @@ impl Engine {
         if let Some(name) = name {
             builder = builder.display_name(name);
         }
+        if own_namespace {
+            builder = builder.own_namespace();
+        }
+        for namespace in namespaces {
+            builder = builder.namespace(namespace);
+        }
         for (key, value) in labels {
             builder = builder.label(key, value);
         }
@@ -97,6 +107,7 @@ impl Engine {
         let executor = builder.build().map_err(|error| PyValueError::new_err(error.to_string()))?;
         Ok(Self {
             generation: Generation::current(),
+            probe: executor.probe(),
             executor: Mutex::new(Some(executor)),
             shutdown: CancellationToken::new(),
             running: Mutex::default(),
@@ -123,6 +134,11 @@ impl Engine {
         });
         *lock(&self.running) = Some(running.abort_handle());
         Ok(())
+    }
+
+    /// Returns true while the leader may offer runs.
+    fn is_connected(&self) -> bool {
+        self.generation.check().is_ok() && self.probe.is_connected()
     }
 
     /// Takes no more runs, and ends when the running ones have.

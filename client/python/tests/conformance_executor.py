@@ -11,7 +11,7 @@ from pathlib import Path
 
 import belfry
 
-executor = belfry.Executor(slots=8, grace=10)
+executor = belfry.Executor(slots=8, grace=10, namespaces="conformance")
 
 
 @contextmanager

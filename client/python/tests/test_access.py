@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import socket
 import subprocess
@@ -77,3 +78,54 @@ def test_tokens_open_what_their_accounts_may_do(secured: Secured, tmp_path: Path
     wrong.handler("work")(print)
     with pytest.raises(belfry.PermissionDenied, match="refuses this executor"):
         wrong.run()
+
+
+def test_a_service_takes_the_runs_of_its_own_namespace(secured: Secured, monkeypatch: pytest.MonkeyPatch) -> None:
+    secured("account", "set", "both", "--edit", "staging", "--edit", "prod", "--execute", "default")
+    token = secured("account", "token", "both")
+    monkeypatch.setenv("BELFRY_NAMESPACE", "staging")
+    staging = belfry.Executor(secured.endpoint, token=token, own_namespace=True, slots=8)
+    staging.handler("invoice")(lambda: print("staging"))
+    prod = belfry.Executor(secured.endpoint, token=token, namespaces="prod")
+    prod.handler("invoice")(lambda: print("prod"))
+    with serving(staging), serving(prod):
+        for namespace in ("staging", "prod", "prod"):
+            client = belfry.Client(secured.endpoint, token=token, namespace=namespace)
+            client.ensure("invoice", handler="invoice")
+            assert client.trigger("invoice").wait(60).output == f"{namespace}\n"
+    with pytest.raises(ValueError, match="namespaces is empty"):
+        belfry.Executor(namespaces=[])
+
+
+def test_a_hidden_value_reaches_neither_output_nor_message(secured: Secured) -> None:
+    secured("account", "set", "hides", "--edit", "default", "--execute", "default")
+    token = secured("account", "token", "hides")
+    executor = belfry.Executor(secured.endpoint, token=token)
+
+    @executor.handler("login")
+    def login(run: belfry.Run) -> None:
+        password = " ".join(["correct", "horse"])
+        run.hide("db", password)
+        raise RuntimeError(f"wrong password {password}")
+
+    client = belfry.Client(secured.endpoint, token=token)
+    client.ensure("login", handler="login")
+    with serving(executor):
+        run = client.trigger("login").wait(60)
+    assert run.message == "RuntimeError: wrong password [secret db]"
+    assert "correct horse" not in run.output
+
+
+def test_an_executor_says_that_its_token_is_refused(secured: Secured, caplog: pytest.LogCaptureFixture) -> None:
+    secured("account", "set", "gone", "--execute", "default")
+    executor = belfry.Executor(secured.endpoint, token=secured("account", "token", "gone"))
+    executor.handler("work")(print)
+    assert not executor.is_connected()
+    with serving(executor):
+        while not executor.is_connected():
+            time.sleep(0.01)
+        secured("account", "delete", "gone")
+        while not (errors := [record for record in caplog.records if record.levelno == logging.ERROR]):
+            time.sleep(0.01)
+        assert "refuses this executor" in errors[0].getMessage()
+        assert not executor.is_connected()

@@ -35,6 +35,12 @@ async fn main() -> anyhow::Result<()> {
     let sales = Report { team: "sales".to_owned() };
     client.ensure(Schedule::cron("0 9 * * 1-5").tz("Europe/Berlin").handler("report", &sales)).await?;
     client.ensure(Schedule::every(Duration::from_secs(3600)).handler("scan", &())).await?;
-    Executor::from_env().handler("report", report).handler("scan", scan).build()?.run_until_signal().await?;
+    Executor::from_env()
+        .own_namespace()
+        .handler("report", report)
+        .handler("scan", scan)
+        .build()?
+        .run_until_signal()
+        .await?;
     Ok(())
 }

@@ -12,7 +12,7 @@
 //! async fn main() -> anyhow::Result<()> {
 //!     let client = Client::from_env()?;
 //!     client.ensure(Schedule::cron("0 9 * * 1-5").tz("Europe/Berlin").handler("invoice", &4711)).await?;
-//!     Executor::from_env().handler("invoice", invoice).build()?.run_until_signal().await?;
+//!     Executor::from_env().own_namespace().handler("invoice", invoice).build()?.run_until_signal().await?;
 //!     Ok(())
 //! }
 //! ```

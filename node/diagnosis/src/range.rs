@@ -20,7 +20,7 @@ use pb::concern::Cause;
 use pb::discrepancy::Kind;
 
 use crate::account::{self, Ended};
-use crate::now::{self, Name, Suspect};
+use crate::now::{self, Suspect};
 use crate::run::facts::is_of_retry;
 use crate::{Owing, Unserved, names, steps, wire, words};
 
@@ -364,12 +364,8 @@ impl WrongNow {
         if judgement.is_well() {
             return Self::default();
         }
-        let name = Name::Known(names::schedule_name(&schedule.key));
-        let concern = now::greatest_concern(
-            &Suspect::of(state, schedule, name, (now, freeze), looked_at),
-            executors,
-            now,
-        );
+        let concern =
+            now::greatest_concern(&Suspect::of(state, schedule, (now, freeze), looked_at), executors, now);
         let overdue =
             judgement.get(Fault::Overdue).map(|overdue| match overdue.run.and_then(|run| state.run(run)) {
                 Some(run) => discrepancy(state, schedule, run, run, Kind::Overdue, None),

@@ -2,11 +2,13 @@
 //!
 //! - STEP-1: each command names the namespace of its schedule, so it acts on the right one in any shell.
 //! - STEP-2: no step runs time that is served, and a trigger is never the remedy for a period.
+//! - STEP-3: free text in a command is quoted. Names need no quotes, because they have no character that a shell reads.
 
 use std::collections::BTreeMap;
 
 use belfry_core::UnixMillis;
 use belfry_proto::v1 as pb;
+use belfry_schedule::text::quoted;
 use pb::Step;
 use pb::step::Action;
 
@@ -113,19 +115,33 @@ pub(crate) fn widen_pool(pool: &str) -> Step {
     advice("Give the pool more slots", format!("belfry pool set {pool} --slots N"))
 }
 
-/// Starts an executor that can run a handler.
-pub(crate) fn start_executor(pool: &str, handler: &str, labels: &BTreeMap<String, String>) -> Step {
+/// Mends the token or the account of a refused executor.
+pub(crate) fn admit_executor(pool: &str) -> Step {
+    let text = "Give the refused executor a valid token, of an account that may execute the pool";
+    advice(text, format!("belfry executor list --pool {pool}"))
+}
+
+/// Starts an executor that can run a handler. `namespace` is given where executors keep to their own.
+pub(crate) fn start_executor(
+    pool: &str,
+    handler: &str,
+    labels: &BTreeMap<String, String>,
+    namespace: Option<&str>,
+) -> Step {
     let flags = match handler {
         "command" | "http" => "",
         "command+secrets" | "http+secrets" => " --secrets DIR",
         "container" => " --container docker",
         own => {
-            let text = format!("Start the program that registers {own} in pool {pool}");
+            let of = namespace.map(|namespace| format!(" for namespace {namespace}")).unwrap_or_default();
+            let text = format!("Start the program that registers {own} in pool {pool}{of}");
             return act(Action::StartExecutor, pool, text, String::new());
         }
     };
-    let labels: String = labels.iter().map(|(key, value)| format!(" --label {key}={value}")).collect();
-    let command = format!("belfry executor{flags} --pool {pool}{labels}");
+    let label = |(key, value)| format!(" --label {}", quoted(&format!("{key}={value}")));
+    let labels: String = labels.iter().map(label).collect();
+    let only = namespace.map(|namespace| format!(" --allow-namespace {namespace}")).unwrap_or_default();
+    let command = format!("belfry executor{flags} --pool {pool}{labels}{only}");
     act(Action::StartExecutor, pool, "Start an executor", command)
 }
 

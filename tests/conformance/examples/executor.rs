@@ -42,7 +42,11 @@ fn end_with_the_judge() {
 #[tokio::main]
 async fn main() -> Result<(), ExecutorError> {
     end_with_the_judge();
-    let executor = Executor::builder().endpoints_from_env().slots(8).grace(Duration::from_secs(10));
+    let executor = Executor::builder()
+        .endpoints_from_env()
+        .namespace("conformance")
+        .slots(8)
+        .grace(Duration::from_secs(10));
     let executor = executor
         .handler("succeed", |run| told(run, async |_, _| Outcome::Succeeded))
         .handler("fail", |run| {

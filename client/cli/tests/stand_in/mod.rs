@@ -647,7 +647,7 @@ impl ClusterService for Node {
         }
         let mut executors = state.resources.connected();
         executors.retain(|executor| pool.is_empty() || executor.pool == pool);
-        Ok(Response::new(pb::ListExecutorsResponse { executors }))
+        Ok(Response::new(pb::ListExecutorsResponse { executors, refused: Vec::new() }))
     }
 
     async fn drain_executor(

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use nix::errno::Errno;
 
 use super::identity::IdentityError;
+use super::users::UserNotAllowed;
 use crate::secrets::SecretError;
 
 /// Bytes of a script in which Linux looks for its interpreter.
@@ -30,8 +31,8 @@ pub(super) enum CommandError {
     VariableName { name: String },
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    #[error("this executor runs commands as {allowed} alone, not as {user:?} (--allow-user)")]
-    UserNotAllowed { user: String, allowed: String },
+    #[error(transparent)]
+    UserNotAllowed(#[from] UserNotAllowed),
     #[error(transparent)]
     Secret(#[from] SecretError),
     #[error("cannot enter the working folder {folder:?}: {cause}")]
@@ -57,7 +58,7 @@ pub(crate) fn is_without_room(cause: &std::io::Error) -> bool {
 }
 
 impl CommandError {
-    /// Returns true if the target is wrong, so that no executor can ever start it. The other errors depend on
+    /// Returns true if the target is wrong or forbidden, so that a retry is useless. The other errors depend on
     /// the executor: another one may know the user or the program.
     pub(super) fn is_of_the_target(&self) -> bool {
         match self {
@@ -66,9 +67,9 @@ impl CommandError {
             | Self::TwoPrograms
             | Self::Nul { .. }
             | Self::VariableName { .. }
+            | Self::UserNotAllowed(_)
             | Self::TooLong => true,
             Self::Identity(_)
-            | Self::UserNotAllowed { .. }
             | Self::Secret(_)
             | Self::Folder { .. }
             | Self::UserIsFull { .. }

@@ -37,16 +37,10 @@ pub(super) enum IdentityError {
 }
 
 impl Identity {
-    /// Looks a user up by name, or else by number. `None` if the executor runs as that user already.
+    /// Looks a user up. `None` if the executor runs as that user already.
     pub(super) fn of(user: &str) -> Result<Option<Self>, IdentityError> {
         let lookup = |cause| IdentityError::Lookup { user: user.to_owned(), cause };
-        let mut found = User::from_name(user).map_err(lookup)?;
-        if found.is_none()
-            && let Ok(uid) = user.parse()
-        {
-            found = User::from_uid(Uid::from_raw(uid)).map_err(lookup)?;
-        }
-        let found = found.ok_or_else(|| IdentityError::Unknown { user: user.to_owned() })?;
+        let found = find(user)?;
         if found.uid == Uid::effective() {
             return Ok(None);
         }
@@ -67,6 +61,18 @@ impl Identity {
         command.env("HOME", &self.home).env("SHELL", &self.shell);
         command.env("USER", &self.name).env("LOGNAME", &self.name);
     }
+}
+
+/// Looks a user up by name, or else by number.
+pub(super) fn find(user: &str) -> Result<User, IdentityError> {
+    let lookup = |cause| IdentityError::Lookup { user: user.to_owned(), cause };
+    let mut found = User::from_name(user).map_err(lookup)?;
+    if found.is_none()
+        && let Ok(uid) = user.parse()
+    {
+        found = User::from_uid(Uid::from_raw(uid)).map_err(lookup)?;
+    }
+    found.ok_or_else(|| IdentityError::Unknown { user: user.to_owned() })
 }
 
 #[cfg(target_os = "linux")]

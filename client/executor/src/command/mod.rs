@@ -22,11 +22,11 @@ mod group;
 mod identity;
 mod process;
 mod start;
+mod users;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::Arc;
 use std::time::Duration;
 
 use belfry_sdk::executor::{Handler, Outcome, RunContext};
@@ -38,7 +38,8 @@ use prost::Message as _;
 pub(crate) use error::is_without_room;
 use error::{CommandError, look_closer};
 use identity::{Identity, IdentityError, in_home};
-use start::on_a_thread;
+use start::{on_a_thread, with_rights_of};
+pub(crate) use users::{UserNotAllowed, Users};
 
 use crate::secrets::{self, Secrets};
 
@@ -61,6 +62,25 @@ pub(crate) async fn supervise(
     process::supervise(command, None, stdin, run, kill_after).await
 }
 
+/// Runs a program as [`supervise`] does, as the user that the host chooses for it.
+pub(crate) async fn supervise_as(
+    users: &Users,
+    mut command: Command,
+    run: &RunContext,
+) -> std::io::Result<Outcome> {
+    let identity = users.identity().await?;
+    if let Some(identity) = &identity {
+        identity.assume(&mut command);
+    }
+    let ended = process::supervise(command, identity.as_ref(), run.payload.clone(), run, KILL_AFTER).await;
+    ended.map_err(|cause| match identity {
+        Some(Identity { name, .. }) if cause.raw_os_error() == Some(Errno::EPERM as i32) => {
+            std::io::Error::other(IdentityError::NotAllowed { user: name })
+        }
+        Some(_) | None => cause,
+    })
+}
+
 /// Runs programs.
 #[derive(Clone, Copy, Debug)]
 pub struct CommandHandler {
@@ -71,8 +91,7 @@ pub struct CommandHandler {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct OfHost {
     pub(crate) secrets: Option<Secrets>,
-    /// The users that commands may run as. Empty: all that the executor may become.
-    pub(crate) users: Arc<[String]>,
+    pub(crate) users: Users,
 }
 
 /// Runs programs as the executor's host allows it.
@@ -101,7 +120,7 @@ impl CommandHandler {
 
     async fn try_run(&self, of_host: &OfHost, run: &RunContext) -> Result<Outcome, CommandError> {
         let mut invocation = Invocation::read(run.payload.clone())?;
-        invocation.check_user(&of_host.users)?;
+        of_host.users.check(invocation.user.as_deref())?;
         let secrets = std::mem::take(&mut invocation.secrets);
         invocation.environment.extend(secrets::values(of_host.secrets.as_ref(), secrets, run)?);
         let identity = invocation.look_up_user().await?;
@@ -192,17 +211,6 @@ impl Invocation {
         })
     }
 
-    fn check_user(&self, allowed: &[String]) -> Result<(), CommandError> {
-        if allowed.is_empty() {
-            return Ok(());
-        }
-        let user = self.user.clone().unwrap_or_else(own_name);
-        if allowed.contains(&user) {
-            return Ok(());
-        }
-        Err(CommandError::UserNotAllowed { user, allowed: allowed.join(", ") })
-    }
-
     /// Looks up the user that the command runs as, and that user's home. `None` stands for the
     /// executor's own user.
     async fn look_up_user(&mut self) -> Result<Option<Identity>, CommandError> {
@@ -255,7 +263,9 @@ impl Invocation {
             return error;
         }
         let (program, folder) = (self.program.clone(), self.folder.clone());
-        on_a_thread(move || look_closer(program, folder, errno)).await.ok().flatten().unwrap_or(error)
+        // Look with the rights of the command: the answer must not tell of files that its user cannot reach.
+        let closer = with_rights_of(identity.cloned(), move || look_closer(program, folder, errno));
+        closer.await.ok().flatten().unwrap_or(error)
     }
 
     fn cannot_start(&self, cause: &std::io::Error) -> CommandError {
@@ -273,14 +283,6 @@ pub(crate) fn clean_environment(command: &mut Command) {
     for (name, _) in std::env::vars_os().filter(|(name, _)| is_own_setting(name)) {
         command.env_remove(name);
     }
-}
-
-/// The name of the user that the executor runs as.
-fn own_name() -> String {
-    let uid = nix::unistd::Uid::effective();
-    // Some containers run as a user that is not registered.
-    let user = nix::unistd::User::from_uid(uid).ok().flatten();
-    user.map_or_else(|| uid.to_string(), |user| user.name)
 }
 
 fn refuse_nul<'a>(

@@ -38,6 +38,34 @@ pub(super) async fn on_a_thread<T: Send + 'static>(
     Ok(told.await.expect("the thread tells before it ends"))
 }
 
+/// Does `work` on a thread that has no more access to files than a user. `None` stands for the executor's own user.
+pub(super) async fn with_rights_of<T: Send + 'static>(
+    identity: Option<Identity>,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> io::Result<T> {
+    on_a_thread(move || identity.as_ref().map_or(Ok(()), take_rights).map(|()| work())).await?
+}
+
+#[cfg(target_os = "linux")]
+fn take_rights(identity: &Identity) -> io::Result<()> {
+    use rustix::thread::{CapabilitySet, Uid, capabilities, set_capabilities, set_thread_res_uid};
+
+    take_groups(identity)?;
+    // The real user stays, so that the other one cannot send signals to the executor.
+    set_thread_res_uid(None, Uid::from_raw(identity.uid), None)?;
+    let mut sets = capabilities(None)?;
+    if identity.uid != 0 {
+        sets.effective = CapabilitySet::empty();
+    }
+    Ok(set_capabilities(None, sets)?)
+}
+
+/// On other systems a thread cannot have rights of its own.
+#[cfg(not(target_os = "linux"))]
+fn take_rights(_: &Identity) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 #[cfg(target_os = "linux")]
 fn take_groups(identity: &Identity) -> io::Result<()> {
     use rustix::thread::{

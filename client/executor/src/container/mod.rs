@@ -22,6 +22,8 @@
 //!   new one is made.
 //! - CONTAINER-5: exit code 0 is no success if the engine had told the container to stop. Many programs answer SIGTERM
 //!   with it, however far they are.
+//! - CONTAINER-6: where the host names its users, a container runs with the numbers that one of them has on the host,
+//!   and gains no privileges by a setuid program of its image.
 
 mod engine;
 mod removal;
@@ -34,7 +36,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use tokio::time::sleep;
 
-use crate::command::{HOLD_OFFERS_FOR, KILL_AFTER, supervise};
+use crate::command::{HOLD_OFFERS_FOR, KILL_AFTER, UserNotAllowed, Users, is_without_room, supervise};
 use engine::{CALL_MAX, Engine, EngineError, Phase, State, says_daemon_is_away};
 use removal::{Container, Containers};
 
@@ -47,6 +49,7 @@ pub struct ContainerHandler {
     engine: Engine,
     containers: Containers,
     kill_after: Duration,
+    users: Users,
 }
 
 impl ContainerHandler {
@@ -54,7 +57,12 @@ impl ContainerHandler {
     #[must_use]
     pub fn new(program: impl Into<String>) -> Self {
         let engine = Engine::new(program.into());
-        Self { engine, containers: Containers::default(), kill_after: KILL_AFTER }
+        Self { engine, containers: Containers::default(), kill_after: KILL_AFTER, users: Users::default() }
+    }
+
+    /// Runs containers as these users alone.
+    pub(crate) fn of(self, users: Users) -> Self {
+        Self { users, ..self }
     }
 
     /// Sets the time between SIGTERM and SIGKILL for runs whose cancel does not set it.
@@ -81,7 +89,7 @@ impl ContainerHandler {
     }
 
     async fn attempt(&self, run: &RunContext) -> Result<Outcome, ContainerError> {
-        let wanted = Wanted::read(run)?;
+        let wanted = Wanted::read(run, &self.users).await?;
         let not_started = || Outcome::NotStarted { message: "the container was not started".to_owned() };
         let Some(mut container) = self.create(&wanted, run).await? else { return Ok(not_started()) };
         let start = self.engine.start(&wanted.name, !wanted.stdin.is_empty());
@@ -225,13 +233,14 @@ impl Handler for ContainerHandler {
                         Outcome::NotStarted { message }
                     }
                     ContainerError::Engine(error) if error.may_pass() => Outcome::NotStarted { message },
-                    ContainerError::Engine(_) => {
+                    ContainerError::User(cause) if is_without_room(cause) => Outcome::NotStarted { message },
+                    ContainerError::Engine(_) | ContainerError::User(_) => {
                         run.output.line(&message);
                         Outcome::failed(message)
                     }
-                    ContainerError::Payload(_) | ContainerError::Target { .. } => {
-                        Outcome::failed(message).non_retryable()
-                    }
+                    ContainerError::Payload(_)
+                    | ContainerError::Target { .. }
+                    | ContainerError::UserNotAllowed(_) => Outcome::failed(message).non_retryable(),
                 }
             }
         }
@@ -252,6 +261,12 @@ pub enum ContainerError {
         /// The mistake and its fix.
         why: &'static str,
     },
+    /// The executor's host does not allow the user.
+    #[error(transparent)]
+    UserNotAllowed(#[from] UserNotAllowed),
+    /// The user cannot be looked up on the executor's host.
+    #[error(transparent)]
+    User(std::io::Error),
     /// `docker` or `podman` refused.
     #[error(transparent)]
     Engine(#[from] EngineError),
@@ -275,7 +290,7 @@ struct Wanted {
 }
 
 impl Wanted {
-    fn read(run: &RunContext) -> Result<Self, ContainerError> {
+    async fn read(run: &RunContext, users: &Users) -> Result<Self, ContainerError> {
         let pb::ContainerTarget { image, command } = pb::ContainerTarget::decode(run.payload.clone())?;
         let command = command.unwrap_or_default();
         let wrong = |field, why| Err(ContainerError::Target { field, why });
@@ -289,6 +304,12 @@ impl Wanted {
                 "names two programs: give argv or shell, or neither for what the image starts",
             );
         }
+        // CONTAINER-6
+        let named = Some(command.user.as_str()).filter(|user| !user.is_empty());
+        if named.is_some() {
+            users.check(named)?;
+        }
+        let numbers = users.numbers(named).await.map_err(ContainerError::User)?;
         let name = name(run);
         let mut arguments = vec![
             format!("--name={name}"),
@@ -304,7 +325,11 @@ impl Wanted {
             }
         };
         option("workdir", &command.working_directory);
-        option("user", &command.user);
+        option("user", &numbers.map_or_else(|| command.user.clone(), |(uid, gid)| format!("{uid}:{gid}")));
+        option(
+            "security-opt",
+            if numbers.is_some_and(|(uid, _)| uid != 0) { "no-new-privileges" } else { "" },
+        );
         option("entrypoint", if command.shell.is_empty() { "" } else { "/bin/sh" });
         if !command.stdin.is_empty() {
             arguments.push("--interactive".to_owned());
@@ -380,7 +405,9 @@ mod tests {
         let name = RunName::parse("namespaces/n/schedules/s/runs/r".to_owned()).unwrap();
         let mut run = RunContext::for_trial(name, target.encode_to_vec());
         run.idempotency_key = "01M-2026:Z".to_owned();
-        Wanted::read(&run).map_err(|error| error.to_string())
+        futures_util::FutureExt::now_or_never(Wanted::read(&run, &Users::default()))
+            .unwrap()
+            .map_err(|error| error.to_string())
     }
 
     fn container(command: pb::CommandTarget) -> pb::ContainerTarget {
@@ -464,5 +491,30 @@ mod tests {
         // podman reports exit code 0 for a container that never ran.
         assert!(message(Phase::NeverStarted, 0, false, "").ends_with("start: no program nope"));
         assert!(message(Phase::Absent, 0, false, "").contains("was removed"));
+    }
+
+    #[tokio::test]
+    async fn container_6_a_container_runs_as_an_allowed_user_of_the_host() {
+        let arguments = async |user: &str, allowed: &str| {
+            let command = Some(pb::CommandTarget { user: user.into(), ..Default::default() });
+            let mut run = RunContext::trial();
+            run.payload = pb::ContainerTarget { image: "backup".into(), command }.encode_to_vec().into();
+            Wanted::read(&run, &Users::new(vec![allowed.into()]))
+                .await
+                .map(|wanted| wanted.arguments.join(" "))
+        };
+        let nobody = nix::unistd::User::from_name("nobody").unwrap().unwrap();
+        let expected =
+            format!("--user={}:{} --security-opt=no-new-privileges backup", nobody.uid, nobody.gid);
+        for user in ["", "nobody"] {
+            assert!(arguments(user, "nobody").await.unwrap().ends_with(&expected));
+        }
+        for user in ["root", "0", "nobody:0"] {
+            assert!(
+                matches!(arguments(user, "nobody").await, Err(ContainerError::UserNotAllowed(_))),
+                "{user}"
+            );
+        }
+        assert!(!arguments("", "root").await.unwrap().contains("--user"), "the image chooses");
     }
 }

@@ -33,6 +33,12 @@ use crate::transport::{Dialer, Link, NotConnected};
 const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// The namespace for names without one, as on the command line.
 const NAMESPACE: &str = "default";
+
+/// The namespace in `BELFRY_NAMESPACE`, or else the default.
+pub(crate) fn namespace_from_env() -> String {
+    let named = std::env::var("BELFRY_NAMESPACE").ok().filter(|namespace| !namespace.is_empty());
+    named.unwrap_or_else(|| NAMESPACE.to_owned())
+}
 /// Connections kept to nodes outside the endpoints, to which hints led.
 const HINTED_CONNECTIONS_MAX: usize = 16;
 
@@ -122,12 +128,7 @@ impl Client {
         if let Some(credentials) = Credentials::from_env()? {
             options = options.credentials(credentials);
         }
-        let client = Self::connect(options)?;
-        let namespace = std::env::var("BELFRY_NAMESPACE").ok().filter(|namespace| !namespace.is_empty());
-        Ok(match namespace {
-            Some(namespace) => client.in_namespace(namespace),
-            None => client,
-        })
+        Ok(Self::connect(options)?.in_namespace(namespace_from_env()))
     }
 
     /// This client for another namespace. Names of schedules and runs belong to the namespace of the client. Requests of the

@@ -1,10 +1,12 @@
 //! The settings of an executor, and their check.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
+
+use belfry_schedule::names::check_segment;
 
 use super::claim::Claim;
 use super::error::ExecutorError;
@@ -27,6 +29,8 @@ const SLOTS_MAX: u32 = 65_536;
 /// Limits of the labels of one executor: those of the contract.
 const LABELS_MAX: usize = 64;
 const LABEL_BYTES_MAX: usize = 128;
+/// The highest `limits.name_bytes_max` of a node.
+const NAME_BYTES_MAX: usize = 128;
 
 /// Handlers that return an [`Outcome`](super::Outcome) and nothing else: see [`Executor::builder`].
 ///
@@ -47,6 +51,7 @@ pub struct ExecutorBuilder<Results = OutcomeOnly> {
     handlers: Vec<(String, Arc<dyn AnyHandler>)>,
     handler_slots: Vec<(String, u32)>,
     labels: Vec<(String, String)>,
+    namespaces: BTreeSet<String>,
     grace: Option<Duration>,
     abort_after: Option<Duration>,
     connect_timeout: Option<Duration>,
@@ -167,6 +172,7 @@ impl<Results> ExecutorBuilder<Results> {
             handlers: Vec::new(),
             handler_slots: Vec::new(),
             labels: Vec::new(),
+            namespaces: BTreeSet::new(),
             grace: None,
             abort_after: None,
             connect_timeout: None,
@@ -202,6 +208,21 @@ impl<Results> ExecutorBuilder<Results> {
     #[must_use]
     pub fn pool(mut self, pool: impl Into<String>) -> Self {
         self.pool = Some(pool.into());
+        self
+    }
+
+    /// Takes only the runs of the namespace in `BELFRY_NAMESPACE`, or else of `default`: the namespace of
+    /// [`Client::from_env`](crate::Client::from_env). Without this the executor takes the runs of every namespace that
+    /// uses its pool and the name of one of its handlers.
+    #[must_use]
+    pub fn own_namespace(self) -> Self {
+        self.namespace(crate::client::namespace_from_env())
+    }
+
+    /// Takes only the runs of this namespace, and of those that further calls add.
+    #[must_use]
+    pub fn namespace(mut self, namespace: impl Into<String>) -> Self {
+        self.namespaces.insert(namespace.into());
         self
     }
 
@@ -323,6 +344,9 @@ impl<Results> ExecutorBuilder<Results> {
             return Err(ExecutorError::NoHandlers);
         }
         let handler_slots = check_handler_slots(self.handler_slots, slots, &handlers)?;
+        let named =
+            self.namespaces.iter().try_for_each(|name| check_segment("namespace", name, NAME_BYTES_MAX));
+        named.map_err(|error| ExecutorError::Namespace { cause: error.to_string() })?;
         let former = self.claims.first().map(|claim| claim.executor_id.clone());
         let is_of_another = |claim: &Claim| Some(&claim.executor_id) != former.as_ref();
         if former.is_some() && (handlers.len() != 1 || self.claims.iter().any(is_of_another)) {
@@ -336,6 +360,7 @@ impl<Results> ExecutorBuilder<Results> {
             handlers,
             handler_slots,
             labels: check_labels(self.labels)?,
+            namespaces: self.namespaces,
             grace: self.grace.unwrap_or(GRACE),
             abort_after: self.abort_after.unwrap_or(attempt::ABORT_AFTER),
             connect_timeout: self.connect_timeout.unwrap_or(CONNECT_TIMEOUT),
@@ -423,6 +448,7 @@ mod tests {
         assert!(message(Executor::builder()).starts_with("no endpoint given"));
         assert!(message(Executor::builder().endpoints(["a:1"])).starts_with("no handler given"));
         assert!(message(complete().endpoints(["nowhere"])).contains("it has no port"));
+        assert!(message(complete().namespace("a,b")).starts_with("the namespace `a,b` may have letters"));
         assert!(message(complete().slots(0)).starts_with("0 slots"));
         let twice = complete().handler("h", |_: RunContext| async { Outcome::Succeeded });
         assert!(message(twice).starts_with("two handlers are named \"h\""));

@@ -77,6 +77,12 @@ pub enum ExecutorError {
         /// The key.
         key: String,
     },
+    /// A namespace whose name is not valid.
+    #[error("{cause}")]
+    Namespace {
+        /// The flaw.
+        cause: String,
+    },
     /// Claims that one executor cannot go on with.
     #[error("attempts that are taken up must all be of one executor, and need exactly one handler")]
     Claims,

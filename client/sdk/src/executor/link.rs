@@ -50,8 +50,13 @@ const REPLACED: &str = "this node is of a cluster that a restore has replaced, a
 
 /// An event of the connection.
 pub(super) enum Event {
-    /// A leader welcomed this executor. `outbound` takes the messages for it.
-    Opened { outbound: mpsc::Sender<pb::ExecutorMessage>, attempt_max_ms: u64, knows_details: bool },
+    /// A leader welcomed this executor. `outbound` takes the messages for it. One that `is_refused` gets no offers.
+    Opened {
+        outbound: mpsc::Sender<pb::ExecutorMessage>,
+        attempt_max_ms: u64,
+        knows_details: bool,
+        is_refused: bool,
+    },
     /// The leader sent a message.
     Said(Reply),
     /// The keep-alive interval has passed.
@@ -75,6 +80,8 @@ pub(super) struct Link {
     followed: bool,
     /// The time without a leader, or `None` while the executor is connected.
     outage: Option<Outage>,
+    /// The time of the last error about a refusal, since the executor last got runs.
+    refused_at: Option<Instant>,
     /// The cluster of the last session.
     served: Lineage,
     state: LinkState,
@@ -114,6 +121,8 @@ struct Session {
     /// The longest time that an attempt may take in all.
     attempt_max_ms: u64,
     knows_details: bool,
+    /// The reason why the leader makes no offers. Empty if it does.
+    refusal: String,
     lineage: Lineage,
     keep_alive: Interval,
     /// Keep-alive intervals since the last message of the leader.
@@ -130,6 +139,7 @@ impl Link {
             backoff: Backoff::new(BACKOFF_FIRST, BACKOFF_CAP).in_rounds_of(nodes),
             followed: false,
             outage: Some(Outage::new(Instant::now())),
+            refused_at: None,
             served: Lineage::default(),
             state: LinkState::Dialling(first),
         }
@@ -147,15 +157,29 @@ impl Link {
                     self.backoff.reset();
                     self.followed = false;
                     self.outage = None;
-                    tracing::info!(address = %session.address, "connected to the leader");
+                    let is_refused = !session.refusal.is_empty();
+                    if is_refused {
+                        self.tell_refusal(&session.refusal);
+                    } else {
+                        self.refused_at = None;
+                        tracing::info!(address = %session.address, "connected to the leader");
+                    }
                     let (outbound, attempt_max_ms) = (session.outbound.clone(), session.attempt_max_ms);
                     let knows_details = session.knows_details;
                     self.state = LinkState::Up(Box::new(session));
-                    Event::Opened { outbound, attempt_max_ms, knows_details }
+                    Event::Opened { outbound, attempt_max_ms, knows_details, is_refused }
                 }
                 Err(lost) => Event::Lost(lost),
             },
             LinkState::Up(session) => session.next().await,
+        }
+    }
+
+    /// Logs that the cluster refuses this executor, at most once in [`WARN_AGAIN`].
+    pub(super) fn tell_refusal(&mut self, cause: &str) {
+        if self.refused_at.is_none_or(|at| at.elapsed() >= WARN_AGAIN) {
+            self.refused_at = Some(Instant::now());
+            tracing::error!(cause, "the cluster refuses this executor: it begins no runs");
         }
     }
 
@@ -173,7 +197,9 @@ impl Link {
         let target = self.directory.target().clone();
         tracing::info!(address = %lost.address, cause = lost.status.message(), next = %target, ?delay, "no connection");
         let now = Instant::now();
-        if let Some(lasted) = self.outage.get_or_insert_with(|| Outage::new(now)).warning_due(now) {
+        let warning = self.outage.get_or_insert_with(|| Outage::new(now)).warning_due(now);
+        // A refusal has a line of its own.
+        if let Some(lasted) = warning.filter(|_| !lost.is_final()) {
             let (cause, nodes) = (lost.status.message(), self.directory.listed());
             tracing::warn!(
                 nodes,
@@ -205,6 +231,10 @@ impl Lost {
     /// Returns true if another try cannot change the refusal.
     pub(super) fn is_final(&self) -> bool {
         matches!(self.status.code(), Code::InvalidArgument | Code::PermissionDenied | Code::Unauthenticated)
+    }
+
+    pub(super) fn cause(&self) -> &str {
+        self.status.message()
     }
 
     pub(super) fn into_status(self) -> Status {
@@ -312,6 +342,7 @@ async fn open(
         inbound,
         attempt_max_ms,
         knows_details: welcome.knows_details,
+        refusal: welcome.refusal,
         lineage: Lineage { origin: welcome.origin_cluster_id, restored_unix_ms: welcome.restored_unix_ms },
         keep_alive,
         silent_intervals: 0,
@@ -330,6 +361,7 @@ fn hello(config: &Config, leases: &Leases) -> pb::Hello {
         labels: config.labels.clone(),
         handler_slots: config.handler_slots.clone(),
         sends_output: true,
+        namespaces: config.namespaces.iter().cloned().collect(),
     }
 }
 

@@ -18,6 +18,7 @@
 //!   it begins does not begin.
 //! - EXEC-7: no part ends unnoticed. A panic of the loop is the error of [`Executor::run`], a connection that ends is
 //!   dialled again, and an attempt reports its own end (SHARED-1).
+//! - EXEC-8: an executor that names namespaces declines the runs of others, which an older leader offers.
 
 mod attempt;
 mod builder;
@@ -50,7 +51,7 @@ mod slots;
 mod stop;
 mod watched;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -97,6 +98,8 @@ pub(crate) struct Config {
     handlers: Handlers,
     handler_slots: BTreeMap<String, u32>,
     labels: BTreeMap<String, String>,
+    /// The namespaces whose runs it takes. Empty: all.
+    namespaces: BTreeSet<String>,
     grace: Duration,
     abort_after: Duration,
     connect_timeout: Duration,

@@ -22,6 +22,7 @@ pub struct Probe(Arc<AtomicBool>);
 
 impl Probe {
     /// Returns true from the welcome of the leader until the connection is lost, or the executor drains or ends.
+    /// Returns false while its token has expired.
     #[must_use]
     pub fn is_connected(&self) -> bool {
         self.0.load(Ordering::Relaxed)

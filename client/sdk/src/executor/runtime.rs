@@ -70,6 +70,8 @@ pub(super) struct Runtime {
     /// True if the executor only goes on with such leases. It ends with its connection, because the
     /// former executor may be back.
     is_successor: bool,
+    /// True once the log has a line about a declined run of another namespace.
+    has_declined_namespace: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -112,6 +114,7 @@ impl Runtime {
             summary: Summary::default(),
             taken_up,
             is_successor,
+            has_declined_namespace: false,
         }
     }
 
@@ -236,15 +239,17 @@ impl Runtime {
 
     fn take(&mut self, event: Event) -> Result<(), ExecutorError> {
         match event {
-            Event::Opened { outbound, attempt_max_ms, knows_details } => {
+            Event::Opened { outbound, attempt_max_ms, knows_details, is_refused } => {
                 self.shared.knows_details.store(knows_details, Ordering::Relaxed);
                 self.summary.sessions += 1;
                 self.leases.reconnected(attempt_max_ms);
                 self.questions.forget();
                 self.outputs.clear();
                 self.outbound = Some(outbound);
-                self.observe(observer::Event::Connected);
-                self.config.probe.set(matches!(self.stage, Stage::Serving));
+                if !is_refused {
+                    self.observe(observer::Event::Connected);
+                    self.config.probe.set(matches!(self.stage, Stage::Serving));
+                }
             }
             Event::Said(reply) => self.hear(reply),
             Event::KeepAliveDue { patience } => self.leases.tick(Instant::now(), patience),
@@ -293,6 +298,13 @@ impl Runtime {
                 return self.leases.decline(grant.run_id);
             }
         };
+        // EXEC-8
+        if !self.config.namespaces.is_empty() && !self.config.namespaces.contains(run.namespace()) {
+            if !std::mem::replace(&mut self.has_declined_namespace, true) {
+                tracing::warn!(%run, "declined: the leader offers runs of other namespaces, so upgrade the nodes");
+            }
+            return self.leases.decline(grant.run_id);
+        }
         // Copy the payload. A slice would keep the whole message with all its grants in memory.
         grant.payload = Bytes::copy_from_slice(&grant.payload);
         self.leases.offer(Offer { run, handler: Arc::clone(handler), grant });
@@ -349,6 +361,9 @@ impl Runtime {
         self.outbound = None;
         self.observe(observer::Event::Disconnected);
         self.config.probe.set(false);
+        if lost.is_final() {
+            self.link.tell_refusal(lost.cause());
+        }
         if lost.is_final() && self.summary.sessions == 0 {
             let status = Box::new(lost.into_status());
             return Err(ExecutorError::Refused { message: status.message().to_owned(), status });

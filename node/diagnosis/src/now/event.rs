@@ -6,7 +6,7 @@ use belfry_core::run::RunState;
 use belfry_core::{Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
-use super::facts::{Facts, Name, Suspect, Unsettled};
+use super::facts::{Facts, Suspect, Unsettled};
 use super::judge::{self, Affected, Why};
 use crate::{Unserved, names, steps};
 
@@ -38,8 +38,8 @@ pub fn of_slow(schedule: &Schedule, run: &Run) -> Option<pb::Concern> {
     let (name, expected) = (names::schedule_name(&schedule.key), schedule.definition.liveness.warn_after?);
     let run_name = names::run_name(&schedule.key, run);
     let mut affected = Affected::default();
-    affected.add(Name::Known(name.clone()), None, Some((run.nominal_at, run_name.clone())), run.created_at);
-    let concern = judge::concern(&Why::Slow { schedule: Name::Known(name.clone()), expected }, &affected);
+    affected.add(name.clone(), None, Some((run.nominal_at, run_name.clone())), run.created_at);
+    let concern = judge::concern(&Why::Slow { schedule: name.clone(), expected }, &affected);
     if matches!(run.state, RunState::Running(_)) {
         return Some(concern);
     }
@@ -56,6 +56,5 @@ pub fn of_unwell(
     executors: Option<&[pb::ExecutorStatus]>,
     (now, freeze): (UnixMillis, Freeze),
 ) -> Option<pb::Concern> {
-    let name = Name::Known(names::schedule_name(&schedule.key));
-    judge::greatest_concern(&Suspect::of(state, schedule, name, (now, freeze), &mut 0), executors, now)
+    judge::greatest_concern(&Suspect::of(state, schedule, (now, freeze), &mut 0), executors, now)
 }

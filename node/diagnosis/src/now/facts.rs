@@ -36,7 +36,7 @@ pub struct Facts {
     pub is_behind: bool,
     /// The members of the cluster.
     pub nodes: Vec<Node>,
-    /// The connected executors, if they are known here.
+    /// The connected and the refused executors, if they are known here.
     pub executors: Option<Vec<pb::ExecutorStatus>>,
     /// The schedules that may need a person.
     pub suspects: Vec<Suspect>,
@@ -67,19 +67,11 @@ pub fn has_majority(nodes: &[Node]) -> bool {
     2 * voters.clone().filter(|node| !node.is_away).count() > voters.count()
 }
 
-/// The name of a schedule, if the caller may know it.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Name {
-    /// Its resource name.
-    Known(String),
-    /// The caller may not view its namespace.
-    Hidden(ScheduleId),
-}
-
 /// A schedule that may need a person.
 #[derive(Clone, Debug)]
 pub struct Suspect {
-    pub(super) name: Name,
+    /// Its resource name.
+    pub(super) name: String,
     pub(super) need: Need,
     pub(super) waits: Option<Waits>,
     /// The first instant without a row, if that is overdue.
@@ -171,7 +163,7 @@ pub struct Unsettled {
 }
 
 impl Need {
-    fn of(definition: &Definition) -> Self {
+    pub(super) fn of(definition: &Definition) -> Self {
         let Definition { pool, target, executor_labels, .. } = definition;
         Self { pool: pool.clone(), handler: target.handler.clone(), labels: executor_labels.clone() }
     }
@@ -182,7 +174,6 @@ impl Suspect {
     pub fn of(
         state: &State,
         schedule: &Schedule,
-        name: Name,
         (now, freeze): (UnixMillis, Freeze),
         looked_at: &mut usize,
     ) -> Self {
@@ -213,7 +204,7 @@ impl Suspect {
         let periods = account::periods(state, schedule, looked_at);
         let reported = account::reported(schedule, &periods, last_day(now));
         Self {
-            name,
+            name: names::schedule_name(&schedule.key),
             need: Need::of(schedule.definition_of(generation)),
             waits,
             no_row_since: overdue.filter(|overdue| overdue.run.is_none()).and(schedule.next_fire_at),

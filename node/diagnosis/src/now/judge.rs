@@ -12,7 +12,8 @@ use belfry_core::UnixMillis;
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 
-use super::facts::{Facts, Limit, Name, NamedRun, Need, Suspect, Waits};
+use super::executors::{can_run, fits, refusal};
+use super::facts::{Facts, Limit, NamedRun, Need, Suspect, Waits};
 use super::words;
 use crate::account::EXIT_CODE;
 use crate::causes::traits;
@@ -41,12 +42,17 @@ pub(super) enum Why {
     NoFittingExecutor {
         need: Need,
     },
+    /// The executors that could run this take only runs of other namespaces.
+    NoExecutorOfNamespace {
+        pool: String,
+        namespace: String,
+    },
     /// Runs of this executor have an unknown outcome.
     Vanished {
         executor: String,
     },
     PausedByFailures {
-        schedule: Name,
+        schedule: String,
         reason: String,
     },
     /// Several schedules have this cause with the same message.
@@ -57,11 +63,11 @@ pub(super) enum Why {
     /// The schedule is failing, or has other debts.
     Unserved {
         cause: Cause,
-        schedule: Name,
+        schedule: String,
         can_wait: bool,
     },
     CannotStart {
-        schedule: Name,
+        schedule: String,
     },
     /// A limit of this pool is reached, or of a namespace.
     Limit {
@@ -77,15 +83,15 @@ pub(super) enum Why {
     },
     /// A run of this schedule is overdue. `is_behind` another one.
     Overdue {
-        schedule: Name,
+        schedule: String,
         is_behind: bool,
     },
     SuccessMissed {
-        schedule: Name,
+        schedule: String,
     },
     Ahead,
     Slow {
-        schedule: Name,
+        schedule: String,
         expected: Duration,
     },
     NodeAway {
@@ -107,24 +113,25 @@ pub(super) enum Why {
 /// The schedules and runs that suffer from one cause.
 #[derive(Debug, Default)]
 pub(super) struct Affected<'a> {
-    pub(super) schedules: BTreeMap<Name, Option<&'a Suspect>>,
+    pub(super) schedules: BTreeMap<String, Option<&'a Suspect>>,
     pub(super) runs: BTreeSet<Reverse<NamedRun>>,
     /// The executors that are missing.
     pub(super) needs: BTreeSet<&'a Need>,
+    /// The refusal of an executor that could take their runs, as the end of a sentence.
+    pub(super) refusal: Option<String>,
     pub(super) since: Option<UnixMillis>,
 }
 
 impl<'a> Affected<'a> {
     pub(super) fn add(
         &mut self,
-        schedule: Name,
+        schedule: String,
         suspect: Option<&'a Suspect>,
         run: Option<NamedRun>,
         since: UnixMillis,
     ) {
-        let may_name = matches!(schedule, Name::Known(_));
         self.schedules.insert(schedule, suspect);
-        self.runs.extend(run.filter(|_| may_name).map(Reverse));
+        self.runs.extend(run.map(Reverse));
         if self.runs.len() > NAMED_MAX {
             self.runs.pop_last();
         }
@@ -133,26 +140,25 @@ impl<'a> Affected<'a> {
 
     fn add_found(&mut self, suspect: &'a Suspect, (why, run, since): Found, executors: Executors<'_>) {
         self.add(suspect.name.clone(), Some(suspect), run, since);
-        let is_missing = match why {
+        let is_missing = match &why {
             Why::Unserved { .. } => {
                 let is_missed = suspect.unserved.as_ref().is_some_and(|one| one.owing == Owing::Missed);
-                is_missed && no_executor(&suspect.need, executors).is_some()
+                is_missed && no_executor(suspect, executors).is_some()
             }
             _other => true,
         };
-        // The handler and the labels of a hidden schedule stay hidden.
-        if is_missing && matches!(suspect.name, Name::Known(_)) {
+        if is_missing {
             self.needs.insert(&suspect.need);
+        }
+        if why.cause() == Cause::NoExecutor && self.refusal.is_none() {
+            let namespace = names::namespace_of(&suspect.name);
+            self.refusal = refusal(executors.unwrap_or_default(), &suspect.need, namespace);
         }
     }
 
-    /// The first schedules that may be named.
+    /// The first schedules.
     pub(super) fn named(&self) -> impl Iterator<Item = (&str, Option<&'a Suspect>)> {
-        let names = self.schedules.iter().filter_map(|(name, suspect)| match name {
-            Name::Known(name) => Some((name.as_str(), *suspect)),
-            Name::Hidden(_) => None,
-        });
-        names.take(NAMED_MAX)
+        self.schedules.iter().map(|(name, suspect)| (name.as_str(), *suspect)).take(NAMED_MAX)
     }
 }
 
@@ -161,7 +167,9 @@ impl Why {
         match self {
             Why::NoLeader => Cause::NoLeader,
             Why::NoRow | Why::InPool { .. } | Why::Overdue { .. } => Cause::Overdue,
-            Why::NoExecutor { .. } | Why::NoFittingExecutor { .. } => Cause::NoExecutor,
+            Why::NoExecutor { .. } | Why::NoFittingExecutor { .. } | Why::NoExecutorOfNamespace { .. } => {
+                Cause::NoExecutor
+            }
             Why::Vanished { .. } => Cause::UnknownOutcome,
             Why::PausedByFailures { .. } => Cause::PausedByFailures,
             Why::Alike { cause, .. } | Why::Unserved { cause, .. } => *cause,
@@ -204,6 +212,7 @@ impl Why {
             }
             Why::NoExecutor { pool }
             | Why::NoFittingExecutor { need: Need { pool, .. } }
+            | Why::NoExecutorOfNamespace { pool, .. }
             | Why::Limit { pool, .. }
             | Why::ExecutorsBusy { pool }
             | Why::InPool { pool } => pool.clone(),
@@ -213,22 +222,13 @@ impl Why {
             | Why::CannotStart { schedule }
             | Why::Overdue { schedule, .. }
             | Why::SuccessMissed { schedule }
-            | Why::Slow { schedule, .. } => match schedule {
-                Name::Known(name) => name.clone(),
-                Name::Hidden(_) => String::new(),
-            },
+            | Why::Slow { schedule, .. } => schedule.clone(),
             Why::NodeAway { node, .. } | Why::ClockOff { node, .. } => node.to_string(),
         }
     }
-
-    /// Reports whether the cause lies with a pool. Every caller may know of it, but not whom it affects.
-    fn is_of_pool(&self) -> bool {
-        let is_of_schedules = matches!(self, Why::NoFittingExecutor { .. });
-        !is_of_schedules && matches!(self.cause(), Cause::NoExecutor | Cause::NoSlot | Cause::PoolPaused)
-    }
 }
 
-/// The connected executors, if they are known.
+/// The connected and the refused executors, if they are known.
 type Executors<'a> = Option<&'a [pb::ExecutorStatus]>;
 
 type Found = (Why, Option<NamedRun>, UnixMillis);
@@ -261,8 +261,7 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
     }
     let found = facts.suspects.iter().flat_map(|suspect| {
         let found = slow(suspect).into_iter().chain(greatest(suspect, executors, facts.now));
-        let told = found.filter(|(why, ..)| matches!(suspect.name, Name::Known(_)) || why.is_of_pool());
-        told.map(move |found| (suspect, alike(&found.0, suspect), found))
+        found.map(move |found| (suspect, alike(&found.0, suspect), found))
     });
     let found: Vec<_> = found.collect();
     let mut counts = BTreeMap::<Why, usize>::new();
@@ -276,8 +275,7 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
     }
     for run in &facts.unsettled {
         let why = Why::Vanished { executor: run.executor.clone() };
-        let schedule = Name::Known(run.schedule.clone());
-        all.entry(why).or_default().add(schedule, None, Some(run.run.clone()), run.since);
+        all.entry(why).or_default().add(run.schedule.clone(), None, Some(run.run.clone()), run.since);
     }
     let mut all: Vec<_> = all.into_iter().collect();
     // Equal causes: first those that affect more schedules, then the older ones.
@@ -292,7 +290,7 @@ pub(super) fn concern(why: &Why, affected: &Affected<'_>) -> pb::Concern {
     pb::Concern {
         cause: why.cause().into(),
         subject: why.subject(),
-        text: words::text(why, affected),
+        text: words::text(why, affected) + affected.refusal.as_deref().unwrap_or_default(),
         remedy: groups.first().map(|steps| crate::words::steps(steps)).unwrap_or_default(),
         since: affected.since.map(wire::timestamp),
         schedule_count: affected.schedules.len() as u64,
@@ -355,7 +353,7 @@ fn greatest(suspect: &Suspect, executors: Executors<'_>, now: UnixMillis) -> Opt
         // Without an executor, or in a paused pool, the run is not tried any more.
         let is_paused =
             suspect.waits.as_ref().is_some_and(|waits| matches!(waits.limit, Some(Limit::PoolPaused { .. })));
-        if suspect.has_waited(now) && (is_paused || no_executor(&suspect.need, executors).is_some()) {
+        if suspect.has_waited(now) && (is_paused || no_executor(suspect, executors).is_some()) {
             return None;
         }
         Some((Why::CannotStart { schedule: name() }, Some(wait.run.clone()), wait.since))
@@ -383,8 +381,7 @@ fn greatest(suspect: &Suspect, executors: Executors<'_>, now: UnixMillis) -> Opt
     let missed = || {
         let at = suspect.success_missed_at?;
         // Runs with a short start deadline expire before anybody sees them wait.
-        let why =
-            no_executor(&suspect.need, executors).unwrap_or_else(|| Why::SuccessMissed { schedule: name() });
+        let why = no_executor(suspect, executors).unwrap_or_else(|| Why::SuccessMissed { schedule: name() });
         Some((why, None, at))
     };
     no_row.or_else(not_started).or_else(waits).or_else(ahead).or_else(unserved).or_else(missed)
@@ -404,7 +401,7 @@ fn of_wait(suspect: &Suspect, waits: &Waits, executors: Executors<'_>, now: Unix
         return found(Why::Limit { pool: pool(), limit: limit.clone() });
     }
     if (has_waited || waits.is_overdue && waits.may_begin)
-        && let Some(why) = no_executor(&suspect.need, executors)
+        && let Some(why) = no_executor(suspect, executors)
     {
         return found(why);
     }
@@ -416,7 +413,9 @@ fn of_wait(suspect: &Suspect, waits: &Waits, executors: Executors<'_>, now: Unix
         let why = Why::Overdue { schedule: suspect.name.clone(), is_behind: true };
         return found(why).filter(|_| suspect.slow.is_none());
     }
-    let has_room = |executor: &pb::ExecutorStatus| fits(executor, &suspect.need) && executor.credits > 0;
+    let namespace = names::namespace_of(&suspect.name);
+    let has_room =
+        |executor: &pb::ExecutorStatus| fits(executor, &suspect.need, namespace) && executor.credits > 0;
     found(match (&waits.limit, executors) {
         (Some(limit), _) => Why::Limit { pool: pool(), limit: limit.clone() },
         (None, None) => Why::InPool { pool: pool() },
@@ -426,23 +425,19 @@ fn of_wait(suspect: &Suspect, waits: &Waits, executors: Executors<'_>, now: Unix
 }
 
 /// The cause of runs that no connected executor takes.
-fn no_executor(need: &Need, executors: Executors<'_>) -> Option<Why> {
-    let executors = executors?;
-    if executors.iter().any(|executor| fits(executor, need)) {
+fn no_executor(suspect: &Suspect, executors: Executors<'_>) -> Option<Why> {
+    let (executors, need, namespace) = (executors?, &suspect.need, names::namespace_of(&suspect.name));
+    if executors.iter().any(|executor| fits(executor, need, namespace)) {
         return None;
     }
-    let is_of_pool = |executor: &pb::ExecutorStatus| executor.pool == need.pool && !executor.draining;
-    Some(match executors.iter().any(is_of_pool) {
-        true => Why::NoFittingExecutor { need: need.clone() },
-        false => Why::NoExecutor { pool: need.pool.clone() },
+    let of_pool = || executors.iter().filter(|executor| executor.pool == need.pool && !executor.draining);
+    Some(if of_pool().any(|executor| can_run(executor, need)) {
+        Why::NoExecutorOfNamespace { pool: need.pool.clone(), namespace: namespace.to_owned() }
+    } else if of_pool().next().is_some() {
+        Why::NoFittingExecutor { need: need.clone() }
+    } else {
+        Why::NoExecutor { pool: need.pool.clone() }
     })
-}
-
-fn fits(executor: &pb::ExecutorStatus, need: &Need) -> bool {
-    executor.pool == need.pool
-        && !executor.draining
-        && executor.handlers.contains(&need.handler)
-        && need.labels.iter().all(|(key, value)| executor.labels.get(key) == Some(value))
 }
 
 /// The cause that a schedule shares with others that have the same message (ATTENTION-2).

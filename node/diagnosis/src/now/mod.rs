@@ -4,6 +4,7 @@
 //!   last day is clean.
 
 pub mod event;
+mod executors;
 mod facts;
 mod judge;
 mod words;
@@ -15,7 +16,8 @@ use std::cmp::Reverse;
 
 use belfry_proto::v1 as pb;
 
-pub use self::facts::{Facts, Name, Node, Suspect, Unsettled, has_majority, is_suspect, waits_since};
+pub use self::executors::{refusal_for, takes_namespace};
+pub use self::facts::{Facts, Node, Suspect, Unsettled, has_majority, is_suspect, waits_since};
 pub(crate) use self::judge::greatest_concern;
 pub use self::judge::{GRACE, concerns};
 use crate::words::counted;
@@ -31,11 +33,10 @@ pub fn attention(facts: &Facts) -> pb::Attention {
     let found = judge::judge(facts);
     let urgent = found.iter().filter(|(why, _)| !why.can_wait()).count();
     let unjudged = unjudged(facts);
-    let visible = || facts.suspects.iter().filter(|suspect| matches!(suspect.name, Name::Known(_)));
-    let reported = || visible().filter_map(|suspect| Some((suspect, suspect.reported.as_ref()?)));
+    let reported = || facts.suspects.iter().filter_map(|suspect| Some((suspect, suspect.reported.as_ref()?)));
     let unserved_count: u64 = reported().map(|(_, unserved)| unserved.count).sum();
     let unserved_schedule_count = reported().count() as u64;
-    let is_late = facts.is_behind || visible().any(|suspect| suspect.is_late);
+    let is_late = facts.is_behind || facts.suspects.iter().any(|suspect| suspect.is_late);
     let all_clear = urgent == 0 && unjudged.is_empty() && unserved_schedule_count == 0 && !is_late;
 
     let mut past: Vec<_> = reported().filter(|(suspect, _)| suspect.unserved.is_none()).collect();
@@ -45,7 +46,7 @@ pub fn attention(facts: &Facts) -> pb::Attention {
         0 => "This answer is incomplete".to_owned(),
         urgent => format!("{} you", counted(urgent as u64, "thing needs", "things need")),
     };
-    let summary = if all_clear && visible().any(|suspect| suspect.is_making_up) {
+    let summary = if all_clear && facts.suspects.iter().any(|suspect| suspect.is_making_up) {
         "Runs that make up for the past are not over yet.".to_owned()
     } else if all_clear {
         "Everything that was due has run.".to_owned()

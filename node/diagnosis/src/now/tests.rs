@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use belfry_core::{ScheduleId, UnixMillis};
+use belfry_core::UnixMillis;
 use belfry_proto::v1 as pb;
 
-use super::facts::{
-    Facts, Limit, Name, NamedRun, Need, Node, NotStarted, Paused, Slow, Suspect, Unsettled, Waits,
-};
+use super::facts::{Facts, Limit, NamedRun, Need, Node, NotStarted, Paused, Slow, Suspect, Unsettled, Waits};
 use super::{attention, concerns as judge};
 use crate::account::Ended;
 use crate::{Owing, Unserved};
@@ -26,7 +24,7 @@ fn run(schedule: &str) -> NamedRun {
 /// A schedule without any fault.
 fn suspect(name: &str) -> Suspect {
     Suspect {
-        name: Name::Known(format!("namespaces/ops/schedules/{name}")),
+        name: format!("namespaces/ops/schedules/{name}"),
         need: Need { pool: "default".into(), handler: "command".into(), ..Default::default() },
         waits: None,
         no_row_since: None,
@@ -291,13 +289,38 @@ fn nodes_are_told_last_and_nobody_to_lead_first() {
 }
 
 #[test]
-fn a_schedule_that_the_caller_may_not_view_is_counted_for_its_pool_alone() {
-    let hidden = |suspect: Suspect| Suspect { name: Name::Hidden(ScheduleId(7)), ..suspect };
-    let suspects = vec![hidden(waiting("a", "mainframe", 9)), hidden(failing("b", "secret"))];
-    let concerns = judge(&facts(suspects));
-    let [concern] = concerns.as_slice() else { panic!("{concerns:?}") };
-    assert_eq!((concern.schedule_count, concern.schedules.len(), concern.runs.len()), (1, 0, 0));
-    assert!(!format!("{concern:?}").contains("ops"), "{concern:?}");
+fn executors_of_other_namespaces_take_nothing() {
+    let of = |namespace: &str| {
+        let executor = pb::ExecutorStatus { namespaces: vec![namespace.into()], ..executor("default", 1) };
+        judge(&Facts { executors: Some(vec![executor]), ..facts(vec![waiting("a", "default", 1)]) })
+    };
+    assert_eq!(of("ops"), []);
+    let concern = &of("shop")[0];
+    assert_eq!(
+        concern.text,
+        "ops/a waits for an executor: those of pool default take no runs of namespace ops"
+    );
+    assert_eq!(concern.remedy, "Start an executor: `belfry executor --pool default --allow-namespace ops`");
+}
+
+#[test]
+fn a_refused_executor_is_named_if_it_could_take_the_runs() {
+    let of = |handler: &str| {
+        let (refusal, handlers) = ("account ops: the token expired".into(), vec![handler.into()]);
+        let refused = pb::ExecutorStatus { refusal, handlers, draining: true, ..executor("default", 1) };
+        judge(&Facts { executors: Some(vec![refused]), ..facts(vec![waiting("a", "default", 1)]) }).remove(0)
+    };
+    assert!(of("command").text.ends_with("An executor is refused (account ops: the token expired)"));
+    assert!(of("command").remedy.starts_with("Give the refused executor a valid token"));
+    assert!(!format!("{:?}", of("mail")).contains("refused"));
+}
+
+#[test]
+fn step_3_a_label_is_one_word_of_the_command() {
+    let mut needs = waiting("a", "default", 1);
+    needs.need.labels = [("zone".to_owned(), "eu; echo other #".to_owned())].into();
+    let command = &judge(&facts(vec![needs]))[0].steps[0].command;
+    assert_eq!(command, "belfry executor --pool default --label 'zone=eu; echo other #'");
 }
 
 #[test]
@@ -398,6 +421,4 @@ fn clear_1_the_all_clear_is_earned() {
     let answer = attention(&facts(vec![past()]));
     assert_eq!((answer.all_clear, answer.concerns.len(), answer.past_concerns.len()), (false, 0, 1));
     assert_eq!(actions(&answer.past_concerns[0]), ["REPEAT_RUN", "DISMISS"]);
-    let hidden = attention(&facts(vec![Suspect { name: Name::Hidden(ScheduleId(7)), ..past() }]));
-    assert_eq!((hidden.all_clear, hidden.unserved_count, hidden.past_concerns.len()), (true, 0, 0));
 }

@@ -3,7 +3,7 @@
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 
-use super::facts::{Limit, Name, Need, Suspect};
+use super::facts::{Limit, Need, Suspect};
 use super::judge::{Affected, Why};
 use crate::names::short;
 use crate::words::{NOTHING_FIRES, counted, reason_in_words, time};
@@ -36,12 +36,15 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
             let labels: String = labels.iter().map(|(key, value)| format!(" and {key}={value}")).collect();
             format!("{} for an executor with {handler}{labels}: pool {pool} has none", wait())
         }
+        Why::NoExecutorOfNamespace { pool, namespace } => {
+            format!("{} for an executor: those of pool {pool} take no runs of namespace {namespace}", wait())
+        }
         Why::Vanished { executor } => {
             let on = if executor.is_empty() { String::new() } else { format!(" on {executor}") };
             let runs = only.unwrap_or_else(|| format!("Runs of {}", counted(count, "schedule", "schedules")));
             format!("{runs} may or may not have done the work{on}: the result is unknown")
         }
-        Why::PausedByFailures { schedule, reason } => format!("{} paused itself: {reason}", shown(schedule)),
+        Why::PausedByFailures { schedule, reason } => format!("{} paused itself: {reason}", short(schedule)),
         Why::Alike { cause: Cause::Failing, message } => {
             format!("{count} schedules fail with the same message: {message}")
         }
@@ -54,7 +57,7 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
             .unwrap_or_default(),
         Why::CannotStart { schedule } => {
             let message = suspect.and_then(|suspect| suspect.not_started.as_ref()).map(|one| &*one.message);
-            format!("{} cannot start{}", shown(schedule), after_colon(message.unwrap_or_default()))
+            format!("{} cannot start{}", short(schedule), after_colon(message.unwrap_or_default()))
         }
         Why::Limit { pool, limit: Limit::PoolPaused { actor, reason } } => {
             format!("{} for pool {pool}, which is paused{}: {reason}", wait(), by(actor))
@@ -70,11 +73,11 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
         }
         Why::InPool { pool } => format!("{} for an executor or a free slot in pool {pool}", wait()),
         Why::Overdue { schedule, is_behind: true } => {
-            format!("{} has not begun in time: an earlier run is not over", shown(schedule))
+            format!("{} has not begun in time: an earlier run is not over", short(schedule))
         }
-        Why::Overdue { schedule, is_behind: false } => format!("{} has not begun in time", shown(schedule)),
+        Why::Overdue { schedule, is_behind: false } => format!("{} has not begun in time", short(schedule)),
         Why::SuccessMissed { schedule } => {
-            format!("{} has not succeeded for longer than expected", shown(schedule))
+            format!("{} has not succeeded for longer than expected", short(schedule))
         }
         Why::Ahead => {
             let start = counted(count, "schedule starts", "schedules start");
@@ -82,7 +85,7 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
         }
         Why::Slow { schedule, expected } => {
             let expected = belfry_timing::format_duration(*expected);
-            format!("{} has been running for longer than {expected}", shown(schedule))
+            format!("{} has been running for longer than {expected}", short(schedule))
         }
         Why::NodeAway { node, address, is_last_spare, is_led } => {
             let next = match (is_led, is_last_spare) {
@@ -153,7 +156,7 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
         Why::Unserved { .. } | Why::Alike { .. } => {
             let mut groups: Vec<Vec<_>> = each(&|_, suspect| serve(suspect));
             if let Some(first) = groups.first_mut() {
-                first.splice(..0, start(affected));
+                first.splice(..0, start(affected, None));
             }
             return groups;
         }
@@ -166,10 +169,8 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
             "belfry cluster status",
         )],
         Why::NoRow => vec![steps::see_leader()],
-        Why::NoExecutor { pool } if affected.needs.is_empty() => {
-            vec![steps::start_executor(pool, "command", &Default::default())]
-        }
-        Why::NoExecutor { .. } | Why::NoFittingExecutor { .. } => start(affected),
+        Why::NoExecutor { .. } | Why::NoFittingExecutor { .. } => start(affected, None),
+        Why::NoExecutorOfNamespace { namespace, .. } => start(affected, Some(namespace)),
         Why::Limit { pool, limit: Limit::PoolPaused { .. } } => vec![steps::resume_pool(pool)],
         Why::Limit { pool, limit: Limit::PoolSlots(_) } => {
             see_wait().chain([steps::widen_pool(pool)]).collect()
@@ -177,7 +178,7 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
         Why::Limit { limit: Limit::NamespaceRuns { namespace, .. }, .. } => {
             see_wait().chain([steps::see_namespace(namespace)]).collect()
         }
-        Why::ExecutorsBusy { .. } => see_wait().chain(start(affected)).collect(),
+        Why::ExecutorsBusy { .. } => see_wait().chain(start(affected, None)).collect(),
         Why::InPool { .. } | Why::Overdue { .. } => see_wait().collect(),
         Why::NodeAway { node, is_led, .. } => {
             let remove = format!("belfry cluster remove {node}");
@@ -191,12 +192,14 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
     vec![all]
 }
 
-/// Starts one executor of each kind that is missing.
-fn start(affected: &Affected<'_>) -> Vec<pb::Step> {
-    let start = |need: &&Need| steps::start_executor(&need.pool, &need.handler, &need.labels);
+/// Starts one executor of each kind that is missing. A refused one comes first.
+fn start(affected: &Affected<'_>, namespace: Option<&str>) -> Vec<pb::Step> {
+    let start = |need: &&Need| steps::start_executor(&need.pool, &need.handler, &need.labels, namespace);
     let mut ways: Vec<_> = affected.needs.iter().map(start).collect();
     ways.dedup();
     ways.truncate(KINDS_MAX);
+    let refused = affected.needs.first().filter(|_| affected.refusal.is_some());
+    ways.splice(..0, refused.map(|need| steps::admit_executor(&need.pool)));
     ways
 }
 
@@ -206,11 +209,4 @@ fn by(actor: &str) -> String {
 
 fn after_colon(text: &str) -> String {
     if text.is_empty() { String::new() } else { format!(": {text}") }
-}
-
-fn shown(schedule: &Name) -> String {
-    match schedule {
-        Name::Known(name) => short(name),
-        Name::Hidden(_) => "a schedule".to_owned(),
-    }
 }

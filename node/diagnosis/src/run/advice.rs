@@ -232,13 +232,15 @@ fn on_waiting(schedule: &str, facts: &[pb::Fact]) -> Vec<pb::Step> {
     let holders = facts.iter().filter(|fact| fact.kind() == Kind::Holder);
     let mut all: Vec<_> = holders.flat_map(|holder| steps::running(&holder.run)).collect();
     let Some(waits) = wait(facts) else { return all };
-    let start = || steps::start_executor(&waits.pool, &waits.handler, &waits.executor_labels);
+    let namespace = (waits.wait() == Wait::ExecutorOfNamespace).then(|| names::namespace_of(schedule));
+    let start = || steps::start_executor(&waits.pool, &waits.handler, &waits.executor_labels, namespace);
     let list = |text: &str| steps::advice(text, "belfry executor list -o wide");
     all.extend(match waits.wait() {
         Wait::PausedPool => vec![steps::resume_pool(&waits.pool)],
         Wait::PoolSlot => vec![steps::widen_pool(&waits.pool)],
         Wait::NamespaceSlot => vec![steps::see_namespace(names::namespace_of(schedule))],
-        Wait::ExecutorWithHandler => vec![start()],
+        Wait::ExecutorWithHandler | Wait::ExecutorOfNamespace => vec![start()],
+        Wait::ExecutorWithToken => vec![steps::admit_executor(&waits.pool), start()],
         Wait::ExecutorWithLabels => vec![start(), list("Compare the labels of the connected executors")],
         Wait::ExecutorSlot => vec![list("Look at the slots of the executors"), start()],
         Wait::Answer

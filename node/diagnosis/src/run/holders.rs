@@ -33,6 +33,8 @@ pub fn of(state: &State, sees: impl Fn(&str) -> bool, run: &Run, wait: Wait) -> 
             | Wait::PoolRate
             | Wait::ExecutorWithHandler
             | Wait::ExecutorWithLabels
+            | Wait::ExecutorOfNamespace
+            | Wait::ExecutorWithToken
             | Wait::EndOfFreeze
             | Wait::Run
             | Wait::Rows => false,

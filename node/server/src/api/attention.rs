@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use belfry_core::account::Right;
 use belfry_core::{Run, RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
-use belfry_diagnosis::now::{self, Facts, Name, Node, Suspect, Unsettled};
+use belfry_diagnosis::now::{self, Facts, Node, Suspect, Unsettled};
 use belfry_diagnosis::range::ROW_GRACE;
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
@@ -43,29 +43,16 @@ struct Question<'a> {
 }
 
 impl Question<'_> {
-    /// Reports whether the question is about a schedule. The caller may not know its name nevertheless.
+    /// Reports whether the question is about a schedule. It is about none that the caller may not view.
     fn is_about(&self, schedule: &Schedule) -> bool {
         let is_inside = match &self.scope {
             Scope::Schedule(key) => schedule.key == *key,
             Scope::Namespace(namespace) => *schedule.key.namespace == **namespace,
             Scope::Everything => true,
         };
-        // Labels are for those who may see the schedule.
-        let is_chosen = self.selector.is_empty()
-            || (self.sees(schedule) && self.selector.fits(&schedule.definition.labels));
-        is_inside && is_chosen
-    }
-
-    fn sees(&self, schedule: &Schedule) -> bool {
-        self.caller.sees(&schedule.key.namespace)
-    }
-
-    /// The name of a schedule that may need a person.
-    fn name(&self, schedule: &Schedule) -> Name {
-        match self.sees(schedule) {
-            true => Name::Known(names::schedule_name(&schedule.key)),
-            false => Name::Hidden(schedule.id),
-        }
+        is_inside
+            && self.caller.sees(&schedule.key.namespace)
+            && self.selector.fits(&schedule.definition.labels)
     }
 }
 
@@ -187,9 +174,8 @@ impl Api {
                     let Some(schedule) = schedule.filter(|schedule| question.is_about(schedule)) else {
                         continue;
                     };
-                    let name = question.name(schedule);
                     let moment = crate::freeze::moment(state, &self.0.timings, schedule, question.now);
-                    let mut suspect = Suspect::of(state, schedule, name, moment, &mut looked_at);
+                    let mut suspect = Suspect::of(state, schedule, moment, &mut looked_at);
                     if let Some((run, obstacle)) = obstacles.get(&id)
                         && let Some(run) = state.run(*run)
                     {
@@ -226,8 +212,7 @@ impl Api {
                 let ids: Vec<_> = state.unknown().range(..before).rev().take(STEPS_PER_SLICE).collect();
                 let rows = ids.iter().filter_map(|id| state.run(*id));
                 let rows = rows.filter_map(|run| Some((state.schedule(run.schedule)?, run)));
-                let rows =
-                    rows.filter(|(schedule, _)| question.is_about(schedule) && question.sees(schedule));
+                let rows = rows.filter(|(schedule, _)| question.is_about(schedule));
                 found.extend(rows.filter_map(|(schedule, run)| Unsettled::of(schedule, run)));
                 ids
             });
@@ -273,7 +258,7 @@ fn parse(parent: &str, max: usize) -> Result<Scope, NameError> {
     }
 }
 
-/// Judges the right to a scope. In all namespaces together, a caller learns the names of those that it may view.
+/// Judges the right to a scope. In all namespaces together, a caller learns of those that it may view.
 fn permit(caller: &Caller, scope: &Scope) -> Result<Permit, ApiError> {
     Ok(match scope {
         Scope::Schedule(ScheduleKey { namespace, .. }) => caller.may(Right::View, namespace)?,
@@ -314,8 +299,7 @@ fn is_behind(state: &State, question: &Question<'_>) -> bool {
     let late = state.due().all().take_while(|(at, _)| at.plus(ROW_GRACE) <= question.now);
     late.enumerate().any(|(seen, (_, id))| {
         let schedule = state.schedule(id);
-        seen == STEPS_PER_SLICE
-            || schedule.is_some_and(|schedule| question.is_about(schedule) && question.sees(schedule))
+        seen == STEPS_PER_SLICE || schedule.is_some_and(|schedule| question.is_about(schedule))
     })
 }
 
@@ -323,8 +307,7 @@ fn is_behind(state: &State, question: &Question<'_>) -> bool {
 fn next_instant(state: &State, question: &Question<'_>) -> Option<(UnixMillis, String)> {
     let mut due = state.due().all().take(STEPS_PER_SLICE);
     due.find_map(|(at, id)| {
-        let schedule =
-            state.schedule(id).filter(|schedule| question.is_about(schedule) && question.sees(schedule))?;
+        let schedule = state.schedule(id).filter(|schedule| question.is_about(schedule))?;
         let is_paused = schedule.pause.as_ref().is_some_and(|pause| pause.covers(at));
         (!is_paused).then(|| (at, names::schedule_name(&schedule.key)))
     })

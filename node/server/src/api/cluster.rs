@@ -67,7 +67,7 @@ impl ClusterService for Api {
         &self,
         request: Request<pb::ListExecutorsRequest>,
     ) -> Result<Response<pb::ListExecutorsResponse>, Status> {
-        Ok(Response::new(self.executors(&request.into_inner()).await?))
+        Ok(Response::new(self.executors(&Caller::of(&request), request.get_ref()).await?))
     }
 
     async fn drain_executor(
@@ -158,7 +158,7 @@ impl Api {
             Leadership::Follower { leader } => leader.as_ref().map(|(id, _)| *id),
         };
         let executors = match &leadership {
-            Leadership::Leader { .. } => self.0.leader.executors(),
+            Leadership::Leader { .. } => self.executors_for(caller).executors,
             Leadership::Follower { .. } => Vec::new(),
         };
         let guarded = &self.0.guarded;
@@ -220,6 +220,7 @@ impl Api {
 impl Api {
     async fn executors(
         &self,
+        caller: &Caller,
         request: &pb::ListExecutorsRequest,
     ) -> Result<pb::ListExecutorsResponse, Status> {
         let pb::ListExecutorsRequest { pool } = request;
@@ -232,10 +233,12 @@ impl Api {
         if self.0.leader.begun().await.is_none() {
             return Err(not_leader(&self.0.replica));
         }
-        let mut executors = self.0.leader.executors();
-        executors.retain(|executor| pool.is_empty() || executor.pool == *pool);
-        executors.sort_by(|one, other| order(one).cmp(&order(other)));
-        Ok(pb::ListExecutorsResponse { executors })
+        let mut listed = self.executors_for(caller);
+        for executors in [&mut listed.executors, &mut listed.refused] {
+            executors.retain(|executor| pool.is_empty() || executor.pool == *pool);
+            executors.sort_by(|one, other| order(one).cmp(&order(other)));
+        }
+        Ok(listed)
     }
 
     fn security(&self, state: &State) -> pb::Security {

@@ -29,6 +29,7 @@ use super::methods::{self, Kind, Method, Needs, Place};
 use crate::access::{Caller, Guard, Purpose};
 use crate::config::Limits;
 use crate::errors::{ApiError, code_name};
+use crate::leader::Leader;
 use crate::metrics::Metrics;
 use crate::shares::{self, Party};
 use crate::traces::{CallSpan, Traces};
@@ -52,6 +53,8 @@ struct Shared {
     failures: Failures,
     stocks: Arc<Stocks>,
     timeout_max: Duration,
+    /// Hears of executors that are refused here.
+    leader: OnceLock<Arc<Leader>>,
 }
 
 impl Edge {
@@ -64,7 +67,13 @@ impl Edge {
     ) -> Self {
         let (stocks, timeout_max) = (Arc::new(Stocks::new(limits)), limits.request_timeout_max.0);
         let failures = Failures::default();
-        Self(Arc::new(Shared { forward, guard, metrics, traces, failures, stocks, timeout_max }))
+        let leader = OnceLock::new();
+        Self(Arc::new(Shared { forward, guard, metrics, traces, failures, stocks, timeout_max, leader }))
+    }
+
+    /// Tells a leader of the executors that are refused before they reach it.
+    pub(super) fn tell(&self, leader: Arc<Leader>) {
+        self.0.leader.get_or_init(|| leader);
     }
 }
 
@@ -347,6 +356,11 @@ impl Call {
             ApiError::Denied(_) => Some("NOT_ALLOWED"),
             _other => None,
         };
+        if let (Kind::Executor, ApiError::Unknown(cause), Some(leader)) =
+            (self.method.kind, refusal, self.shared.leader.get())
+        {
+            leader.note_unknown_executor(cause);
+        }
         let status = refusal.status();
         if let Some(reason) = reason {
             self.report_refusal(reason, status.message(), address);

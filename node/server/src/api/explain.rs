@@ -240,7 +240,20 @@ impl Api {
         if !matches!(run.state, RunState::Due { .. }) || facts::is_kept(&found.facts) {
             return Vec::new();
         }
-        let Some(told) = self.0.leader.why_waiting(run.id).await else { return Vec::new() };
+        let Some(mut told) = self.0.leader.why_waiting(run.id).await else { return Vec::new() };
+        if matches!(
+            told.wait,
+            Wait::ExecutorWithHandler | Wait::ExecutorWithLabels | Wait::ExecutorOfNamespace
+        ) {
+            let pb::ListExecutorsResponse { mut executors, refused } = self.0.leader.all_executors();
+            executors.extend(refused);
+            let refusal =
+                self.0.replica.read(|state| belfry_diagnosis::now::refusal_for(state, run, &executors));
+            if let Some(refusal) = refusal {
+                let text = format!("waits for an executor of pool {}{refusal}", told.need.pool);
+                (told.wait, told.text) = (Wait::ExecutorWithToken, text);
+            }
+        }
         let kind = if told.wait == Wait::Answer { Kind::Offered } else { Kind::WaitsFor };
         self.0.replica.read(|state| {
             let paused_by = holders::pause_of_pool(state, run, told.wait).unwrap_or_default();

@@ -23,6 +23,7 @@ mod creation;
 mod deletions;
 mod edge;
 mod encode;
+mod executors;
 mod explain;
 mod failures;
 mod forecast;
@@ -142,6 +143,7 @@ pub(crate) fn server<E: ExecutorService>(parts: ApiParts<E>, window_bytes: u32) 
         .unless(parts.replica.standing_down());
     let edge =
         Edge::new(forward, parts.guard.clone(), parts.metrics.clone(), parts.traces.clone(), &parts.limits);
+    edge.tell(parts.leader.clone());
     // A forwarding node can send all executor streams and all calls through one connection. Beyond the
     // default of 200 streams, calls would wait without an error.
     let streams_max = parts.limits.executors_max.saturating_add(parts.limits.request_concurrency_max);

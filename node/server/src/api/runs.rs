@@ -165,9 +165,22 @@ impl Api {
             (run.and_then(|run| RunView::of(state, run)), pool.map(|definition| definition.pool.clone()))
         });
         if pool.is_none_or(|pool| caller.may_execute(&pool).is_err()) {
-            views?;
+            views.clone()?;
         }
         let view = view.ok_or(ApiError::RunNotFound { name: request.name })?;
+        if views.is_err() {
+            // The executor learns only who holds the run, and whether it is over.
+            let pb::Run { name, state, idempotency_key, executor, fencing_token, .. } =
+                encode::run(view, Output::LeftOut);
+            return Ok(pb::Run {
+                name,
+                state,
+                idempotency_key,
+                executor,
+                fencing_token,
+                ..Default::default()
+            });
+        }
         let running = match &view.run.state {
             RunState::Running(lease) => Some((view.run.id, lease.token)),
             RunState::Due { .. } | RunState::Ended { .. } => None,

@@ -72,7 +72,7 @@ struct DispatchLoop {
 pub(super) async fn run(
     shared: Arc<Shared>,
     mut events: mpsc::Receiver<Event>,
-    report: Arc<Mutex<Vec<pb::ExecutorStatus>>>,
+    report: Arc<Mutex<pb::ListExecutorsResponse>>,
 ) {
     let effects = shared.replica.effects();
     let reconcile = Reconcile::new(Instant::now());
@@ -371,7 +371,7 @@ impl DispatchLoop {
         }
     }
 
-    fn report(&self, report: &Mutex<Vec<pb::ExecutorStatus>>) {
+    fn report(&self, report: &Mutex<pb::ListExecutorsResponse>) {
         let (running, waiting) = self.shared.replica.read(|state| {
             let executors = self.dispatch.executors();
             let running = executors.map(|(_, executor)| state.leases().count_of(&executor.executor_id));
@@ -383,21 +383,8 @@ impl DispatchLoop {
             .executors()
             .zip(running)
             .map(|((_, executor), running)| pb::ExecutorStatus {
-                executor_id: executor.executor_id.to_string(),
-                display_name: executor.display_name.clone(),
-                pool: executor.pool.to_string(),
-                handlers: executor.handlers.iter().map(ToString::to_string).collect(),
-                slots: executor.slots,
-                credits: executor.credits,
                 running: u32::try_from(running).unwrap_or(u32::MAX),
-                version: executor.version.clone(),
-                draining: executor.draining,
-                labels: executor
-                    .labels
-                    .iter()
-                    .map(|(key, value)| (key.to_string(), value.to_string()))
-                    .collect(),
-                handler_slots: executor.handler_slots().collect(),
+                ..executor.status()
             })
             .collect();
         let mut pools = BTreeMap::<&str, PoolGauges>::new();
@@ -415,7 +402,9 @@ impl DispatchLoop {
             waiting: backlogs.collect(),
             catch_up_budget: self.dispatch.budget_left(Instant::now()).into(),
         });
-        *report.lock().unwrap_or_else(PoisonError::into_inner) = status;
+        let refused = self.shared.refused.list(self.shared.clock.now(), |pool| self.dispatch.is_in_use(pool));
+        *report.lock().unwrap_or_else(PoisonError::into_inner) =
+            pb::ListExecutorsResponse { executors: status, refused };
     }
 }
 

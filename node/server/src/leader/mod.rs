@@ -23,6 +23,7 @@ mod dispatch_loop;
 mod endings;
 mod expiry;
 mod frozen;
+mod hello;
 mod housekeeping;
 mod inbox;
 mod latest_notes;
@@ -30,6 +31,7 @@ mod ledger;
 mod members;
 mod pace;
 mod reconcile;
+mod refused;
 mod session;
 mod tails;
 #[cfg(test)]
@@ -52,6 +54,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::SharedClock;
+use crate::errors::UnknownCaller;
 use crate::metrics::Metrics;
 use crate::raft::{Haste, Leadership, Replica};
 use crate::tasks::{Owner, RESTART_AFTER};
@@ -116,7 +119,7 @@ pub(crate) struct Reign {
     events: mpsc::Sender<dispatch_loop::Event>,
     begins: inbox::Sender<commit::BeginBatch>,
     completions: inbox::Sender<commit::CompletionBatch>,
-    executors: Arc<Mutex<Vec<pb::ExecutorStatus>>>,
+    executors: Arc<Mutex<pb::ListExecutorsResponse>>,
     ended: CancellationToken,
     began_at: Instant,
 }
@@ -136,6 +139,7 @@ struct Shared {
     extended: latest_notes::LatestNotes<UnixMillis>,
     /// The output of running attempts, for readers.
     tails: Arc<Tails>,
+    refused: refused::Refused,
 }
 
 impl Shared {
@@ -254,11 +258,12 @@ impl Leader {
             progress: latest_notes::LatestNotes::default(),
             extended: latest_notes::LatestNotes::default(),
             tails: Arc::default(),
+            refused: refused::Refused::default(),
         });
         let (events, events_in) = mpsc::channel(EVENTS_MAX);
         let (begins, begins_in) = inbox::open();
         let (completions, completions_in) = inbox::open();
-        let executors = Arc::new(Mutex::new(Vec::new()));
+        let executors = Arc::new(Mutex::default());
         let mut tasks = JoinSet::new();
         // Collect effects before the dispatch loop scans the ready runs, so that no run falls in between.
         self.replica.effects().start();
@@ -353,17 +358,40 @@ impl Leader {
         Some(self.current()?.ended.clone())
     }
 
-    /// The executors connected to this node, if it has led for long enough to know all of them.
+    /// The connected and the refused executors, if this node has led for long enough to know all of them.
     pub(crate) fn known_executors(&self) -> Option<Vec<pb::ExecutorStatus>> {
-        self.current()
-            .filter(|reign| reign.began_at.elapsed() >= EXECUTORS_DIAL_FOR)
-            .map(|_| self.executors())
+        self.current().filter(|reign| reign.began_at.elapsed() >= EXECUTORS_DIAL_FOR)?;
+        let pb::ListExecutorsResponse { mut executors, refused } = self.all_executors();
+        executors.extend(refused);
+        Some(executors)
     }
 
     /// The executors connected to this node. Empty if it does not lead.
     pub fn executors(&self) -> Vec<pb::ExecutorStatus> {
+        self.all_executors().executors
+    }
+
+    /// The connected and the refused executors. Empty if this node does not lead.
+    pub(crate) fn all_executors(&self) -> pb::ListExecutorsResponse {
         self.current()
             .map(|reign| reign.executors.lock().unwrap_or_else(PoisonError::into_inner).clone())
             .unwrap_or_default()
+    }
+
+    /// Notes an executor whose token was refused before its Hello. Strangers leave no trace (REFUSED-1).
+    pub(crate) fn note_unknown_executor(&self, cause: &UnknownCaller) {
+        let Some(reign) = self.current() else { return };
+        let (refused, at) = (&reign.shared.refused, self.clock.now());
+        if let UnknownCaller::Token { id } = cause {
+            refused.renew(id, at);
+        }
+        let UnknownCaller::Expired { account, .. } = cause else { return };
+        let known = self.replica.read(|state| state.account(account).cloned());
+        for pool in known.iter().flat_map(|known| &known.pools).take(refused::OF_ACCOUNT_MAX) {
+            let refusal = refused::in_words(account, cause);
+            let executor = pb::ExecutorStatus { pool: pool.to_string(), refusal, ..Default::default() };
+            let (account, token) = (account.clone(), String::new());
+            refused.note(refused::Refusal { account, token, had_right: true, executor, at });
+        }
     }
 }

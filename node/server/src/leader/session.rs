@@ -4,6 +4,7 @@
 //! executor delays no other: when its outbox is full, its stream ends, and it dials again with
 //! a list of the runs that it holds.
 
+use std::fmt::Display;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -26,7 +27,9 @@ use tonic::{Request, Response, Status, Streaming};
 use super::commit::{BeginBatch, CompletionBatch, ENTRY_BYTES_MAX};
 use super::dispatch::{Executor, SessionId};
 use super::dispatch_loop::Event;
+use super::hello::NAME_BYTES_MAX;
 use super::latest_notes::{Progress, lease_of};
+use super::refused::{self, Refusal};
 use super::{Leader, Reign};
 use crate::access::{Caller, Guard, Purpose};
 use crate::errors::{self, ApiError};
@@ -53,19 +56,11 @@ const PROGRESS_BYTES_MAX: usize = 256;
 /// wait. Large queue services allow 12 hours.
 const ATTEMPT_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// Labels of one executor.
-const LABELS_MAX: usize = 64;
-/// Bytes of a label's key, and of its value.
-const LABEL_BYTES_MAX: usize = 128;
-
-/// Handlers offered by one executor.
-const HANDLERS_MAX: usize = 1024;
-
 /// Longest silence of a new stream before its Hello.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Bytes of an id or a name in Hello.
-const NAME_BYTES_MAX: usize = 256;
+/// Handlers that the log names of an executor.
+const LOGGED_HANDLERS_MAX: usize = 16;
 
 type Reply = Result<pb::ExecutorReply, Status>;
 
@@ -171,30 +166,14 @@ async fn hello(
         return refuse("hello", "the first message of a session must be Hello".into());
     };
     let limits = &reign.shared.limits;
-    if hello.executor_id.is_empty() || hello.executor_id.len() > NAME_BYTES_MAX {
-        return refuse("hello.executor_id", format!("must have 1 to {NAME_BYTES_MAX} bytes"));
-    }
-    if hello.handlers.is_empty() || hello.handlers.len() > HANDLERS_MAX {
-        return refuse("hello.handlers", format!("must name 1 to {HANDLERS_MAX} handlers"));
-    }
-    if hello.slots == 0 || hello.slots > limits.slots_max {
-        return refuse("hello.slots", format!("must be 1 to {} (limits.slots_max)", limits.slots_max));
-    }
-    let short = |text: &String| text.len() <= LABEL_BYTES_MAX;
-    if hello.labels.len() > LABELS_MAX || !hello.labels.iter().all(|(key, value)| short(key) && short(value))
-    {
-        let why = format!("may be {LABELS_MAX} with keys and values of {LABEL_BYTES_MAX} bytes at most");
-        return refuse("hello.labels", why);
-    }
-    if let Some(handler) = hello.handler_slots.keys().find(|handler| !hello.handlers.contains(handler)) {
-        return refuse(
-            "hello.handler_slots",
-            format!("`{}` is not one of the handlers", clipped(handler.clone(), 80)),
-        );
-    }
+    super::hello::check(&hello, limits.slots_max)?;
     let handlers = hello.handlers.iter().map(|handler| handler.as_str().into()).collect();
     let pool = if hello.pool.is_empty() { "default" } else { &hello.pool };
-    caller.may_execute(pool).map_err(ApiError::from)?;
+    if let Err(denied) = caller.may_execute(pool) {
+        // REFUSED-2
+        note_refusal(reign, caller, pb::ExecutorStatus { pool: pool.into(), ..Default::default() }, &denied);
+        return Err(ApiError::from(denied).into());
+    }
     let executor = Executor::new(
         // An id belongs to its account: it is shown to others, and they could say it.
         caller.executor_id(pool, hello.executor_id).into(),
@@ -205,10 +184,26 @@ async fn hello(
         hello.slots,
     )
     .with_labels(hello.labels.into_iter().map(|(key, value)| (key.into(), value.into())).collect())
+    .with_namespaces(hello.namespaces.into_iter().map(ArcStr::from).collect())
     .with_handler_slots(
         hello.handler_slots.into_iter().map(|(handler, slots)| (handler.into(), slots)).collect(),
     );
     Ok(Greeting { executor, held: hello.held, sends_output: hello.sends_output })
+}
+
+/// Remembers that an executor was turned away or cut off. It has an id if it was connected.
+fn note_refusal(reign: &Reign, caller: &Caller, mut executor: pb::ExecutorStatus, cause: &impl Display) {
+    let Some(token) = caller.token() else { return };
+    let (account, token) = (account_of(caller, &executor.pool), belfry_core::object::token_id(&token.hash));
+    executor.refusal = refused::in_words(&account, cause);
+    let (had_right, at) = (!executor.executor_id.is_empty(), reign.shared.clock.now());
+    reign.shared.refused.note(Refusal { account, token, had_right, executor, at });
+}
+
+/// The name of the caller's account that may execute a pool, or else of its first one.
+fn account_of(caller: &Caller, pool: &str) -> ArcStr {
+    let executing = caller.accounts().iter().find(|account| account.may_execute(pool));
+    executing.or(caller.account()).map(|account| account.name.clone()).unwrap_or_default()
 }
 
 /// The right of an executor to its runs.
@@ -240,6 +235,15 @@ impl Mandate {
     /// Reports whether the executor may begin runs. With an expired token it may only report their ends.
     fn may_begin(&self, now: UnixMillis) -> bool {
         !self.caller.is_expired(now)
+    }
+
+    /// The reason why the executor may begin no runs, for people. `None` if it may.
+    fn refusal(&self, pool: &str, now: UnixMillis) -> Option<String> {
+        if self.may_begin(now) {
+            return None;
+        }
+        let cause = self.guard.again(&self.caller, Purpose::Call).err()?;
+        Some(refused::in_words(&account_of(&self.caller, pool), &cause))
     }
 
     /// Keeps the begins and completions that the executor may ask for, and returns the others. The numbers and tokens
@@ -274,21 +278,40 @@ async fn serve(
     mut messages: Streaming<pb::ExecutorMessage>,
     outbox: Outbox,
 ) {
-    let Greeting { executor, held, sends_output } = greeting;
+    let Greeting { mut executor, held, sends_output } = greeting;
     let id = executor.executor_id.clone();
     let name = ArcStr::from(executor.display_name.as_str());
     let pool = executor.pool.clone();
+    let handlers: Vec<_> = executor.handlers.iter().take(LOGGED_HANDLERS_MAX).collect();
     tracing::info!(
         executor = %id, name = executor.display_name, pool = %executor.pool, slots = executor.slots,
-        handlers = ?executor.handlers, "executor connected"
+        ?handlers, "executor connected"
     );
+    let refusal = mandate.refusal(&pool, reign.shared.clock.now());
+    let began_expired = refusal.is_some();
+    match refusal {
+        Some(refusal) => {
+            tracing::warn!(executor = %id, "the token of an executor has expired: it begins no more runs");
+            (executor.draining, executor.refusal) = (true, refusal);
+        }
+        None => reign.shared.refused.forget(&account_of(&mandate.caller, &pool), &pool),
+    }
+    let status = executor.status();
+    let cut_off = |caller: &Caller, error: ApiError| {
+        tracing::warn!(executor = %id, %error, "an executor is cut off");
+        note_refusal(&reign, caller, status.clone(), &error);
+    };
     let ended = outbox.ended.clone();
     let (mut silent, of) = (mandate.clone(), pool.clone());
-    let cut_off = async {
-        while silent.caller.token().is_none() || silent.renew(&of).is_ok() {
+    let judged = async {
+        loop {
+            if silent.caller.token().is_some()
+                && let Err(error) = silent.renew(&of)
+            {
+                return cut_off(&silent.caller, error);
+            }
             tokio::time::sleep(JUDGE_SILENT_EVERY).await;
         }
-        tracing::warn!(executor = %id, "an executor is cut off: its right has ended");
     };
     let work = async {
         // Store the extensions before the executor counts as heard. From then on the leader gives up
@@ -304,6 +327,7 @@ async fn serve(
             term: reign.term,
             attempt_max_ms: u64::try_from(ATTEMPT_MAX.as_millis()).expect("a day fits"),
             knows_details: reign.shared.replica.read(State::knows_level_7),
+            refusal: executor.refusal.clone(),
         }));
         // Questions come after the welcome, which is the first message.
         reign.shared.tails.joined(&id, session, sends_output.then(|| outbox.clone()));
@@ -311,24 +335,16 @@ async fn serve(
         if reign.events.send(joined).await.is_err() {
             return;
         }
-        let (mut is_drained, begun_at) = (false, Instant::now());
-        let began_expired = !mandate.may_begin(reign.shared.clock.now());
+        let begun_at = Instant::now();
         while let Ok(Some(message)) = messages.message().await {
             if let Err(error) = mandate.renew(&pool) {
-                tracing::warn!(executor = %id, %error, "an executor is cut off");
+                cut_off(&mandate.caller, error);
                 break;
             }
             let is_expired = !mandate.may_begin(reign.shared.clock.now());
             if is_expired && (!began_expired || begun_at.elapsed() >= EXPIRED_FOR) {
                 // The executor dials again, by a newer token if it has one.
                 break;
-            }
-            if is_expired && !is_drained {
-                is_drained = true;
-                tracing::warn!(executor = %id, "the token of an executor has expired: it begins no more runs");
-                if reign.events.send(Event::Draining { session }).await.is_err() {
-                    break;
-                }
             }
             reign.shared.liveness.hear(&id, Instant::now());
             let handled = handle(&reign, session, &mandate, (&id, &name), &outbox, message);
@@ -340,7 +356,7 @@ async fn serve(
     tokio::select! {
         // After a panic the session ends like any other, and the executor dials again.
         _ = AssertUnwindSafe(work).catch_unwind() => {}
-        () = cut_off => {}
+        () = judged => {}
         () = ended.cancelled() => {}
     }
     outbox.end();

@@ -55,6 +55,7 @@ fn shared(replica: Replica) -> Shared {
         liveness: expiry::LastHeard::new(Instant::now()),
         progress: Default::default(),
         extended: Default::default(),
+        refused: Default::default(),
         tails: Arc::default(),
     }
 }

@@ -46,6 +46,7 @@ scenarios! {
     runs::result_unknown: "work without a known result is not reported as a plain failure",
     runs::output_on_request: "an executor that offers it sends output while the code runs",
     offers::unknown_handler: "an offer for a handler that is not there is declined",
+    offers::other_namespace: "an executor that names its namespaces declines the runs of others",
     offers::full: "the slots limit what runs",
     offers::offered_twice: "a repeated offer starts nothing twice",
     offers::answered_twice: "a repeated answer to Begin starts nothing twice",

@@ -28,6 +28,7 @@ impl Stage {
             attempt_max_ms,
             origin_cluster_id,
             restored_unix_ms,
+            refusal: String::new(),
             knows_details: true,
         };
         self.say(Reply::Welcome(welcome));

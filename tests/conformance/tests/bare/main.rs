@@ -24,6 +24,7 @@ use tonic::{Status, Streaming};
 use attempt::{Told, carry_out, compute};
 
 const SLOTS: u32 = 8;
+const NAMESPACE: &str = "conformance";
 const GRACE: Duration = Duration::from_secs(10);
 /// Time in which code ends that was told to. Then it is aborted.
 const ABORT_AFTER: Duration = Duration::from_secs(1);
@@ -211,6 +212,7 @@ impl Executor {
         pb::Hello {
             executor_id: if self.breaks("DIAL-2") { random_id() } else { self.id.clone() },
             handlers: HANDLERS.map(str::to_owned).to_vec(),
+            namespaces: vec![NAMESPACE.to_owned()],
             slots: SLOTS,
             held: if self.breaks("DIAL-3") { Vec::new() } else { held.collect() },
             sends_output: self.breaks("OUTPUT-1"),
@@ -286,7 +288,8 @@ impl Executor {
         let started = (grant.run.clone(), attempt);
         let is_known =
             self.held.contains_key(&run_id) || self.started.iter().any(|some| some.contains(&started));
-        let is_offered = HANDLERS.contains(&grant.handler.as_str());
+        let is_own = grant.run.split('/').nth(1) == Some(NAMESPACE) || self.breaks("GRANT-3");
+        let is_offered = is_own && HANDLERS.contains(&grant.handler.as_str());
         if self.draining || self.free() == 0 || (is_known && !self.breaks("BEGIN-2")) || !is_offered {
             if !self.breaks("GRANT-1") {
                 self.say(Message::Declines(pb::Declines { run_ids: vec![run_id] }));

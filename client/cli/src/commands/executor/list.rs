@@ -1,12 +1,13 @@
 //! `belfry executor list`.
 
+use belfry_sdk::pb;
 use clap::Args;
 
-use super::connected_to;
+use super::listed;
 use crate::commands::Context;
 use crate::exit::Failure;
-use crate::output::prose;
 use crate::output::view::ExecutorView;
+use crate::output::{prose, warning};
 use crate::text;
 
 #[derive(Debug, Args)]
@@ -17,7 +18,8 @@ pub(super) struct ListArgs {
 }
 
 pub(super) async fn run(context: &Context, args: &ListArgs) -> Result<(), Failure> {
-    let executors = connected_to(context, args.pool.clone().unwrap_or_default()).await?;
+    let pb::ListExecutorsResponse { executors, refused } =
+        listed(context, args.pool.clone().unwrap_or_default()).await?;
     let mut executors: Vec<_> = executors.into_iter().map(ExecutorView::from).collect();
     // Nodes of older releases have no order.
     executors.sort_by(|a, b| a.order().cmp(&b.order()));
@@ -28,6 +30,11 @@ pub(super) async fn run(context: &Context, args: &ListArgs) -> Result<(), Failur
             Some(pool) => format!("no executors in pool {pool}: its runs wait until one connects"),
             None => "no executors: runs wait until one connects (`belfry executor`)".to_owned(),
         });
+    }
+    let all = executors.iter().map(|view| &**view).chain(&refused);
+    for pb::ExecutorStatus { display_name, pool, refusal, .. } in all.filter(|one| !one.refusal.is_empty()) {
+        let name = if display_name.is_empty() { "an executor" } else { display_name };
+        warning(&format!("{name} of pool {pool} is refused ({refusal})"));
     }
     Ok(())
 }

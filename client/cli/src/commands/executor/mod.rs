@@ -45,19 +45,19 @@ pub(crate) fn run(context: &Context, args: ExecutorArgs) -> Result<(), Failure> 
 
 /// The executors that are connected, in order of pool and name.
 pub(super) async fn connected(context: &Context) -> Result<Vec<pb::ExecutorStatus>, Failure> {
-    connected_to(context, String::new()).await
+    Ok(listed(context, String::new()).await?.executors)
 }
 
-/// The connected executors of a pool, or of all pools if it is empty.
-async fn connected_to(context: &Context, pool: String) -> Result<Vec<pb::ExecutorStatus>, Failure> {
+/// The connected and the refused executors of a pool, or of all pools if it is empty.
+async fn listed(context: &Context, pool: String) -> Result<pb::ListExecutorsResponse, Failure> {
     let request = pb::ListExecutorsRequest { pool: pool.clone() };
     match context.client()?.list_executors(request).await {
         Err(error) if error.is_unknown_call() => {
             let mut executors = Leader::find(context)?.executors().await?;
             executors.retain(|executor| pool.is_empty() || executor.pool == pool);
-            Ok(executors)
+            Ok(pb::ListExecutorsResponse { executors, refused: Vec::new() })
         }
-        answer => Ok(answer?.executors),
+        answer => Ok(answer?),
     }
 }
 

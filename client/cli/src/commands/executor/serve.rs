@@ -71,10 +71,10 @@ pub(super) struct ServeArgs {
     /// Offer only these handlers, beside those of --program and --container.
     #[arg(long, value_name = "HANDLER", value_enum, value_delimiter = ',', conflicts_with = "jobs")]
     offer: Vec<Stock>,
-    /// Carry out only runs of this namespace. May be given several times.
+    /// Take only runs of this namespace. May be given several times.
     #[arg(long, value_name = "NAMESPACE")]
     allow_namespace: Vec<String>,
-    /// Run commands only as this user of the host. May be given several times.
+    /// Run commands, programs and containers only as this user of the host. May be given several times.
     #[arg(long, value_name = "USER", conflicts_with = "jobs")]
     allow_user: Vec<String>,
     /// Folder with the secrets that schedules name: the file NAMESPACE/SECRET has the value.
@@ -164,6 +164,7 @@ pub(super) fn run(context: &Context, args: ServeArgs) -> Result<(), Failure> {
     let containers = args.container.as_ref().map(ContainerHandler::new);
     let outputs = args.outputs.open()?;
     let offer = offer(&args, jobs.clone(), containers.clone(), outputs.clone())?;
+    let as_root = offer.work_as_root().join(", ");
     let port = args.metrics.map(metrics::listen).transpose()?;
     let metrics =
         port.map(|port| (port, Arc::new(ExecutorMetrics::new(&offer.handlers(), args.slots, outputs))));
@@ -180,6 +181,11 @@ pub(super) fn run(context: &Context, args: ServeArgs) -> Result<(), Failure> {
         }
         if let Some(containers) = &containers {
             look_for_engine(containers).await?;
+        }
+        if Uid::effective().is_root() && !as_root.is_empty() {
+            tracing::warn!(
+                "runs as root: schedules may run {as_root} as root; --allow-user limits them to other users"
+            );
         }
         let Some(handler) = jobs else { return serve(executor, &args).await };
         let id = executor.id().to_owned();
@@ -285,11 +291,6 @@ async fn look_for_engine(containers: &ContainerHandler) -> Result<(), Failure> {
 }
 
 async fn serve(executor: Executor, args: &ServeArgs) -> Result<(), Failure> {
-    if Uid::effective().is_root() && args.allow_user.is_empty() && !args.jobs {
-        tracing::warn!(
-            "runs as root: schedules may run any command as any user; --allow-user names those that they may"
-        );
-    }
     tracing::info!(executor_id = executor.id(), pool = args.pool, slots = args.slots, "executor starts");
     match executor.run_until(crate::commands::signals()?).await {
         Ok(summary) => ended(&summary),

@@ -31,13 +31,14 @@ impl Row for ExecutorView {
     fn headers(is_wide: bool) -> Vec<&'static str> {
         let mut headers = vec!["EXECUTOR", "POOL", "RUNNING", "SLOTS", "CREDITS", "STATE", "HANDLERS"];
         if is_wide {
-            headers.extend(["LABELS", "VERSION", "ID"]);
+            headers.extend(["NAMESPACES", "LABELS", "VERSION", "ID"]);
         }
         headers
     }
 
     fn cells(&self, is_wide: bool, _now: i64) -> Vec<Cell> {
         let state = match self.draining {
+            true if !self.refusal.is_empty() => Cell::new("token expired", Tone::Bad),
             true => Cell::new("draining", Tone::Open),
             false => Cell::new("ready", Tone::Good),
         };
@@ -51,6 +52,9 @@ impl Row for ExecutorView {
             text::shortened(&self.handlers_in_short(), COLUMN_MAX).into(),
         ];
         if is_wide {
+            let namespaces =
+                if self.namespaces.is_empty() { "*".to_owned() } else { self.namespaces.join(",") };
+            cells.push(text::shortened(&namespaces, COLUMN_MAX).into());
             let labels: Vec<_> = self.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
             cells.push(text::shortened(&labels.join(","), COLUMN_MAX).into());
             cells.push(self.version.as_str().into());

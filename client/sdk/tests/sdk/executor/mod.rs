@@ -3,6 +3,7 @@
 mod drains;
 mod ends;
 mod leaders;
+mod refusals;
 mod runs;
 mod successors;
 

@@ -47,7 +47,7 @@ impl PoolService for Api {
                 Err(ApiError::Rejected(
                     Rejection::ObjectRevisionMismatch { .. } | Rejection::ObjectNotFound { .. },
                 )) if is_blind && races < RACES_MAX => races += 1,
-                put => return Ok(Response::new(self.encode_pool(&put?)?)),
+                put => return Ok(Response::new(self.encode_pool(&caller, &put?)?)),
             }
         }
     }
@@ -58,7 +58,7 @@ impl PoolService for Api {
         let name = self.pool_name("name", &request.into_inner().name, &mut found);
         let name = found.or(name).map_err(ApiError::from)?;
         let object = self.object(&caller.is_known(), name, freshness).await?;
-        Ok(Response::new(self.encode_pool(&object)?))
+        Ok(Response::new(self.encode_pool(&caller, &object)?))
     }
 
     async fn list_pools(
@@ -76,7 +76,8 @@ impl PoolService for Api {
         };
         let inside = |name: &ObjectName| matches!(name, ObjectName::Pool(_));
         let (objects, next_page_token) = self.objects(listing, freshness, inside).await?;
-        let pools = objects.iter().map(|object| self.encode_pool(object)).collect::<Result<_, _>>()?;
+        let pools =
+            objects.iter().map(|object| self.encode_pool(&caller, object)).collect::<Result<_, _>>()?;
         Ok(Response::new(pb::ListPoolsResponse { pools, next_page_token }))
     }
 
@@ -127,12 +128,16 @@ impl Api {
         Some(Pool { name, slots, rate, paused, description: given.description })
     }
 
-    fn encode_pool(&self, object: &Object) -> Result<pb::Pool, ApiError> {
+    fn encode_pool(&self, caller: &Caller, object: &Object) -> Result<pb::Pool, ApiError> {
         let ObjectKind::Pool(pool) = &object.kind else { return Err(ApiError::WrongOutcome) };
         Ok(pb::Pool {
             name: names::pool_name(&pool.name),
             etag: etag(object),
-            description: pool.description.clone(),
+            description: if self.sees_pool(caller, &pool.name) {
+                pool.description.clone()
+            } else {
+                String::new()
+            },
             slots: pool.slots.unwrap_or(0),
             rate: pool.rate.map(|rate| pb::pool::Rate { count: rate.count, per: Some(duration(rate.per)) }),
             pause: pool.paused.as_ref().map(verdict),

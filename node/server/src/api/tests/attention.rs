@@ -208,7 +208,7 @@ async fn callers_learn_names_of_their_own_namespaces_alone() {
         }
     };
     let told = tokio::time::timeout(PATIENCE, waits).await.expect("no executor is there");
-    assert_eq!(causes(&told), [(Cause::NoExecutor, "default", 2)]);
+    assert_eq!(causes(&told), [(Cause::NoExecutor, "default", 1)]);
     assert_eq!((told.concerns[0].schedules.len(), told.schedule_count), (1, 1));
     assert!(!format!("{told:?}").contains("bank"), "{told:?}");
     guarded.alone.stop().await;

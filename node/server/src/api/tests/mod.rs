@@ -26,6 +26,7 @@ mod room;
 mod runs;
 mod schedules;
 mod shares;
+mod sight;
 mod tail;
 mod tasks;
 mod traces;

@@ -231,7 +231,7 @@ impl Dispatch {
         demand: Id<Demand>,
         round: &mut Round<'_, L, R>,
     ) -> Result<(SessionId, usize), Nobody> {
-        let Demand { need, pool, queued, .. } = &self.lanes.demands[demand];
+        let wanted @ Demand { need, pool, queued, .. } = &self.lanes.demands[demand];
         let mut fitting = round.fitting.remove(&demand).unwrap_or_default();
         let takes = |session: SessionId| self.executors[&session].room_for(&need.handler) > 0;
         let mut found = None;
@@ -249,7 +249,7 @@ impl Dispatch {
             // Look at no more executors than there are queued runs.
             fitting.next = 0;
             let open = self.lanes.pools[*pool].open.iter().map(|(_, session)| *session);
-            let open = open.filter(|session| self.executors[session].fits(need) && takes(*session));
+            let open = open.filter(|session| self.executors[session].fits(wanted) && takes(*session));
             let sendable = open.filter(|session| {
                 let can = round.can_send(*session);
                 are_full |= !can;

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use arcstr::ArcStr;
 
 use belfry_core::RunId;
+use belfry_proto::v1 as pb;
 
+use super::lanes::Demand;
 use super::offers::MessageNo;
 use super::ready::Need;
 
@@ -22,6 +24,10 @@ pub(crate) struct Executor {
     pub(crate) pool: ArcStr,
     pub(crate) handlers: BTreeSet<ArcStr>,
     pub(crate) labels: BTreeMap<ArcStr, ArcStr>,
+    /// The namespaces whose runs it takes. Empty: all.
+    pub(crate) namespaces: BTreeSet<ArcStr>,
+    /// The reason why it may begin no runs. Empty if it may.
+    pub(crate) refusal: String,
     pub(crate) slots: u32,
     pub(crate) credits: u32,
     pub(crate) draining: bool,
@@ -56,6 +62,8 @@ impl Executor {
             pool,
             handlers,
             labels: BTreeMap::new(),
+            namespaces: BTreeSet::new(),
+            refusal: String::new(),
             slots,
             credits: 0,
             draining: false,
@@ -71,6 +79,31 @@ impl Executor {
         self
     }
 
+    /// Limits the executor to the runs of these namespaces, if there are any.
+    pub(crate) fn with_namespaces(mut self, namespaces: BTreeSet<ArcStr>) -> Self {
+        self.namespaces = namespaces;
+        self
+    }
+
+    /// The executor as the API shows it.
+    pub(crate) fn status(&self) -> pb::ExecutorStatus {
+        pb::ExecutorStatus {
+            executor_id: self.executor_id.to_string(),
+            display_name: self.display_name.clone(),
+            pool: self.pool.to_string(),
+            handlers: self.handlers.iter().map(ToString::to_string).collect(),
+            slots: self.slots,
+            credits: self.credits,
+            running: 0,
+            version: self.version.clone(),
+            draining: self.draining,
+            labels: self.labels.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect(),
+            handler_slots: self.handler_slots().collect(),
+            namespaces: self.namespaces.iter().map(ToString::to_string).collect(),
+            refusal: self.refusal.clone(),
+        }
+    }
+
     /// Adds handlers with slots of their own.
     pub(crate) fn with_handler_slots(mut self, handler_slots: BTreeMap<ArcStr, u32>) -> Self {
         let limited = |(handler, slots)| (handler, Limited { slots, runs: BTreeSet::new() });
@@ -79,7 +112,7 @@ impl Executor {
     }
 
     /// Handlers with slots of their own, and their number of slots.
-    pub(crate) fn handler_slots(&self) -> impl Iterator<Item = (String, u32)> + '_ {
+    fn handler_slots(&self) -> impl Iterator<Item = (String, u32)> + '_ {
         self.limited.iter().map(|(handler, limited)| (handler.to_string(), limited.slots))
     }
 
@@ -101,9 +134,16 @@ impl Executor {
         need.selector.iter().all(|(key, value)| self.labels.get(key) == Some(value))
     }
 
-    /// True if the executor can run this need, regardless of free slots.
-    pub(super) fn fits(&self, need: &Need) -> bool {
-        self.has_handler(need) && self.has_labels(need)
+    /// True if the executor takes the runs of a namespace. `None` stands for those that no executor names.
+    pub(super) fn takes(&self, namespace: Option<&ArcStr>) -> bool {
+        self.namespaces.is_empty() || namespace.is_some_and(|namespace| self.namespaces.contains(namespace))
+    }
+
+    /// True if the executor can run this demand, regardless of free slots.
+    pub(super) fn fits(&self, demand: &Demand) -> bool {
+        self.takes(demand.namespace.as_ref())
+            && self.has_handler(&demand.need)
+            && self.has_labels(&demand.need)
     }
 
     /// Counts an offered run against the slots of its handler, if it has slots of its own.

@@ -19,9 +19,11 @@
 //! - LANE-1: a lane is in the ring of its demand if and only if runs wait in it and it is not parked.
 //! - LANE-2: a pool looks at a demand if and only if the demand has a lane in a ring and is not starved. A
 //!   demand is starved from the time when no executor has room for it until one has.
+//! - LANE-3: a namespace that an executor of the pool names has demands of its own there. So an executor takes all
+//!   lanes of a demand or none, and a namespace without an executor holds up no other. The rest share their demands.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use arcstr::ArcStr;
 use belfry_core::RunId;
@@ -77,6 +79,8 @@ enum Place {
 #[derive(Debug)]
 pub(super) struct Demand {
     pub(super) need: Need,
+    /// The namespace of all its runs, if that has demands of its own (LANE-3).
+    pub(super) namespace: Option<ArcStr>,
     pub(super) pool: Id<Pool>,
     rings: [BTreeSet<(u64, Id<Lane>)>; 3],
     /// Runs in the queues of its lanes.
@@ -107,6 +111,8 @@ pub(super) struct Pool {
     /// The pass of the lane that went last.
     pass: u64,
     executors: usize,
+    /// The namespaces that its executors name, with the number of those executors.
+    named: BTreeMap<ArcStr, usize>,
     needs: usize,
 }
 
@@ -116,7 +122,7 @@ type Shares = Slab<(Id<Pool>, Id<NamespaceGate>), Share>;
 #[derive(Default, Debug)]
 pub(super) struct Lanes {
     pub(super) lanes: Slab<LaneKey, Lane>,
-    pub(super) demands: Slab<Need, Demand>,
+    pub(super) demands: Slab<(Need, Option<ArcStr>), Demand>,
     pub(super) pools: Slab<ArcStr, Pool>,
     pub(super) namespaces: Slab<ArcStr, NamespaceGate>,
     shares: Shares,
@@ -150,16 +156,8 @@ impl Lanes {
             self.namespaces[namespace].pools += 1;
             self.shares.insert((pool, namespace), Share { pass, lanes: 0 })
         });
-        let demand = self.demands.find(&key.need).unwrap_or_else(|| {
-            self.pools[pool].needs += 1;
-            self.in_use.insert(pool);
-            let need = key.need.clone();
-            let demand =
-                Demand { need, pool, rings: Default::default(), queued: 0, starved: false, lanes: 0 };
-            self.demands.insert(key.need.clone(), demand)
-        });
+        let demand = self.join_demand(pool, &key);
         self.shares[share].lanes += 1;
-        self.demands[demand].lanes += 1;
         let lane = Lane {
             class: key.class,
             demand,
@@ -174,6 +172,33 @@ impl Lanes {
         self.lanes.insert(key, lane)
     }
 
+    /// Counts a lane towards the demand that it belongs to, and returns that demand.
+    fn join_demand(&mut self, pool: Id<Pool>, lane: &LaneKey) -> Id<Demand> {
+        let namespace = self.pools[pool].named.contains_key(&lane.namespace).then(|| lane.namespace.clone());
+        let key = (lane.need.clone(), namespace);
+        let demand = self.demands.find(&key).unwrap_or_else(|| {
+            self.pools[pool].needs += 1;
+            self.in_use.insert(pool);
+            let ((need, namespace), rings) = (key.clone(), Default::default());
+            self.demands
+                .insert(key, Demand { need, namespace, pool, rings, queued: 0, starved: false, lanes: 0 })
+        });
+        self.demands[demand].lanes += 1;
+        demand
+    }
+
+    /// Counts a lane that has left a demand, and drops the demand with its last lane.
+    fn leave_demand(&mut self, demand: Id<Demand>) {
+        let entry = &mut self.demands[demand];
+        entry.lanes -= 1;
+        if entry.lanes == 0 {
+            let pool = &mut self.pools[entry.pool];
+            pool.starved.remove(&demand);
+            pool.needs -= 1;
+            self.demands.remove(demand);
+        }
+    }
+
     pub(super) fn pool(&mut self, name: &ArcStr) -> Id<Pool> {
         self.pools.find(name).unwrap_or_else(|| self.pools.insert(name.clone(), Pool::default()))
     }
@@ -181,6 +206,10 @@ impl Lanes {
     /// The pools that have a need or an executor, with their names.
     pub(super) fn pools_in_use(&self) -> impl Iterator<Item = (&ArcStr, &Pool)> {
         self.in_use.iter().map(|id| (self.pools.key(*id), &self.pools[*id]))
+    }
+
+    pub(super) fn is_in_use(&self, pool: &str) -> bool {
+        self.pools.find(pool).is_some_and(|pool| self.in_use.contains(&pool))
     }
 
     fn namespace(&mut self, name: &ArcStr) -> Id<NamespaceGate> {
@@ -329,12 +358,12 @@ impl Lanes {
         if self.pools[pool].starved.is_empty() {
             return;
         }
-        let room_for = |need: &Need| executor.fits(need) && executor.room_for(&need.handler) > 0;
+        let room_for = |demand: &Demand| executor.fits(demand) && executor.room_for(&demand.need.handler) > 0;
         let fed: Vec<_> = self.pools[pool]
             .starved
             .iter()
             .copied()
-            .filter(|demand| room_for(&self.demands[*demand].need))
+            .filter(|demand| room_for(&self.demands[*demand]))
             .collect();
         for id in fed {
             let demand = &mut self.demands[id];
@@ -350,15 +379,58 @@ impl Lanes {
         }
     }
 
-    pub(super) fn join(&mut self, pool: &ArcStr) {
-        let pool = self.pool(pool);
+    /// Counts an executor that has connected. The namespaces that it names get demands of their own (LANE-3).
+    pub(super) fn join(&mut self, executor: &Executor) {
+        let pool = self.pool(&executor.pool);
         self.pools[pool].executors += 1;
         self.in_use.insert(pool);
+        let mut has_new = false;
+        for namespace in &executor.namespaces {
+            let count = self.pools[pool].named.entry(namespace.clone()).or_default();
+            has_new |= *count == 0;
+            *count += 1;
+        }
+        if !has_new {
+            return;
+        }
+        let is_shared = |(key, lane): &(&LaneKey, &Lane)| {
+            lane.pool == pool
+                && self.demands[lane.demand].namespace.is_none()
+                && executor.namespaces.contains(&key.namespace)
+        };
+        let shared: Vec<_> = self.lanes.values().filter(is_shared).map(|(key, _)| key.clone()).collect();
+        shared.iter().for_each(|key| self.set_apart(key));
     }
 
-    pub(super) fn part(&mut self, pool: Id<Pool>) {
-        self.pools[pool].executors -= 1;
-        self.drop_pool_without_use(pool);
+    /// Moves a lane from a shared demand to that of its namespace. It stays there until it is removed.
+    fn set_apart(&mut self, key: &LaneKey) {
+        let Some(id) = self.lanes.find(key) else { return };
+        let was_in_ring = matches!(self.lanes[id].place, Place::Ring(_));
+        self.leave(id, Place::Out);
+        let own = self.join_demand(self.lanes[id].pool, key);
+        let lane = &mut self.lanes[id];
+        let shared = std::mem::replace(&mut lane.demand, own);
+        self.demands[shared].queued -= lane.queue.len();
+        self.demands[own].queued += lane.queue.len();
+        self.leave_demand(shared);
+        if was_in_ring {
+            self.enter(id);
+        }
+    }
+
+    /// Counts an executor that has left.
+    pub(super) fn part(&mut self, executor: &Executor) {
+        let id = self.pool(&executor.pool);
+        let pool = &mut self.pools[id];
+        pool.executors -= 1;
+        for namespace in &executor.namespaces {
+            let count = pool.named.get_mut(namespace).expect("it was counted when the executor joined");
+            *count -= 1;
+            if *count == 0 {
+                pool.named.remove(namespace);
+            }
+        }
+        self.drop_pool_without_use(id);
     }
 
     /// Counts `runs` runs that do not refer to this lane any more. Of the unused
@@ -384,13 +456,7 @@ impl Lanes {
     fn remove(&mut self, id: Id<Lane>) {
         self.last = self.last.filter(|last| *last != id);
         let Some(lane) = self.lanes.remove(id) else { return };
-        self.demands[lane.demand].lanes -= 1;
-        if self.demands[lane.demand].lanes == 0 {
-            self.demands.remove(lane.demand);
-            let pool = &mut self.pools[lane.pool];
-            pool.starved.remove(&lane.demand);
-            pool.needs -= 1;
-        }
+        self.leave_demand(lane.demand);
         self.shares[lane.share].lanes -= 1;
         if self.shares[lane.share].lanes == 0 {
             self.shares.remove(lane.share);

@@ -13,6 +13,7 @@
 //!   however many runs each has waiting.
 //! - DISPATCH-6: offered, beginning and running runs together never exceed the slots of a pool or the limit
 //!   of a namespace. Offers never exceed the rate of a pool. A paused pool gets no offers.
+//! - DISPATCH-7: an executor that names namespaces is offered no run of another one.
 //! - CATCH-1: catch-up and backfill runs offered in any one second never exceed the budget, over all pools.
 //! - DUE-1: no ready run waits while a fitting credit is free, except for its own
 //!   back-off and the limits above.
@@ -20,6 +21,7 @@
 //! Costs:
 //!
 //! - An event costs O(log n) for each run that it names.
+//! - An executor that is the first of its pool to name a namespace costs a look at each lane.
 //! - An executor that leaves costs a look at the runs of its messages that are not fully answered.
 //! - A round of assignments costs a look at each pool with runs that could go, at the needs that wait there,
 //!   and at each full namespace. After that, each run costs O(1) in a storm, and O(log n) and a look at those
@@ -244,7 +246,7 @@ impl Dispatch {
 
     /// Adds an executor that has connected.
     pub(crate) fn join(&mut self, session: SessionId, mut executor: Executor) {
-        self.lanes.join(&executor.pool);
+        self.lanes.join(&executor);
         let credits = std::mem::take(&mut executor.credits);
         self.executors.insert(session, executor);
         self.credit(session, credits);
@@ -260,8 +262,7 @@ impl Dispatch {
                 self.queue(id);
             }
         }
-        let pool = self.lanes.pool(&executor.pool);
-        self.lanes.part(pool);
+        self.lanes.part(&executor);
         Some(executor.executor_id)
     }
 
@@ -481,6 +482,11 @@ impl Dispatch {
     /// The connected executors, for status and metrics.
     pub(crate) fn executors(&self) -> impl Iterator<Item = (SessionId, &Executor)> {
         self.executors.iter().map(|(session, executor)| (*session, executor))
+    }
+
+    /// True if a pool has an executor, or has had runs of late.
+    pub(crate) fn is_in_use(&self, pool: &str) -> bool {
+        self.lanes.is_in_use(pool)
     }
 
     /// The number of runs that wait in a queue or for a back-off.

@@ -32,6 +32,8 @@ enum Happening {
         both: bool,
         label: bool,
         handler_slots: Option<u32>,
+        /// The namespaces that it names, a bit for each.
+        named: u8,
     },
     Left {
         session: u64,
@@ -83,8 +85,8 @@ fn happening() -> impl Strategy<Value = Happening> {
             .prop_map(|(pool, handler, namespace, class, priority, wants_label, later)| Ready {
                 pool, handler, namespace, class, priority, wants_label, later
             }),
-        2 => (0..SESSIONS, 0..2usize, any::<bool>(), any::<bool>(), small())
-            .prop_map(|(session, pool, both, label, handler_slots)| Joined { session, pool, both, label, handler_slots }),
+        2 => (0..SESSIONS, 0..2usize, any::<bool>(), any::<bool>(), small(), prop_oneof![Just(0), 1..8u8])
+            .prop_map(|(session, pool, both, label, handler_slots, named)| Joined { session, pool, both, label, handler_slots, named }),
         1 => (0..SESSIONS).prop_map(|session| Left { session }),
         6 => (0..SESSIONS, 1..4u32).prop_map(|(session, count)| Credits { session, count }),
         1 => (0..SESSIONS).prop_map(|session| Drains { session }),
@@ -207,6 +209,7 @@ impl Book {
         !executor.draining
             && self.credits[&session] > 0
             && executor.pool == need.pool
+            && (executor.namespaces.is_empty() || executor.namespaces.contains(&run.namespace))
             && executor.handlers.contains(&need.handler)
             && need.selector.iter().all(|(key, value)| executor.labels.get(key) == Some(value))
             && slots.is_none_or(|slots| self.at_handler(session, HANDLERS[0]) < slots)
@@ -233,7 +236,7 @@ impl Book {
                 self.runs.insert(id, (run.clone(), Place::Ready));
                 dispatch.offer(run, now);
             }
-            Happening::Joined { session, pool, both, label, handler_slots } => {
+            Happening::Joined { session, pool, both, label, handler_slots, named } => {
                 let session = self.session(session);
                 if self.executors.contains_key(&session) {
                     return;
@@ -242,9 +245,11 @@ impl Book {
                     HANDLERS[..if both { 2 } else { 1 }].iter().map(|name| (*name).into()).collect();
                 let labels = label.then(|| ("zone".into(), "a".into())).into_iter().collect();
                 let slots = handler_slots.map(|slots| (HANDLERS[0].into(), slots)).into_iter().collect();
+                let named = NAMESPACES.iter().enumerate().filter(|(bit, _)| named >> bit & 1 == 1);
                 let executor =
                     Executor::new("01X".into(), "host".into(), "1".into(), POOLS[pool].into(), handlers, 5)
                         .with_labels(labels)
+                        .with_namespaces(named.map(|(_, name)| (*name).into()).collect())
                         .with_handler_slots(slots);
                 self.executors.insert(session, (executor.clone(), handler_slots));
                 self.credits.insert(session, 0);

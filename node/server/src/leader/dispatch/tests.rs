@@ -648,3 +648,31 @@ fn the_room_of_a_storm_is_given_back_while_some_of_it_waits() {
     assert!(dispatch.runs.capacity() <= 2 * KEPT_RUNS, "room for {} is kept", dispatch.runs.capacity());
     assert!(dispatch.knows(RunId(100_000)));
 }
+
+#[test]
+fn dispatch_7_an_executor_gets_the_runs_of_its_namespaces_alone() {
+    let now = Instant::now();
+    let mut dispatch = Dispatch::new(BUDGET);
+    // The runs are there before the executors, and the oldest has none.
+    for (id, namespace) in [(1, "c"), (2, "b"), (3, "a"), (4, "b")] {
+        dispatch.offer(of(namespace, id), now);
+    }
+    assert_eq!(dispatch.lanes.demands.len(), 1, "namespaces that no executor names share a demand");
+    for (session, namespace) in [(0, "a"), (1, "b")] {
+        dispatch.join(SessionId(session), executor(4, "command").with_namespaces([namespace.into()].into()));
+        dispatch.credit(SessionId(session), 4);
+    }
+    let mut offered = assign(&mut dispatch, now);
+    offered.sort();
+    assert_eq!(offered, [(0, vec![3]), (1, vec![2, 4])]);
+    let why = dispatch.why_waiting(RunId(1), now, &FakeLedger::default());
+    assert_eq!(why, Some(Waiting::NoExecutorOfNamespace { others: 2 }));
+
+    dispatch.leave(SessionId(1));
+    assert_eq!(assign(&mut dispatch, now), []);
+    dispatch.join(SessionId(2), executor(4, "command"));
+    dispatch.credit(SessionId(2), 4);
+    let mut rest = given(&mut dispatch, now);
+    rest.sort_unstable();
+    assert_eq!(rest, [1, 2, 4]);
+}

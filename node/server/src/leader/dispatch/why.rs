@@ -38,6 +38,8 @@ pub(crate) enum Waiting {
     NoExecutorWithHandler,
     /// No executor with the handler has the labels. `others` have the handler.
     NoExecutorWithLabels { others: usize },
+    /// `others` have the handler and the labels, and take only runs of other namespaces.
+    NoExecutorOfNamespace { others: usize },
     /// No fitting executor has room. About `ahead` similar runs go first.
     NoCredit { ahead: usize },
 }
@@ -81,6 +83,10 @@ impl Waiting {
                     labels.join(",")
                 )
             }
+            Waiting::NoExecutorOfNamespace { others } => format!(
+                "waits for an executor of pool {pool} that takes runs of its namespace: none is connected, but {others} for \
+                 other namespaces"
+            ),
             Waiting::NoCredit { ahead } => {
                 format!("waits for an executor with a free slot, behind about {ahead} others like it")
             }
@@ -99,6 +105,7 @@ impl Waiting {
             Waiting::NamespaceFull { .. } => Wait::NamespaceSlot,
             Waiting::NoExecutorWithHandler => Wait::ExecutorWithHandler,
             Waiting::NoExecutorWithLabels { .. } => Wait::ExecutorWithLabels,
+            Waiting::NoExecutorOfNamespace { .. } => Wait::ExecutorOfNamespace,
             Waiting::NoCredit { .. } => Wait::ExecutorSlot,
         }
     }
@@ -114,6 +121,7 @@ impl Waiting {
             | Waiting::NamespaceFull { .. }
             | Waiting::NoExecutorWithHandler
             | Waiting::NoExecutorWithLabels { .. }
+            | Waiting::NoExecutorOfNamespace { .. }
             | Waiting::NoCredit { .. } => None,
         }
     }
@@ -157,10 +165,14 @@ impl Dispatch {
         }
         let need = &self.lanes.demands[lane.demand].need;
         let with_handler = || self.executors.values().filter(|executor| executor.has_handler(need));
+        let with_labels = || with_handler().filter(|executor| executor.has_labels(need));
+        let namespace = self.lanes.namespaces.key(lane.namespace);
         Some(if with_handler().next().is_none() {
             Waiting::NoExecutorWithHandler
-        } else if !with_handler().any(|executor| executor.has_labels(need)) {
+        } else if with_labels().next().is_none() {
             Waiting::NoExecutorWithLabels { others: with_handler().count() }
+        } else if !with_labels().any(|executor| executor.takes(Some(namespace))) {
+            Waiting::NoExecutorOfNamespace { others: with_labels().count() }
         } else {
             Waiting::NoCredit { ahead: lane.queue.ahead_of(id, run.priority, run.since) }
         })
