@@ -10,6 +10,7 @@
 //! - LOGIN-4: a node redirects nobody. The provider sends the browser back to the page, and the page makes the call. So
 //!   that call passes the guard against foreign pages, and carries cookies with `SameSite=Strict`.
 
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use belfry_proto::v1 as pb;
@@ -24,6 +25,7 @@ use http_body_util::{BodyExt as _, Limited};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tonic::body::Body;
 use tonic::{Code, Status};
@@ -40,8 +42,20 @@ use crate::keyring::Keyring;
 
 /// Largest body of a login: twice the largest JSON Web Token, so that a larger one is refused with its size.
 const BODY_BYTES_MAX: usize = 32 * 1024;
+/// Logins in progress on one connection: their bodies take a megabyte at most.
+const AT_ONCE_MAX: usize = 32;
 /// Time that a person has at the provider.
 const SIGN_ON_LASTS: Duration = Duration::from_secs(15 * 60);
+
+/// The places for logins on one connection. A limit for all strangers together would let one of them lock everybody out.
+#[derive(Clone)]
+pub(super) struct Places(Arc<Semaphore>);
+
+impl Default for Places {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(AT_ONCE_MAX)))
+    }
+}
 
 /// The way on which a request has come.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -114,7 +128,12 @@ impl Web {
     /// Answers a request about the login.
     pub(super) async fn login(&self, step: Step, request: Request<Body>) -> Response<Body> {
         let (parts, body) = request.into_parts();
+        let place = parts.extensions.get::<Places>().map(|places| places.0.try_acquire());
         let answer = match step {
+            _ if matches!(place, Some(Err(_))) => {
+                let why = format!("this connection has {AT_ONCE_MAX} logins in progress: try again");
+                Err(refuse(StatusCode::TOO_MANY_REQUESTS, "TOO_MANY_CALLS", why))
+            }
             Step::Ways => Ok(self.ways(&parts.headers)),
             Step::SignOn => self.begin_sign_on(&parts, body).await,
             Step::LogIn => Box::pin(self.log_in(&parts, body)).await,

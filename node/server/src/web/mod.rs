@@ -123,15 +123,16 @@ impl Web {
         if self.keyring.is_none() {
             info.belongs_to(&Party::Anybody);
         }
-        let unsent = Unsent::default();
+        let (unsent, logins) = (Unsent::default(), login::Places::default());
         let stream = Sending::new(stream, unsent.clone());
         let answer = hyper::service::service_fn(move |request: Request<IncomingBody>| {
-            let (web, info, unsent) = (self.clone(), info.clone(), unsent.clone());
+            let (web, info, unsent, logins) = (self.clone(), info.clone(), unsent.clone(), logins.clone());
             async move {
                 let mut request = request.map(Body::new);
                 let in_use = info.begin(false);
                 request.extensions_mut().insert(info);
                 request.extensions_mut().insert(way);
+                request.extensions_mut().insert(logins);
                 Ok::<_, std::convert::Infallible>(unsent.hold(in_use, web.answer(request).await))
             }
         });
