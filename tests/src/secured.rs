@@ -65,6 +65,7 @@ impl Key {
             let (trusted, address) = (trusted.clone(), address.clone());
             async move {
                 let stream = TcpStream::connect(address).await?;
+                stream.set_nodelay(true)?;
                 let (secured, _) = trusted.connect(stream).await.map_err(std::io::Error::other)?;
                 Ok::<_, std::io::Error>(TokioIo::new(secured))
             }

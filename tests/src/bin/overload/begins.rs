@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use belfry_sdk::executor::{Executor, Outcome, RunContext};
+use belfry_sdk::Credentials;
+use belfry_sdk::executor::{Executor, ExecutorBuilder, Outcome, RunContext};
 use belfry_tests::executor::until_terminated;
 use clap::Args;
 
@@ -32,7 +33,9 @@ pub(super) struct ExecutorOptions {
 /// Begins runs until SIGTERM: each is a line `SCHEDULE SCHEDULED_MS BEGUN_MS`.
 pub(super) async fn run(options: ExecutorOptions) -> anyhow::Result<()> {
     let record = Arc::new(OpenOptions::new().create(true).append(true).open(&options.record)?);
-    let executor = Executor::builder()
+    let builder =
+        Credentials::from_env()?.into_iter().fold(Executor::builder(), ExecutorBuilder::credentials);
+    let executor = builder
         .endpoints(options.endpoints)
         .slots(options.slots)
         .handler("nothing", move |run: RunContext| {

@@ -19,8 +19,8 @@ use super::begins::{Begins, percentile};
 use super::now_ms;
 use super::vices::{GREEDY, Team, Vice};
 
-const MODEST: &str = "modest";
-const EDITED: &str = "namespaces/modest/schedules/edited";
+const MODEST: &str = "default";
+const EDITED: &str = "namespaces/default/schedules/edited";
 /// The median of the modest team's calls may grow by this factor.
 const FACTOR_MAX: f64 = 3.0;
 /// A run is on time if it begins within this many milliseconds.
@@ -100,13 +100,13 @@ pub(super) async fn run(options: TeamsOptions) -> anyhow::Result<()> {
     ensure!(term().await? == first_term, "there was an election");
     let begins = Begins::read(&record)?;
     ensure!(begins.doubled() == 0, "a run began twice");
-    let rows = ledger::rows(&client, &ticking.name).await?;
+    let rows = ledger::rows(&client, "ticking").await?;
     ensure!(
         rows.len() >= begins.lateness("ticking", &(0..now_ms() - 5000)).len(),
         "rows of the modest team are gone"
     );
     let request = pb::ListChangesRequest {
-        parent: "namespaces/modest".into(),
+        parent: "namespaces/default".into(),
         resource: ticking.name,
         ..Default::default()
     };
