@@ -114,7 +114,8 @@ fn forms(line: &str) -> BTreeSet<String> {
         String::from_utf8_lossy(&bytes.collect::<Vec<u8>>()).into_owned()
     };
     let json = serde_json::Value::from(line).to_string();
-    BTreeSet::from([
+    let json = &json[1..json.len() - 1];
+    let mut forms = BTreeSet::from([
         line.to_owned(),
         // `bash -x` writes '…', and $'…' for a value with other than printable characters. The locale decides whether
         // those beyond ASCII are printable.
@@ -123,11 +124,38 @@ fn forms(line: &str) -> BTreeSet<String> {
         with_escapes(|byte| {
             in_dollar_quotes(byte).or_else(|| (!byte.is_ascii()).then(|| format!("\\{byte:03o}")))
         }),
-        json[1..json.len() - 1].to_owned(),
-        with_escapes(|byte| {
-            (!byte.is_ascii_alphanumeric() && !b"-_.~".contains(&byte)).then(|| format!("%{byte:02X}"))
-        }),
-    ])
+    ]);
+    for is_upper in [true, false] {
+        // Encoders of URLs differ in the marks that they keep, and in how they write a space.
+        for kept in ["-_.~", "-_.~/", "-_.*", "-_.", "-_.~!*'()"] {
+            let escape = |byte: u8| match byte.is_ascii_alphanumeric() || kept.contains(char::from(byte)) {
+                true => char::from(byte).to_string(),
+                false => format!("%{}", hex(byte.into(), 2, is_upper)),
+            };
+            let encoded: String = line.bytes().map(escape).collect();
+            forms.extend([encoded.replace("%20", "+"), encoded]);
+        }
+        // Encoders of JSON differ in the characters that they write as numbers.
+        for (marks, beyond_ascii) in
+            [("", false), ("", true), ("<>&", false), ("<>&='", false), ("<>&'+`", true)]
+        {
+            let escape = |each: char| match marks.contains(each) || (beyond_ascii && !each.is_ascii()) {
+                true => each
+                    .encode_utf16(&mut [0; 2])
+                    .iter()
+                    .map(|unit| format!("\\u{}", hex(*unit, 4, is_upper)))
+                    .collect(),
+                false => each.to_string(),
+            };
+            let encoded: String = json.chars().map(escape).collect();
+            forms.extend([encoded.replace('/', "\\/"), encoded]);
+        }
+    }
+    forms
+}
+
+fn hex(value: u16, digits: usize, is_upper: bool) -> String {
+    if is_upper { format!("{value:0digits$X}") } else { format!("{value:0digits$x}") }
 }
 
 /// The escape of an ASCII character within bash's `$'…'`, if it has one.
@@ -185,6 +213,22 @@ mod tests {
             for form in [value, "tok/live+\"1\"", r#"tok/live+\"1\""#, "tok%2Flive%2B%221%22"] {
                 assert_eq!(mask.text(&format!("<{form}>")), "<[secret hook]>");
             }
+        }
+    }
+
+    #[test]
+    fn mask_3_a_value_is_found_as_common_encoders_write_it() {
+        let mask = Mask::with(None, [("key", "k9Zq/Lm3+Tx7=="), ("key", "Tr0ub&dor <3 p\u{e4}ss")]).unwrap();
+        for form in [
+            "k9Zq/Lm3%2BTx7%3D%3D",
+            "k9Zq%2fLm3%2bTx7%3d%3d",
+            r"k9Zq\/Lm3+Tx7==",
+            r"k9Zq/Lm3\u002BTx7==",
+            "Tr0ub%26dor+%3C3+p%C3%A4ss",
+            r"Tr0ub&dor <3 p\u00e4ss",
+            "Tr0ub\\u0026dor \\u003c3 p\u{e4}ss",
+        ] {
+            assert_eq!(mask.text(form), "[secret key]", "{form}");
         }
     }
 
