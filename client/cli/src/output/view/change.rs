@@ -41,7 +41,12 @@ impl ChangeView {
 
     pub(crate) fn log_cells(&self) -> Vec<Cell> {
         let time = Instant::of(self.change_time.as_ref()).map_or_else(String::new, |time| time.to_string());
-        let of = if self.resource.is_empty() { "-".to_owned() } else { names::shown(&self.resource) };
+        let of = match self.resource.strip_prefix("executors/") {
+            // The id of an executor has the name of its account and a slash before it.
+            Some(executor) => executor.to_owned(),
+            None if self.resource.is_empty() => "-".to_owned(),
+            None => names::shown(&self.resource),
+        };
         vec![time.into(), self.by().into(), self.method.as_str().into(), of.into()]
     }
 }
