@@ -99,11 +99,16 @@ impl std::fmt::Display for ObjectName {
     }
 }
 
+/// Bytes of a hash that make the id of its token.
+pub(crate) const TOKEN_ID_BYTES: usize = 6;
+
 /// The id of a token, which is no secret: the first 12 digits of its hash.
 pub fn token_id(hash: &TokenHash) -> String {
     use std::fmt::Write as _;
     let mut id = String::with_capacity(12);
-    hash[..6].iter().for_each(|byte| write!(id, "{byte:02x}").expect("writing to a string cannot fail"));
+    hash[..TOKEN_ID_BYTES]
+        .iter()
+        .for_each(|byte| write!(id, "{byte:02x}").expect("writing to a string cannot fail"));
     id
 }
 

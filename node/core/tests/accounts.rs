@@ -187,6 +187,30 @@ fn session_2_nobody_pushes_out_the_sessions_of_others() {
 }
 
 #[test]
+fn session_4_a_session_ends_with_the_login_of_its_account() {
+    let mut log = Log::at_level(7);
+    let fitted = |number| {
+        let mut token = session(number, "ops", "anna", None);
+        let person = Arc::make_mut(token.session.as_mut().unwrap()).person.as_mut().unwrap();
+        Arc::make_mut(person).accounts.insert("ops".into(), 0);
+        token
+    };
+    log.account("ops");
+    log.begin(fitted(1)).unwrap();
+    let mut twin = fitted(1);
+    twin.hash[31] ^= 1;
+    assert_eq!(log.begin(twin), Err(Rejection::TokenTaken), "both would have one id");
+
+    let login = Some(belfry_core::account::Login { issuer: "idp".into(), claims: Default::default() });
+    log.put(0, Declared::Account(Arc::new(Account { name: "ops".into(), login, ..Account::default() })))
+        .unwrap();
+    assert_eq!(log.sessions_of("anna"), 0);
+    log.begin(fitted(2)).unwrap();
+    log.apply(0, Action::DeleteObject { name: ObjectName::Account("ops".into()), expected: None }).unwrap();
+    assert_eq!(log.sessions_of("anna"), 0);
+}
+
+#[test]
 fn sessions_and_subjects_need_level_7() {
     for (level, is_known) in [(6, false), (7, true)] {
         let mut log = Log::at_level(level);

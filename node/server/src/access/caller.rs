@@ -13,6 +13,7 @@ use belfry_trust::Fingerprint;
 use super::force::Shown;
 use super::strangers::Stranger;
 use crate::errors::Denied;
+use crate::raft::Replica;
 use crate::shares::Party;
 
 /// Namespaces or pools that a refusal names.
@@ -27,6 +28,8 @@ pub struct Caller {
     method: &'static str,
     /// The place among its accounts of the one that has the right for this call.
     acting: u16,
+    /// The state, for a caller with a login.
+    replica: Option<Replica>,
 }
 
 #[derive(Clone, Debug)]
@@ -227,21 +230,41 @@ impl Caller {
     }
 
     /// A request id that the caller chose, as the cluster keeps it. Accounts have ids of their own, so that nobody learns
-    /// or uses those of another. A person with several accounts shares theirs with none of these accounts.
+    /// or uses those of another. The new ids of a person with several accounts belong to that person.
     pub(crate) fn own_id(&self, id: String) -> String {
-        match self.accounts() {
-            [] => id,
+        let of_person = || format!(":{:016x}/{id}", xxhash_rust::xxh3::xxh3_64(self.name().as_bytes()));
+        let is_answered = |state: &State, id: &str| state.has_answered(&id.into());
+        let own = self
+            .replica
+            .as_ref()
+            .and_then(|it| Some(of_person()).filter(|id| it.read(|state| is_answered(state, id))));
+        let known = own.or_else(|| self.id_in_use(&id, is_answered));
+        known.unwrap_or_else(|| match self.accounts() {
+            [] => id.clone(),
             [account] => format!("{}/{id}", account.name),
-            _several => format!(":{:016x}/{id}", xxhash_rust::xxh3::xxh3_64(self.name().as_bytes())),
-        }
+            _several => of_person(),
+        })
     }
 
     /// The id that an executor chose, as the cluster keeps it. It belongs to the account that may execute the pool.
     pub(crate) fn executor_id(&self, pool: &str, id: String) -> String {
-        match self.accounts().iter().find(|account| account.may_execute(pool)) {
+        let holding = self.id_in_use(&id, |state, id| state.leases().count_of(id) > 0);
+        holding.unwrap_or_else(|| match self.accounts().iter().find(|account| account.may_execute(pool)) {
             Some(account) => format!("{}/{id}", account.name),
             None => id,
-        }
+        })
+    }
+
+    /// Finds an id that is in use under one of a person's accounts. A new account that fits their login must not make a
+    /// repeated request a new one, nor take the leases from their executor.
+    fn id_in_use(&self, id: &str, is_used: impl Fn(&State, &str) -> bool) -> Option<String> {
+        let mut ids = self.accounts().iter().map(|account| format!("{}/{id}", account.name));
+        self.replica.as_ref()?.read(|state| ids.find(|id| is_used(state, id)))
+    }
+
+    /// Lets a person find the ids that they have used before.
+    pub(super) fn reading(self, replica: &Replica) -> Self {
+        Self { replica: self.person().map(|_| replica.clone()), ..self }
     }
 
     /// The author of a change: the person if the issuer gave a readable name, or else the account. The name that the
@@ -283,7 +306,7 @@ impl Caller {
 
 impl From<Identity> for Caller {
     fn from(identity: Identity) -> Self {
-        Self { identity, address: None, method: "", acting: 0 }
+        Self { identity, address: None, method: "", acting: 0, replica: None }
     }
 }
 

@@ -82,7 +82,7 @@ impl On {
             return Err(UnknownCaller::CutOff);
         }
         let accounts = self.replica.read(|state| accounts_of(state, &token, person.as_deref()))?;
-        Ok(Caller::of_accounts(accounts, token, person))
+        Ok(Caller::of_accounts(accounts, token, person).reading(&self.replica))
     }
 
     /// Finds a token whose cluster key is in the file.

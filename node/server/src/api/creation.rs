@@ -64,7 +64,7 @@ impl Past {
 /// The reason why a request creates no schedule.
 pub(super) enum NoCreation {
     /// An instant has passed. The request may be a repetition of one that came in time (API-2).
-    TooLate { permit: Permit, key: ScheduleKey, request: Option<RequestKey>, refusal: Box<ApiError> },
+    TooLate { permit: Box<Permit>, key: ScheduleKey, request: Option<RequestKey>, refusal: Box<ApiError> },
     /// The request is invalid.
     Refused(Box<ApiError>),
 }
@@ -121,7 +121,7 @@ impl Api {
             Ok(()) => self.define(schedule).map_err(|refusal| NoCreation::Refused(Box::new(refusal)))?,
             Err(violations) if !validate_only && only_too_late(&violations) => {
                 return Err(NoCreation::TooLate {
-                    permit: permit?,
+                    permit: Box::new(permit?),
                     key,
                     request: request_key,
                     refusal: Box::new(violations.into()),

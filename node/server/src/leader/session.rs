@@ -297,12 +297,16 @@ async fn serve(
         None => reign.shared.refused.forget(&account_of(&mandate.caller, &pool), &pool),
     }
     let status = executor.status();
+    let is_cut_off = std::sync::atomic::AtomicBool::new(false);
     let cut_off = |caller: &Caller, error: ApiError| {
+        if is_cut_off.swap(true, Ordering::Relaxed) {
+            return;
+        }
         tracing::warn!(executor = %id, %error, "an executor is cut off");
         note_refusal(&reign, caller, status.clone(), &error);
     };
     let ended = outbox.ended.clone();
-    let (mut silent, of) = (mandate.clone(), pool.clone());
+    let (mut silent, last, of) = (mandate.clone(), mandate.clone(), pool.clone());
     let judged = async {
         loop {
             if silent.caller.token().is_some()
@@ -358,6 +362,10 @@ async fn serve(
         _ = AssertUnwindSafe(work).catch_unwind() => {}
         () = judged => {}
         () = ended.cancelled() => {}
+    }
+    // The removal of a cluster key ends the connection before the stream is judged again.
+    if let Err(unknown) = last.guard.again(&last.caller, Purpose::Session) {
+        cut_off(&last.caller, unknown.into());
     }
     outbox.end();
     reign.shared.tails.left(&id, session);

@@ -61,6 +61,11 @@ impl Step<'_> {
         }
         if let Some(former) = self.state.objects.insert(id, object.clone()) {
             self.state.usage.object(Sign::Minus, &former.kind, &self.state.slots);
+            if let (ObjectKind::Account(former), ObjectKind::Account(new)) = (&former.kind, &object.kind)
+                && former.login != new.login
+            {
+                self.end_sessions_by(&new.name);
+            }
         }
         self.state.usage.object(Sign::Plus, &object.kind, &self.state.slots);
         if let ObjectName::Calendar(key) = &name {
@@ -86,6 +91,7 @@ impl Step<'_> {
             let tokens: Vec<_> =
                 self.state.tokens_of(account).filter_map(|token| token.kind.name()).collect();
             tokens.iter().for_each(|token| self.remove_object(token));
+            self.end_sessions_by(account);
         }
         self.remove_object(&name);
         if matches!(name, ObjectName::Account(_) | ObjectName::Token(..)) {

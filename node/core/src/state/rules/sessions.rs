@@ -3,6 +3,8 @@
 //! - SESSION-1: a session ends with the token or the session that began it, and expires no later.
 //! - SESSION-2: a holder's new session replaces that holder's oldest one. In a full cluster, the account with the most
 //!   sessions loses one. So no holder pushes out the sessions of smaller accounts.
+//! - SESSION-4: a session ends when one of its accounts is deleted or gets another login. It does not come back with a
+//!   new account of that name.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +12,7 @@ use arcstr::ArcStr;
 
 use crate::account::{SESSIONS_MAX, SESSIONS_OF_HOLDER_MAX, Session, Token, TokenHash};
 use crate::command::Rejection;
-use crate::object::{ObjectKind, ObjectName};
+use crate::object::{ObjectKind, ObjectName, TOKEN_ID_BYTES};
 use crate::state::State;
 use crate::state::step::Step;
 
@@ -30,6 +32,14 @@ impl Step<'_> {
         match self.state.token(&token.hash) {
             Some(known) if known.session.as_deref() == Some(session) => return Ok(()),
             Some(_) => return Err(Rejection::TokenTaken),
+            // The caller chooses the hash, and people name a session by its first bytes.
+            None if self
+                .state
+                .sessions()
+                .any(|(other, _)| other.hash[..TOKEN_ID_BYTES] == token.hash[..TOKEN_ID_BYTES]) =>
+            {
+                return Err(Rejection::TokenTaken);
+            }
             None => {}
         }
         self.drop_ended_sessions();
@@ -37,6 +47,16 @@ impl Step<'_> {
             self.remove_object(&name_of(oldest));
         }
         Ok(())
+    }
+
+    /// Ends the sessions that an account's login has let in (SESSION-4).
+    pub(super) fn end_sessions_by(&mut self, account: &ArcStr) {
+        let fitted =
+            |session: &Session| session.person.as_ref().is_some_and(|it| it.accounts.contains_key(account));
+        let ended: Vec<_> =
+            self.state.sessions().filter(|(_, it)| fitted(it)).map(|(token, _)| token.hash).collect();
+        ended.into_iter().for_each(|hash| self.remove_object(&name_of(hash)));
+        self.drop_ended_sessions();
     }
 
     /// Removes the sessions that have expired, or have lost the token that began them (SESSION-1).

@@ -196,11 +196,48 @@ async fn jwt_3_the_accounts_of_groups_add_up_and_the_audit_names_the_person() {
     };
     assert_eq!(executor.executor_id, "ops/E");
 
-    // An account that goes to another group leaves open streams and sessions.
+    // An account that goes to another group leaves open streams, and ends sessions.
     let ((cookie, _), watch) = (node.begin(&anna, None).await.unwrap(), node.watch(&anna).await);
     company.group("all", "others", &["a"], &[]).await;
     assert_eq!(end_of(watch).await.code(), Code::PermissionDenied);
-    assert_eq!(node.who(&cookie).await.unwrap().accounts, ["ops"]);
+    assert_eq!(node.who(&cookie).await.unwrap_err().code(), Code::Unauthenticated);
+    company.node.alone.stop().await;
+}
+
+#[tokio::test]
+async fn a_new_account_that_fits_a_login_doubles_no_request_and_takes_no_lease() {
+    let company = Company::start().await;
+    let (node, jwt) = (&company.node, company.jwt("pod", &["pods"]));
+    company.group("pods", "pods", &["a"], &["default"]).await;
+    let name = node.schedules_by(&jwt).create_schedule(creation("a", "s")).await.unwrap().into_inner().name;
+    let trigger = async || {
+        let request = pb::TriggerScheduleRequest {
+            name: name.clone(),
+            request_id: "job-7".into(),
+            ..Default::default()
+        };
+        node.schedules_by(&jwt).trigger_schedule(request).await.unwrap().into_inner().name
+    };
+    let run = trigger().await;
+    let id = node.alone.replica().read(|state| state.ready().range(..).next()).unwrap();
+    let begins = vec![belfry_core::command::Begin { run: id, attempt: belfry_core::AttemptNo(1) }];
+    let group =
+        belfry_core::command::BeginGroup { executor: "pods/E".into(), executor_name: "".into(), begins };
+    let action = belfry_core::Action::Begin(vec![group]);
+    let command = belfry_core::Command { now: node.alone.clock.now(), request: None, note: None, action };
+    node.alone.replica().propose(&command).await.unwrap();
+
+    company.group("earlier-by-name", "pods", &[], &["default"]).await;
+    assert_eq!(trigger().await, run);
+    let (_messages, mut replies) = session(node, &jwt, "").await.unwrap();
+    replies.message().await.unwrap();
+    let mut cluster = ClusterServiceClient::new(node.by(&node.statement()));
+    let mut executors = Vec::new();
+    while executors.is_empty() {
+        executors =
+            cluster.get_cluster_status(pb::GetClusterStatusRequest {}).await.unwrap().into_inner().executors;
+    }
+    assert_eq!(executors[0].executor_id, "pods/E");
     company.node.alone.stop().await;
 }
 
