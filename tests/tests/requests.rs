@@ -104,6 +104,11 @@ async fn every_list_of_every_request_is_counted_before_it_is_decoded() {
             tried += 1;
         }
     }
+    // A text that is parsed into a list.
+    let request = belfry_sdk::pb::ListRunsRequest { selector: "a,".repeat(BYTES / 2), ..Default::default() };
+    let mut runs = belfry_sdk::pb::run_service_client::RunServiceClient::new(channel);
+    let refused = node.measure("selector", before_kib, runs.list_runs(request)).await.unwrap_err();
+    assert_eq!(refused.code(), Code::InvalidArgument);
     assert!(tried > 100, "the descriptors name only {tried} lists");
     println!("{tried} lists: the longest refusal took {:?}, the node {} KiB", node.longest, node.most_kib);
 }

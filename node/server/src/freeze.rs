@@ -9,7 +9,7 @@ use belfry_core::command::Freeze as Verdict;
 use belfry_core::run::Series;
 use belfry_core::{Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
-use belfry_timing::Budget;
+use belfry_timing::{Budget, TimeZone};
 
 use crate::codec::normal::timestamp;
 use crate::timings::{CompiledTiming, Timings};
@@ -19,6 +19,9 @@ const FOLLOWED_MAX: usize = 1000;
 
 /// Questions for the next times of one schedule: two of the longest searches. A costly timing shows fewer times.
 pub(crate) const QUESTIONS_MAX: u32 = 2 * belfry_timing::SEARCH_QUESTIONS_MAX;
+
+/// The cost of reading a large calendar, counted in rows. It ends the slice of its caller.
+const STEPS_PER_READING: usize = 5_000;
 
 /// Time after the end of a freeze in which the runs that it held are not overdue: they need a moment to begin.
 const THAW: Duration = Duration::from_secs(10);
@@ -42,20 +45,50 @@ impl Freeze {
 
     /// Returns the freeze that keeps a waiting run from beginning at `now` (FREEZE-2).
     pub(crate) fn holding(state: &State, timings: &Timings, run: &Run, now: UnixMillis) -> Option<Self> {
-        let schedule = state.schedule(run.schedule).filter(|_| run.series() == Series::Timing)?;
-        Self::of(state, timings, schedule, now)
-    }
-
-    /// Returns the freeze of a schedule around an instant, by its present definition and calendars.
-    pub(crate) fn of(state: &State, timings: &Timings, schedule: &Schedule, at: UnixMillis) -> Option<Self> {
-        let timing = Some(&schedule.definition.timing).filter(|timing| timing.can_freeze)?;
+        let schedule = state.schedule(run.schedule).filter(|_| holds(state, timings, run, now))?;
+        let timing = &schedule.definition.timing;
         let calendars = timings.calendars(state, &schedule.key.namespace, timing).ok()?;
-        Self::around(&timings.compile(timing, &calendars).ok()?, at)
+        Self::around(&timings.compile(timing, &calendars).ok()?, now)
     }
 
     pub(crate) fn encoded(self) -> pb::schedule_status::Freeze {
         pb::schedule_status::Freeze { calendar: self.calendar, end_time: Some(timestamp(self.ends_at)) }
     }
+}
+
+/// Reports whether a freeze keeps a waiting run from beginning at `now` (FREEZE-2).
+pub(crate) fn holds(state: &State, timings: &Timings, run: &Run, now: UnixMillis) -> bool {
+    let schedule = state.schedule(run.schedule).filter(|_| run.series() == Series::Timing);
+    schedule.is_some_and(|schedule| is_frozen(state, timings, schedule, &[now], &mut 0).unwrap_or(false))
+}
+
+/// Reports whether a schedule is frozen at one of some instants. `None` if this build cannot read its timing. It compiles
+/// nothing, because it runs under the lock of the state, and adds its work to `steps`.
+fn is_frozen(
+    state: &State,
+    timings: &Timings,
+    schedule: &Schedule,
+    at: &[UnixMillis],
+    steps: &mut usize,
+) -> Option<bool> {
+    let timing = &schedule.definition.timing;
+    if !timing.can_freeze {
+        return Some(false);
+    }
+    let calendars = timings.calendars(state, &schedule.key.namespace, timing).ok()?;
+    if let Some(compiled) = timings.compile_quickly(timing, &calendars).ok()? {
+        return Some(at.iter().any(|at| compiled.frozen_by(at.0).is_some()));
+    }
+    *steps += timing.calendars.len() + STEPS_PER_READING * calendars.unread();
+    let declared = crate::codec::definition::declared_timing(timing);
+    let zone = if declared.time_zone.is_empty() {
+        TimeZone::utc()
+    } else {
+        TimeZone::parse(&declared.time_zone).ok()?
+    };
+    let used = declared.calendars.iter().zip(calendars.read().ok()?);
+    let mut freezes = used.filter(|(used, _)| used.mode() == pb::calendar_use::Mode::Freeze);
+    Some(freezes.any(|(_, calendar)| at.iter().any(|at| calendar.covers(&zone, at.0))))
 }
 
 /// The time of a judgement of a schedule, and whether its runs are expected to wait then: a freeze holds them, or has just
@@ -65,9 +98,9 @@ pub(crate) fn moment(
     timings: &Timings,
     schedule: &Schedule,
     now: UnixMillis,
+    steps: &mut usize,
 ) -> (UnixMillis, Verdict) {
-    let is_frozen =
-        [now, now.minus(THAW)].into_iter().any(|at| Freeze::of(state, timings, schedule, at).is_some());
+    let is_frozen = is_frozen(state, timings, schedule, &[now, now.minus(THAW)], steps).unwrap_or(false);
     (now, if is_frozen { Verdict::Frozen } else { Verdict::Open })
 }
 

@@ -25,14 +25,10 @@ impl Selector {
     /// Reads a selector. The error tells what is wrong with it.
     pub fn parse(text: &str) -> Result<Self, String> {
         let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
-        let conditions = parts.map(Condition::parse).collect::<Result<Vec<_>, _>>()?;
-        if conditions.len() > CONDITIONS_MAX {
-            return Err(format!(
-                "has {} conditions: at most {CONDITIONS_MAX} are accepted",
-                conditions.len()
-            ));
+        if parts.clone().nth(CONDITIONS_MAX).is_some() {
+            return Err(format!("has too many conditions: at most {CONDITIONS_MAX} are accepted"));
         }
-        Ok(Self(conditions))
+        parts.map(Condition::parse).collect::<Result<_, _>>().map(Self)
     }
 
     /// True if there are no conditions.

@@ -3,23 +3,25 @@
 //! Compiled timings are shared: ten thousand schedules of `* * * * *` have one. A timing with calendars is
 //! compiled for the current version of each ([`Calendars`]).
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::Hash;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use belfry_core::definition::Timing;
 use belfry_core::object::{Object, ObjectKind, ObjectName};
 use belfry_core::{DrawnId, ObjectId, Revision, ScheduleKey, State, UnixMillis};
-use belfry_timing::Calendar;
+use belfry_timing::{Calendar, TimeZone};
 use bytes::Bytes;
 use thiserror::Error;
 
 use crate::codec::{definition, normal};
 
-/// Limits on cached timings and calendars. A full cache is emptied.
+/// Limits on cached timings, and on the memory of their calendars' instants. A full cache is emptied.
 const COMPILED_MAX: usize = 65_536;
-const CALENDARS_MAX: usize = 1024;
+const COVERAGE_BYTES_MAX: usize = 128 << 20;
+/// Cached calendars from which on the deleted ones are looked for.
+const SWEEP_FROM: usize = 64;
 
 /// A compiled timing, which computes instants. It is cheap to clone.
 pub type CompiledTiming = belfry_timing::Timing;
@@ -38,7 +40,7 @@ impl TimingFault {
 /// The calendars of a timing, each in its current version.
 #[derive(Clone, Default, Debug)]
 pub struct Calendars {
-    used: Vec<(Version, Arc<Calendar>)>,
+    used: Vec<(Version, Arc<Unread>)>,
     changed_at: UnixMillis,
     /// True if some are assumed. Timings compiled with them are not cached.
     has_assumed: bool,
@@ -46,6 +48,66 @@ pub struct Calendars {
 
 /// Calendars that a request assumes to be stored.
 pub type Assumed = BTreeMap<ScheduleKey, Arc<Calendar>>;
+
+/// A calendar that is read when it is first needed, and so not under the lock of the state.
+#[derive(Debug)]
+struct Unread {
+    declared: Option<belfry_core::object::Calendar>,
+    read: OnceLock<Result<Arc<Calendar>, TimingFault>>,
+}
+
+impl Unread {
+    fn get(&self) -> Result<Arc<Calendar>, TimingFault> {
+        let read = || {
+            let declared =
+                self.declared.as_ref().ok_or_else(|| TimingFault::new("the object is not a calendar"))?;
+            belfry_schedule::calendar(&normal::calendar(declared)).map(Arc::new).map_err(TimingFault::new)
+        };
+        self.read.get_or_init(read).clone()
+    }
+}
+
+/// The current version of each stored calendar that was used.
+#[derive(Default, Debug)]
+struct KnownCalendars {
+    by_id: HashMap<ObjectId, (Revision, Arc<Unread>)>,
+    sweep_at: usize,
+}
+
+impl KnownCalendars {
+    fn get(&mut self, state: &State, object: &Object) -> Arc<Unread> {
+        if let Some((_, known)) =
+            self.by_id.get(&object.id).filter(|(revision, _)| *revision == object.revision)
+        {
+            return known.clone();
+        }
+        if self.by_id.len() >= self.sweep_at.max(SWEEP_FROM) {
+            self.by_id.retain(|id, (_, known)| {
+                let stored = known
+                    .declared
+                    .as_ref()
+                    .and_then(|it| state.object(&ObjectName::Calendar(it.key.clone())));
+                stored.is_some_and(|stored| stored.id == *id)
+            });
+            self.sweep_at = 2 * self.by_id.len();
+        }
+        let declared = match &object.kind {
+            ObjectKind::Calendar(declared) => Some(declared.clone()),
+            _other => None,
+        };
+        let unread = Arc::new(Unread { declared, read: OnceLock::new() });
+        self.by_id.insert(object.id, (object.revision, unread.clone()));
+        unread
+    }
+}
+
+/// Timings with calendars, and the coverages that they keep in memory.
+#[derive(Default, Debug)]
+struct WithCalendars {
+    compiled: HashMap<(Bytes, Vec<Version>), CompiledTiming>,
+    coverages: HashSet<(Version, String)>,
+    bytes: usize,
+}
 
 /// A calendar, and the revision of its last change.
 type Version = (ObjectId, Revision);
@@ -66,6 +128,16 @@ impl Calendars {
         self.used.is_empty()
     }
 
+    /// Returns the number of those that were not read yet. Reading one takes up to some milliseconds.
+    pub fn unread(&self) -> usize {
+        self.used.iter().filter(|(_, calendar)| calendar.read.get().is_none()).count()
+    }
+
+    /// Reads them, in the order of the timing.
+    pub fn read(&self) -> Result<Vec<Arc<Calendar>>, TimingFault> {
+        self.used.iter().map(|(_, calendar)| calendar.get()).collect()
+    }
+
     fn versions(&self) -> Vec<Version> {
         self.used.iter().map(|(version, _)| *version).collect()
     }
@@ -76,8 +148,8 @@ impl Calendars {
 pub struct Timings {
     /// By the declaration of the timing.
     compiled: Kept<Bytes, CompiledTiming>,
-    with_calendars: Kept<(Bytes, Vec<Version>), CompiledTiming>,
-    calendars: Kept<Version, Arc<Calendar>>,
+    with_calendars: Arc<Mutex<WithCalendars>>,
+    calendars: Arc<Mutex<KnownCalendars>>,
 }
 
 /// A shared cache.
@@ -97,9 +169,28 @@ impl Timings {
             let known = self.compiled.lock().unwrap_or_else(PoisonError::into_inner).get(declared).cloned();
             return known.map_or_else(|| remember(&self.compiled, own(declared), COMPILED_MAX, fresh), Ok);
         }
-        let key = (own(declared), calendars.versions());
-        let known = self.with_calendars.lock().unwrap_or_else(PoisonError::into_inner).get(&key).cloned();
-        known.map_or_else(|| remember(&self.with_calendars, key, COMPILED_MAX, fresh), Ok)
+        if let Some(known) = self.compile_quickly(timing, calendars)? {
+            return Ok(known);
+        }
+        let compiled = fresh()?;
+        let zone = compiled.time_zone().cloned().unwrap_or_else(TimeZone::utc);
+        let read = calendars.versions().into_iter().zip(calendars.read()?);
+        let coverages: Vec<_> = read
+            .map(|(version, it)| {
+                ((version, it.zone().unwrap_or(&zone).name().to_owned()), it.coverage(&zone).bytes())
+            })
+            .collect();
+        let mut kept = self.with_calendars.lock().unwrap_or_else(PoisonError::into_inner);
+        if kept.compiled.len() >= COMPILED_MAX || kept.bytes >= COVERAGE_BYTES_MAX {
+            *kept = WithCalendars::default();
+        }
+        for (coverage, bytes) in coverages {
+            if kept.coverages.insert(coverage) {
+                kept.bytes += bytes;
+            }
+        }
+        kept.compiled.insert((own(declared), calendars.versions()), compiled.clone());
+        Ok(compiled)
     }
 
     /// Compiles a timing unless that may take long: the days of calendars are resolved for 130 years.
@@ -112,12 +203,12 @@ impl Timings {
             return self.compile(timing, calendars).map(Some);
         }
         let key = (timing.declared.clone(), calendars.versions());
-        Ok(self.with_calendars.lock().unwrap_or_else(PoisonError::into_inner).get(&key).cloned())
+        Ok(self.with_calendars.lock().unwrap_or_else(PoisonError::into_inner).compiled.get(&key).cloned())
     }
 
     /// Compiles a timing that is not stored, without a place in the cache.
     pub fn compile_once(timing: &Timing, calendars: &Calendars) -> Result<CompiledTiming, TimingFault> {
-        let used: Vec<_> = calendars.used.iter().map(|(_, calendar)| calendar.clone()).collect();
+        let used = calendars.read()?;
         belfry_schedule::compile(&definition::declared_timing(timing), &used).map_err(|found| {
             // One unreadable field is enough to find the rest. The count alone names none.
             TimingFault::new(found.all().first().expect("a refusal has a violation"))
@@ -147,18 +238,15 @@ impl Timings {
             let key = ScheduleKey::new(namespace, calendar.as_str());
             if let Some(calendar) = assumed.get(&key) {
                 found.has_assumed = true;
-                found.used.push((Version::default(), calendar.clone()));
+                let read = OnceLock::from(Ok(calendar.clone()));
+                found.used.push((Version::default(), Arc::new(Unread { declared: None, read })));
                 continue;
             }
             let name = ObjectName::Calendar(key);
             let object =
                 state.object(&name).ok_or_else(|| TimingFault::new(format!("there is no {name}")))?;
             let version = (object.id, object.revision);
-            let known = self.calendars.lock().unwrap_or_else(PoisonError::into_inner).get(&version).cloned();
-            let calendar = match known {
-                Some(known) => known,
-                None => remember(&self.calendars, version, CALENDARS_MAX, || read_calendar(object))?,
-            };
+            let calendar = self.calendars.lock().unwrap_or_else(PoisonError::into_inner).get(state, object);
             found.changed_at = found.changed_at.max(object.updated_at);
             found.used.push((version, calendar));
         }
@@ -239,19 +327,32 @@ fn remember<K: Hash + Eq, V: Clone>(
     Ok(fresh)
 }
 
-fn read_calendar(object: &Object) -> Result<Arc<Calendar>, TimingFault> {
-    let ObjectKind::Calendar(declared) = &object.kind else {
-        return Err(TimingFault::new("an object of another kind has a calendar's name"));
-    };
-    belfry_schedule::calendar(&normal::calendar(declared)).map(Arc::new).map_err(TimingFault::new)
-}
-
 #[cfg(test)]
 mod tests {
     use belfry_proto::v1 as pb;
 
     use super::*;
     use crate::codec::testing::definition;
+
+    #[test]
+    fn calendars_are_read_when_they_are_needed_and_only_their_current_version_is_kept() {
+        let (mut state, timings) = (State::default(), Timings::default());
+        let timing = Timing { calendars: vec!["closed".into()], ..Timing::of(Vec::new()) };
+        for index in 1..=3 {
+            let given = pb::Calendar { days: vec![format!("*-01-0{index}")], ..Default::default() };
+            let declared = normal::read_calendar(ScheduleKey::new("n", "closed"), given);
+            let declared = belfry_core::object::Declared::Calendar(declared);
+            let action = belfry_core::Action::PutObject { declared, expected: None };
+            let command = belfry_core::Command { now: UnixMillis(0), request: None, note: None, action };
+            state.apply(belfry_core::LogPosition { term: 1, index }, command).outcome.unwrap();
+            let calendars = || timings.calendars(&state, "n", &timing).unwrap();
+            assert_eq!(
+                (calendars().unread(), calendars().read().unwrap().len(), calendars().unread()),
+                (1, 1, 0)
+            );
+        }
+        assert_eq!(timings.calendars.lock().unwrap().by_id.len(), 1);
+    }
 
     #[test]
     fn a_fault_names_the_first_field_that_this_build_cannot_read() {

@@ -58,7 +58,7 @@ impl Stocks {
     }
 }
 
-/// What one caller may spend on one call.
+/// The share of one caller, for one call.
 #[derive(Clone, Debug)]
 pub(crate) struct Allowance {
     stocks: Arc<Stocks>,

@@ -174,7 +174,8 @@ impl Api {
                     let Some(schedule) = schedule.filter(|schedule| question.is_about(schedule)) else {
                         continue;
                     };
-                    let moment = crate::freeze::moment(state, &self.0.timings, schedule, question.now);
+                    let moment =
+                        crate::freeze::moment(state, &self.0.timings, schedule, question.now, &mut looked_at);
                     let mut suspect = Suspect::of(state, schedule, moment, &mut looked_at);
                     if let Some((run, obstacle)) = obstacles.get(&id)
                         && let Some(run) = state.run(*run)

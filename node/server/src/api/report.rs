@@ -280,7 +280,7 @@ fn begin(
         return None;
     }
     let range = Window::of_range(question.from, question.to);
-    let moment = crate::freeze::moment(state, &question.timings, schedule, question.now);
+    let moment = crate::freeze::moment(state, &question.timings, schedule, question.now, steps);
     let mut tally = Tally::new(state, schedule, range, question.strictness, moment, steps);
     if !there && !tally.has_debts() {
         return None;

@@ -23,7 +23,7 @@ use super::dispatch::SessionId;
 use super::dispatch_loop::Event;
 use super::endings::{self, Ended, RunNames};
 use super::inbox::Inbox;
-use super::ledger::freeze_of;
+use super::ledger::is_frozen;
 use super::session::Outbox;
 use super::{Shared, pace};
 use crate::raft::Haste;
@@ -160,7 +160,7 @@ fn void_frozen(state: &State, shared: &Shared, groups: &mut [BeginGroup], now: U
         return;
     }
     for begin in groups.iter_mut().flat_map(|group| &mut group.begins) {
-        if freeze_of(state, &shared.timings, begin.run, now).is_some() {
+        if is_frozen(state, &shared.timings, begin.run, now) {
             begin.attempt = AttemptNo(0);
         }
     }

@@ -334,7 +334,8 @@ impl DispatchLoop {
     fn thaw(&mut self) {
         while self.frozen.len() > 0 {
             let (timings, now) = (&self.shared.timings, self.shared.clock.now());
-            let thaw = |state: &State| self.frozen.thaw(|run| freeze_of(state, timings, run, now).is_some());
+            let thaw =
+                |state: &State| self.frozen.thaw(|run| super::ledger::is_frozen(state, timings, run, now));
             let thawed = self.shared.replica.read(thaw);
             if thawed.is_empty() {
                 return;

@@ -111,9 +111,7 @@ impl Ledger for Ledgered<'_> {
         }
         let run = self.state.run(id)?;
         let schedule = self.state.schedule(run.schedule)?;
-        if schedule.definition.timing.can_freeze
-            && freeze_of(self.state, self.timings, id, self.now).is_some()
-        {
+        if schedule.definition.timing.can_freeze && is_frozen(self.state, self.timings, id, self.now) {
             self.frozen.borrow_mut().push(id);
             return None;
         }
@@ -135,6 +133,12 @@ impl Ledger for Ledgered<'_> {
 pub(super) fn freeze_of(state: &State, timings: &Timings, id: RunId, now: UnixMillis) -> Option<Freeze> {
     let run = state.run(id).filter(|_| state.ready().contains(&id))?;
     Freeze::holding(state, timings, run, now)
+}
+
+/// Reports whether there is such a freeze. That costs less than finding its end.
+pub(super) fn is_frozen(state: &State, timings: &Timings, id: RunId, now: UnixMillis) -> bool {
+    state.ready().contains(&id)
+        && state.run(id).is_some_and(|run| crate::freeze::holds(state, timings, run, now))
 }
 
 /// The effects that tell a new dispatcher of all declared pools and namespaces.

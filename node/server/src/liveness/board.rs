@@ -118,8 +118,8 @@ pub(super) fn judge_slice(state: &State, timings: &Timings, from: ScheduleId, no
             break;
         }
         let Some(schedule) = state.schedule(id) else { continue };
-        let judgement =
-            liveness::judge(state, id, freeze::moment(state, timings, schedule, now), &mut looked_at);
+        let moment = freeze::moment(state, timings, schedule, now, &mut looked_at);
+        let judgement = liveness::judge(state, id, moment, &mut looked_at);
         if let Some(owed) = liveness::owing(state, schedule, now, &mut looked_at) {
             slice.owing.insert(id, (Condition::of(schedule, Vec::new(), now), owed));
         }

@@ -195,7 +195,7 @@ fn concern_of(Transition { kind, condition, .. }: &Transition, parts: &Parts) ->
                 judged::of_slow(schedule, state.run(slow.run_id?)?)
             }
             TransitionKind::Raised(Fault::Overdue | Fault::SuccessMissed | Fault::Ahead) => {
-                let moment = freeze::moment(state, &parts.timings, schedule, now);
+                let moment = freeze::moment(state, &parts.timings, schedule, now, &mut 0);
                 judged::of_unwell(state, schedule, executors.as_deref(), moment)
             }
         }

@@ -32,6 +32,11 @@ impl Coverage {
         Coverage(table)
     }
 
+    /// The memory that it takes. All timings of a zone share it.
+    pub fn bytes(&self) -> usize {
+        size_of_val(self.0.0.as_slice())
+    }
+
     /// Reports whether an instant is inside.
     pub fn contains(&self, instant: i64) -> bool {
         self.around(instant).is_some()

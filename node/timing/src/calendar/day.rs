@@ -34,6 +34,23 @@ impl CalendarDay {
         }
     }
 
+    /// The entries that name the day of a wall time, in seconds.
+    pub(super) fn naming(wall: i64) -> impl Iterator<Item = CalendarDay> {
+        let date = wall.div_euclid(DAY_SECONDS);
+        // Leap days move this estimate by less than a year.
+        let year = 1970 + date / 365;
+        let years = (year - 1..=year).filter(|year| (YEAR_MIN..=YEAR_MAX).contains(year));
+        let yearly =
+            years.flat_map(|year| (1..=12).map(move |month| (year, month))).find_map(|(year, month)| {
+                let of = Month::new(year, month);
+                let day = u32::try_from(date - of.first_day + 1)
+                    .ok()
+                    .filter(|day| (1..=of.length).contains(day))?;
+                Some(CalendarDay::Yearly { month, day })
+            });
+        yearly.into_iter().chain([CalendarDay::Once(date)])
+    }
+
     /// The dates until the horizon, in days since the epoch.
     pub(super) fn dates(self) -> impl Iterator<Item = i64> {
         let (once, years) = match self {
@@ -52,7 +69,7 @@ impl CalendarDay {
 }
 
 /// Greatest offset of any zone, with room to spare.
-const OFFSET_MAX: i64 = 26 * 3600;
+pub(super) const OFFSET_MAX: i64 = 26 * 3600;
 
 /// CAL-1: the spans in which a zone's clocks show a date, in milliseconds. Almost every day has one span.
 /// There are two if the clocks went back over midnight, and none if the zone skipped the day.

@@ -111,6 +111,19 @@ impl Calendar {
         Coverage::new(table)
     }
 
+    /// Reports whether its [coverage](Self::coverage) has an instant, without computing all of it.
+    pub fn covers(&self, schedule_zone: &TimeZone, instant: i64) -> bool {
+        let (zone, second) = (self.zone.as_ref().unwrap_or(schedule_zone), instant.div_euclid(1000));
+        let mut days = CalendarDay::naming(second + zone.offset_at(second));
+        let has = |period: &Period| {
+            let (Moment::Instant(start) | Moment::Civil(start), Moment::Instant(end) | Moment::Civil(end)) =
+                (period.start, period.end);
+            let is_near = (start - day::OFFSET_MAX * 1000..end + day::OFFSET_MAX * 1000).contains(&instant);
+            is_near && (period.start.resolve(zone)..period.end.resolve(zone)).contains(&instant)
+        };
+        days.any(|day| self.days.binary_search(&day).is_ok()) || self.periods.iter().any(has)
+    }
+
     /// A text that identifies the name, and the meaning for a schedule in `schedule_zone`.
     pub(crate) fn canonical(&self, schedule_zone: &TimeZone) -> String {
         let zone = self.zone.as_ref().unwrap_or(schedule_zone);

@@ -152,3 +152,20 @@ fn refusals_name_the_entry() {
     let periods = vec![(noon, "2026-01-01T13:00"); CALENDAR_PERIODS_MAX + 1];
     assert!(refusal(&[], &periods).contains("has 1025 periods: at most 1024"));
 }
+
+#[test]
+fn a_single_instant_is_covered_as_the_whole_coverage_says() {
+    let days = ["*-01-01", "*-02-29", "*-12-31", "*-10-25", "2011-12-30", "2026-03-29"];
+    let periods = [("2026-03-08T02:30", "2026-03-08T04:00"), ("2026-11-01T05:30Z", "2026-11-04T00:00Z")];
+    let calendar = Calendar::parse("holidays", None, &days, &periods).unwrap();
+    for name in ["UTC", "America/New_York", "Pacific/Apia", "Europe/Berlin"] {
+        let (zone, mut at) = (zone(name), 0);
+        let coverage = calendar.coverage(&zone);
+        while let Some(start) = coverage.next_inside(at) {
+            at = coverage.next_outside(start);
+            for instant in [start - 1, start, at - 1, at].into_iter().filter(|instant| *instant >= 0) {
+                assert_eq!(calendar.covers(&zone, instant), coverage.contains(instant), "{name} {instant}");
+            }
+        }
+    }
+}

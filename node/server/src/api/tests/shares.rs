@@ -1,4 +1,4 @@
-//! What one caller may spend, beside another.
+//! The shares of two callers, and the budgets of searches.
 
 use belfry_proto::v1::account::Right;
 use belfry_proto::v1::backfill_service_client::BackfillServiceClient;
