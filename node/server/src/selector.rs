@@ -25,8 +25,10 @@ impl Selector {
     /// Reads a selector. The error tells what is wrong with it.
     pub fn parse(text: &str) -> Result<Self, String> {
         let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
-        if parts.clone().nth(CONDITIONS_MAX).is_some() {
-            return Err(format!("has too many conditions: at most {CONDITIONS_MAX} are accepted"));
+        // Count first: a parsed condition takes many times its size.
+        let count = parts.clone().count();
+        if count > CONDITIONS_MAX {
+            return Err(format!("has {count} conditions: at most {CONDITIONS_MAX} are accepted"));
         }
         parts.map(Condition::parse).collect::<Result<_, _>>().map(Self)
     }
