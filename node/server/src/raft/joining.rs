@@ -361,7 +361,7 @@ impl Replica {
             Ok(_) => self.follow(node, &peer_address).await?,
             Err(error) => return Err(error),
         }
-        self.add_member(&candidate, Intent::Act).await
+        self.advance_member(&candidate, Intent::Act, is_member).await
     }
 }
 

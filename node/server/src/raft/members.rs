@@ -377,6 +377,17 @@ impl Replica {
 
     /// Takes the next step towards making a node a voter.
     pub async fn add_member(&self, candidate: &Candidate, intent: Intent) -> Result<Step, MembershipError> {
+        self.advance_member(candidate, intent, false).await
+    }
+
+    /// Takes the steps of [`Self::add_member`]. A node that was a member already is not added again: it was removed
+    /// meanwhile (JOIN-3).
+    pub(super) async fn advance_member(
+        &self,
+        candidate: &Candidate,
+        intent: Intent,
+        was_member: bool,
+    ) -> Result<Step, MembershipError> {
         self.must_lead()?;
         let said = match self.inner.network.identify(&candidate.peer_address, IDENTIFY_TIMEOUT).await {
             Ok(said) => said,
@@ -393,6 +404,7 @@ impl Replica {
             let known = view.member(node).map(|known| known.member.clone()).unwrap_or_default();
             match (add, intent) {
                 (Add::Already, _) => return Ok(Step { node, changed, voter: true, member: known }),
+                (Add::Learn(_), _) if was_member => return Err(MembershipError::Removed { node }),
                 (Add::Learn(member), Intent::Validate) => {
                     return Ok(Step { node, changed: true, voter: false, member });
                 }
