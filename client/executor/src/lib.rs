@@ -34,8 +34,7 @@ mod outputs;
 mod program;
 mod secrets;
 
-use std::error::Error as _;
-
+use belfry_kube::innermost;
 use belfry_sdk::executor::ExecutorBuilder;
 
 pub use command::CommandHandler;
@@ -72,15 +71,4 @@ pub fn containers(builder: ExecutorBuilder, handler: ContainerHandler) -> Execut
 #[must_use]
 pub fn jobs(builder: ExecutorBuilder, handler: JobHandler) -> ExecutorBuilder {
     builder.abort_after(JobHandler::ABORT_AFTER).handler(JOB, handler)
-}
-
-/// The text of the innermost cause, such as `Connection refused (os error 111)`.
-pub(crate) fn innermost(error: &reqwest::Error) -> String {
-    let mut words = error.to_string();
-    let mut source = error.source();
-    while let Some(error) = source {
-        words = error.to_string();
-        source = error.source();
-    }
-    words
 }

@@ -18,12 +18,12 @@ use belfry_sdk::executor::{Cancellation, Outcome, RunContext};
 use reqwest::StatusCode;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::api::{Api, ApiError};
 use super::follow::{delete, patience};
 use super::manifest::{ATTEMPT, Manifest, Place, RUN_KEY, pods_of};
-use super::objects::{Metadata, Pod};
-use super::tries::Tries;
 use super::verdict::{Stage, seem_done, stage};
+use belfry_kube::api::{Api, ApiError};
+use belfry_kube::objects::{Metadata, Pod};
+use belfry_kube::tries::Tries;
 
 /// Time for which the Jobs of former attempts may be out of sight before the run goes back, and time for
 /// which the executor then takes no others.

@@ -16,12 +16,12 @@ use std::time::Duration;
 use belfry_sdk::executor::{Cancellation, Outcome, RunContext};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use super::api::{Api, ApiError};
 use super::manifest::{Place, pods_of};
-use super::objects::{Job, Pod};
-use super::tries::Tries;
 use super::verdict::{Stage, Wait, cut_short, is_lost, seem_done, stage};
 use super::waits::Waits;
+use belfry_kube::api::{Api, ApiError};
+use belfry_kube::objects::{Job, Pod};
+use belfry_kube::tries::Tries;
 
 /// Time between two looks at a pod that does not start. It changes without its Job, and the run
 /// reports the obstacle.

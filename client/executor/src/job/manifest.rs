@@ -13,7 +13,7 @@ use belfry_sdk::executor::{Outcome, RunContext};
 use ring::digest::{SHA256, digest};
 use serde_json::{Map, Value, json};
 
-use super::objects::Job;
+use belfry_kube::objects::Job;
 
 /// Labels that select the Jobs of Belfry, and those of one run.
 pub(super) const RUN_KEY: &str = "belfry/run-key";

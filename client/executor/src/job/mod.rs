@@ -11,14 +11,10 @@
 //! A watch only says that it is time to look again. If it breaks off, or begins too late for the API server,
 //! that costs one look and no event.
 
-mod access;
-mod api;
 mod create;
 mod follow;
 mod manifest;
-mod objects;
 mod successor;
-mod tries;
 mod verdict;
 mod waits;
 
@@ -27,14 +23,14 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use belfry_kube::access::Access;
+use belfry_kube::api::Api;
 use belfry_sdk::Client;
 use belfry_sdk::executor::{Cancellation, ExecutorBuilder, Handler, Outcome, RunContext};
 use tokio::time::{Instant, sleep_until};
 
-pub use access::{AccessError, ClusterAccess};
+pub use belfry_kube::access::{AccessError, ClusterAccess};
 
-use access::Access;
-use api::Api;
 use create::{Created, Creation};
 use follow::Follower;
 use manifest::{Manifest, Place};

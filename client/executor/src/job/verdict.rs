@@ -5,7 +5,7 @@
 
 use belfry_sdk::executor::Outcome;
 
-use super::objects::{Condition, Container, Job, Pod, Terminated};
+use belfry_kube::objects::{Condition, Container, Job, Pod, Terminated};
 
 /// Longest text of Kubernetes or of a container in a message.
 const WORDS_MAX: usize = 300;

@@ -126,6 +126,9 @@ pub struct RunContext {
     /// True if the run makes up for an instant of the past: it belongs to a backfill, or
     /// to a resume after a pause.
     pub backfill: bool,
+    /// True if the run must not overlap with other runs of its schedule. Work that can outlive its attempt waits for the
+    /// work of earlier runs then.
+    pub alone: bool,
     /// See [`RunContext::trace_parent`].
     pub(super) trace_parent: String,
     /// The payload in the schedule's target. For the stock handlers it is the encoded target.
@@ -215,6 +218,7 @@ impl RunContext {
             lease: TRIAL_LEASE,
             manual: true,
             backfill: false,
+            alone: true,
             trace_parent: String::new(),
             payload: payload.into(),
             output: OutputTail::new(),
@@ -283,6 +287,7 @@ impl RunContext {
             lease: Duration::from_millis(grant.lease_duration_ms),
             manual: grant.manual,
             backfill: grant.backfill,
+            alone: grant.alone,
             trace_parent: grant.trace_parent,
             payload: grant.payload,
             output,

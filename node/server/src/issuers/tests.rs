@@ -18,9 +18,8 @@ use super::provider::{Discovered, pause};
 use super::*;
 
 /// A certificate authority that no other program trusts, and its certificate for 127.0.0.1 with the key.
-const AUTHORITY: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../../client/executor/tests/data/authority.crt");
-const SERVER: &[u8] = include_bytes!("../../../../client/executor/tests/data/server.pem");
+const AUTHORITY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../client/kube/tests/data/authority.crt");
+const SERVER: &[u8] = include_bytes!("../../../../client/kube/tests/data/server.pem");
 
 /// A provider that signs by ES256.
 pub(crate) struct Provider(EcdsaKeyPair);

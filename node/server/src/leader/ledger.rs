@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arcstr::ArcStr;
+use belfry_core::definition::OverlapPolicy;
 use belfry_core::object::{ObjectKind, ObjectName};
 use belfry_core::run::Trigger;
 use belfry_core::{Definition, Effect, Run, RunId, Schedule, State, UnixMillis};
@@ -236,6 +237,7 @@ fn grant(state: &State, schedule: &Schedule, run: &Run, ids: &mut RunIds) -> pb:
         lease_duration_ms: millis(definition.policies.lease_duration),
         backfill: matches!(run.trigger, Trigger::Backfill(_) | Trigger::Resume | Trigger::Repeat),
         max_attempts: definition.policies.retry.max_attempts,
+        alone: !run.beside && !matches!(schedule.definition.policies.overlap, OverlapPolicy::Allow { .. }),
         // The dispatch loop knows whether the cluster sends traces.
         trace_parent: String::new(),
     }

@@ -9,22 +9,28 @@ const PAUSE_FIRST: Duration = Duration::from_millis(100);
 const PAUSE_LAST: Duration = Duration::from_secs(10);
 
 /// The time of the first try, and the pause before the next one.
-pub(super) struct Tries {
+pub struct Tries {
     since: Instant,
     pause: Duration,
 }
 
+impl Default for Tries {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl Tries {
-    pub(super) fn new() -> Self {
+    pub fn new() -> Self {
         Self { since: Instant::now(), pause: PAUSE_FIRST }
     }
 
     /// The time since the first try.
-    pub(super) fn last(&self) -> Duration {
+    pub fn last(&self) -> Duration {
         self.since.elapsed()
     }
 
-    pub(super) async fn pause(&mut self, at_least: Duration) {
+    pub async fn pause(&mut self, at_least: Duration) {
         let pause = self.pause.max(at_least);
         self.pause = (2 * self.pause).min(PAUSE_LAST);
         sleep(pause).await;

@@ -81,7 +81,7 @@ pub enum AccessError {
 
 /// The credentials of a call.
 #[derive(Clone, Debug)]
-pub(super) enum Token {
+pub enum Token {
     /// No token: there is a client certificate, or nothing at all.
     None,
     Text(String),
@@ -91,16 +91,16 @@ pub(super) enum Token {
 
 /// An API server that can be called.
 #[derive(Clone, Debug)]
-pub(super) struct Access {
-    pub(super) client: Client,
-    pub(super) server: Url,
-    pub(super) token: Token,
+pub struct Access {
+    pub client: Client,
+    pub server: Url,
+    pub token: Token,
     /// The pod's own namespace, or that of the context.
-    pub(super) namespace: Option<String>,
+    pub namespace: Option<String>,
 }
 
 impl Access {
-    pub(super) fn of(access: &ClusterAccess) -> Result<Self, AccessError> {
+    pub fn of(access: &ClusterAccess) -> Result<Self, AccessError> {
         match access {
             ClusterAccess::Pod => Self::in_pod(Path::new(SERVICE_ACCOUNT), |name| std::env::var(name).ok()),
             ClusterAccess::Kubeconfig(path) => Self::in_kubeconfig(path),
@@ -115,10 +115,7 @@ impl Access {
         }
     }
 
-    pub(super) fn in_pod(
-        folder: &Path,
-        variable: impl Fn(&str) -> Option<String>,
-    ) -> Result<Self, AccessError> {
+    pub fn in_pod(folder: &Path, variable: impl Fn(&str) -> Option<String>) -> Result<Self, AccessError> {
         let read = |name: &str| {
             variable(name)
                 .filter(|value| !value.is_empty())

@@ -15,7 +15,7 @@ use super::objects::{Job, List, Pod, Refusal};
 use crate::innermost;
 
 /// Limit of connecting. API servers are near, and several share an address.
-pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Limit of a call. API servers themselves give up after 60 s, and one that needs half of that is not well.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Duration of a watch. After it the Job is looked at in any case, so a lost connection does not hide
@@ -34,7 +34,7 @@ const WORDS_MAX: usize = 600;
 
 /// The reason why a call failed.
 #[derive(Clone, Debug, thiserror::Error)]
-pub(super) enum ApiError {
+pub enum ApiError {
     /// Nothing was carried out. The same call may succeed a moment later.
     #[error("the API server takes no calls now: {cause}")]
     NotNow { cause: String, retry_after: Option<Duration> },
@@ -54,7 +54,7 @@ pub(super) enum ApiError {
 
 impl ApiError {
     /// The shortest wait before the next try.
-    pub(super) fn retry_after(&self) -> Duration {
+    pub fn retry_after(&self) -> Duration {
         match self {
             Self::NotNow { retry_after, .. } => retry_after.unwrap_or_default(),
             Self::Full { .. } | Self::NoRight { .. } | Self::Unanswered { .. } | Self::Refused { .. } => {
@@ -63,54 +63,54 @@ impl ApiError {
         }
     }
 
-    pub(super) fn is_already_there(&self) -> bool {
+    pub fn is_already_there(&self) -> bool {
         matches!(self, Self::Refused { reason, .. } if reason == "AlreadyExists")
     }
 
-    pub(super) fn is_not_found(&self) -> bool {
+    pub fn is_not_found(&self) -> bool {
         matches!(self, Self::Refused { status: StatusCode::NOT_FOUND, .. })
     }
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Api {
+pub struct Api {
     access: Access,
 }
 
 impl Api {
-    pub(super) fn new(access: Access) -> Self {
+    pub fn new(access: Access) -> Self {
         Self { access }
     }
 
-    pub(super) async fn create(&self, namespace: &str, manifest: &Value) -> Result<(), ApiError> {
+    pub async fn create(&self, namespace: &str, manifest: &Value) -> Result<(), ApiError> {
         let url = self.url(&jobs(namespace), &[("fieldManager", "belfry")]);
         let request = self.request(Method::POST, url).await?.header("content-type", "application/json");
         self.send(request.body(manifest.to_string())).await.map(|_| ())
     }
 
     /// The Job of that name, if there is one, and the version from which to watch it.
-    pub(super) async fn job(&self, namespace: &str, name: &str) -> Result<(Option<Job>, String), ApiError> {
+    pub async fn job(&self, namespace: &str, name: &str) -> Result<(Option<Job>, String), ApiError> {
         let selector = format!("metadata.name={name}");
         let mut list: List<Job> = self.get(&jobs(namespace), &[("fieldSelector", &selector)]).await?;
         Ok((list.items.pop(), list.metadata.resource_version))
     }
 
     /// All Jobs with this label. They may be a moment old, because the API server answers from memory.
-    pub(super) async fn recent_jobs(&self, namespace: &str, label: &str) -> Result<Vec<Job>, ApiError> {
+    pub async fn recent_jobs(&self, namespace: &str, label: &str) -> Result<Vec<Job>, ApiError> {
         let query = [("labelSelector", label), ("resourceVersion", "0")];
         let list: List<Job> = self.get(&jobs(namespace), &query).await?;
         Ok(list.items)
     }
 
     /// All Jobs with these labels.
-    pub(super) async fn jobs(&self, namespace: &str, labels: &str) -> Result<Vec<Job>, ApiError> {
+    pub async fn jobs(&self, namespace: &str, labels: &str) -> Result<Vec<Job>, ApiError> {
         let list: List<Job> = self.get(&jobs(namespace), &[("labelSelector", labels)]).await?;
         Ok(list.items)
     }
 
     /// Completes when the Job may have changed since that version: it did, or the watch ended, or the version
     /// is too old. [`Api::job`] has the new state. Returns true if the API server reported a change.
-    pub(super) async fn changed(&self, namespace: &str, name: &str, version: &str) -> Result<bool, ApiError> {
+    pub async fn changed(&self, namespace: &str, name: &str, version: &str) -> Result<bool, ApiError> {
         let selector = format!("metadata.name={name}");
         let seconds = WATCH_SECONDS.to_string();
         let query = [
@@ -126,7 +126,7 @@ impl Api {
     }
 
     /// Deletes a Job. It exists until its pods are gone.
-    pub(super) async fn delete(&self, namespace: &str, name: &str) -> Result<(), ApiError> {
+    pub async fn delete(&self, namespace: &str, name: &str) -> Result<(), ApiError> {
         let options = json!({"apiVersion": "v1", "kind": "DeleteOptions", "propagationPolicy": "Foreground"});
         let url = self.url(&format!("{}/{name}", jobs(namespace)), &[]);
         let request = self.request(Method::DELETE, url).await?.header("content-type", "application/json");
@@ -137,7 +137,7 @@ impl Api {
     }
 
     /// All pods with these labels, oldest first.
-    pub(super) async fn pods(&self, namespace: &str, labels: &str) -> Result<Vec<Pod>, ApiError> {
+    pub async fn pods(&self, namespace: &str, labels: &str) -> Result<Vec<Pod>, ApiError> {
         let path = format!("/api/v1/namespaces/{namespace}/pods");
         let mut list: List<Pod> = self.get(&path, &[("labelSelector", labels)]).await?;
         list.items
@@ -146,7 +146,7 @@ impl Api {
     }
 
     /// Appends the end of a container's log to the output.
-    pub(super) async fn log(&self, pod: &Pod, container: &str, output: &OutputTail) -> Result<(), ApiError> {
+    pub async fn log(&self, pod: &Pod, container: &str, output: &OutputTail) -> Result<(), ApiError> {
         let path = format!("/api/v1/namespaces/{}/pods/{}/log", pod.metadata.namespace, pod.metadata.name);
         let url = self.url(&path, &[("container", container), ("tailLines", LOG_LINES)]);
         let mut response = self.send(self.request(Method::GET, url).await?).await?;
@@ -271,8 +271,8 @@ mod tests {
 
     /// A certificate authority made for these tests, and a server certificate for 127.0.0.1 with its key. No
     /// other program trusts them.
-    const AUTHORITY: &str = include_str!("../../tests/data/authority.crt");
-    const SERVER: &[u8] = include_bytes!("../../tests/data/server.pem");
+    const AUTHORITY: &str = include_str!("../tests/data/authority.crt");
+    const SERVER: &[u8] = include_bytes!("../tests/data/server.pem");
 
     /// Answers two calls over TLS with an empty list. Returns their `authorization` headers.
     fn answer_two(listener: &TcpListener) -> Vec<String> {
