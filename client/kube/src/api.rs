@@ -1,29 +1,34 @@
-//! The calls to Kubernetes' API that a run needs. Their errors say whether the call can have had an effect.
+//! The calls to Kubernetes' API. Their errors say whether the call can have had an effect.
 //!
 //! Only [`ApiError::Unanswered`] leaves that open. All other errors mean that it had none.
 
+use std::marker::PhantomData;
 use std::time::Duration;
 
 use belfry_sdk::executor::OutputTail;
 use reqwest::header::RETRY_AFTER;
 use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::access::{Access, Token};
-use super::objects::{Job, List, Pod, Refusal};
+use super::metadata::{Object, or_default};
+use super::objects::{Job, Pod};
 use crate::innermost;
 
 /// Limit of connecting. API servers are near, and several share an address.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Limit of a call. API servers themselves give up after 60 s, and one that needs half of that is not well.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// Duration of a watch. After it the Job is looked at in any case, so a lost connection does not hide
-/// its end for longer.
-const WATCH_SECONDS: u64 = 60;
-/// Limit of the connection of a watch. One that is silent after the end of its watch is gone.
+/// Duration of a watch, and limit of its connection. The next watch goes on where it ended.
+const WATCH_SECONDS: u64 = 600;
 const WATCH_TIMEOUT: Duration = Duration::from_secs(WATCH_SECONDS + 10);
-/// Largest answer accepted. Kubernetes keeps objects of at most 1.5 MiB, and a run has few.
+/// Silence after which the connection of a watch counts as lost. API servers send a bookmark every minute.
+const SILENCE_MAX: Duration = Duration::from_secs(90);
+/// Objects in a page of a list. A Job or a pod has about 6 kB.
+const PAGE_OBJECTS: &str = "250";
+/// Largest answer or event accepted. Kubernetes keeps objects of at most 1.5 MiB, and most are far smaller.
 const ANSWER_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// Lines of a log that are asked for. The output of a run keeps 64 KiB of them.
 const LOG_LINES: &str = "2000";
@@ -31,6 +36,8 @@ const LOG_LINES: &str = "2000";
 const LOG_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Longest text that is kept of a refusal.
 const WORDS_MAX: usize = 600;
+/// Without this parameter the API server drops unknown fields.
+const STRICT: (&str, &str) = ("fieldValidation", "Strict");
 
 /// The reason why a call failed.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -41,6 +48,9 @@ pub enum ApiError {
     /// The namespace has no room now. Others may have some.
     #[error("the namespace has no room now: {cause}")]
     Full { cause: String },
+    /// Another client changed the object first, or the object is not the one that the call names.
+    #[error("another client was faster: {cause}")]
+    Conflict { cause: String },
     /// This executor does not have the right.
     #[error("this executor has no right to do that in Kubernetes: {cause}")]
     NoRight { cause: String },
@@ -57,9 +67,11 @@ impl ApiError {
     pub fn retry_after(&self) -> Duration {
         match self {
             Self::NotNow { retry_after, .. } => retry_after.unwrap_or_default(),
-            Self::Full { .. } | Self::NoRight { .. } | Self::Unanswered { .. } | Self::Refused { .. } => {
-                Duration::ZERO
-            }
+            Self::Full { .. }
+            | Self::Conflict { .. }
+            | Self::NoRight { .. }
+            | Self::Unanswered { .. }
+            | Self::Refused { .. } => Duration::ZERO,
         }
     }
 
@@ -69,6 +81,13 @@ impl ApiError {
 
     pub fn is_not_found(&self) -> bool {
         matches!(self, Self::Refused { status: StatusCode::NOT_FOUND, .. })
+    }
+
+    /// Returns true if the API server does not have the version that a watch or a page goes on from. After a restore
+    /// of etcd the version lies in the future.
+    pub(crate) fn is_expired(&self) -> bool {
+        matches!(self, Self::Refused { status: StatusCode::GONE, .. })
+            || matches!(self, Self::Unanswered { cause } if cause.contains("Too large resource version"))
     }
 }
 
@@ -82,29 +101,127 @@ impl Api {
         Self { access }
     }
 
-    pub async fn create(&self, namespace: &str, manifest: &Value) -> Result<(), ApiError> {
-        let url = self.url(&jobs(namespace), &[("fieldManager", "belfry")]);
-        let request = self.request(Method::POST, url).await?.header("content-type", "application/json");
-        self.send(request.body(manifest.to_string())).await.map(|_| ())
+    /// The present state of an object. `None` if there is none of that name.
+    pub async fn get<T: Object>(&self, namespace: &str, name: &str) -> Result<Option<T>, ApiError> {
+        match self.read(&format!("{}/{name}", path::<T>(namespace)), &[]).await {
+            Err(error) if error.is_not_found() => Ok(None),
+            read => read.map(Some),
+        }
+    }
+
+    /// The present state of the objects with these labels, slim. An empty selector stands for all objects.
+    pub async fn list<T: Object>(&self, namespace: &str, labels: &str) -> Result<Vec<T>, ApiError> {
+        let mut objects = Vec::new();
+        self.list_each(namespace, labels, |object: T| objects.extend(object.slim())).await?;
+        Ok(objects)
+    }
+
+    /// Creates an object. The API server refuses a manifest with an unknown field, and names the field.
+    pub async fn create<T: Object>(&self, namespace: &str, manifest: &Value) -> Result<T, ApiError> {
+        self.write(Method::POST, &path::<T>(namespace), &[STRICT], manifest).await
+    }
+
+    /// Asks whether [`Api::create`] would succeed, and creates nothing.
+    pub async fn check<T: Object>(&self, namespace: &str, manifest: &Value) -> Result<T, ApiError> {
+        self.write(Method::POST, &path::<T>(namespace), &[STRICT, ("dryRun", "All")], manifest).await
+    }
+
+    /// Applies a JSON merge patch: `null` removes a field, and a list replaces the whole list. A patch with
+    /// `metadata.resourceVersion` fails with [`ApiError::Conflict`] if the object has changed since. A patch with
+    /// `metadata.uid` is refused if another object has the name now.
+    pub async fn patch<T: Object>(&self, namespace: &str, name: &str, patch: &Value) -> Result<T, ApiError> {
+        self.write(Method::PATCH, &format!("{}/{name}", path::<T>(namespace)), &[], patch).await
+    }
+
+    /// Applies a patch like [`Api::patch`] to the subresource `status`. The patch has the key `status`.
+    pub async fn patch_status<T: Object>(
+        &self,
+        namespace: &str,
+        name: &str,
+        patch: &Value,
+    ) -> Result<T, ApiError> {
+        self.patch(namespace, &format!("{name}/status"), patch).await
+    }
+
+    /// Deletes this object, and not a later one of its name. It exists until its dependents are gone. An object that is
+    /// gone already is no error.
+    pub async fn delete<T: Object>(&self, object: &T) -> Result<(), ApiError> {
+        let metadata = object.metadata();
+        let options = json!({
+            "apiVersion": "v1",
+            "kind": "DeleteOptions",
+            "propagationPolicy": "Foreground",
+            "preconditions": {"uid": metadata.uid},
+        });
+        let url = self.url(&format!("{}/{}", path::<T>(&metadata.namespace), metadata.name), &[]);
+        let request = self.request(Method::DELETE, url).await?.header("content-type", "application/json");
+        match self.send(request.body(options.to_string())).await {
+            Err(error) if !error.is_not_found() && !matches!(error, ApiError::Conflict { .. }) => Err(error),
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
+
+    /// Lists in pages, and returns the version from which to watch.
+    pub(crate) async fn list_each<T: Object>(
+        &self,
+        namespace: &str,
+        labels: &str,
+        mut each: impl FnMut(T),
+    ) -> Result<String, ApiError> {
+        let mut next = String::new();
+        loop {
+            let query = [
+                ("labelSelector", labels),
+                ("fieldSelector", T::FIELDS),
+                ("limit", PAGE_OBJECTS),
+                ("continue", &next),
+            ];
+            let List { metadata, items } = self.read(&path::<T>(namespace), &query).await?;
+            items.into_iter().for_each(&mut each);
+            if metadata.r#continue.is_empty() {
+                return Ok(metadata.resource_version);
+            }
+            next = metadata.r#continue;
+        }
+    }
+
+    /// Opens a watch of the changes after a version.
+    pub(crate) async fn watch<T: Object>(
+        &self,
+        namespace: &str,
+        version: &str,
+    ) -> Result<Watch<T>, ApiError> {
+        let seconds = WATCH_SECONDS.to_string();
+        let query = [
+            ("watch", "true"),
+            ("allowWatchBookmarks", "true"),
+            ("fieldSelector", T::FIELDS),
+            ("resourceVersion", version),
+            ("timeoutSeconds", &seconds),
+        ];
+        let request = self.request(Method::GET, self.url(&path::<T>(namespace), &query)).await?;
+        let opened = tokio::time::timeout(CALL_TIMEOUT, self.send(request.timeout(WATCH_TIMEOUT))).await;
+        let response = opened.map_err(|_| silent())??;
+        Ok(Watch { response, buffer: Vec::new(), read: 0, kind: PhantomData })
     }
 
     /// The Job of that name, if there is one, and the version from which to watch it.
     pub async fn job(&self, namespace: &str, name: &str) -> Result<(Option<Job>, String), ApiError> {
         let selector = format!("metadata.name={name}");
-        let mut list: List<Job> = self.get(&jobs(namespace), &[("fieldSelector", &selector)]).await?;
+        let mut list: List<Job> = self.read(&jobs(namespace), &[("fieldSelector", &selector)]).await?;
         Ok((list.items.pop(), list.metadata.resource_version))
     }
 
     /// All Jobs with this label. They may be a moment old, because the API server answers from memory.
     pub async fn recent_jobs(&self, namespace: &str, label: &str) -> Result<Vec<Job>, ApiError> {
         let query = [("labelSelector", label), ("resourceVersion", "0")];
-        let list: List<Job> = self.get(&jobs(namespace), &query).await?;
+        let list: List<Job> = self.read(&jobs(namespace), &query).await?;
         Ok(list.items)
     }
 
     /// All Jobs with these labels.
     pub async fn jobs(&self, namespace: &str, labels: &str) -> Result<Vec<Job>, ApiError> {
-        let list: List<Job> = self.get(&jobs(namespace), &[("labelSelector", labels)]).await?;
+        let list: List<Job> = self.read(&jobs(namespace), &[("labelSelector", labels)]).await?;
         Ok(list.items)
     }
 
@@ -112,7 +229,7 @@ impl Api {
     /// is too old. [`Api::job`] has the new state. Returns true if the API server reported a change.
     pub async fn changed(&self, namespace: &str, name: &str, version: &str) -> Result<bool, ApiError> {
         let selector = format!("metadata.name={name}");
-        let seconds = WATCH_SECONDS.to_string();
+        let seconds = 60.to_string();
         let query = [
             ("watch", "true"),
             ("fieldSelector", &selector),
@@ -126,7 +243,7 @@ impl Api {
     }
 
     /// Deletes a Job. It exists until its pods are gone.
-    pub async fn delete(&self, namespace: &str, name: &str) -> Result<(), ApiError> {
+    pub async fn delete_job(&self, namespace: &str, name: &str) -> Result<(), ApiError> {
         let options = json!({"apiVersion": "v1", "kind": "DeleteOptions", "propagationPolicy": "Foreground"});
         let url = self.url(&format!("{}/{name}", jobs(namespace)), &[]);
         let request = self.request(Method::DELETE, url).await?.header("content-type", "application/json");
@@ -139,7 +256,7 @@ impl Api {
     /// All pods with these labels, oldest first.
     pub async fn pods(&self, namespace: &str, labels: &str) -> Result<Vec<Pod>, ApiError> {
         let path = format!("/api/v1/namespaces/{namespace}/pods");
-        let mut list: List<Pod> = self.get(&path, &[("labelSelector", labels)]).await?;
+        let mut list: List<Pod> = self.read(&path, &[("labelSelector", labels)]).await?;
         list.items
             .sort_by(|one, other| one.metadata.creation_timestamp.cmp(&other.metadata.creation_timestamp));
         Ok(list.items)
@@ -161,19 +278,31 @@ impl Api {
         Ok(())
     }
 
-    async fn get<T: DeserializeOwned>(&self, path: &str, query: &[(&str, &str)]) -> Result<T, ApiError> {
+    async fn read<T: DeserializeOwned>(&self, path: &str, query: &[(&str, &str)]) -> Result<T, ApiError> {
         let response = self.send(self.request(Method::GET, self.url(path, query)).await?).await?;
-        let body = body(response).await?;
-        serde_json::from_slice(&body).map_err(|error| ApiError::Unanswered {
-            cause: format!("its answer to {path} cannot be read: {error}"),
-        })
+        decode(&body(response).await?)
     }
 
+    async fn write<T: Object>(
+        &self,
+        method: Method,
+        path: &str,
+        query: &[(&str, &str)],
+        content: &Value,
+    ) -> Result<T, ApiError> {
+        let format =
+            if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
+        let url = self.url(path, &[&[("fieldManager", "belfry")], query].concat());
+        let request = self.request(method, url).await?.header("content-type", format);
+        decode(&body(self.send(request.body(content.to_string())).await?).await?)
+    }
+
+    /// Parameters with an empty value are left out.
     fn url(&self, path: &str, query: &[(&str, &str)]) -> Url {
         let mut url = self.access.server.clone();
         url.set_path(&format!("{}{path}", url.path().trim_end_matches('/')));
-        if !query.is_empty() {
-            url.query_pairs_mut().extend_pairs(query);
+        for (key, value) in query.iter().filter(|(_, value)| !value.is_empty()) {
+            url.query_pairs_mut().append_pair(key, value);
         }
         url
     }
@@ -210,6 +339,102 @@ impl Api {
     }
 }
 
+/// An open watch. Each line of its answer is an event.
+pub(crate) struct Watch<T> {
+    response: Response,
+    buffer: Vec<u8>,
+    /// The bytes at the start of the buffer that are decoded already.
+    read: usize,
+    kind: PhantomData<fn() -> T>,
+}
+
+/// An event of a watch.
+pub(crate) enum Watched<T> {
+    Changed(T),
+    Deleted(T),
+    /// Nothing has changed up to this version.
+    Bookmark(String),
+}
+
+impl<T: Object> Watch<T> {
+    /// The next event. `None` when the API server has ended the watch.
+    pub(crate) async fn next(&mut self) -> Result<Option<Watched<T>>, ApiError> {
+        loop {
+            let unread = &self.buffer[self.read..];
+            if let Some(end) = unread.iter().position(|&byte| byte == b'\n') {
+                self.read += end + 1;
+                return watched(&unread[..end]).map(Some);
+            }
+            self.buffer.drain(..std::mem::take(&mut self.read));
+            let chunk =
+                tokio::time::timeout(SILENCE_MAX, self.response.chunk()).await.map_err(|_| silent())?;
+            let Some(chunk) = chunk.map_err(|error| unanswered(&error))? else { return Ok(None) };
+            append(&mut self.buffer, &chunk)?;
+        }
+    }
+}
+
+fn watched<T: Object>(line: &[u8]) -> Result<Watched<T>, ApiError> {
+    #[derive(Deserialize)]
+    struct Event<O> {
+        r#type: String,
+        object: O,
+    }
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct Head {
+        metadata: Position,
+        code: u16,
+    }
+    let head: Event<Head> = decode(line)?;
+    match head.r#type.as_str() {
+        "BOOKMARK" => Ok(Watched::Bookmark(head.object.metadata.resource_version)),
+        "ERROR" => {
+            let status = StatusCode::from_u16(head.object.code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+            Err(refusal(status, None, decode::<Event<Value>>(line)?.object.to_string().as_bytes()))
+        }
+        "DELETED" => Ok(Watched::Deleted(decode::<Event<T>>(line)?.object)),
+        _added_or_modified => Ok(Watched::Changed(decode::<Event<T>>(line)?.object)),
+    }
+}
+
+#[derive(Deserialize)]
+struct List<T> {
+    #[serde(default)]
+    metadata: Position,
+    #[serde(
+        default = "Vec::new",
+        deserialize_with = "or_default",
+        bound(deserialize = "T: Deserialize<'de>")
+    )]
+    items: Vec<T>,
+}
+
+/// The point from which a list or a watch goes on.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Position {
+    resource_version: String,
+    r#continue: String,
+}
+
+/// The answer to a refused call.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Refusal {
+    reason: String,
+    message: String,
+}
+
+fn path<T: Object>(namespace: &str) -> String {
+    format!("{}/namespaces/{namespace}/{}", T::API, T::PLURAL)
+}
+
+fn decode<T: DeserializeOwned>(answer: &[u8]) -> Result<T, ApiError> {
+    serde_json::from_slice(answer)
+        .map_err(|error| ApiError::Unanswered { cause: format!("its answer cannot be read: {error}") })
+}
+
 fn jobs(namespace: &str) -> String {
     format!("/apis/batch/v1/namespaces/{namespace}/jobs")
 }
@@ -227,8 +452,10 @@ fn refusal(status: StatusCode, retry_after: Option<Duration>, answer: &[u8]) -> 
     // Other refusals with 403 come from admission and concern the object.
     let has_no_right = status == StatusCode::UNAUTHORIZED
         || status == StatusCode::FORBIDDEN && message.contains(" cannot ") && message.contains(" resource ");
-    if is_full || is_in_conflict {
+    if is_full || is_in_conflict && message.contains("resourcequotas") {
         ApiError::Full { cause: message }
+    } else if is_in_conflict {
+        ApiError::Conflict { cause: message }
     } else if has_no_right {
         ApiError::NoRight { cause: message }
     } else if status == StatusCode::TOO_MANY_REQUESTS {
@@ -243,14 +470,23 @@ fn refusal(status: StatusCode, retry_after: Option<Duration>, answer: &[u8]) -> 
 async fn body(mut response: Response) -> Result<Vec<u8>, ApiError> {
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await.map_err(|error| unanswered(&error))? {
-        body.extend_from_slice(&chunk);
-        if body.len() > ANSWER_BYTES_MAX {
-            return Err(ApiError::Unanswered {
-                cause: format!("its answer has more than {ANSWER_BYTES_MAX} bytes"),
-            });
-        }
+        append(&mut body, &chunk)?;
     }
     Ok(body)
+}
+
+fn append(buffer: &mut Vec<u8>, chunk: &[u8]) -> Result<(), ApiError> {
+    if buffer.len() + chunk.len() > ANSWER_BYTES_MAX {
+        return Err(ApiError::Unanswered {
+            cause: format!("its answer has more than {ANSWER_BYTES_MAX} bytes"),
+        });
+    }
+    buffer.extend_from_slice(chunk);
+    Ok(())
+}
+
+fn silent() -> ApiError {
+    ApiError::Unanswered { cause: "the connection of a watch is silent".to_owned() }
 }
 
 fn unanswered(error: &reqwest::Error) -> ApiError {
@@ -314,9 +550,9 @@ mod tests {
         let access = Access::in_pod(folder.path(), variable).unwrap();
         assert_eq!(access.namespace.as_deref(), Some("apps"));
         let api = Api::new(access);
-        assert!(api.job("apps", "a").await.unwrap().0.is_none());
+        assert!(api.list::<Pod>("apps", "").await.unwrap().is_empty());
         write("token", "second\n");
-        assert!(api.job("apps", "a").await.unwrap().0.is_none());
+        assert!(api.list::<Pod>("apps", "").await.unwrap().is_empty());
         assert_eq!(server.await.unwrap(), ["Bearer first", "Bearer second"]);
     }
 
@@ -341,6 +577,11 @@ mod tests {
         for code in [500, 503, 504, 408] {
             assert!(matches!(of(code, "", ""), ApiError::Unanswered { .. }), "{code}");
         }
+        assert!(matches!(of(409, "Conflict", "the object has been modified"), ApiError::Conflict { .. }));
+        assert!(
+            of(410, "Expired", "").is_expired()
+                && of(504, "Timeout", "Too large resource version: 9").is_expired()
+        );
         assert!(of(409, "AlreadyExists", "").is_already_there());
         assert_eq!(of(403, "Forbidden", "no").to_string(), "no");
         assert_eq!(refusal(StatusCode::FORBIDDEN, None, b"<html>").to_string(), "status 403 Forbidden");

@@ -7,6 +7,8 @@
 
 pub mod access;
 pub mod api;
+pub mod metadata;
+pub mod mirror;
 pub mod objects;
 pub mod tries;
 

@@ -1,33 +1,15 @@
-//! The fields that are read from objects of Kubernetes. All others are ignored.
+//! The fields that are read from Jobs, pods and events. All others are ignored.
 
-use std::collections::BTreeMap;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 
-use serde::{Deserialize, Deserializer};
-use serde_json::Value;
+use crate::metadata::{Metadata, Object, or_default};
 
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub struct Metadata {
-    pub name: String,
-    pub namespace: String,
-    /// RFC 3339 in UTC.
-    #[serde(deserialize_with = "or_default")]
-    pub creation_timestamp: String,
-    /// The version of a list, from which a watch goes on.
-    pub resource_version: String,
-    #[serde(deserialize_with = "or_default")]
-    pub labels: BTreeMap<String, String>,
-    #[serde(deserialize_with = "or_default")]
-    pub annotations: BTreeMap<String, String>,
-}
-
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
-pub struct List<T> {
-    pub metadata: Metadata,
-    #[serde(deserialize_with = "or_default", bound(deserialize = "T: Deserialize<'de>"))]
-    pub items: Vec<T>,
-}
+/// The start of the keys of Belfry's labels and annotations. Slim Jobs and pods keep no others.
+const OURS: &str = "belfry/";
+/// The reasons of the warnings that explain why a Job has no pod, or why a pod does not start.
+const OBSTACLES: [&str; 5] =
+    ["FailedCreate", "FailedMount", "FailedAttachVolume", "FailedMapVolume", "FailedCreatePodSandBox"];
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
@@ -41,15 +23,21 @@ pub struct Job {
 #[serde(rename_all = "camelCase", default)]
 pub struct JobSpec {
     pub ttl_seconds_after_finished: Option<u64>,
+    pub completions: Option<u32>,
+    pub parallelism: Option<u32>,
+    pub manual_selector: bool,
+    pub suspend: bool,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
+#[serde(rename_all = "camelCase", default)]
 pub struct JobStatus {
-    /// The number of its pods that have failed. Some may be gone.
+    /// The numbers of its pods that have succeeded and failed. Some may be gone.
+    pub succeeded: usize,
     pub failed: usize,
+    pub completion_time: Option<String>,
     #[serde(deserialize_with = "or_default")]
-    pub conditions: Vec<Condition>,
+    pub conditions: Box<[Condition]>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -68,12 +56,24 @@ pub struct Pod {
     pub metadata: Metadata,
     pub spec: PodSpec,
     pub status: PodStatus,
+    /// True if a former state showed the pod both active and deleted.
+    #[serde(skip)]
+    was_interrupted: bool,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PodSpec {
     pub node_name: String,
+    #[serde(deserialize_with = "or_default")]
+    pub init_containers: Box<[InitContainer]>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct InitContainer {
+    pub name: String,
+    pub restart_policy: String,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -83,11 +83,11 @@ pub struct PodStatus {
     pub reason: String,
     pub message: String,
     #[serde(deserialize_with = "or_default")]
-    pub conditions: Vec<Condition>,
+    pub conditions: Box<[Condition]>,
     #[serde(deserialize_with = "or_default")]
-    pub init_container_statuses: Vec<Container>,
+    pub init_container_statuses: Box<[Container]>,
     #[serde(deserialize_with = "or_default")]
-    pub container_statuses: Vec<Container>,
+    pub container_statuses: Box<[Container]>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -97,6 +97,9 @@ pub struct Container {
     pub name: String,
     pub image: String,
     pub state: ContainerState,
+    /// Present once the runtime has created the container.
+    #[serde(rename = "containerID")]
+    container_id: Option<IgnoredAny>,
 }
 
 /// The state of a container: one of the three is set.
@@ -104,7 +107,7 @@ pub struct Container {
 #[serde(default)]
 pub struct ContainerState {
     pub waiting: Option<Waiting>,
-    pub running: Option<Value>,
+    pub running: Option<IgnoredAny>,
     pub terminated: Option<Terminated>,
 }
 
@@ -121,17 +124,64 @@ pub struct Terminated {
     pub exit_code: i32,
     pub reason: String,
     pub message: String,
+    #[serde(deserialize_with = "or_default")]
+    pub finished_at: String,
 }
 
-/// The answer to a refused call.
+/// An event of the type `Warning`.
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
-pub struct Refusal {
+#[serde(rename_all = "camelCase", default)]
+pub struct Warning {
+    pub metadata: Metadata,
+    pub involved_object: Involved,
     pub reason: String,
     pub message: String,
 }
 
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Involved {
+    pub uid: String,
+}
+
+impl Job {
+    /// The condition `Complete` or `Failed`, once the Job has ended.
+    pub fn end(&self) -> Option<&Condition> {
+        self.status.conditions.iter().find(|condition| {
+            condition.status == "True" && matches!(condition.kind.as_str(), "Complete" | "Failed")
+        })
+    }
+}
+
+impl Object for Job {
+    const API: &'static str = "/apis/batch/v1";
+    const PLURAL: &'static str = "jobs";
+
+    fn metadata(&self) -> &Metadata {
+        &self.metadata
+    }
+
+    fn slim(mut self) -> Option<Self> {
+        self.metadata.labels.retain(|key| key.starts_with(OURS));
+        // Kubernetes notes the instant of a CronJob under its own prefix.
+        self.metadata
+            .annotations
+            .retain(|key| key.starts_with(OURS) || key.starts_with("batch.kubernetes.io/"));
+        self.status.conditions = self.end().cloned().into_iter().collect();
+        Some(self)
+    }
+
+    fn is_finished(&self) -> bool {
+        self.end().is_some()
+    }
+}
+
 impl Pod {
+    /// The uid of the Job that made the pod.
+    pub fn job_uid(&self) -> Option<&str> {
+        self.metadata.controller().filter(|owner| owner.kind == "Job").map(|owner| owner.uid.as_str())
+    }
+
     /// Returns true if a container in the pod may still be at work.
     pub fn is_active(&self) -> bool {
         !matches!(self.status.phase.as_str(), "Succeeded" | "Failed")
@@ -139,13 +189,13 @@ impl Pod {
 
     /// Returns true if a container of the pod is at work, or may have been.
     pub fn has_begun(&self) -> bool {
-        let has_begun = |container: &Container| {
-            container.state.running.is_some()
-                || container.state.terminated.is_some()
-                || container.restart_count > 0
-        };
         matches!(self.status.phase.as_str(), "Running" | "Succeeded" | "Unknown")
-            || self.containers().any(has_begun)
+            || self.containers().any(Container::has_begun)
+    }
+
+    /// Returns true if the pod is known to have been deleted before it had ended.
+    pub fn is_interrupted(&self) -> bool {
+        self.was_interrupted || self.is_active() && self.metadata.is_being_deleted()
     }
 
     /// The condition that says that Kubernetes ends the pod, or has ended it.
@@ -153,15 +203,91 @@ impl Pod {
         self.status.conditions.iter().find(|it| it.kind == "DisruptionTarget" && it.status == "True")
     }
 
+    /// The condition that says why no node takes the pod.
+    pub fn unscheduled(&self) -> Option<&Condition> {
+        self.status.conditions.iter().find(|it| it.kind == "PodScheduled" && it.status == "False")
+    }
+
     /// The containers, in the order in which they start.
     pub fn containers(&self) -> impl Iterator<Item = &Container> {
         self.status.init_container_statuses.iter().chain(&self.status.container_statuses)
     }
+
+    /// Returns true if Kubernetes ends this container when the others have ended.
+    pub fn is_sidecar(&self, container: &Container) -> bool {
+        self.spec.init_containers.iter().any(|it| it.name == container.name && it.restart_policy == "Always")
+    }
 }
 
-/// Reads `null` as the default. Some answers have it in place of an empty list.
-fn or_default<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(
-    deserializer: D,
-) -> Result<T, D::Error> {
-    Ok(Option::deserialize(deserializer)?.unwrap_or_default())
+impl Object for Pod {
+    const API: &'static str = "/api/v1";
+    const PLURAL: &'static str = "pods";
+
+    fn metadata(&self) -> &Metadata {
+        &self.metadata
+    }
+
+    /// Keeps the pods of Jobs. A pod whose Job was deleted with `--cascade=orphan` has only labels that show it.
+    fn slim(mut self) -> Option<Self> {
+        let is_of_jobs =
+            |(key, _): (&str, &str)| key == "belfry/run-key" || key.starts_with("batch.kubernetes.io/");
+        if self.job_uid().is_none() && !self.metadata.labels.iter().any(is_of_jobs) {
+            return None;
+        }
+        self.metadata.labels.retain(|key| key.starts_with(OURS));
+        self.metadata.annotations.retain(|key| key == "belfry/run");
+        self.status.conditions = self.disruption().into_iter().chain(self.unscheduled()).cloned().collect();
+        Some(self)
+    }
+
+    fn remember(&mut self, former: &Self) {
+        self.was_interrupted |= former.is_interrupted();
+        // A drain also evicts pods that have ended. That says nothing about their work.
+        if !former.is_active() {
+            self.status.conditions = former.status.conditions.clone();
+        }
+        if self.metadata.owner_references.is_empty() {
+            self.metadata.owner_references = former.metadata.owner_references.clone();
+        }
+    }
+
+    fn is_finished(&self) -> bool {
+        !self.is_active()
+    }
+
+    /// Kubernetes removes an evicted pod before its Job has ended.
+    fn outlives_deletion(&self) -> bool {
+        self.is_interrupted() || self.disruption().is_some()
+    }
+}
+
+impl Container {
+    /// Returns true if the container is at work, or may have been.
+    pub fn has_begun(&self) -> bool {
+        // A node reports the waiting containers of a deleted pod as terminated, with this reason and without an id.
+        let has_run =
+            |ended: &Terminated| ended.reason != "ContainerStatusUnknown" || self.container_id.is_some();
+        self.state.running.is_some()
+            || self.state.terminated.as_ref().is_some_and(has_run)
+            || self.restart_count > 0
+    }
+}
+
+impl Object for Warning {
+    const API: &'static str = "/api/v1";
+    const PLURAL: &'static str = "events";
+    const FIELDS: &'static str = "type=Warning";
+    const HAS_BOOKMARKS: bool = false;
+
+    fn metadata(&self) -> &Metadata {
+        &self.metadata
+    }
+
+    fn slim(self) -> Option<Self> {
+        OBSTACLES.contains(&self.reason.as_str()).then_some(self)
+    }
+
+    fn is_finished(&self) -> bool {
+        true
+    }
 }

@@ -22,7 +22,8 @@ use super::follow::{delete, patience};
 use super::manifest::{ATTEMPT, Manifest, Place, RUN_KEY, pods_of};
 use super::verdict::{Stage, seem_done, stage};
 use belfry_kube::api::{Api, ApiError};
-use belfry_kube::objects::{Metadata, Pod};
+use belfry_kube::metadata::Metadata;
+use belfry_kube::objects::{Job, Pod};
 use belfry_kube::tries::Tries;
 
 /// Time for which the Jobs of former attempts may be out of sight before the run goes back, and time for
@@ -144,7 +145,7 @@ impl Creation<'_> {
                         job = name,
                         "a former attempt is still at work: its Job is deleted"
                     );
-                    self.api.delete(namespace, name).await?;
+                    self.api.delete_job(namespace, name).await?;
                     former = Former::Ending;
                 }
             }
@@ -223,7 +224,7 @@ impl Creation<'_> {
     async fn create_once(&self, sent: &mut Sent) -> Result<Created, Hitch> {
         let Manifest { place: Place { namespace, name }, job, .. } = self.manifest;
         let sent_at = Instant::now();
-        let Err(error) = self.api.create(namespace, job).await else {
+        let Err(error) = self.api.create::<Job>(namespace, job).await else {
             tracing::info!(namespace, job = name, "Job created");
             return Ok(Created::after(sent.unanswered));
         };
@@ -313,6 +314,7 @@ fn refused(error: &ApiError) -> Outcome {
         ApiError::Refused { .. }
         | ApiError::NotNow { .. }
         | ApiError::Full { .. }
+        | ApiError::Conflict { .. }
         | ApiError::NoRight { .. }
         | ApiError::Unanswered { .. } => failed,
     }

@@ -335,7 +335,7 @@ async fn delete_once(api: &Api, place: &Place, labels: &str) -> Result<Option<De
         Stage::Over(outcome @ Outcome::SucceededWith { .. }) => Ok(Some(Deletion::Needless(outcome))),
         Stage::Waits(_) if seem_done(&seen.pods) => Ok(None),
         Stage::Over(_) | Stage::NeverBegan(_) | Stage::Unknown(_) | Stage::Waits(_) | Stage::Works { .. } => {
-            api.delete(&place.namespace, &place.name).await.map(|()| Some(Deletion::Done))
+            api.delete_job(&place.namespace, &place.name).await.map(|()| Some(Deletion::Done))
         }
     }
 }

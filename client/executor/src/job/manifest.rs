@@ -126,7 +126,7 @@ impl Manifest {
     pub(super) fn is_of(&self, job: &Job) -> bool {
         let labels = &job.metadata.labels;
         let ours = &self.job["metadata"]["labels"];
-        [RUN_KEY, ATTEMPT].iter().all(|label| labels.get(*label).map(String::as_str) == ours[*label].as_str())
+        [RUN_KEY, ATTEMPT].iter().all(|label| labels.get(label) == ours[*label].as_str())
     }
 }
 
@@ -496,7 +496,7 @@ mod tests {
         let manifest = made(&smallest()).unwrap();
         let mut there: Job = serde_json::from_value(manifest.job.clone()).unwrap();
         assert!(manifest.is_of(&there));
-        there.metadata.labels.insert(ATTEMPT.to_owned(), "2".to_owned());
+        there.metadata.labels = [(RUN_KEY, manifest.run_key.as_str()), (ATTEMPT, "2")].into_iter().collect();
         assert!(!manifest.is_of(&there));
         assert!(!manifest.is_of(&Job::default()));
     }

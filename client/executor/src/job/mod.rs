@@ -138,7 +138,7 @@ fn remove_once_reported(run: &RunContext, outcome: &Outcome, api: Arc<Api>, plac
         }
         sleep_until(created.removable_at).await;
         let Place { namespace, name } = place;
-        if let Err(error) = api.delete(&namespace, &name).await {
+        if let Err(error) = api.delete_job(&namespace, &name).await {
             tracing::info!(namespace, job = name, %error, "the Job is left for Kubernetes to remove");
         }
     });

@@ -109,8 +109,7 @@ impl<'a, D: Fn() -> ExecutorBuilder> Successor<'a, D> {
             self.settled.lock().retain(is_there);
             for job in jobs {
                 let place = Place { namespace: namespace.clone(), name: job.metadata.name.clone() };
-                let Some(claim) = job.metadata.annotations.get(CLAIM).and_then(|text| Claim::parse(text))
-                else {
+                let Some(claim) = job.metadata.annotations.get(CLAIM).and_then(Claim::parse) else {
                     continue;
                 };
                 let executor_id = claim.executor_id().to_owned();
