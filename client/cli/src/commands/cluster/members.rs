@@ -26,6 +26,13 @@ const AGAIN_AFTER: Duration = Duration::from_millis(100);
 const SAY_EVERY: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
+pub(crate) struct ListArgs {
+    /// Exit with 8 unless the cluster has exactly this many members, and all of them vote and answer.
+    #[arg(long, value_name = "N")]
+    expect: Option<usize>,
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct AddArgs {
     /// host:port of the node's `listen.peer`, as the other nodes reach it. The node tells its id and its API
     /// address.
@@ -51,7 +58,7 @@ pub(crate) struct RemoveArgs {
     check: CheckArgs,
 }
 
-pub(super) async fn list(context: &Context) -> Result<(), Failure> {
+pub(super) async fn list(context: &Context, args: &ListArgs) -> Result<(), Failure> {
     let client = context.client()?;
     let mut asked = pin!(client.list_members(pb::ListMembersRequest {}));
     let answered = match tokio::time::timeout(LEADER_WAIT, &mut asked).await {
@@ -67,7 +74,23 @@ pub(super) async fn list(context: &Context) -> Result<(), Failure> {
             asked.await
         }
     };
-    show(context, answered?.members)
+    let members = answered?.members;
+    let expected = args.expect.map_or(Ok(()), |count| expect(&members, count));
+    show(context, members).and(expected)
+}
+
+fn expect(members: &[pb::Member], count: usize) -> Result<(), Failure> {
+    let is_well =
+        |member: &&pb::Member| member.feature_level.is_some() && member.role() != pb::member::Role::Learner;
+    let (all, well) = (members.len(), members.iter().filter(is_well).count());
+    if all == count && well == count {
+        return Ok(());
+    }
+    let message = format!(
+        "expected {count} members, but the cluster has {all}, of which {well} vote and answer: start the missing nodes, \
+         and `belfry cluster remove` those that are gone for good"
+    );
+    Err(Failure::new(Exit::ConditionFalse, message))
 }
 
 fn show(context: &Context, members: Vec<impl Into<MemberView>>) -> Result<(), Failure> {
@@ -163,6 +186,21 @@ fn find(members: &[pb::Member], host: &str) -> Result<u64, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_members_that_vote_and_answer_are_as_expected() {
+        let well = pb::Member {
+            feature_level: Some(7),
+            role: pb::member::Role::Follower.into(),
+            ..Default::default()
+        };
+        let silent = pb::Member { feature_level: None, ..well.clone() };
+        let learner = pb::Member { role: pb::member::Role::Learner.into(), ..well.clone() };
+        assert_eq!(expect(&[well.clone(), well.clone()], 2), Ok(()));
+        for (other, count) in [(silent.clone(), 1), (silent, 2), (learner, 2), (well.clone(), 3)] {
+            assert_eq!(expect(&[well.clone(), other], count).unwrap_err().exit(), Exit::ConditionFalse);
+        }
+    }
 
     #[test]
     fn a_member_is_found_by_its_host() {

@@ -1,6 +1,7 @@
 //! `belfry cluster`: shows and changes the leader and the members, and saves the cluster.
 
 mod members;
+mod series;
 mod snapshot;
 
 use belfry_diagnosis::words::NOTHING_FIRES;
@@ -22,7 +23,7 @@ pub(crate) enum ClusterCommand {
     /// Hand leadership to another node.
     TransferLeader(TransferArgs),
     /// List the members with their role, progress and feature level. Exits with 6 when there is no leader.
-    Members,
+    Members(members::ListArgs),
     /// Make a running node a member: it catches up, then it votes. Given again, the command goes on where it
     /// ended.
     Add(members::AddArgs),
@@ -47,7 +48,7 @@ pub(crate) fn run(context: &Context, command: ClusterCommand) -> Result<(), Fail
         match command {
             ClusterCommand::Status => status(context).await,
             ClusterCommand::TransferLeader(args) => transfer_leader(context, &args).await,
-            ClusterCommand::Members => members::list(context).await,
+            ClusterCommand::Members(args) => members::list(context, &args).await,
             ClusterCommand::Add(args) => members::add(context, &args).await,
             ClusterCommand::Remove(args) => members::remove(context, &args).await,
             ClusterCommand::Snapshot(command) => snapshot::run(context, command).await,

@@ -4,6 +4,7 @@
 //! - SAVE-2: no existing file is overwritten.
 
 use std::io::IsTerminal as _;
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -16,6 +17,7 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 use tokio::io::AsyncWriteExt as _;
 
+use super::series;
 use crate::commands::Context;
 use crate::exit::{Exit, Failure};
 use crate::output::{Cell, prose};
@@ -35,8 +37,11 @@ pub(crate) enum SnapshotCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct SaveArgs {
-    /// The file to make.
+    /// The file to make, or with --keep its folder.
     file: PathBuf,
+    /// Save into a folder, under a name with the time. Then delete all but this many of such snapshots there.
+    #[arg(long, value_name = "N")]
+    keep: Option<NonZeroUsize>,
     /// Save the data folder of a stopped node, when the majority of its cluster is lost.
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
@@ -44,13 +49,13 @@ pub(crate) struct SaveArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct VerifyArgs {
-    /// The snapshot.
+    /// The snapshot, or a folder of `save --keep` for its newest one.
     file: PathBuf,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {
-    /// The snapshot.
+    /// The snapshot, or a folder of `save --keep` for its newest one.
     file: PathBuf,
     /// The data folder to make: it must not exist, or be empty.
     #[arg(long, value_name = "DIR")]
@@ -127,23 +132,36 @@ impl From<OfflineError> for Failure {
 pub(super) async fn run(context: &Context, command: SnapshotCommand) -> Result<(), Failure> {
     match command {
         SnapshotCommand::Save(args) => save(context, &args).await,
-        SnapshotCommand::Verify(args) => show(context, offline::verify(&args.file)?),
+        SnapshotCommand::Verify(args) => show(context, offline::verify(&series::resolve(&args.file)?)?),
         SnapshotCommand::Restore(args) => restore(context, &args),
     }
 }
 
 async fn save(context: &Context, args: &SaveArgs) -> Result<(), Failure> {
-    if args.file.exists() {
-        let message = format!("{} exists: name another file, or remove it first", args.file.display());
+    let Some(keep) = args.keep else { return save_as(context, &args.file, args.data.as_deref()).await };
+    if !args.file.is_dir() {
+        return Err(Failure::usage(format!(
+            "--keep needs a folder that exists, and {} is not one",
+            args.file.display()
+        )));
+    }
+    let file = series::file_at(&args.file, jiff::Timestamp::now());
+    save_as(context, &file, args.data.as_deref()).await?;
+    series::prune(&args.file, &file, keep.get())
+}
+
+async fn save_as(context: &Context, file: &Path, data: Option<&Path>) -> Result<(), Failure> {
+    if file.exists() {
+        let message = format!("{} exists: name another file, or remove it first", file.display());
         return Err(Failure::new(Exit::Conflict, message));
     }
-    let summary = match &args.data {
-        Some(data) => offline::save(data, &args.file)?,
+    let summary = match data {
+        Some(data) => offline::save(data, file)?,
         None => {
-            let partial = partial(&args.file);
+            let partial = partial(file);
             let received = receive(context, &partial).await;
             // SAVE-1.
-            match received.and_then(|()| put_in_place(&partial, &args.file)) {
+            match received.and_then(|()| put_in_place(&partial, file)) {
                 Ok(summary) => summary,
                 Err(failure) => {
                     // Ignore an error here: the file may not exist, and the first failure is more important.
@@ -154,7 +172,7 @@ async fn save(context: &Context, args: &SaveArgs) -> Result<(), Failure> {
         }
     };
     show(context, summary)?;
-    prose(&format!("saved to {}", args.file.display()));
+    prose(&format!("saved to {}", file.display()));
     Ok(())
 }
 
@@ -248,7 +266,7 @@ fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
         drop_tokens: args.drop_tokens,
     };
     let Restored { cluster_id, summary, skip_until, tally, accounts } =
-        offline::restore(&args.file, &options)?;
+        offline::restore(&series::resolve(&args.file)?, &options)?;
     let document = serde_json::json!({
         "cluster_id": cluster_id,
         "node_id": args.node_id,
