@@ -11,8 +11,8 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::commands::{
-    account, apply, audit, backfill, bench, calendar, cluster, completion, dev, executor, import, key, login,
-    manual, namespace, node, pool, report, run, schedule, session, simulate, why,
+    account, apply, audit, backfill, bench, calendar, cluster, completion, dev, executor, import, key,
+    kubernetes, login, manual, namespace, node, pool, report, run, schedule, session, simulate, why,
 };
 use crate::exit::{EXIT_CODES, Failure};
 use crate::login::Login;
@@ -139,6 +139,9 @@ pub(crate) enum Command {
     /// Write the manual pages, one for each command, into a folder.
     #[command(hide = true)]
     Manual(manual::ManualArgs),
+    /// Run a step of the Helm chart, in a pod.
+    #[command(subcommand, hide = true)]
+    Kubernetes(kubernetes::KubernetesCommand),
     /// Print the version.
     Version,
 }

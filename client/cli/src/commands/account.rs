@@ -200,7 +200,8 @@ async fn list(context: &Context, args: &ListArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn newest_key(client: &Client) -> Result<String, Failure> {
+/// The fingerprint of the newest cluster key.
+pub(crate) async fn newest_key(client: &Client) -> Result<String, Failure> {
     let status = client.get_cluster_status(pb::GetClusterStatusRequest {}).await?;
     let key = status.security.and_then(|security| security.cluster_keys.into_iter().next());
     key.ok_or_else(|| Failure::new(Exit::Failed, "this cluster has no key"))
@@ -269,11 +270,8 @@ async fn delete(context: &Context, args: &DeleteArgs) -> Result<(), Failure> {
     documents::delete(args, |name| context.account(name), call).await
 }
 
-/// Draws a token here, so that the cluster never sees it, and a lost answer can be asked for again.
 async fn token(context: &Context, args: &TokenArgs) -> Result<(), Failure> {
     let (name, client) = (context.account(&args.name)?, context.client()?);
-    // The secret is drawn before the node says which key the token is to name.
-    let drawn = Token::draw(Fingerprint::from_bytes([0; 16]));
     let expire_time = match args.expires {
         Some(Lifetime::For(lifetime)) => {
             let lifetime = i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX);
@@ -283,26 +281,37 @@ async fn token(context: &Context, args: &TokenArgs) -> Result<(), Failure> {
     };
     let request = pb::AddTokenRequest {
         name,
-        hash: drawn.hash().0.to_vec().into(),
         expire_time,
         never_expires: args.expires == Some(Lifetime::Never),
         validate_only: args.check.dry_run,
         ..Default::default()
     };
-    let added = client.add_token(request).await?;
+    let (token, added) = add_token(&client, request).await?;
     if args.check.dry_run {
         args.check.remark("made");
         return Ok(());
     }
-    let key = added.cluster_key.parse().map_err(|error| {
-        Failure::new(Exit::Failed, format!("the node names the key {:?}, which {error}", added.cluster_key))
-    })?;
     let expires = text::token(&added, text::now_millis());
     prose(&format!("token {expires} of {}: keep it, it cannot be shown again", args.name));
     if is_output_open_to_all() {
         warning("every user of this host can read the file that gets the token: chmod 600 it");
     }
-    context.printer.text(&format!("{}\n", drawn.of_cluster(key).reveal()))
+    context.printer.text(&format!("{}\n", token.reveal()))
+}
+
+/// Adds a token that is drawn here, so that the cluster never sees it, and a lost answer can be asked for again.
+pub(crate) async fn add_token(
+    client: &Client,
+    request: pb::AddTokenRequest,
+) -> Result<(Token, pb::Token), Failure> {
+    // The secret is drawn before the node says which key the token is to name.
+    let drawn = Token::draw(Fingerprint::from_bytes([0; 16]));
+    let added =
+        client.add_token(pb::AddTokenRequest { hash: drawn.hash().0.to_vec().into(), ..request }).await?;
+    let key = added.cluster_key.parse().map_err(|error| {
+        Failure::new(Exit::Failed, format!("the node names the key {:?}, which {error}", added.cluster_key))
+    })?;
+    Ok((drawn.of_cluster(key), added))
 }
 
 /// Returns true if standard output is a file that all users may read.

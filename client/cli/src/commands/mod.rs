@@ -15,6 +15,7 @@ mod documents;
 pub(crate) mod executor;
 pub(crate) mod import;
 pub(crate) mod key;
+pub(crate) mod kubernetes;
 pub(crate) mod login;
 pub(crate) mod manual;
 pub(crate) mod namespace;
@@ -150,6 +151,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
         Command::Session(command) => session::run(&context, command),
         Command::Whoami => login::who_am_i(&context),
         Command::Key(command) => key::run(&context, command),
+        Command::Kubernetes(command) => kubernetes::run(&context, command),
         Command::Report(args) => report::run(&context, &args),
         Command::Why(args) => why::run(&context, &args),
         Command::Cluster(command) => cluster::run(&context, command),
