@@ -1,14 +1,19 @@
 #!/usr/bin/env bash
-# Builds the container image, which has one static binary in it and nothing else.
+# Builds the container image, which holds one static binary and certificate authorities.
 #   deploy/image/build.sh registry.example/belfry:0.1.0           compiles the binary first
 #   deploy/image/build.sh registry.example/belfry:0.1.0 FILE      takes a static binary that is there
 # CARGO_BUILD_TARGET=aarch64-unknown-linux-gnu compiles for another machine, where a linker for it is installed.
+# SSL_CERT_FILE names the certificate authorities, in PEM. The default is those of this machine.
 set -euo pipefail
 
 fail() { printf '%s\n' "$*" >&2; exit 1; }
 case $# in 1 | 2) ;; *) fail "usage: deploy/image/build.sh IMAGE:TAG [FILE]" ;; esac
 image=$1
 binary=${2:+$(realpath -e "$2")}
+authorities=${SSL_CERT_FILE:-/etc/ssl/certs/ca-certificates.crt}
+[ -n "${SSL_CERT_FILE:-}" ] || [ -e "$authorities" ] || authorities=/etc/pki/tls/certs/ca-bundle.crt
+grep -qs 'BEGIN CERTIFICATE' "$authorities" || fail "$authorities has no certificates: install ca-certificates, or set SSL_CERT_FILE"
+authorities=$(realpath "$authorities")
 cd "$(dirname "$0")/../.."
 
 if [ -z "$binary" ]; then
@@ -33,6 +38,7 @@ esac
 context=$(mktemp -d)
 trap 'rm -rf "$context"' EXIT
 mkdir "$context/data"
+install -D -m 644 "$authorities" "$context/etc/ssl/certs/ca-certificates.crt"
 # 25 MB instead of 135. A cross compiler has its own strip.
 "${STRIP:-strip}" -o "$context/belfry" "$binary"
 docker build --platform "$platform" --tag "$image" --file deploy/image/Dockerfile \

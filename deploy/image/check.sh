@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Checks that a program that is linked like the image's loads no module of another image's nsswitch.conf (lookups.c).
+# Checks that a program that is linked like the image's loads no module of another image's nsswitch.conf (lookups.c),
+# and that build.sh gives docker the files that the Dockerfile copies.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 root=$(mktemp -d)
@@ -40,3 +41,16 @@ check() {
 }
 check /home/ann
 check 127.0.0.7:7400 node-1:7400
+
+mkdir "$root/bin"
+cat >"$root/bin/docker" <<'SH'
+#!/usr/bin/env bash
+set -e
+awk '$1 == "COPY" { print $(NF - 1) }' deploy/image/Dockerfile | (cd "${!#}" && xargs ls >/dev/null)
+cmp "$SSL_CERT_FILE" "${!#}/etc/ssl/certs/ca-certificates.crt"
+SH
+chmod +x "$root/bin/docker"
+build() { SSL_CERT_FILE=$1 PATH=$root/bin:$PATH deploy/image/build.sh belfry:check "$root/restricted"; }
+echo '-----BEGIN CERTIFICATE-----' >"$root/authorities"
+build "$root/authorities" 2>"$root/said" || fail "build.sh leaves a file out: $(cat "$root/said")"
+if build /dev/null 2>/dev/null; then fail "build.sh makes an image without certificate authorities"; fi
