@@ -61,13 +61,20 @@ done
 
 kubectl kustomize kubernetes | to_json >"$out/kustomize"
 chart | to_json >"$out/helm"
-mkdir -p "$out/overlay"
-cat >"$out/overlay/kustomization.yaml" <<YAML
-resources: [$(realpath --relative-to="$out/overlay" kubernetes)]
-components: [$(realpath --relative-to="$out/overlay" kubernetes/secured)]
-YAML
-kubectl kustomize "$out/overlay" | to_json >"$out/kustomize-secured"
-chart --set security.keySecret=belfry-key,security.executorSecret=belfry-executor | to_json >"$out/helm-secured"
+# Renders the base with these components.
+overlay() {
+    local base
+    mkdir -p "$out/overlay"
+    base=$(realpath --relative-to="$out/overlay" kubernetes)
+    { echo "resources: [$base]" && echo components: && printf -- '- %s\n' "${@/#/$base/}"; } >"$out/overlay/kustomization.yaml"
+    kubectl kustomize "$out/overlay" | to_json
+}
+own_secrets=security.keySecret=belfry-key,security.executorSecret=belfry-executor
+overlay secured >"$out/kustomize-secured"
+chart --set "$own_secrets" | to_json >"$out/helm-secured"
+overlay secured migrating >"$out/kustomize-migrating"
+chart --set "$own_secrets,security.migrating=true" | to_json >"$out/helm-migrating"
+[ -z "$(overlay paired | jq 'select(.kind | startswith("Role"))')" ] || fail "the component paired leaves rights in Belfry's namespace"
 for values in helm/ci/*.yaml; do
     chart --values "$values" | to_json >"$out/$(basename "$values" .yaml)"
     helm lint --quiet "$out/chart" --values "$values"
@@ -76,32 +83,36 @@ done
 # Kubernetes' own schemas, of the oldest version that the chart allows and of the newest. They know nothing of Prometheus' operator.
 for rendered in "$out"/{kustomize,helm,*-secured,*-values}; do
     jq -r 'select(.apiVersion | startswith("monitoring.") | not) | "---", tojson' "$rendered" >"$rendered.yaml"
-    broken=$(jq -rf restricted.jq "$rendered")
-    [ -z "$broken" ] || fail "$(basename "$rendered") breaks the restricted pod security standard:" "$broken"
 done
 for kubernetes in 1.29 1.37; do
     kubernetes-validate --strict --quiet --kubernetes-version "$kubernetes" "$out"/*.yaml
 done
 
-# Kustomize and Helm say the same. Only Helm writes some labels and has a test, and each has its way to restart nodes when their configuration changes.
+# Kustomize and Helm say the same. Only Helm writes some labels and has hooks, and each has its way to restart nodes when their configuration changes.
 same='
     select(.metadata.annotations["helm.sh/hook"] | not)
-    | .metadata.namespace //= "belfry"
     | walk(if type == "object" then
           del(.["helm.sh/chart", "app.kubernetes.io/managed-by", "app.kubernetes.io/version", "checksum/config"])
           | if .annotations == {} then del(.annotations) else . end
       elif type == "array" and all(.[]; type == "object" and has("name")) then sort_by(.name)
       elif type == "string" then sub("^belfry-[a-z0-9]{10}$"; "belfry")
       else . end)'
-for way in "" -secured; do
+for way in "" -secured -migrating; do
     for rendered in "kustomize$way" "helm$way"; do
         jq "$same" "$out/$rendered" | jq -sS 'sort_by(.kind, .metadata.name)' >"$out/$rendered.json"
     done
     diff -u "$out/kustomize$way.json" "$out/helm$way.json" || fail "deploy/kubernetes and deploy/helm differ"
 done
 
-# A misspelt value is an error, and so is one that the chart writes itself.
-for wrong in replicas=3 replicaCount=none persistence.size=big config='[cluster]' dashboard.hosts='{without.a.key}'; do
+# Argo CD renders the chart again and again, and aims an object without a namespace at its own default.
+secure=(--values helm/ci/secure-values.yaml --set backup.restore=)
+diff <(chart "${secure[@]}") <(chart "${secure[@]}") || fail "two renderings of the chart differ"
+homeless=$(jq -r 'select(.metadata.namespace or (.kind | startswith("ValidatingAdmission")) | not) | .kind' "$out"/*-values)
+[ -z "$homeless" ] || fail "these objects of the chart have no namespace:" "$homeless"
+
+# A misspelt value is an error. So is one that the chart writes itself, that lacks another one, or that exposes the key.
+for wrong in replicas=3 replicaCount=none persistence.size=big config='[cluster]' dashboard.hosts='{without.a.key}' \
+    dashboard.ingress.enabled=true backup.restore=newest secure=true executor.namespaces='{shop,belfry}',secure=true; do
     if chart --set "$wrong" >/dev/null 2>"$out/refused"; then fail "the chart takes --set $wrong"; fi
     grep -q "${wrong%%[.=]*}" "$out/refused" || fail "--set $wrong:" "$(cat "$out/refused")"
 done

@@ -6,8 +6,13 @@ image:
 imagePullSecrets: []           # [{name: SECRET}]
 fullnameOverride: ""           # the name of the release
 
-# Nodes. Three survive the loss of one, five of two. Before you lower the number: `belfry cluster remove`.
+# Makes a cluster key and the executors' account and token, and lets a schedule make Jobs in its own namespace alone.
+# It needs executor.namespaces. Without a key, every program that reaches port 7400 may do everything.
+secure: false
+
+# Nodes. Three survive the loss of one, five of two.
 replicaCount: 3
+removeMembers: true            # a hook removes the members of the pods that a smaller number takes away
 # More sections of node.toml, as in docs/configuration.md. The chart writes [node] and [cluster].
 config: ""
 persistence:
@@ -24,17 +29,27 @@ updateStrategy: {}             # {rollingUpdate: {partition: 2}}: only belfry-2 
 service:
   type: ClusterIP
   annotations: {}
-# A cluster key and tokens: docs/security.md leads through it. Without a key, whoever reaches port 7400 may do everything.
 security:
-  keySecret: ""                # a Secret with the file cluster.key
-  executorSecret: ""           # a Secret with the executors' token under `token`
+  keySecret: ""                # your own Secret with the file cluster.key; then the chart makes no key
+  executorSecret: ""           # your own Secret with the executors' token under `token`; then the chart makes no account
   migrating: false             # also takes callers without a token, until they have theirs
   issuers: []                  # identity providers, with the keys of docs/logins.md: [{name: company, url: …, audience: belfry, sso: true}]
   issuerSecret: ""             # a Secret with their files, which appear in /etc/belfry-issuers
-# With hosts, the Service has the dashboard on port 7403, by TLS. It needs a cluster key.
+# With `secure`, or with a key and hosts, the dashboard has a Service. It speaks TLS.
 dashboard:
   hosts: []                    # the names by which browsers reach it: [belfry.example.com]
-# Belfry itself may reach port 7400, and pods and namespaces with the label belfry/client.
+  ingress:
+    enabled: false
+    className: ""
+    annotations: {}
+    tlsSecret: ""              # a Secret with the certificate for the hosts; without one, the controller's own
+# A CronJob saves snapshots to a claim that you have made in the namespace of the release.
+backup:
+  claim: ""
+  schedule: "17 2 * * *"       # in UTC
+  keep: 7                      # snapshots
+  restore: ""                  # `newest`, or the name of a file: restores it in place of running the nodes
+# Belfry itself may reach port 7400, namespaces with the label belfry/client, and pods of this namespace with that label.
 networkPolicy:
   enabled: true
   from: []                     # more of them: [{ipBlock: {cidr: 10.0.0.0/24}}]
@@ -63,8 +78,9 @@ executor:
   replicaCount: 2
   pool: default
   slots: 100                   # Jobs at once, of each executor
-  namespaces: []               # where it may create Jobs: [shop, billing]. Without any: in its own
+  namespaces: []               # where it may create Jobs: [shop, billing]. Without any, and without `secure`: in its own
   serviceAccountName: ""       # one that has the rights already; then the chart makes no roles
+  admissionPolicy: false       # refuses a CronJob that has belfry/adopt: "true" and is not suspended. Needs Kubernetes 1.30
   extraArgs: []                # ["--label=zone=eu-1"]
   resources:
     requests: {cpu: 50m, memory: 64Mi}

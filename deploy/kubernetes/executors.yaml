@@ -46,21 +46,3 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: belfry-executor
----
-# What the executors may do, in this namespace. Give them the same in each namespace whose Jobs they run.
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: belfry-executor
-rules:
-  - {apiGroups: [batch], resources: [jobs], verbs: [create, get, list, watch, delete]}
-  - {apiGroups: [""], resources: [pods], verbs: [get, list]}
-  - {apiGroups: [""], resources: [pods/log], verbs: [get]}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: belfry-executor
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: belfry-executor}
-subjects:
-  - {kind: ServiceAccount, name: belfry-executor}

@@ -3,7 +3,11 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: belfry
-resources: [nodes.yaml, network.yaml, executors.yaml]
+resources: [nodes.yaml, network.yaml, executors.yaml, rights]
+patches:
+  # Without a namespace the subject follows that of the service account.
+  - target: {kind: RoleBinding}
+    patch: '- {op: remove, path: /subjects/0/namespace}'
 configMapGenerator:
   - name: belfry
     files: [node.toml]

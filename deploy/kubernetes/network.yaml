@@ -23,8 +23,8 @@ spec:
     - {name: peer, port: 7401, targetPort: peer, appProtocol: kubernetes.io/h2c}
     - {name: admin, port: 7402, targetPort: admin, appProtocol: http}
 ---
-# Without a cluster key nobody is asked who they are, so this says who may reach the API: Belfry itself, and pods or whole namespaces with the
-# label belfry/client.
+# Without a cluster key nobody is asked who they are, so this says who may reach the API: Belfry itself, namespaces with the
+# label belfry/client, and pods of this namespace with that label.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

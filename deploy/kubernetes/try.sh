@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs Belfry on a Kubernetes cluster, does with it what docs/kubernetes.md says, tells what held, and takes it away again.
+# Installs Belfry on a Kubernetes cluster, runs a Job, restarts, scales and repairs it, reports each step, and removes it again.
 # Needs an image that the cluster can pull (deploy/image/build.sh), and no namespace `belfry`.
 # shellcheck disable=SC2317 # `holds` calls the functions
 set -uo pipefail
@@ -20,7 +20,7 @@ failed=0
 
 on() { kubectl --context "$context" -n belfry "$@"; }
 belfry() { on exec -i belfry-0 -c belfry -- /belfry "$@"; }
-members_are() { [ "$(belfry cluster members | grep -cwE 'leader|follower')" = "$1" ]; }
+members_are() { belfry cluster members --expect "$1"; }
 settled() { on rollout status statefulset/belfry --timeout 5m; }
 
 # Tries a step for three minutes, and says whether it held.

@@ -125,6 +125,8 @@ class Installation:
         replaced = ("--pool", "--kube-namespace", "--pair-namespace")
         kept = [flag for flag in container["args"] if not flag.startswith(replaced)]
         container["args"] = [*kept, f"--pool={team}", *flags]
+        # The chart's token is a Secret of another namespace.
+        del container["volumeMounts"], spec["template"]["spec"]["volumes"]
         container["env"] = [
             {"name": "BELFRY_ENDPOINT", "value": self.endpoint},
             {"name": "BELFRY_TOKEN", "value": self.call("account", "token", team).stdout.strip()},
@@ -149,23 +151,11 @@ def install() -> None:
         create_namespace(namespace)
     restricted = {"pod-security.kubernetes.io/enforce": "restricted"}
     api("PATCH", path("namespaces", name="belfry"), {"metadata": {"labels": restricted}})
-    if not exists:
-        key = STATE / "pki" / f"{time.monotonic_ns()}.key"
-        run("belfry", "key", "new", key)
-        kubectl("-n", "belfry", "create", "secret", "generic", "belfry-key", f"--from-file=cluster.key={key}")
-    values = "security.keySecret=belfry-key,security.executorSecret=belfry-executor"
-    teams = f"executor.namespaces={{{','.join(TEAMS)}}}"
-    helm("upgrade", "--install", "belfry", "deploy/helm", "-n", "belfry", *SMALL, "--set", values, "--set", teams)
+    values = f"secure=true,executor.namespaces={{{','.join(TEAMS)}}}"
+    helm("upgrade", "--install", "belfry", "deploy/helm", "-n", "belfry", *SMALL, "--set", values)
     if exists:
-        kubectl("-n", "belfry", "delete", "pods", "--all")
+        kubectl("-n", "belfry", "delete", "pods", "-l", "app.kubernetes.io/component in (node,executor)")
     rolled_out("belfry", "statefulset/belfry")
-    if not exists:
-        belfry = Installation()
-        belfry("account", "set", "executors", "--execute", "default", *(f"--edit={team}" for team in TEAMS))
-        token = belfry.call("account", "token", "executors").stdout.strip()
-        kubectl("-n", "belfry", "create", "secret", "generic", "belfry-executor", f"--from-literal=token={token}")
-        # The kubelet would look for the Secret again only after a while.
-        kubectl("-n", "belfry", "delete", "pods", "-l", "app.kubernetes.io/component=executor", "--wait=false")
     rolled_out("belfry", "deployment/belfry-executor")
 
 

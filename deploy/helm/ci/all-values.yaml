@@ -29,6 +29,8 @@ security:
   issuerSecret: belfry-issuers
 dashboard:
   hosts: [belfry.example]
+  ingress: {enabled: true, className: nginx, annotations: {example/note: text}, tlsSecret: belfry-tls}
+backup: {claim: belfry-backup, schedule: "0 * * * *", keep: 24}
 networkPolicy:
   from: [{ipBlock: {cidr: 10.0.0.0/24}}]
 podAnnotations: {prometheus.io/scrape: "true", prometheus.io/port: "7402"}

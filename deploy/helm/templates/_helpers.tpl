@@ -55,14 +55,132 @@ join = [{{ join ", " $join }}]
 {{- end }}
 {{- end }}
 
-{{- /* The names of the dashboard, as a list. Empty if it is not served. An upgrade with --reuse-values has no section `dashboard`. */}}
+{{- /* The Secret with the cluster key. Empty if the cluster has no key. */}}
+{{- define "belfry.keySecret" -}}
+{{ .Values.security.keySecret | default (ternary (printf "%s-key" (include "belfry.fullname" .)) "" (not (not .Values.secure))) }}
+{{- end }}
+
+{{- /* The Secret into which the chart puts the executors' token. Empty if the chart makes no token. */}}
+{{- define "belfry.tokenSecret" -}}
+{{- if and .Values.secure .Values.executor.enabled (not .Values.security.executorSecret) }}
+{{- include "belfry.fullname" . }}-executor-token
+{{- end }}
+{{- end }}
+
+{{- /* The names of the dashboard, as a list. Empty if it is not served. An upgrade with --reuse-values lacks newer sections. */}}
 {{- define "belfry.dashboardHosts" -}}
-{{- with (.Values.dashboard | default dict).hosts }}
-{{- if not $.Values.security.keySecret }}
-{{- fail "dashboard.hosts needs a cluster key: set security.keySecret" }}
+{{- $hosts := (.Values.dashboard | default dict).hosts | default list }}
+{{- if and $hosts (not (include "belfry.keySecret" .)) }}
+{{- fail "dashboard.hosts needs a cluster key: set secure=true" }}
 {{- end }}
-{{- toJson . }}
+{{- if or $hosts .Values.secure }}
+{{- $service := printf "%s-dashboard" (include "belfry.fullname" .) }}
+{{- concat $hosts (list $service (printf "%s.%s" $service .Release.Namespace) (printf "%s.%s.svc" $service .Release.Namespace)) | toJson }}
 {{- end }}
+{{- end }}
+
+{{- /* The snapshot to restore. While there is one, no node runs. */}}
+{{- define "belfry.restore" -}}
+{{ (.Values.backup | default dict).restore | default "" }}
+{{- end }}
+
+{{- define "belfry.claimSpec" -}}
+accessModes: [{{ .Values.persistence.accessMode }}]
+{{- with .Values.persistence.storageClass }}
+storageClassName: {{ . }}
+{{- end }}
+resources:
+  requests: {storage: {{ .Values.persistence.size }}}
+{{- end }}
+
+{{- /*
+The metadata and spec of a pod that runs one command of belfry, with the cluster key if there is one.
+It takes `root`, `component`, `args` and `restart`, and optionally `metadata`, `account`, `keyIsOptional` and `claims` (folder: claim).
+A pod with claims reads a whole snapshot, so it requests the resources of a node.
+*/}}
+{{- define "belfry.commandPod" -}}
+{{- $values := .root.Values }}
+{{- $key := include "belfry.keySecret" .root -}}
+metadata:
+  {{- with .metadata }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+  labels:
+    {{- include "belfry.selector" .root | nindent 4 }}
+    app.kubernetes.io/component: {{ .component }}
+    {{- with $values.podLabels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  restartPolicy: {{ .restart }}
+  {{- with .account }}
+  serviceAccountName: {{ . }}
+  {{- else }}
+  automountServiceAccountToken: false
+  {{- end }}
+  enableServiceLinks: false
+  {{- with $values.imagePullSecrets }}
+  imagePullSecrets: {{- toYaml . | nindent 4 }}
+  {{- end }}
+  securityContext: {{- toYaml $values.podSecurityContext | nindent 4 }}
+  {{- /* Without the nodes' affinity, which usually keeps pods away from the machines of the nodes. */}}
+  {{- with include "belfry.placement" (omit $values "affinity") | trim }}
+  {{- nindent 2 . }}
+  {{- end }}
+  containers:
+    - name: {{ .component }}
+      image: {{ include "belfry.image" .root }}
+      {{- with $values.image.pullPolicy }}
+      imagePullPolicy: {{ . }}
+      {{- end }}
+      args: {{ toJson .args }}
+      env:
+        - {name: BELFRY_ENDPOINT, value: "{{ include "belfry.fullname" .root }}:7400"}
+        {{- if $key }}
+        - {name: BELFRY_KEY_FILE, value: /etc/belfry-key/cluster.key}
+        {{- end }}
+      terminationMessagePolicy: FallbackToLogsOnError
+      resources: {{- toYaml (ternary $values.resources $values.executor.resources (hasKey . "claims")) | nindent 8 }}
+      securityContext: {{- include "belfry.containerSecurity" . | nindent 8 }}
+      {{- if or $key .claims }}
+      volumeMounts:
+        {{- if $key }}
+        - {name: key, mountPath: /etc/belfry-key}
+        {{- end }}
+        {{- range $folder, $claim := .claims }}
+        - {name: {{ base $folder }}, mountPath: {{ $folder }}}
+        {{- end }}
+  volumes:
+    {{- if $key }}
+    - {name: key, secret: {secretName: {{ $key }}, defaultMode: 0440, optional: {{ not (not .keyIsOptional) }}}}
+    {{- end }}
+    {{- range $folder, $claim := .claims }}
+    - {name: {{ base $folder }}, persistentVolumeClaim: {claimName: {{ $claim }}}}
+    {{- end }}
+      {{- end }}
+{{- end }}
+
+{{- /* A service account with a Role in the namespace of the release. It takes `root`, `name` and `rules`, and optionally `annotations`. */}}
+{{- define "belfry.rights" -}}
+{{- $metadata := dict "name" .name "namespace" .root.Release.Namespace "labels" (include "belfry.labels" .root | fromYaml) }}
+{{- with .annotations }}
+{{- $_ := set $metadata "annotations" . }}
+{{- end -}}
+apiVersion: v1
+kind: ServiceAccount
+metadata: {{- toYaml $metadata | nindent 2 }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {{- toYaml $metadata | nindent 2 }}
+rules: {{- toYaml .rules | nindent 2 }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {{- toYaml $metadata | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ .name }}}
+subjects:
+  - {kind: ServiceAccount, name: {{ .name }}, namespace: {{ .root.Release.Namespace }}}
 {{- end }}
 
 {{- /* Where the pods of nodes, or of executors, may run. */}}

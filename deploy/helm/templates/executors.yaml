@@ -2,11 +2,19 @@
 {{- $name := include "belfry.fullname" . }}
 {{- $account := include "belfry.executorAccount" . }}
 {{- $selector := printf "%s\napp.kubernetes.io/component: executor" (include "belfry.selector" .) }}
+{{- $token := include "belfry.tokenSecret" . }}
 {{- with .Values.executor }}
+{{- if and $.Values.secure (not .namespaces) }}
+{{- fail "secure=true needs executor.namespaces: name the namespaces of your Jobs, such as {shop,billing}, or set executor.enabled=false" }}
+{{- end }}
+{{- if and $.Values.secure (has $.Release.Namespace .namespaces) }}
+{{- fail (printf "executor.namespaces has %s, the namespace of this release, where a Job could read the cluster key: install Belfry into a namespace of its own" $.Release.Namespace) }}
+{{- end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}-executor
+  namespace: {{ $.Release.Namespace }}
   labels:
     {{- include "belfry.labels" $ | nindent 4 }}
     app.kubernetes.io/component: executor
@@ -59,6 +67,9 @@ spec:
             {{- with $.Values.security.executorSecret }}
             - {name: BELFRY_TOKEN, valueFrom: {secretKeyRef: {name: {{ . }}, key: token}}}
             {{- end }}
+            {{- if $token }}
+            - {name: BELFRY_TOKEN_FILE, value: /etc/belfry-token/token}
+            {{- end }}
           ports:
             - {name: admin, containerPort: 7402}
           livenessProbe:
@@ -72,12 +83,20 @@ spec:
             timeoutSeconds: 5
           resources: {{- toYaml .resources | nindent 12 }}
           securityContext: {{- include "belfry.containerSecurity" $ | nindent 12 }}
+      {{- if $token }}
+          volumeMounts:
+            - {name: token, mountPath: /etc/belfry-token}
+      # The pods wait for this Secret at the first installation. A new token reaches them without a restart.
+      volumes:
+        - {name: token, secret: {secretName: {{ $token }}}}
+      {{- end }}
 {{- if not .serviceAccountName }}
 ---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $account }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "belfry.labels" $ | nindent 4 }}
 {{- range .namespaces | default (list $.Release.Namespace) }}
 ---
@@ -89,9 +108,13 @@ metadata:
   namespace: {{ . }}
   labels: {{- include "belfry.labels" $ | nindent 4 }}
 rules:
-  - {apiGroups: [batch], resources: [jobs], verbs: [create, get, list, watch, delete]}
-  - {apiGroups: [""], resources: [pods], verbs: [get, list]}
+  - {apiGroups: [batch], resources: [jobs], verbs: [create, get, list, watch, patch, delete]}
+  - {apiGroups: [""], resources: [pods], verbs: [get, list, watch]}
   - {apiGroups: [""], resources: [pods/log], verbs: [get]}
+  - {apiGroups: [""], resources: [events], verbs: [create, list, watch]}
+  - {apiGroups: [batch], resources: [cronjobs], verbs: [get, list, watch]}
+  - {apiGroups: [batch], resources: [cronjobs/status], verbs: [patch]}
+  - {apiGroups: [batch], resources: [cronjobs/finalizers], verbs: [update]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

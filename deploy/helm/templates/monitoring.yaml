@@ -5,6 +5,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels:
     {{- include "belfry.labels" $ | nindent 4 }}
     {{- with .labels }}
@@ -23,6 +24,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ $name }}-executor
+  namespace: {{ $.Release.Namespace }}
   labels:
     {{- include "belfry.labels" $ | nindent 4 }}
     {{- with .labels }}
@@ -47,6 +49,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels:
     {{- include "belfry.labels" $ | nindent 4 }}
     {{- with .labels }}

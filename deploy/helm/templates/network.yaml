@@ -1,11 +1,12 @@
 {{- $name := include "belfry.fullname" . }}
 {{- $selector := printf "%s\napp.kubernetes.io/component: node" (include "belfry.selector" .) }}
-{{- $protocol := ternary "https" "kubernetes.io/h2c" (ne .Values.security.keySecret "") }}
+{{- $protocol := ternary "https" "kubernetes.io/h2c" (ne (include "belfry.keySecret" .) "") }}
 # For clients and executors: any node that is ready. Nodes pass calls on to the leader.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "belfry.labels" . | nindent 4 }}
   {{- with .Values.service.annotations }}
   annotations: {{- toYaml . | nindent 4 }}
@@ -15,15 +16,13 @@ spec:
   selector: {{- $selector | nindent 4 }}
   ports:
     - {name: api, port: 7400, targetPort: api, appProtocol: {{ $protocol }}}
-    {{- if include "belfry.dashboardHosts" . }}
-    - {name: web, port: 7403, targetPort: web, appProtocol: https}
-    {{- end }}
 ---
 # Gives each node a name. Nodes find each other by it before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-peers
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "belfry.labels" . | nindent 4 }}
 spec:
   clusterIP: None
@@ -35,12 +34,13 @@ spec:
     - {name: admin, port: 7402, targetPort: admin, appProtocol: http}
 {{- if .Values.networkPolicy.enabled }}
 ---
-# Without a cluster key nobody is asked who they are, so this says who may reach the API: Belfry itself, and pods or whole namespaces with the
-# label belfry/client.
+# Without a cluster key nobody is asked who they are, so this says who may reach the API: Belfry itself, namespaces with the
+# label belfry/client, and pods of this namespace with that label.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "belfry.labels" . | nindent 4 }}
 spec:
   podSelector:

@@ -1,14 +1,16 @@
 {{- $name := include "belfry.fullname" . }}
 {{- $selector := printf "%s\napp.kubernetes.io/component: node" (include "belfry.selector" .) }}
+{{- $key := include "belfry.keySecret" . }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels:
     {{- include "belfry.labels" . | nindent 4 }}
     app.kubernetes.io/component: node
 spec:
-  replicas: {{ .Values.replicaCount }}
+  replicas: {{ if include "belfry.restore" . }}0{{ else }}{{ .Values.replicaCount }}{{ end }}
   serviceName: {{ $name }}-peers
   # The first nodes wait for each other, so they start together. Updates still go one pod at a time.
   podManagementPolicy: Parallel
@@ -68,8 +70,10 @@ spec:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
             - {name: BELFRY_NODE__HOST, value: $(POD).{{ $name }}-peers.$(NAMESPACE).svc}
-            {{- if .Values.security.keySecret }}
+            {{- if $key }}
             - {name: BELFRY_SECURITY__KEY_FILE, value: /etc/belfry-key/cluster.key}
+            # For commands that are given by `kubectl exec`.
+            - {name: BELFRY_KEY_FILE, value: /etc/belfry-key/cluster.key}
             {{- if .Values.security.migrating }}
             - {name: BELFRY_SECURITY__MIGRATING, value: "true"}
             {{- end }}
@@ -109,7 +113,7 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/belfry}
             - {name: data, mountPath: /var/lib/belfry}
-            {{- if .Values.security.keySecret }}
+            {{- if $key }}
             - {name: key, mountPath: /etc/belfry-key}
             {{- end }}
             {{- if .Values.security.issuerSecret }}
@@ -120,7 +124,7 @@ spec:
             {{- end }}
       volumes:
         - {name: config, configMap: {name: {{ $name }}}}
-        {{- with .Values.security.keySecret }}
+        {{- with $key }}
         - {name: key, secret: {secretName: {{ . }}, defaultMode: 0440}}
         {{- end }}
         {{- with .Values.security.issuerSecret }}
@@ -133,13 +137,7 @@ spec:
     - metadata:
         name: data
         labels: {{- include "belfry.selector" . | nindent 10 }}
-      spec:
-        accessModes: [{{ .Values.persistence.accessMode }}]
-        {{- with .Values.persistence.storageClass }}
-        storageClassName: {{ . }}
-        {{- end }}
-        resources:
-          requests: {storage: {{ .Values.persistence.size }}}
+      spec: {{- include "belfry.claimSpec" . | nindent 8 }}
 {{- if .Values.podDisruptionBudget.enabled }}
 ---
 # One node at a time may be evicted: the others hold the quorum. A pod that is not ready never keeps a machine from being drained.
@@ -147,6 +145,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "belfry.labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1

@@ -1,5 +1,6 @@
-# Access by tokens, as docs/security.md leads through it: name this folder under `components` of your own kustomization.
+# Access by tokens, as docs/kubernetes.md leads through it: name this folder under `components` of your own kustomization.
 # It needs two Secrets: `belfry-key` with the file cluster.key, and `belfry-executor` with the executors' token under `token`.
+# Name `paired`, too. Without it the executors make Jobs in this namespace, so every editor of a schedule can read the key.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
@@ -15,6 +16,8 @@ patches:
                 env:
                   - {name: BELFRY_SECURITY__INSECURE, $patch: delete}
                   - {name: BELFRY_SECURITY__KEY_FILE, value: /etc/belfry-key/cluster.key}
+                  # For commands that are given by `kubectl exec`.
+                  - {name: BELFRY_KEY_FILE, value: /etc/belfry-key/cluster.key}
                 volumeMounts:
                   - {name: key, mountPath: /etc/belfry-key}
             volumes:

@@ -1,32 +1,6 @@
-# `helm test`: the cluster has a leader, and the service leads there.
+# `helm test`: the Service leads to a cluster whose members are the pods, and all of them vote and answer.
+{{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" "helm.sh/hook-output-log-policy" "hook-failed" }}
+{{- $metadata := dict "name" (printf "%s-test" (include "belfry.fullname" .)) "namespace" .Release.Namespace "annotations" $hook }}
 apiVersion: v1
 kind: Pod
-metadata:
-  name: {{ include "belfry.fullname" . }}-test
-  labels:
-    {{- include "belfry.labels" . | nindent 4 }}
-    app.kubernetes.io/component: test
-  annotations:
-    helm.sh/hook: test
-spec:
-  restartPolicy: Never
-  automountServiceAccountToken: false
-  enableServiceLinks: false
-  {{- with .Values.imagePullSecrets }}
-  imagePullSecrets: {{- toYaml . | nindent 4 }}
-  {{- end }}
-  securityContext:
-    runAsNonRoot: true
-    seccompProfile: {type: RuntimeDefault}
-  containers:
-    - name: status
-      image: {{ include "belfry.image" . }}
-      {{- with .Values.image.pullPolicy }}
-      imagePullPolicy: {{ . }}
-      {{- end }}
-      args: [cluster, status, "--endpoint={{ include "belfry.fullname" . }}:7400"]
-      {{- with .Values.security.executorSecret }}
-      env:
-        - {name: BELFRY_TOKEN, valueFrom: {secretKeyRef: {name: {{ . }}, key: token}}}
-      {{- end }}
-      securityContext: {{- include "belfry.containerSecurity" . | nindent 8 }}
+{{ include "belfry.commandPod" (dict "root" . "component" "test" "restart" "Never" "metadata" $metadata "args" (list "cluster" "members" (printf "--expect=%d" (int .Values.replicaCount)))) }}
