@@ -275,6 +275,54 @@ fn configure_join(cluster: &Cluster) {
     }
 }
 
+/// A cluster of three nodes that have `cluster.join`.
+async fn joined() -> Cluster {
+    let mut cluster = Cluster::start(3, "").await.unwrap();
+    for id in 1..=3 {
+        cluster.kill_node(id).await.unwrap();
+    }
+    configure_join(&cluster);
+    (1..=3).for_each(|id| cluster.start_node(id).unwrap());
+    cluster.wait_until_ready(1).await.unwrap();
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_that_wait_after_the_loss_of_most_disks_say_so() {
+    let mut cluster = joined().await;
+    for id in [2, 3] {
+        cluster.kill_node(id).await.unwrap();
+        std::fs::remove_dir_all(cluster.data(id)).unwrap();
+    }
+    [2, 3].into_iter().for_each(|id| cluster.start_node(id).unwrap());
+    cluster.wait_for_log(2, "2 of 3 voters came back without their data").await.unwrap();
+    cluster.wait_for_log(1, "has lost its data folder").await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_that_wait_because_of_keys_say_so() {
+    let mut cluster = joined().await;
+    // Each node gets a key of its own, except the last one.
+    for id in [1, 2] {
+        let key = cluster.folder().join(format!("{id}.key")).to_string_lossy().into_owned();
+        cluster.cli(&[], &["key", "new", &key]).await.unwrap().ok().unwrap();
+        let config = std::fs::read_to_string(cluster.config_path(id)).unwrap();
+        std::fs::write(cluster.config_path(id), format!("{config}[security]\nkey_file = {key:?}\n")).unwrap();
+    }
+    for id in 1..=3 {
+        cluster.kill_node(id).await.unwrap();
+    }
+    [1, 3].into_iter().for_each(|id| cluster.start_node(id).unwrap());
+    let says = |other, words: &str| format!("the node at {} {words}", cluster.peer(other));
+    let (none_there, none_here) =
+        (says(3, "has no cluster key"), says(1, "has a cluster key, and this one has none"));
+    let other_key = says(2, "has none of the cluster keys");
+    cluster.wait_for_log(1, &none_there).await.unwrap();
+    cluster.wait_for_log(3, &none_here).await.unwrap();
+    cluster.start_node(2).unwrap();
+    cluster.wait_for_log(1, &other_key).await.unwrap();
+}
+
 /// Host 1 is restored, and the other two start with their old folders.
 async fn check_old_nodes_beside_a_restored_one(configure: impl Fn(&Cluster)) {
     let mut cluster = Cluster::start(3, "").await.unwrap();

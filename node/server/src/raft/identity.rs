@@ -147,7 +147,10 @@ impl Identity {
 /// The reason to refuse a call. Its text reaches the caller's log.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 enum Refusal {
-    #[error("this is node {me}, not node {asked}: check the addresses of the members")]
+    #[error(
+        "this is node {me}, not node {asked}: node {asked} has lost its data folder, or its address is wrong; if most \
+         members have lost theirs, see \"A lost majority\" in docs/disaster-recovery.md"
+    )]
     OtherNode { me: u64, asked: u64 },
     #[error(
         "this node belongs to cluster {mine}, the caller to cluster {theirs}: check the addresses of the members"

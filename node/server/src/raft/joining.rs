@@ -52,6 +52,9 @@ pub(super) type Asking = (pb::JoinRequest, oneshot::Sender<Result<Taken, Members
 /// A step that was taken, with the log index of the membership after it.
 pub(super) type Taken = (Step, u64);
 
+/// An address, with the answer of the node there.
+type Identified = (String, Option<pb::IdentifyResponse>);
+
 /// Set once this node has been a voter under a leader since its start. From then on a
 /// membership without it is a removal.
 #[derive(Clone, Default, Debug)]
@@ -99,7 +102,9 @@ impl Joining {
     pub(super) async fn run(self) {
         let (began, mut was_added) = (Instant::now(), false);
         for round in 0_u32.. {
-            let answer = self.take_a_step(began, was_added).await;
+            let answers = self.identify_all().await;
+            let answer = self.take_a_step(&answers, began, was_added).await;
+            let is_refused = answer.is_err();
             was_added |= answer.is_ok();
             let reason = match answer {
                 Ok(answer) if answer.removed => {
@@ -111,10 +116,32 @@ impl Joining {
                 Err(reason) => reason,
             };
             if round % SAY_EVERY_ROUNDS == SAY_EVERY_ROUNDS / 4 {
-                tracing::info!(reason, "waiting to become part of a cluster");
+                match if is_refused { self.obstacle(&answers).await } else { None } {
+                    Some(reason) => tracing::warn!(reason, "waiting to become part of a cluster"),
+                    None => tracing::info!(reason, "waiting to become part of a cluster"),
+                }
             }
             sleep(ROUND).await;
         }
+    }
+
+    async fn identify_all(&self) -> Vec<Identified> {
+        let asked = self.addresses().into_iter().map(async |address| {
+            let answer = self.network.identify(&address, IDENTIFY_TIMEOUT).await.ok();
+            let answer = answer.inspect(|answer| self.rivals.note(&address, answer));
+            (address, answer)
+        });
+        join_all(asked).await
+    }
+
+    /// A cause of the wait that only an operator can remove.
+    async fn obstacle(&self, answers: &[Identified]) -> Option<String> {
+        let silent = answers.iter().filter(|(_, answer)| answer.is_none());
+        let probed = silent.map(async |(address, _)| {
+            let mismatch = self.config.dialer.key_mismatch(address).await?;
+            Some(format!("the node at {address} {mismatch}"))
+        });
+        join_all(probed).await.into_iter().flatten().next().or_else(|| lost_majority(answers))
     }
 
     /// True if the leader counts this node among the voters, and this node's own log does, too.
@@ -143,15 +170,14 @@ impl Joining {
 
     /// Founds the cluster, or asks the leader to let this node in and returns the
     /// answer. An error is the reason to wait.
-    async fn take_a_step(&self, began: Instant, was_added: bool) -> Result<pb::JoinResponse, String> {
-        let asked = self.addresses().into_iter().map(async |address| {
-            let answer = self.network.identify(&address, IDENTIFY_TIMEOUT).await.ok();
-            let answer = answer.inspect(|answer| self.rivals.note(&address, answer));
-            (address, answer)
-        });
-        let answers = join_all(asked).await;
+    async fn take_a_step(
+        &self,
+        answers: &[Identified],
+        began: Instant,
+        was_added: bool,
+    ) -> Result<pb::JoinResponse, String> {
         let is_new = !self.raft.is_initialized().await.unwrap_or(true);
-        let verdict = judge(&self.config, &self.identity.incarnation, is_new, &answers);
+        let verdict = judge(&self.config, &self.identity.incarnation, is_new, answers);
         self.rivals.note_undecided(match &verdict {
             Verdict::Undecided(reason) => Some(reason.clone()),
             Verdict::Found(_) | Verdict::Ask(_) | Verdict::Wait(_) => None,
@@ -241,12 +267,7 @@ fn own_address(config: &RaftConfig) -> &str {
 }
 
 /// Decides the next step from the answers (JOIN-1, JOIN-4).
-fn judge(
-    config: &RaftConfig,
-    incarnation: &str,
-    is_new: bool,
-    answers: &[(String, Option<pb::IdentifyResponse>)],
-) -> Verdict {
+fn judge(config: &RaftConfig, incarnation: &str, is_new: bool, answers: &[Identified]) -> Verdict {
     // A node that belongs to a cluster may lead it. Then it asks itself.
     let founded = answers.iter().filter_map(|(address, answer)| {
         let answer = answer.as_ref().filter(|answer| answer.initialized)?;
@@ -283,6 +304,32 @@ fn judge(
         return Verdict::Wait("cluster.bootstrap is off on this node, the first of cluster.join".to_owned());
     }
     Verdict::Found(members)
+}
+
+/// The reason to wait if so many voters were replaced by empty nodes that the rest can elect no leader.
+fn lost_majority(answers: &[Identified]) -> Option<String> {
+    let answers = || answers.iter().filter_map(|(_, answer)| answer.as_ref());
+    let applied =
+        |answer: &&pb::IdentifyResponse| Some(answer.applied_membership.as_ref()?.log_id.as_ref()?.index);
+    let membership =
+        answers().filter(|answer| answer.initialized).max_by_key(applied)?.membership.as_ref()?;
+    let voters = &membership.configs.first()?.ids;
+    let is_lost = |member: &&pb::Member| {
+        answers().any(|answer| {
+            answer.peer_address == member.peer_address && answer.incarnation != member.incarnation
+        })
+    };
+    let lost = voters.iter().filter_map(|id| membership.members.get(id)).filter(is_lost);
+    let lost: Vec<_> = lost.map(|member| member.peer_address.as_str()).collect();
+    (lost.len() * 2 >= voters.len().max(1)).then(|| {
+        format!(
+            "{} of {} voters came back without their data ({}), so no leader can be elected: put their data folders \
+             back, or see \"A lost majority\" in docs/disaster-recovery.md",
+            lost.len(),
+            voters.len(),
+            lost.join(", ")
+        )
+    })
 }
 
 /// Chooses the cluster to ask among the nodes that belong to one (JOIN-4).

@@ -27,7 +27,7 @@ use tonic::transport::{Channel, Endpoint};
 
 use self::connections::Connections;
 pub(crate) use self::connections::{Request, Use};
-pub(crate) use self::secured::{Peer, Secured, greet, greet_web, nodes};
+pub(crate) use self::secured::{KeyMismatch, Peer, Secured, greet, greet_web, nodes};
 use self::turns::{Caller, Turns};
 use crate::keyring::Keyring;
 use crate::shares::Party;
@@ -70,6 +70,14 @@ impl Dialer {
     /// The keys that the dialer proves.
     pub(crate) fn keyring(&self) -> Option<&Keyring> {
         self.keyring.as_ref()
+    }
+
+    /// The difference of keys, if there is one, that keeps this node from the one at `address`.
+    pub(crate) async fn key_mismatch(&self, address: &str) -> Option<KeyMismatch> {
+        match self.dial {
+            Some(_) => None,
+            None => KeyMismatch::with(address, self.keyring()).await,
+        }
     }
 
     /// A channel that connects at its first use.

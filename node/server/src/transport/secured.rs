@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use belfry_trust::{Ahead, HandshakeError};
+use belfry_trust::{Ahead, Fingerprint, HandshakeError, TrustedNodes};
 use futures_util::stream::BoxStream;
 use futures_util::{FutureExt as _, StreamExt as _};
 use hyper_util::client::legacy::connect::HttpConnector;
@@ -27,6 +27,8 @@ use crate::keyring::Keyring;
 
 /// Longest time from the accept to the end of the handshake.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
+/// Longest time for a handshake that only looks for the cause of a failure. It holds up a node that joins.
+const PROBE_MAX: Duration = Duration::from_secs(1);
 /// Connections of nodes whose handshakes are under way. A node needs three for each other one.
 const NODES_GREETED_MAX: usize = 1024;
 /// Time between two warnings about nodes with other keys.
@@ -152,25 +154,58 @@ pub(super) async fn connect(uri: http::Uri, keyring: Keyring) -> Result<Secured<
         Ok((stream, _)) => Ok(Secured::tls(stream, keys.any_retirement())),
         Err(_) if keyring.takes_plain() => Ok(Secured::Plain(dial(uri).await?)),
         Err(error) => {
-            if matches!(error, HandshakeError::OtherCluster) {
-                say_other_key(&uri);
+            if let Some(mismatch) = KeyMismatch::of(&error, Some(&keyring)) {
+                say_mismatch(&uri, mismatch);
             }
             Err(error.into())
         }
     }
 }
 
-/// Names the most frequent mistake with keys, once a minute.
-fn say_other_key(uri: &http::Uri) {
+/// A difference of keys that keeps this node from another one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub(crate) enum KeyMismatch {
+    #[error("has none of the cluster keys of this one: copy one key file (security.key_file) to all nodes")]
+    OtherKey,
+    #[error(
+        "has no cluster key, and this one has: give it the key file, or set security.migrating here until all nodes \
+         have the key"
+    )]
+    NoKeyThere,
+    #[error("has a cluster key, and this one has none: set security.key_file to the key file of the cluster")]
+    NoKeyHere,
+}
+
+impl KeyMismatch {
+    /// Tries a handshake with the node at `address`. A node with a key just closes a plain connection, so a node
+    /// without a key learns the cause in no other way.
+    pub(super) async fn with(address: &str, keyring: Option<&Keyring>) -> Option<Self> {
+        let trusted = match keyring {
+            Some(keyring) => keyring.now().tls.others().clone(),
+            None => TrustedNodes::of(&[Fingerprint::from_bytes([0; 16])]),
+        };
+        let tried = async { trusted.connect(TcpStream::connect(address).await.ok()?).await.err() };
+        Self::of(&timeout(PROBE_MAX, tried).await.ok()??, keyring)
+    }
+
+    fn of(error: &HandshakeError, keyring: Option<&Keyring>) -> Option<Self> {
+        match (error, keyring) {
+            (HandshakeError::OtherCluster, Some(_)) => Some(Self::OtherKey),
+            (HandshakeError::OtherCluster, None) => Some(Self::NoKeyHere),
+            (HandshakeError::Plain, Some(keyring)) if !keyring.takes_plain() => Some(Self::NoKeyThere),
+            (HandshakeError::Plain | HandshakeError::Broken(_), _) => None,
+        }
+    }
+}
+
+/// Logs a mistake with keys, once a minute.
+fn say_mismatch(uri: &http::Uri, mismatch: KeyMismatch) {
     static SAID_AT: Mutex<Option<Instant>> = Mutex::new(None);
     let mut said_at = SAID_AT.lock().unwrap_or_else(PoisonError::into_inner);
     if said_at.is_none_or(|at| at.elapsed() >= SAY_PERIOD) {
         *said_at = Some(Instant::now());
         let address = uri.authority().map_or("", http::uri::Authority::as_str);
-        tracing::warn!(
-            address,
-            "a node has none of the cluster keys of this one: copy one key file (security.key_file) to all nodes"
-        );
+        tracing::warn!(address, "a node {mismatch}");
     }
 }
 
