@@ -20,7 +20,6 @@ use tokio::process::{Child, Command};
 
 use crate::binary;
 use crate::netns::Network;
-use crate::pods::Pods;
 use crate::proxy::{Link, Proxy};
 use crate::secured::{self, Key};
 
@@ -29,8 +28,6 @@ pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Ports in a network namespace: the defaults of a node, because no other process needs them there.
 const PORTS_OF_A_NAMESPACE: [u16; 3] = [7400, 7401, 7402];
-/// Pods that have their names from the beginning: as many as a test scales up to.
-const PODS_MAX: u64 = 5;
 
 /// The settings of a cluster.
 #[derive(Default)]
@@ -38,7 +35,6 @@ pub struct Setup {
     size: u64,
     config: String,
     network: Option<Network>,
-    pods: Option<Pods>,
     link: Option<Link>,
     secured: bool,
     belfry: Option<PathBuf>,
@@ -54,7 +50,6 @@ pub struct Cluster {
     /// The address at which other nodes reach a node, if it is not the one that it listens on.
     detours: BTreeMap<u64, SocketAddr>,
     network: Option<Network>,
-    pods: Option<Pods>,
     key: Option<Key>,
     /// True if clients and executors show the key.
     is_key_shown: bool,
@@ -94,11 +89,6 @@ impl Setup {
         Self { secured: true, ..self }
     }
 
-    /// Makes the nodes the pods of `deploy/kubernetes`, on this network.
-    pub fn pods(self, network: Network, pods: Pods) -> Self {
-        Self { network: Some(network), pods: Some(pods), ..self }
-    }
-
     /// Sends the traffic between nodes through a proxy that delays it.
     pub fn link(mut self, link: Link) -> Self {
         self.link = Some(link);
@@ -119,7 +109,7 @@ impl Setup {
 
     /// Starts all nodes and waits until one of them leads.
     pub async fn start(self) -> anyhow::Result<Cluster> {
-        let Self { size, config, mut network, pods, link, secured, belfry, environment } = self;
+        let Self { size, config, mut network, link, secured, belfry, environment } = self;
         let mut addresses = BTreeMap::new();
         for id in 1..=size {
             let of_node = match &mut network {
@@ -127,11 +117,6 @@ impl Setup {
                 None => Addresses::on_loopback()?,
             };
             addresses.insert(id, of_node);
-        }
-        if let (Some(network), Some(pods)) = (&mut network, &pods) {
-            let addresses = (1..=PODS_MAX).map(|id| Ok((id, network.join(&place(id))?)));
-            let addresses = addresses.collect::<anyhow::Result<_>>()?;
-            network.name_hosts(&pods.names(&addresses))?;
         }
         let mut proxies = BTreeMap::new();
         if let Some(link) = link {
@@ -147,7 +132,6 @@ impl Setup {
             proxies,
             detours: BTreeMap::new(),
             network,
-            pods,
             is_key_shown: secured,
             key: secured.then(|| Key::new(folder.path())).transpose()?,
             folder,
@@ -328,9 +312,6 @@ impl Cluster {
     }
 
     fn write_config(&self, id: u64, bootstrap: bool, extra: &str) -> anyhow::Result<()> {
-        if let Some(pods) = &self.pods {
-            return pods.write_config(&self.config_path(id), &self.data(id));
-        }
         let mut text = format!(
             "[node]\nid = {id}\ndata = {:?}\n\n[cluster]\nname = \"test\"\nbootstrap = {bootstrap}\nmembers = [\n",
             self.data(id)
@@ -358,14 +339,8 @@ impl Cluster {
     /// Starts a node, for the first time or again.
     pub fn start_node(&mut self, id: u64) -> anyhow::Result<()> {
         let config = self.config_path(id);
-        let mut environment = self.environment.get(&id).cloned().unwrap_or_default();
-        let arguments = match &self.pods {
-            Some(pods) => {
-                environment.extend(pods.environment(id)?);
-                pods.arguments(&config)
-            }
-            None => ["node", "--config", &config.to_string_lossy()].map(str::to_owned).to_vec(),
-        };
+        let environment = self.environment.get(&id).cloned().unwrap_or_default();
+        let arguments = ["node", "--config", &config.to_string_lossy()].map(str::to_owned);
         let child = self.spawn(&place(id), &self.belfry, &arguments, &environment)?;
         self.nodes.insert(id, child);
         Ok(())
@@ -538,12 +513,8 @@ impl Cluster {
         while start.elapsed() < PATIENCE {
             for id in nodes {
                 let Some(status) = self.status(*id).await.filter(|status| status.writable) else { continue };
-                let leader = match &self.pods {
-                    Some(pods) => pods.leader(&status),
-                    None => Some(status.leader_id),
-                };
-                if let Some(leader) = leader.filter(|leader| nodes.contains(leader)) {
-                    return Ok(leader);
+                if nodes.contains(&status.leader_id) {
+                    return Ok(status.leader_id);
                 }
             }
             tokio::time::sleep(Duration::from_millis(10)).await;

@@ -5,7 +5,6 @@
 //! - [`cluster`] starts, stalls, kills and restarts nodes and executors, each ended by its own process id.
 //! - [`netns`] is a network of namespaces that can be cut and made to lose packets, [`proxy`] one that
 //!   delays.
-//! - [`pods`] are the nodes of `deploy/kubernetes` without Kubernetes.
 //! - [`disk`] is a disk that gets full, and files that are damaged.
 //! - [`rolling`] is a rolling deploy under load, with an [`executor`] of its own.
 //! - [`journal`] is a file to which every run appends a line. It shows the real runs, independently of the
@@ -33,7 +32,6 @@ pub mod kubernetes;
 pub mod ledger;
 pub mod needs;
 pub mod netns;
-pub mod pods;
 pub mod prefix;
 pub mod provider;
 pub mod proxy;

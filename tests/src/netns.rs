@@ -30,8 +30,6 @@ const SUBNETS: u32 = 512;
 /// This machine's own address in a network; nodes and executors count up from 1.
 const HOST: u8 = 254;
 const PREFIX: &str = "belfry-test";
-/// The folder that `ip netns exec` puts over the files of /etc (ip-netns(8)).
-const NAMESPACE_FILES: &str = "/etc/netns";
 
 /// Namespaces on a bridge, removed when dropped.
 pub struct Network {
@@ -39,8 +37,6 @@ pub struct Network {
     name: String,
     subnet: u32,
     places: BTreeMap<String, Ipv4Addr>,
-    /// The content of /etc/hosts for each place.
-    hosts: Option<String>,
 }
 
 impl Network {
@@ -56,7 +52,7 @@ impl Network {
         let name = format!("{PREFIX}-{}-{number}", std::process::id());
         ip(&["netns", "add", &format!("{name}-hub")])?;
         // Create the value now: from here on its drop cleans up.
-        let mut network = Self { name, subnet: 0, places: BTreeMap::new(), hosts: None };
+        let mut network = Self { name, subnet: 0, places: BTreeMap::new() };
         let hub = network.namespace("hub");
         ip(&["-n", &hub, "link", "add", "bridge", "type", "bridge"])?;
         ip(&["-n", &hub, "link", "set", "bridge", "up"])?;
@@ -114,22 +110,7 @@ impl Network {
         ip(&["-n", &namespace, "address", "add", &format!("{address}/24"), "dev", "eth0"])?;
         ip(&["-n", &namespace, "link", "set", "eth0", "up"])?;
         ip(&["-n", &namespace, "link", "set", "lo", "up"])?;
-        self.write_hosts(place)?;
         Ok(address)
-    }
-
-    /// Gives places names that all of them resolve. Each namespace has a hosts file of its own.
-    pub fn name_hosts(&mut self, names: &BTreeMap<String, Ipv4Addr>) -> anyhow::Result<()> {
-        let lines = names.iter().map(|(name, address)| format!("{address} {name}\n"));
-        self.hosts = Some(format!("127.0.0.1 localhost\n{}", lines.collect::<String>()));
-        self.places.keys().try_for_each(|place| self.write_hosts(place))
-    }
-
-    fn write_hosts(&self, place: &str) -> anyhow::Result<()> {
-        let Some(hosts) = &self.hosts else { return Ok(()) };
-        let folder = Path::new(NAMESPACE_FILES).join(self.namespace(place));
-        std::fs::create_dir_all(&folder)?;
-        Ok(std::fs::write(folder.join("hosts"), hosts)?)
     }
 
     /// The words in front of a program and its arguments that make it run in a place, under the same process
@@ -193,7 +174,6 @@ impl Drop for Network {
             // The link to this machine goes with the hub. Ignore errors, because nothing can be done about
             // them.
             let _ = ip(&["netns", "delete", &self.namespace(place)]);
-            let _ = std::fs::remove_dir_all(Path::new(NAMESPACE_FILES).join(self.namespace(place)));
         }
     }
 }
@@ -214,7 +194,6 @@ fn remove_stale() -> anyhow::Result<()> {
             }
         }
         let _ = ip(&["netns", "delete", namespace]);
-        let _ = std::fs::remove_dir_all(Path::new(NAMESPACE_FILES).join(namespace));
     }
     Ok(())
 }

@@ -10,8 +10,6 @@ use belfry_sdk::pb;
 use crate::binary;
 use crate::cluster::{Cluster, PATIENCE, Setup};
 use crate::history;
-use crate::netns::Network;
-use crate::pods::Pods;
 use crate::scenario::{Carrier, Scenario, now_ms};
 use crate::writes::{Manner, Writes, read_all};
 
@@ -25,9 +23,6 @@ pub struct Deploy {
     pub rounds: usize,
     /// Clients that write.
     pub clients: usize,
-    /// If set, the nodes are the pods of `deploy/kubernetes` on this network. They restart in the order of a
-    /// StatefulSet, the last one first.
-    pub pods: Option<(Network, Pods)>,
 }
 
 /// The deploy as a user sees it.
@@ -75,10 +70,7 @@ impl std::fmt::Display for Report {
 /// lost, doubled or failed.
 pub async fn deploy(program: &Path, deploy: Deploy) -> anyhow::Result<Report> {
     let mut setup = Setup::new(3);
-    let is_set = deploy.pods.is_some();
-    if let Some((network, pods)) = deploy.pods {
-        setup = setup.pods(network, pods);
-    } else if deploy.from.is_none() {
+    if deploy.from.is_none() {
         setup = setup.secured();
     }
     if let Some(former) = &deploy.from {
@@ -109,9 +101,7 @@ pub async fn deploy(program: &Path, deploy: Deploy) -> anyhow::Result<Report> {
     for round in 0..deploy.rounds {
         // Restart the leader last, as the docs say.
         let leader = scenario.cluster.wait_for_leader().await?;
-        let order: Vec<u64> =
-            if is_set { vec![3, 2, 1] } else { (1..=3).filter(|id| *id != leader).chain([leader]).collect() };
-        for id in order {
+        for id in (1..=3).filter(|id| *id != leader).chain([leader]) {
             let stopped_at = now_ms();
             let leads = scenario.cluster.wait_for_leader().await? == id;
             scenario.cluster.stop_node(id).await?;

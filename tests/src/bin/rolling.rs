@@ -62,8 +62,7 @@ async fn main() -> anyhow::Result<()> {
         }
         None => {
             let (program, is_upgrade) = (std::env::current_exe()?, from.is_some());
-            let report =
-                Box::pin(deploy(&program, Deploy { from, schedules, rounds, clients, pods: None })).await?;
+            let report = Box::pin(deploy(&program, Deploy { from, schedules, rounds, clients })).await?;
             println!("{report}");
             let hand_overs: Vec<_> = report.hand_overs.iter().map(|(_, begin)| begin).collect();
             println!("begins of the first instant after each hand-over, ms late: {hand_overs:?}");

@@ -12,7 +12,6 @@ mod disk;
 mod kill;
 mod log;
 mod partition;
-mod pods;
 mod power;
 mod rolling;
 mod securing;
