@@ -80,13 +80,17 @@ class Installation:
                 self.key_file.touch(0o600)
                 self.key_file.write_bytes(base64.b64decode(secret["data"]["cluster.key"]))
 
+    def command(self, *arguments: str | Path, token_file: Path | None = None) -> list[str | Path]:
+        """The command line of `belfry` with the cluster key, or with a token."""
+        key: Sequence[str | Path] = ("--key-file", self.key_file) if self.key_file else ()
+        login = ("--token-file", token_file) if token_file else key
+        return ["belfry", "--endpoint", self.endpoint, "--timeout=60s", *login, *arguments]
+
     def call(
         self, *arguments: str | Path, stdin: str = "", check: bool = True, token_file: Path | None = None
     ) -> subprocess.CompletedProcess[str]:
-        """Runs `belfry` with the cluster key, or with a token."""
-        key: Sequence[str | Path] = ("--key-file", self.key_file) if self.key_file else ()
-        login = ("--token-file", token_file) if token_file else key
-        return run("belfry", "--endpoint", self.endpoint, "--timeout=60s", *login, *arguments, stdin=stdin, check=check)
+        """Runs that command."""
+        return run(*self.command(*arguments, token_file=token_file), stdin=stdin, check=check)
 
     def __call__(self, *arguments: str | Path, stdin: str = "") -> Json:
         """Runs `belfry -o json` with the cluster key, and returns its answer."""
@@ -101,16 +105,16 @@ class Installation:
         """The runs of the schedule NAMESPACE/NAME, the newest first."""
         return list(self("run", "list", schedule, "--limit=0").get("runs", []))
 
-    def wait_for_run(self, schedule: str, state: str) -> Json:
-        """Waits until the newest run has a state such as SUCCEEDED, and returns it with its output."""
+    def wait_for_run(self, schedule: str, *states: str) -> Json:
+        """Waits until the newest run has one of the states, such as SUCCEEDED, and returns it with its output."""
 
         def reached() -> Json:
             runs = self.runs(schedule)
             assert runs, "there is no run"
-            assert runs[0]["state"] == state, runs[0]
+            assert runs[0]["state"] in states, runs[0]
             return runs[0]
 
-        return self("run", "get", wait_for(f"a run of {schedule} that is {state}", reached)["name"])
+        return self("run", "get", wait_for(f"a run of {schedule} that is {' or '.join(states)}", reached)["name"])
 
     def add_executors(self, team: str, *flags: str, rules: Json = None) -> Executors:
         """Starts one executor as the chart has it, in a namespace of a scenario, and with a pool of the same name.

@@ -345,6 +345,26 @@ fn a_chart_that_is_no_manifest_yet_is_explained() {
 }
 
 #[test]
+fn a_crontab_that_is_still_a_template_has_a_changed_meaning() {
+    for (text, code) in [
+        ("0 3 * * * {{ app_dir }}/job\n", 1),
+        ("DIR={{app.dir | default('/srv')}}\n0 3 * * * $DIR/job\n", 1),
+        ("0 3 * * * docker ps --format '{{ .Names }} {{json .}}{{end}}'\n", 0),
+    ] {
+        let ended = import_bytes(None, "crontab", "crontab", text.as_bytes(), &["--tz", "UTC"]);
+        assert_eq!(ended.code, Some(code), "{text}: {}", ended.stderr);
+        assert_eq!(ended.stderr.contains("looks like part of a template"), code == 1, "{}", ended.stderr);
+    }
+}
+
+#[test]
+fn a_name_of_the_table_chooses_its_cron_job() {
+    let ended = import(None, "kubernetes", "cronjobs.yaml", &["--only", "ops/tokyo"]);
+    assert_eq!(ended.code, Some(0), "{}", ended.stderr);
+    assert!(ended.stdout.contains(" ops/tokyo "), "{}", ended.stdout);
+}
+
+#[test]
 fn what_is_no_input_is_refused() {
     for (source, file, expected) in [
         ("dkron", "cronjobs.yaml", "is no JSON: "),

@@ -203,7 +203,7 @@ fn chosen<T>(only: &[String], all: Vec<T>, name: impl Fn(&T) -> &str) -> Vec<T> 
     all.into_iter().filter(is_chosen).collect()
 }
 
-/// Returns true if `only` is the whole name or the last part of it.
+/// Returns true if `only` is the whole name, NAMESPACE/NAME, or the last part of it.
 fn is_called(only: &str, name: &str) -> bool {
-    only == name || only == text::short_name(name)
+    only == name || only == text::short_name(name) || only == crate::names::with_namespace(name)
 }

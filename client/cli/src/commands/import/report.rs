@@ -10,7 +10,7 @@ use super::{ImportArgs, Origin};
 use crate::commands::Context;
 use crate::exit::{Exit, Failure};
 use crate::output::{Cell, Row, Table, Tone, prose};
-use crate::text;
+use crate::{names, text};
 
 /// Places named in one remark: the rest is counted.
 const PLACES_SHOWN: usize = 8;
@@ -62,7 +62,7 @@ impl Report<'_> {
         for (remark, places) in self.grouped() {
             prose(&format!("{}: {remark}", shown(&places)));
         }
-        self.plans.iter().for_each(|plan| say_differences(plan, self.called(plan)));
+        self.plans.iter().for_each(|plan| say_differences(plan, &self.called(plan)));
         let summary = self.summary();
         let document = Document { schedules: self.plans, not_imported: self.rejected, summary };
         let names: Vec<&str> = self.plans.iter().map(|plan| plan.name.as_str()).collect();
@@ -118,14 +118,14 @@ impl Report<'_> {
     }
 
     /// The name of a plan for people: that of its schedule, or its place in the input.
-    fn called<'p>(&self, plan: &'p Plan) -> &'p str {
-        if self.origin.has_names { text::short_name(&plan.name) } else { &plan.place }
+    fn called(&self, plan: &Plan) -> String {
+        if self.origin.has_names { names::shown(&plan.name) } else { plan.place.clone() }
     }
 
     /// Groups equal remarks of several plans, each with their places.
-    fn grouped(&self) -> Vec<(String, Vec<&str>)> {
+    fn grouped(&self) -> Vec<(String, Vec<String>)> {
         let mut order = Vec::new();
-        let mut places: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+        let mut places: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for plan in self.plans {
             for remark in said_of(plan) {
                 if !places.contains_key(&remark) {
@@ -148,8 +148,8 @@ fn said_of(plan: &Plan) -> Vec<String> {
 }
 
 /// Shortens a list of places: `line 3, line 5 and 12 more`.
-fn shown(places: &[&str]) -> String {
-    let named = places.iter().take(PLACES_SHOWN).copied().collect::<Vec<_>>().join(", ");
+fn shown(places: &[String]) -> String {
+    let named = places[..places.len().min(PLACES_SHOWN)].join(", ");
     match places.len().saturating_sub(PLACES_SHOWN) {
         0 => named,
         more => format!("{named} and {more} more"),
@@ -190,7 +190,7 @@ impl Row for Plan {
             next.map_or("never".to_owned(), |time| format!("{time} ({})", text::relative(time.0, now)));
         let mut cells: Vec<Cell> = vec![
             self.place.as_str().into(),
-            text::short_name(&self.name).into(),
+            names::shown(&self.name).into(),
             result,
             meaning,
             self.timing.as_str().into(),
@@ -216,9 +216,8 @@ mod tests {
 
     #[test]
     fn many_places_are_counted() {
-        assert_eq!(shown(&["line 1", "line 2"]), "line 1, line 2");
         let places: Vec<String> = (1..=20).map(|line| format!("line {line}")).collect();
-        let places: Vec<&str> = places.iter().map(String::as_str).collect();
+        assert_eq!(shown(&places[..2]), "line 1, line 2");
         assert!(shown(&places).ends_with("line 8 and 12 more"));
     }
 

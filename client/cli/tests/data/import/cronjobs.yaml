@@ -146,6 +146,7 @@ items:
       spec:
         template:
           spec:
+            restartPolicy: Never
             containers:
             - {name: one, image: one:1, command: [one]}
             - {name: two, image: two:1}

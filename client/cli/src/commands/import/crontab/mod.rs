@@ -129,6 +129,11 @@ impl Reader<'_> {
         let mut remarks = Remarks { notes: entry.notes.clone(), ..Remarks::default() };
         let source = meaning::source(entry, self.cron, self.zone, &mut remarks);
         file.remark_on_its_end(entry, self.cron, &mut remarks);
+        let mut texts = std::iter::once(&entry.command).chain(entry.environment.values());
+        if let Some(name) = texts.find_map(|text| placeholder(text)) {
+            let advice = "looks like part of a template: import the file as it is on its machine";
+            remarks.change("command", format!("`{{{{ {name} }}}}` {advice}"));
+        }
         let mut schedule = self.schedule(entry);
         let identity = Identity::of(&schedule, &self.args.import.prefix, named(&entry.own_name())?);
         schedule.labels.insert(identity::LABEL.to_owned(), identity.key.clone());
@@ -162,6 +167,17 @@ impl Reader<'_> {
             ..Default::default()
         }
     }
+}
+
+/// The first variable of a template as Ansible and Salt write it: `{{ app_dir }}`. The formats of docker and kubectl
+/// have dots in front of their names, and keywords.
+fn placeholder(text: &str) -> Option<&str> {
+    let inside = text.split("{{").skip(1).filter_map(|rest| Some(rest.split_once("}}")?.0));
+    inside.filter_map(|inside| inside.split('|').next()).map(str::trim).find(|name| {
+        name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
+            && !name.contains(' ')
+            && !matches!(*name, "end" | "else" | "println")
+    })
 }
 
 /// The command of a line. SHELL and HOME have the effect that they have in cron, and all settings reach the

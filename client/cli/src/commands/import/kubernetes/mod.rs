@@ -1,17 +1,20 @@
 //! `belfry import kubernetes`: reads CronJobs as drafts, from manifests or from the output of `kubectl get
 //! cronjobs -A -o yaml`.
 
+mod check;
 mod template;
 mod variables;
 mod yaml;
 
-use belfry_files::{Excess, Syntax};
+use belfry_files::Excess;
 use belfry_sdk::pb;
 use belfry_timing::TimeZone;
 use clap::Args;
 use serde_json::Value;
 
+use self::check::missing;
 use self::template::Template;
+use self::yaml::Fault;
 use super::dialect::robfig::Seconds;
 use super::document::Node;
 use super::go_schedule::{GoSchedule, Zone, split_zone};
@@ -101,78 +104,79 @@ impl Reader<'_> {
         let mut found = Found::default();
         for (index, document) in yaml::documents(text)?.enumerate() {
             let place = format!("document {}", index + 1);
-            match document {
-                Ok(value) => self.object(&value, &place, &mut found),
-                Err(error) => {
-                    let blemish = belfry_files::blemish(text, Syntax::Yaml);
-                    let why = blemish.unwrap_or_else(|| error.to_string());
-                    let reason = format!("is no YAML or JSON: {why}");
-                    found.rejected.push(Rejected { place, text: "the document".to_owned(), reason });
-                    // Stop: after an error the parser stands in the middle of the broken document.
-                    break;
+            let (reason, is_last) = match document {
+                Ok(value) => {
+                    self.object(&value, "", &place, &mut found);
+                    continue;
                 }
+                Err(Fault::Twice(key)) => {
+                    (format!("has the key `{key}` twice, with different values"), false)
+                }
+                Err(Fault::Syntax(why)) => {
+                    (format!("is no YAML or JSON: {why}; the rest of the input was not read"), true)
+                }
+            };
+            found.rejected.push(Rejected { place, text: "the document".to_owned(), reason });
+            if is_last {
+                break;
             }
         }
         Ok(found)
     }
 
-    fn object(&self, value: &Value, place: &str, found: &mut Found) {
-        let node = Node::root(value);
-        let kind = value.get("kind").and_then(Value::as_str).unwrap_or_default();
-        if value.is_null() {
-            return;
-        }
-        if let Some(items) = value.get("items").and_then(Value::as_array).filter(|_| kind.ends_with("List")) {
+    /// Reads a manifest or a list. `usual` is the kind of a manifest that names none.
+    fn object(&self, value: &Value, usual: &str, place: &str, found: &mut Found) {
+        let kind = value.get("kind").and_then(Value::as_str).unwrap_or(usual);
+        let listed = kind.strip_suffix("List");
+        let items = value.as_array().or_else(|| listed.and(value.get("items")?.as_array()));
+        if let Some(items) = items {
             for (index, item) in items.iter().enumerate() {
                 // Items of a CronJobList need not name their kind.
-                self.item(item, kind == "CronJobList", &format!("{place} item {}", index + 1), found);
+                self.object(item, listed.unwrap_or_default(), &format!("{place} item {}", index + 1), found);
             }
         } else if kind == "CronJob" {
-            self.cron_job(&node, place, found);
-        } else {
-            found.remarks.push(passed_over(place, kind));
-        }
-    }
-
-    fn item(&self, item: &Value, is_cron_job: bool, place: &str, found: &mut Found) {
-        match item.get("kind").and_then(Value::as_str) {
-            None if is_cron_job => self.cron_job(&Node::root(item), place, found),
-            Some("CronJob") => self.cron_job(&Node::root(item), place, found),
-            other => found.remarks.push(passed_over(place, other.unwrap_or_default())),
+            self.cron_job(&Node::root(value), place, found);
+        } else if !value.is_null() {
+            let inside = check::cron_jobs_inside(value);
+            if inside.is_empty() {
+                found.remarks.push(passed_over(place, kind));
+            }
+            let reason = match kind {
+                "Template" => "is inside a Template: import what `oc process -f FILE` prints",
+                _other => "is inside another object: import what `kubectl get cronjobs -A -o yaml` prints",
+            };
+            found.rejected.extend(inside.into_iter().map(|one| rejected(one, place, reason.to_owned())));
         }
     }
 
     fn cron_job(&self, node: &Node<'_>, place: &str, found: &mut Found) {
         match self.draft(node, place) {
             Ok(draft) => found.drafts.push(draft),
-            Err(reason) => {
-                let name = node.get("metadata").and_then(|meta| meta.text("name").ok().flatten());
-                let text = name.unwrap_or("a CronJob without a name").to_owned();
-                found.rejected.push(Rejected { place: place.to_owned(), text, reason });
-            }
+            Err(reason) => found.rejected.push(rejected(node.value(), place, reason)),
         }
     }
 
     fn draft(&self, node: &Node<'_>, place: &str) -> Result<Draft, String> {
-        let metadata = node.get("metadata").ok_or("metadata: is missing")?;
-        let short = metadata.non_empty("name")?.ok_or("metadata.name: is missing")?;
+        check::group(node)?;
+        let metadata = node.get("metadata").ok_or_else(|| missing(node, "metadata"))?;
+        let short = metadata.non_empty("name")?.ok_or_else(|| missing(&metadata, "name"))?;
         // A namespace on the command line applies to all CronJobs.
         let namespace = match (self.namespace, metadata.non_empty("namespace")?) {
             ("default", Some(namespace)) => namespace,
             (chosen, _) => chosen,
         };
         let name = self.args.import.name(namespace, short)?;
-        let spec = node.get("spec").ok_or("spec: is missing")?;
+        let spec = node.get("spec").ok_or_else(|| missing(node, "spec"))?;
         let mut remarks = Remarks::default();
 
-        let expression = spec.non_empty("schedule")?.ok_or("spec.schedule: is missing")?;
+        let expression = spec.non_empty("schedule")?.ok_or_else(|| missing(&spec, "schedule"))?;
         if expression.contains("{{") {
             return Err(format!(
                 "spec.schedule: `{expression}` is a template: import what `helm template` prints"
             ));
         }
         let when = self.when(node, &spec, expression, &mut remarks)?;
-        let template = Template::read(&spec)?;
+        let template = Template::read(&spec, &mut remarks)?;
         let mut schedule = match &self.args.target {
             TargetChoice::Job => template.job(metadata.non_empty("namespace")?, short, &mut remarks)?,
             TargetChoice::Command => template.command(&mut remarks)?,
@@ -242,6 +246,11 @@ const KNOWN: [&str; 8] = [
     "successfulJobsHistoryLimit",
     "failedJobsHistoryLimit",
 ];
+
+fn rejected(cron_job: &Value, place: &str, reason: String) -> Rejected {
+    let text = cron_job["metadata"]["name"].as_str().unwrap_or("a CronJob without a name").to_owned();
+    Rejected { place: place.to_owned(), text, reason }
+}
 
 fn passed_over(place: &str, kind: &str) -> String {
     match kind {
@@ -349,6 +358,15 @@ mod tests {
         drafts.into_iter().find(|draft| draft.name.ends_with(&format!("/{name}"))).unwrap()
     }
 
+    fn payload(draft: &Draft) -> Value {
+        match draft.schedule.target.clone().unwrap().target {
+            Some(pb::target::Target::Handler(handler)) if handler.handler == "job" => {
+                serde_json::from_slice(&handler.payload).unwrap()
+            }
+            other => panic!("{other:?}"),
+        }
+    }
+
     fn seconds(duration: Option<prost_types::Duration>) -> Option<i64> {
         duration.map(|duration| duration.seconds)
     }
@@ -392,25 +410,104 @@ mod tests {
 
     #[test]
     fn a_job_is_retried_here_and_not_there() {
-        let payload = |draft: &Draft| match draft.schedule.target.clone().unwrap().target {
-            Some(pb::target::Target::Handler(handler)) if handler.handler == "job" => {
-                serde_json::from_slice::<Value>(&handler.payload).unwrap()
-            }
-            other => panic!("{other:?}"),
-        };
-        let dump = draft("nightly-dump", &[]);
+        let without_deadline = CRON_JOBS.replace("activeDeadlineSeconds: 7200", "");
+        let dump = read(&without_deadline, &[]).drafts.remove(0);
         assert_eq!(dump.schedule.policies.as_ref().unwrap().retry.as_ref().unwrap().max_attempts, 3);
         assert_eq!(payload(&dump)["spec"]["backoffLimit"], 0);
         assert_eq!(payload(&dump)["spec"]["template"]["spec"]["restartPolicy"], "Never");
         assert_eq!(payload(&dump)["metadata"]["namespace"], Value::Null, "the executor knows where");
         assert_eq!(payload(&draft("every-other-day", &[]))["metadata"]["namespace"], "reports");
 
-        let several = CRON_JOBS.replace("backoffLimit: 2", "backoffLimit: 2\n      completions: 5");
+        let several = without_deadline.replace("backoffLimit: 2", "backoffLimit: 2\n      completions: 5");
         let drafts = read(&several, &[]).drafts;
         assert_eq!(payload(&drafts[0])["spec"]["backoffLimit"], 2);
         assert_eq!(drafts[0].schedule.policies.as_ref().unwrap().retry, None);
-        let without_limit = CRON_JOBS.replace("backoffLimit: 2", "completions: 5");
+        let without_limit = without_deadline.replace("backoffLimit: 2", "completions: 5");
         assert_eq!(payload(&read(&without_limit, &[]).drafts[0])["spec"]["backoffLimit"], 6);
+    }
+
+    #[test]
+    fn a_deadline_ends_all_tries_of_its_job() {
+        let text = CRON_JOBS.replacen("restartPolicy: Never", "restartPolicy: OnFailure", 1);
+        for (text, limit) in [(text.clone(), 2), (text.replace("backoffLimit: 2", ""), 6)] {
+            let dump = read(&text, &[]).drafts.remove(0);
+            let (policies, job) = (dump.schedule.policies.clone().unwrap(), &payload(&dump)["spec"]);
+            assert_eq!((policies.retry, seconds(policies.attempt_timeout)), (None, Some(7200)));
+            assert_eq!((&job["backoffLimit"], &job["activeDeadlineSeconds"]), (&limit.into(), &7200.into()));
+            assert_eq!(job["template"]["spec"]["restartPolicy"], "OnFailure");
+            assert_eq!(dump.remarks.changes, []);
+        }
+        let changes = draft("nightly-dump", &["--target", "command"]).remarks.changes;
+        assert!(changes.iter().any(|change| change.field == "activeDeadlineSeconds"), "{changes:?}");
+    }
+
+    const WHOLE: &str = "{apiVersion: batch/v1, kind: CronJob, metadata: {name: a}, spec: {schedule: '@daily', \
+        jobTemplate: {spec: {template: {spec: {restartPolicy: Never, containers: [{name: c, image: 'i:1'}]}}}}}}";
+
+    #[test]
+    fn a_cron_job_that_kubernetes_would_refuse_is_not_imported() {
+        assert_eq!(read(WHOLE, &[]).drafts[0].remarks.changes, []);
+        for (right, wrong, expected) in [
+            (
+                ", image: 'i:1'",
+                "",
+                "containers[0].image: is missing; if this is a patch, import what `kubectl kustomize",
+            ),
+            ("name: c, ", "", "containers[0].name: is missing; if this is a patch"),
+            ("schedule: '@daily', ", "", "spec.schedule: is missing; if this is a patch"),
+            ("jobTemplate", "other", "spec.jobTemplate: is missing; if this is a patch"),
+            ("containers", "initContainers: [{name: b}], containers", "initContainers[0].image: is missing"),
+            ("i:1", "${IMAGE}", "image: `${IMAGE}` is not the name of an image"),
+            ("i:1", "i:{{ .Values.tag }}", "image: `i:{{ .Values.tag }}` is not the name of an image"),
+            (
+                "name: c",
+                "name: c, env: [{name: PORT, value: 80}]",
+                "env[0].value: must be a string: put 80 in quotes",
+            ),
+            ("name: c", "name: c, args: [--force, yes]", "args[1]: must be a string"),
+            ("name: c", "name: c, command: sleep", "command: is not a list"),
+            ("template: {", "template: {metadata: {labels: {v: 1.0}}, ", "labels.v: must be a string"),
+            ("Never", "Always", "restartPolicy: must be Never or OnFailure"),
+            (
+                "batch/v1",
+                "apps.example.org/v1",
+                "apiVersion: `apps.example.org/v1` is not Kubernetes' own CronJob",
+            ),
+        ] {
+            let found = read(&WHOLE.replace(right, wrong), &[]);
+            assert!(found.drafts.is_empty(), "{wrong}");
+            assert!(found.rejected[0].reason.contains(expected), "{:?}", found.rejected);
+        }
+        // A patch of the schedule and the image lacks only this.
+        let patch = read(&WHOLE.replace("restartPolicy: Never, ", ""), &[]).drafts.remove(0);
+        assert!(patch.remarks.changes[0].meaning.contains("kubectl kustomize"), "{:?}", patch.remarks);
+    }
+
+    #[test]
+    fn cron_jobs_in_lists_are_read_and_those_in_other_objects_are_named() {
+        let bare = WHOLE.replace("apiVersion: batch/v1, kind: CronJob, ", "");
+        let text = format!(
+            "{{kind: List, items: [{{kind: CronJobList, items: [{bare}]}}]}}\n---\n[{WHOLE}]\n---\n\
+             {{kind: Template, objects: [{WHOLE}]}}\n---\n{{kind: Policy, spec: {{rules: [{{object: {WHOLE}}}]}}}}\n---\n\
+             {{kind: Job, metadata: {{ownerReferences: [{{kind: CronJob, name: a}}]}}}}"
+        );
+        let found = read(&text, &[]);
+        let places: Vec<_> = found.drafts.iter().map(|draft| draft.place.as_str()).collect();
+        assert_eq!(places, ["document 1 item 1 item 1", "document 2 item 1"]);
+        let [template, policy] = &found.rejected[..] else { panic!("{:?}", found.rejected) };
+        assert!(template.text == "a" && template.reason.contains("`oc process"), "{template:?}");
+        assert!(
+            policy.place == "document 4" && policy.reason.contains("inside another object"),
+            "{policy:?}"
+        );
+        assert_eq!(found.remarks, ["document 5: passed over: \"Job\" is not a CronJob"]);
+    }
+
+    #[test]
+    fn the_reading_goes_on_after_a_repeated_key() {
+        let found = read(&format!("{}\n---\n{WHOLE}", WHOLE.replace("name: a", "name: a, name: b")), &[]);
+        assert_eq!(found.rejected[0].reason, "has the key `name` twice, with different values");
+        assert_eq!(found.drafts[0].place, "document 2");
     }
 
     #[test]
@@ -418,12 +515,17 @@ mod tests {
         let found = read("kind: Secret\n---\nkind: [\n---\nkind: CronJob\n", &[]);
         assert_eq!((found.remarks.len(), found.rejected.len()), (1, 1));
         assert_eq!(found.rejected[0].place, "document 2");
+        assert!(
+            found.rejected[0].reason.ends_with("the rest of the input was not read"),
+            "{:?}",
+            found.rejected
+        );
     }
 
     #[test]
     fn anchors_and_merges_are_carried_out() {
         let text = "common: &common {schedule: '@daily', timeZone: UTC, jobTemplate: {spec: {template: {spec: \
-                    {containers: [{command: [a]}]}}}}}\nkind: CronJob\nmetadata: {name: a}\nspec: {<<: *common}\n";
+                    {containers: [{name: a, image: a, command: [a]}]}}}}}\nkind: CronJob\nmetadata: {name: a}\nspec: {<<: *common}\n";
         let found = read(text, &["--target", "command"]);
         assert_eq!((found.drafts.len(), found.rejected.as_slice()), (1, &[][..]));
     }
@@ -444,7 +546,7 @@ mod tests {
             let value = serde_json::json!({
                 "kind": "CronJob", "metadata": {"name": "a", "creationTimestamp": "2026-01-05T10:00:00Z"},
                 "spec": {"schedule": schedule, "timeZone": zone, "jobTemplate": {"spec": {"template": {"spec": {
-                    "containers": [{"command": ["a"]}]}}}}},
+                    "containers": [{"name": "a", "image": "a", "command": ["a"]}]}}}}},
             });
             let found = read(&value.to_string(), &["--target", "command"]);
             prop_assert_eq!(found.drafts.len() + found.rejected.len(), 1);

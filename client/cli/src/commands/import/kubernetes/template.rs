@@ -7,6 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::super::document::Node;
 use super::super::plan::Remarks;
+use super::check::{self, missing};
 use super::variables::Variables;
 use crate::text;
 
@@ -28,18 +29,19 @@ pub(super) struct Template<'a> {
 }
 
 impl<'a> Template<'a> {
-    pub(super) fn read(spec: &Node<'a>) -> Result<Self, String> {
-        let within = |node: &Node<'a>, key: &str| {
-            let path = if node.path().is_empty() { String::new() } else { format!("{}.", node.path()) };
-            node.get(key).ok_or_else(|| format!("{path}{key}: is missing"))
-        };
+    pub(super) fn read(spec: &Node<'a>, remarks: &mut Remarks) -> Result<Self, String> {
+        let within = |node: &Node<'a>, key: &str| node.get(key).ok_or_else(|| missing(node, key));
         let template = within(spec, "jobTemplate")?;
         let job = within(&template, "spec")?;
-        let pod = within(&within(&job, "template")?, "spec")?;
+        let pod_template = within(&job, "template")?;
+        let pod = within(&pod_template, "spec")?;
         let containers = pod.items("containers")?;
         if containers.is_empty() {
-            return Err(format!("{}.containers: is empty", pod.path()));
+            return Err(missing(&pod, "containers"));
         }
+        check::metadata(&template)?;
+        check::metadata(&pod_template)?;
+        check::pod(&pod, remarks)?;
         Ok(Self { template, job, pod, containers })
     }
 
@@ -47,7 +49,7 @@ impl<'a> Template<'a> {
     pub(super) fn in_words(&self) -> String {
         let words = self.containers.iter().map(|container| {
             let command = argv(container).unwrap_or_default().join(" ");
-            let image = container.text("image").ok().flatten().unwrap_or("no image");
+            let image = container.text("image").ok().flatten().unwrap_or_default();
             if command.is_empty() { image.to_owned() } else { command }
         });
         words.collect::<Vec<_>>().join("; ")
@@ -62,12 +64,17 @@ impl<'a> Template<'a> {
         remarks: &mut Remarks,
     ) -> Result<pb::Schedule, String> {
         let mut manifest = self.manifest(namespace, name);
-        let retry = if self.is_one_pod()? {
+        let has_deadline = self.job.whole("activeDeadlineSeconds")?.is_some();
+        let retry = if self.is_one_pod()? && !has_deadline {
             manifest["spec"]["backoffLimit"] = json!(0);
             manifest["spec"]["template"]["spec"]["restartPolicy"] = json!("Never");
             self.retry(remarks)?
         } else {
-            remarks.note("several pods make up its Job, so Kubernetes starts those again that fail; a run has one attempt");
+            remarks.note(if has_deadline {
+                "activeDeadlineSeconds ends all tries together, so backoffLimit and restartPolicy stay in the Job; a run has one attempt"
+            } else {
+                "several pods make up its Job, so Kubernetes starts those again that fail; a run has one attempt"
+            });
             if ["backoffLimit", "backoffLimitPerIndex"].iter().all(|key| self.job.get(key).is_none()) {
                 // Set the default of Kubernetes, because the handler would write 0.
                 manifest["spec"]["backoffLimit"] = json!(BACKOFF_LIMIT_DEFAULT);
@@ -156,11 +163,11 @@ impl<'a> Template<'a> {
             variables.add(name, value);
         }
         let argv = argv.iter().map(|word| variables.expand(word)).collect();
-        let missing = variables.missing().join(", ");
-        if !missing.is_empty() {
+        let unknown = variables.missing().join(", ");
+        if !unknown.is_empty() {
             remarks.change(
                 "command",
-                format!("Kubernetes puts the value of {missing} into it, which the manifest does not have"),
+                format!("Kubernetes puts the value of {unknown} into it, which the manifest does not have"),
             );
         }
         let command = pb::CommandTarget {
@@ -196,7 +203,7 @@ impl<'a> Template<'a> {
             }
             Some(seconds) => {
                 if policies.retry.is_some() {
-                    remarks.note("activeDeadlineSeconds is for all attempts of a Job together; attempt_timeout for each");
+                    remarks.change("activeDeadlineSeconds", "ends all tries of a Job together; here it limits each attempt, and an attempt that it ends is tried again");
                 }
                 Duration::from_secs(seconds.max(1))
             }

@@ -1,29 +1,76 @@
 //! Manifests in YAML 1.1, as `kubectl` reads them: `0400` is octal, `yes` and `on` are switches.
 //!
 //! The library reads YAML 1.2, where these are texts. It hands out texts as parts of the input, so the
-//! character in front of a text shows if it was quoted.
+//! character in front of a text shows if it was quoted. JSON has a parser of its own, because it is not quite YAML: it
+//! may have tabs, surrogate pairs, and several values in a row.
 
+use std::cell::OnceCell;
 use std::fmt;
 
-use belfry_files::{Excess, Shape};
-use serde::de::DeserializeSeed;
+use belfry_files::{Excess, Shape, Syntax};
+use serde::de::{DeserializeSeed, IgnoredAny};
 use serde::de::{Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess as _, Visitor};
 use serde_yaml_ng::{Mapping, Value};
 
+/// The reason why a document cannot be read.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Fault {
+    /// A mapping has this key twice, with different values. The next document can be read.
+    Twice(String),
+    /// The parser stands in the middle of the document, so the next one cannot be read.
+    Syntax(String),
+}
+
+pub(super) type Document = Result<serde_json::Value, Fault>;
+
 /// The documents of a text as JSON, with merge keys (`<<`) resolved.
-pub(super) fn documents(
-    text: &str,
-) -> Result<impl Iterator<Item = Result<serde_json::Value, serde_yaml_ng::Error>>, Excess> {
-    Ok(Shape::default().yaml(text)?.map(move |document| {
-        let mut value = Reader { text }.deserialize(document?)?;
-        value.apply_merge()?;
-        serde_yaml_ng::from_value(value)
-    }))
+pub(super) fn documents(text: &str) -> Result<Box<dyn Iterator<Item = Document> + '_>, Excess> {
+    let rest = text.trim_start_matches(|sign: char| matches!(sign, '{' | '[') || sign.is_whitespace());
+    let is_like_json = text.trim_start().starts_with(['{', '[']) && rest.starts_with('"');
+    if is_like_json {
+        Shape::json(text)?;
+        if json_values(text).all(|value| value.is_some()) {
+            return Ok(Box::new(
+                json_values(text)
+                    .flatten()
+                    .map(|value| document(value, &mut serde_json::Deserializer::from_str(value))),
+            ));
+        }
+    }
+    let syntax = if is_like_json { Syntax::Json } else { Syntax::Yaml };
+    Ok(Box::new(Shape::default().yaml(text)?.map(move |parsed| {
+        let parsed = parsed.map_err(|error| Fault::Syntax(error.to_string()));
+        parsed.and_then(|parsed| document(text, parsed)).map_err(|fault| match fault {
+            Fault::Syntax(why) => Fault::Syntax(belfry_files::blemish(text, syntax).unwrap_or(why)),
+            twice @ Fault::Twice(_) => twice,
+        })
+    })))
+}
+
+/// The texts of JSON values that follow one another. An item is `None` where the text is no JSON.
+fn json_values(text: &str) -> impl Iterator<Item = Option<&str>> {
+    let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
+    std::iter::from_fn(move || {
+        let start = values.byte_offset();
+        Some(values.next()?.ok().and_then(|_| text.get(start..values.byte_offset())))
+    })
+}
+
+fn document<'t>(text: &'t str, parsed: impl Deserializer<'t>) -> Document {
+    let broken = |error: &dyn fmt::Display| Fault::Syntax(error.to_string());
+    let twice = OnceCell::new();
+    let mut value = Reader { text, twice: &twice }.deserialize(parsed).map_err(|error| broken(&error))?;
+    if let Some(key) = twice.into_inner() {
+        return Err(Fault::Twice(key));
+    }
+    value.apply_merge().and_then(|()| serde_yaml_ng::from_value(value)).map_err(|error| broken(&error))
 }
 
 #[derive(Clone, Copy)]
 struct Reader<'t> {
     text: &'t str,
+    /// The first key that a mapping has twice, with different values.
+    twice: &'t OnceCell<String>,
 }
 
 impl Reader<'_> {
@@ -55,7 +102,7 @@ fn resolved(scalar: &str) -> Option<Value> {
     whole.or_else(|| number.parse::<f64>().ok().map(Value::from))
 }
 
-impl<'de> DeserializeSeed<'de> for Reader<'de> {
+impl<'de> DeserializeSeed<'de> for Reader<'_> {
     type Value = Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
@@ -63,7 +110,7 @@ impl<'de> DeserializeSeed<'de> for Reader<'de> {
     }
 }
 
-impl<'de> Visitor<'de> for Reader<'de> {
+impl<'de> Visitor<'de> for Reader<'_> {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -125,8 +172,8 @@ impl<'de> Visitor<'de> for Reader<'de> {
                 }
             };
             let value = fields.next_value_seed(self)?;
-            if mapping.contains_key(&key) {
-                return Err(A::Error::custom(format!("`{key}` is there twice")));
+            if mapping.get(&key).is_some_and(|former| *former != value) {
+                self.twice.get_or_init(|| key.clone());
             }
             mapping.insert(key.into(), value);
         }
@@ -185,6 +232,24 @@ mod tests {
             read("{on: 1, 7: 2, '8': 3, <<: {x: yes}}").to_string(),
             r#"{"true":1,"7":2,"8":3,"x":true}"#
         );
-        assert!(documents("a: 1\na: 2").unwrap().next().unwrap().unwrap_err().to_string().contains("twice"));
+    }
+
+    #[test]
+    fn a_repeated_key_spoils_its_own_document_if_the_values_differ() {
+        let expected = [Err(Fault::Twice("a".to_owned())), Ok(serde_json::json!({"b": 1}))];
+        for text in ["a: 1\na: 2\n---\nb: 1\nb: 1\n", r#"{"a": 1, "a": 2} {"b": 1, "b": 1}"#] {
+            assert_eq!(documents(text).unwrap().collect::<Vec<_>>(), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn json_is_read_as_json() {
+        assert_eq!(read("{\n\t\"a\": \"\\ud83d\\udcbe\\/\"\n}")["a"], "\u{1f4be}/");
+        for text in ["{\"a\": 1}\n{\"a\": 2}\n", "{\"a\": 1}\n---\n{\"a\": 2,}\n"] {
+            let values: Vec<_> = documents(text).unwrap().map(|value| value.unwrap()["a"].clone()).collect();
+            assert_eq!(values, [1, 2], "{text}");
+        }
+        let broken = documents("{\n\t\"a\": 1\n\t\"b\": 2\n}").unwrap().next().unwrap();
+        assert!(matches!(&broken, Err(Fault::Syntax(why)) if !why.contains("tab")), "{broken:?}");
     }
 }
