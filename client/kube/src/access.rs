@@ -5,13 +5,12 @@
 //! - Elsewhere a kubeconfig file has all of that, or `kubectl proxy` gives an address that needs
 //!   no credentials.
 
+mod kubeconfig;
+
 use std::path::{Path, PathBuf};
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use belfry_files::{Shape, TextError};
-use reqwest::{Certificate, Client, ClientBuilder, Identity, Url};
-use serde::Deserialize;
+use belfry_files::TextError;
+use reqwest::{Certificate, Client, ClientBuilder, Url};
 
 use crate::innermost;
 
@@ -103,7 +102,7 @@ impl Access {
     pub fn of(access: &ClusterAccess) -> Result<Self, AccessError> {
         match access {
             ClusterAccess::Pod => Self::in_pod(Path::new(SERVICE_ACCOUNT), |name| std::env::var(name).ok()),
-            ClusterAccess::Kubeconfig(path) => Self::in_kubeconfig(path),
+            ClusterAccess::Kubeconfig(path) => kubeconfig::read(path),
             ClusterAccess::Address(text) => {
                 let server = address(text)?;
                 // `kubectl proxy` speaks plain HTTP, which needs no certificate authorities. Some
@@ -135,71 +134,6 @@ impl Access {
             server: address(&format!("https://{host}:{port}"))?,
             token: Token::File(token),
             namespace,
-        })
-    }
-
-    fn in_kubeconfig(path: &Path) -> Result<Self, AccessError> {
-        let bad = |why: String| AccessError::Kubeconfig { path: path.to_owned(), why };
-        let text = belfry_files::decode(read_file(path)?);
-        let text = text.map_err(|(line, fault)| bad(format!("line {line} {fault}")))?;
-        let config: Kubeconfig =
-            Shape::one_yaml(&text).map_err(|error| bad(format!("is no kubeconfig file: {error}")))?;
-        let folder = path.parent().unwrap_or(Path::new("."));
-        let current = &config.current_context;
-        let named = config.contexts.into_iter().find(|context| context.name == *current);
-        let context =
-            named.ok_or_else(|| bad(format!("current-context: there is no context {current:?}")))?.context;
-        let named = config.clusters.into_iter().find(|cluster| cluster.name == context.cluster);
-        let cluster =
-            named.ok_or_else(|| bad(format!("clusters: there is no cluster {:?}", context.cluster)))?.cluster;
-        let named = config.users.into_iter().find(|user| user.name == context.user);
-        let user = named.map(|named| named.user).unwrap_or_default();
-        for (field, is_set) in [
-            ("insecure-skip-tls-verify", cluster.insecure_skip_tls_verify),
-            ("exec", user.exec.is_some()),
-            ("auth-provider", user.auth_provider.is_some()),
-            ("username", user.username.is_some()),
-        ] {
-            if is_set {
-                return Err(bad(format!(
-                    "{field}: is not supported here: run `kubectl proxy` and name its address by --kube-server"
-                )));
-            }
-        }
-        let read = |field: &str, data: Option<String>, file: Option<PathBuf>| match (data, file) {
-            (Some(data), _) => {
-                STANDARD.decode(data.trim()).map(Some).map_err(|error| bad(format!("{field}: {error}")))
-            }
-            (None, Some(file)) => read_file(&folder.join(file)).map(Some),
-            (None, None) => Ok(None),
-        };
-        let authority = read(
-            "certificate-authority-data",
-            cluster.certificate_authority_data,
-            cluster.certificate_authority,
-        )?;
-        let certificate =
-            read("client-certificate-data", user.client_certificate_data, user.client_certificate)?;
-        let key = read("client-key-data", user.client_key_data, user.client_key)?;
-        let mut settings = settings();
-        if let Some(authority) = authority {
-            settings = settings.tls_certs_only(certificates(&authority)?);
-        }
-        if let (Some(certificate), Some(key)) = (certificate, key) {
-            let identity = Identity::from_pem(&[key, b"\n".to_vec(), certificate].concat());
-            settings = settings
-                .identity(identity.map_err(|error| AccessError::Client { cause: innermost(&error) })?);
-        }
-        let token = match (user.token_file, user.token) {
-            (Some(file), _) => Token::File(folder.join(file)),
-            (None, Some(token)) => Token::Text(token),
-            (None, None) => Token::None,
-        };
-        Ok(Self {
-            client: client(settings)?,
-            server: address(&cluster.server)?,
-            token,
-            namespace: context.namespace,
         })
     }
 }
@@ -244,103 +178,9 @@ fn read_file(path: &Path) -> Result<Vec<u8>, AccessError> {
     })
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "kebab-case")]
-struct Kubeconfig {
-    #[serde(default)]
-    current_context: String,
-    #[serde(default)]
-    contexts: Vec<NamedContext>,
-    #[serde(default)]
-    clusters: Vec<NamedCluster>,
-    #[serde(default)]
-    users: Vec<NamedUser>,
-}
-
-#[derive(Deserialize)]
-struct NamedContext {
-    name: String,
-    context: Context,
-}
-
-#[derive(Deserialize)]
-struct Context {
-    cluster: String,
-    #[serde(default)]
-    user: String,
-    namespace: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct NamedCluster {
-    name: String,
-    cluster: Cluster,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "kebab-case")]
-struct Cluster {
-    server: String,
-    certificate_authority: Option<PathBuf>,
-    certificate_authority_data: Option<String>,
-    #[serde(default)]
-    insecure_skip_tls_verify: bool,
-}
-
-#[derive(Deserialize)]
-struct NamedUser {
-    name: String,
-    #[serde(default)]
-    user: User,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-struct User {
-    token: Option<String>,
-    #[serde(rename = "tokenFile")]
-    token_file: Option<PathBuf>,
-    client_certificate: Option<PathBuf>,
-    client_certificate_data: Option<String>,
-    client_key: Option<PathBuf>,
-    client_key_data: Option<String>,
-    exec: Option<serde::de::IgnoredAny>,
-    auth_provider: Option<serde::de::IgnoredAny>,
-    username: Option<String>,
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn kubeconfig(user: &str) -> Result<Access, String> {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("config");
-        let text = format!(
-            "apiVersion: v1\nkind: Config\ncurrent-context: there\n\
-             contexts: [{{name: there, context: {{cluster: c, user: u, namespace: shop}}}}]\n\
-             clusters: [{{name: c, cluster: {{server: 'https://127.0.0.1:6443/k8s/'}}}}]\n\
-             users: [{{name: u, user: {user}}}]\n"
-        );
-        std::fs::write(&path, text).unwrap();
-        Access::of(&ClusterAccess::Kubeconfig(path)).map_err(|error| error.to_string())
-    }
-
-    #[test]
-    fn reads_the_current_context() {
-        let access = kubeconfig("{token: secret}").unwrap();
-        assert_eq!(access.server.as_str(), "https://127.0.0.1:6443/k8s");
-        assert_eq!(access.namespace.as_deref(), Some("shop"));
-        assert!(matches!(access.token, Token::Text(token) if token == "secret"));
-    }
-
-    #[test]
-    fn says_which_field_is_not_supported() {
-        let error = kubeconfig("{exec: {command: aws, args: [eks]}}").unwrap_err();
-        assert!(error.contains("exec: is not supported here: run `kubectl proxy`"), "{error}");
-        let error = kubeconfig("{client-key-data: '%'}").unwrap_err();
-        assert!(error.contains("client-key-data: "), "{error}");
-    }
 
     #[test]
     fn a_process_outside_of_any_pod_is_told_what_to_name() {

@@ -102,7 +102,8 @@ part() {
         apiserver)
             exec kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address "$address" --advertise-address "$address" \
                 --service-cluster-ip-range "$services" --tls-cert-file "$pki/lab.crt" --tls-private-key-file "$pki/lab.key" \
-                --token-auth-file "$pki/tokens.csv" --authorization-mode RBAC --kubelet-preferred-address-types InternalIP \
+                --token-auth-file "$pki/tokens.csv" --client-ca-file "$pki/ca.crt" --authorization-mode RBAC \
+                --kubelet-preferred-address-types InternalIP \
                 --kubelet-client-certificate "$pki/lab.crt" --kubelet-client-key "$pki/lab.key" \
                 --audit-policy-file "$here/audit.yaml" --audit-log-path "$state/log/audit" --audit-log-maxsize 1000 \
                 --service-account-issuer https://kubernetes.default.svc.cluster.local \
