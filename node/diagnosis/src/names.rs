@@ -200,10 +200,16 @@ pub fn idempotency_key(schedule: &Schedule, run: &Run) -> String {
 }
 
 /// The reason of a run as the contract has it. Its report tells an executor that does not know the result from a
-/// silent one.
+/// silent one, and an executor that could not start the work from a missing one.
 pub fn reason_of(run: &Run, report: Option<&Report>) -> Option<pb::run::Reason> {
-    let is_reported = run.state.is_unknown() && report.is_some_and(|report| report.is_unknown);
-    if is_reported { Some(pb::run::Reason::ResultUnknown) } else { run.reason().map(reason) }
+    if run.state.is_unknown() && report.is_some_and(|report| report.is_unknown) {
+        return Some(pb::run::Reason::ResultUnknown);
+    }
+    let is_blocked = report.is_some_and(|report| report.blocked().is_some());
+    Some(match run.reason()? {
+        Reason::NoExecutor if is_blocked => pb::run::Reason::CannotStart,
+        stored => reason(stored),
+    })
 }
 
 /// Converts a reason to the contract.

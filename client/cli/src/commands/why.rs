@@ -153,6 +153,9 @@ impl Explanation {
         let mut screen = format!("{}\n\n", text::printable(&self.headline));
         let rows: Vec<Vec<Cell>> = self.facts.iter().map(|fact| fact.cells(&self.time_zone, now)).collect();
         screen.push_str(&printer.lay_out(&mut Table::plain(), &rows));
+        if let Some(run) = self.run.as_ref().filter(|run| !run.progress.is_empty()) {
+            screen.push_str(&format!("\nProgress: {}\n", text::printable(&run.progress)));
+        }
         if !self.trace_id.is_empty() {
             screen.push_str(&format!("\nTrace {}\n", self.trace_id));
         }
@@ -215,6 +218,13 @@ mod tests {
 
     fn screen(answer: pb::RunExplanation) -> String {
         Explanation::of(answer).screen(&Printer::new(Format::Table, true), 1_795_400_000_000)
+    }
+
+    #[test]
+    fn the_progress_of_a_running_run_is_shown() {
+        let run = pb::Run { progress: "ContainerCreating".into(), ..Default::default() };
+        let text = screen(pb::RunExplanation { run: Some(run), ..Default::default() });
+        assert!(text.contains("\nProgress: ContainerCreating\n"), "{text}");
     }
 
     #[test]

@@ -55,6 +55,7 @@ pub fn reason_in_words(reason: i32) -> Option<&'static str> {
         Reason::Paused => "the schedule was paused",
         Reason::CatchUp => "Belfry was down at its instant and caught up afterwards",
         Reason::NoExecutor => "no executor took it or could start it in time",
+        Reason::CannotStart => "an executor took it and could not start its work",
         Reason::LeaseLost => "its executor was silent for longer than the lease, so its result is unknown",
         Reason::ResultUnknown => "its work began, and its executor could not find out the result",
         Reason::AttemptTimeout => "its executor did not end it within the attempt timeout",

@@ -226,10 +226,10 @@ fn ledger_complete_at(schedule: &Schedule, now: UnixMillis) -> UnixMillis {
 pub(super) fn run(view: RunView, output: Output) -> pb::Run {
     let RunView { run, schedule, merged_into, repeated_by, report } = view;
     let lease = run.state.lease();
+    let reason = names::reason_of(&run, report.as_ref()).unwrap_or_default().into();
     // The obstacle of the former try may be gone.
     let is_outdated = |report: &Report| report.blocked.is_some() && matches!(run.state, RunState::Running(_));
     let report = report.filter(|report| !is_outdated(report)).unwrap_or_default();
-    let reason = names::reason_of(&run, Some(&report)).unwrap_or_default().into();
     let next_try_at = report.blocked().map(|blocked| blocked.next_try_at);
     let mut encoded = pb::Run {
         name: names::run_name(&schedule.key, &run),

@@ -181,13 +181,15 @@ impl Api {
                 ..Default::default()
             });
         }
-        let running = match &view.run.state {
-            RunState::Running(lease) => Some((view.run.id, lease.token)),
-            RunState::Due { .. } | RunState::Ended { .. } => None,
-        };
-        let progress = running.and_then(|(run, token)| self.0.leader.progress(run, token));
+        let progress = self.progress(&view.run);
         let period = self.0.replica.read(|state| periods::of_run(state, state.run(view.run.id)?));
-        Ok(pb::Run { progress: progress.unwrap_or_default(), period, ..encode::run(view, Output::Included) })
+        Ok(pb::Run { progress, period, ..encode::run(view, Output::Included) })
+    }
+
+    /// The latest note of a running attempt. Only the leader hears it.
+    pub(super) fn progress(&self, run: &belfry_core::Run) -> String {
+        let RunState::Running(lease) = &run.state else { return String::new() };
+        self.0.leader.progress(run.id, lease.token).unwrap_or_default()
     }
 
     async fn cancel(&self, caller: &Caller, mut request: pb::CancelRunRequest) -> Result<pb::Run, ApiError> {

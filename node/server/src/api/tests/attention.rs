@@ -236,8 +236,9 @@ async fn work_that_cannot_begin_is_a_cause_after_ten_seconds() {
     let told = until(&alone, &[(Cause::CannotStart, &name, 1)]).await;
     assert_eq!(told.concerns[0].text, "team/charge cannot start: the bank is away");
     let request = pb::ExplainRunRequest { name: run, ..Default::default() };
-    let why = alone.runs().explain_run(request).await.unwrap().into_inner();
+    let why = alone.runs().explain_run(request.clone()).await.unwrap().into_inner();
     assert_eq!(why.concerns[0].cause(), Cause::CannotStart);
+    assert_eq!(why.run.as_ref().unwrap().reason(), pb::run::Reason::CannotStart);
     let says = |fact: &pb::Fact| fact.sentence == "Its work could not start in 1 try: the bank is away.";
     assert!(why.facts.iter().any(says), "{why:#?}");
     assert!(why.steps.iter().any(|step| step.text.starts_with("Fix what the message names")), "{why:#?}");
@@ -251,6 +252,8 @@ async fn work_that_cannot_begin_is_a_cause_after_ten_seconds() {
     hand.note(&lease, "no pod yet", true).await;
     let told = until(&alone, &[(Cause::CannotStart, &name, 1)]).await;
     assert_eq!(told.concerns[0].text, "team/charge cannot start: no pod yet");
+    let run = alone.runs().explain_run(request).await.unwrap().into_inner().run.unwrap();
+    assert_eq!((run.progress.as_str(), run.reason()), ("no pod yet", pb::run::Reason::CannotStart));
     hand.note(&lease, "pod p on n1", false).await;
     until(&alone, &[]).await;
 }
