@@ -20,11 +20,13 @@
 
 mod compile;
 pub mod defaults;
+pub mod filter;
 mod mask;
 pub mod names;
 mod policies;
 mod reader;
 mod resources;
+pub mod selector;
 mod target;
 pub mod text;
 mod time;

@@ -3,9 +3,9 @@
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
+pub(crate) use belfry_schedule::selector::Selector;
 use belfry_sdk::{Client, SchedulePages, pb};
 /// The API's own grammar, so that both accept the same selectors.
-pub(crate) use belfry_server::selector::Selector;
 use belfry_timing::{TimeZone, parse_time};
 use clap::Args;
 

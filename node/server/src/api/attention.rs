@@ -12,6 +12,7 @@ use belfry_diagnosis::now::{self, Facts, Node, Suspect, Unsettled};
 use belfry_diagnosis::range::ROW_GRACE;
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
+use belfry_schedule::selector::Selector;
 
 use super::runs::Scope;
 use super::{Api, Freshness, encode};
@@ -19,7 +20,6 @@ use crate::access::{Caller, Permit};
 use crate::errors::ApiError;
 use crate::names::{self, NameError};
 use crate::raft::Leadership;
-use crate::selector::Selector;
 
 /// Schedules with faults and the like that one call judges, and runs with an unknown outcome that it reads.
 const LOOKED_AT_MAX: usize = 20_000;

@@ -9,6 +9,7 @@ use belfry_core::{Action, Outcome, Rejection, Schedule, ScheduleId, State, UnixM
 use belfry_diagnosis::periods;
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
+use belfry_schedule::selector::Selector;
 
 use super::encode::{self, timestamp};
 use super::pages::{self, Place};
@@ -19,7 +20,6 @@ use crate::access::Caller;
 use crate::codec::normal::instant;
 use crate::errors::ApiError;
 use crate::names;
-use crate::selector::Selector;
 
 /// The feature level from which on schedules have accounts.
 const LEVEL: u32 = 7;

@@ -7,6 +7,7 @@ use belfry_core::account::Right;
 use belfry_core::{Schedule, ScheduleKey, State};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
+use belfry_schedule::filter::{Filter, Subject};
 use prost::Message as _;
 
 use super::encode::{self, NEXT_TIMES_IN_LIST, ScheduleView};
@@ -14,7 +15,6 @@ use super::pages::{self, Place};
 use super::{Api, Freshness};
 use crate::access::Caller;
 use crate::errors::ApiError;
-use crate::filter::{Filter, Subject};
 use crate::names;
 use crate::shares::pace::breathe;
 use crate::timings::Timings;

@@ -16,6 +16,7 @@ use belfry_core::{Definition, DrawnId, ScheduleId, ScheduleKey, State, UnixMilli
 use belfry_diagnosis::range::{Strictness, Tally, USUAL_RANGE, WrongNow};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
+use belfry_schedule::selector::Selector;
 use prost::Message as _;
 
 use super::pages::{self, Place};
@@ -24,7 +25,6 @@ use super::{Api, Freshness, encode};
 use crate::access::{Caller, Permit};
 use crate::errors::ApiError;
 use crate::names;
-use crate::selector::Selector;
 use crate::shares::pace::breathe;
 use crate::timings::{CompiledTiming, Timings};
 use belfry_timing::Budget;

@@ -11,6 +11,7 @@ use belfry_core::run::{Series, StateSet};
 use belfry_core::{Run, RunId, ScheduleId, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
+use belfry_schedule::selector::Selector;
 
 use super::encode::{self, Output, RunView};
 use super::pages::{self, Place};
@@ -20,7 +21,6 @@ use super::{Api, Freshness};
 use crate::access::Caller;
 use crate::errors::ApiError;
 use crate::names;
-use crate::selector::Selector;
 
 /// Rows read under one lock. That takes some milliseconds, because each row may have to be unpacked with its
 /// neighbours.

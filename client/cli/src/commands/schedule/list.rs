@@ -1,7 +1,7 @@
 //! `belfry schedule list`.
 
+use belfry_schedule::filter::{Filter, Subject};
 use belfry_sdk::pb;
-use belfry_server::filter::{Filter, Subject};
 use clap::Args;
 
 use crate::commands::common::{Selector, pages_of};

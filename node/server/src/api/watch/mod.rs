@@ -18,6 +18,7 @@ use belfry_core::ScheduleKey;
 use belfry_core::command::ScheduleChange;
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
+use belfry_schedule::selector::Selector;
 use futures_util::Stream;
 use prost::Message as _;
 use tonic::Status;
@@ -30,7 +31,6 @@ use crate::access::Caller;
 use crate::errors::ApiError;
 use crate::names;
 use crate::raft::Change;
-use crate::selector::Selector;
 
 /// Changes of runs read at a time.
 const RUNS_MAX: usize = 256;
