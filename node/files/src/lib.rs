@@ -7,12 +7,14 @@
 //!   Their encoding is never guessed.
 //! - TEXT-3: a file has a limit on its size, and [`Shape`] has the limits on the values that it stands for.
 
+mod documents;
 mod shape;
 
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+pub use documents::Unreadable;
 pub use shape::{Excess, Shape};
 
 /// The name that stands for stdin.

@@ -36,8 +36,8 @@ enum Limit {
     Depth,
     #[error("brings the file to more than {VALUES_MAX} values: split it")]
     Values,
-    #[error("brings the copies made by {0} to more than {COPIED_BYTES_MAX} bytes: use fewer or smaller ones")]
-    Copies(&'static str),
+    #[error("brings the copies made by {0} to more than {1} bytes: use fewer or smaller ones")]
+    Copies(&'static str, u64),
     #[error("has an alias of `{0}` inside that anchor, which never ends: take it out")]
     Cycle(String),
     #[error("has an anchor after `{0}` was defined twice: give each anchor a name of its own")]
@@ -49,10 +49,15 @@ enum Limit {
 /// Checks the texts of one command, which share the limit on copies.
 #[derive(Debug, Default)]
 pub struct Shape {
-    copied_bytes: u64,
+    copies: Copies,
 }
 
 impl Shape {
+    /// A check with a limit of its own on the bytes of copies.
+    pub fn with_copies_max(bytes_max: u64) -> Self {
+        Self { copies: Copies { bytes: 0, bytes_max } }
+    }
+
     /// The documents of a YAML text. A syntax error is the last item.
     pub fn yaml<'t>(
         &mut self,
@@ -65,7 +70,7 @@ impl Shape {
         parser.set_encoding(Encoding::Utf8);
         // The parser decodes all that a reader hands it at once, into four bytes for each character.
         parser.set_input(BufReader::new(prepared.as_bytes()));
-        let mut walk = Walk { copied_bytes: self.copied_bytes, ..Walk::default() };
+        let mut walk = Walk { copies: self.copies, ..Walk::default() };
         let mut error = None;
         for event in parser {
             match event {
@@ -81,7 +86,7 @@ impl Shape {
                 }
             }
         }
-        self.copied_bytes = walk.copied_bytes;
+        self.copies = walk.copies;
         // SHAPE-2
         let checked = if error.is_some() { walk.documents } else { usize::MAX };
         Ok(Deserializer::from_str(text).take(checked).map(Ok).chain(error.map(Err)))
@@ -114,7 +119,7 @@ impl Shape {
 
     /// Checks a crontab, in which each entry gets a copy of the variables above it.
     pub fn crontab(&mut self, text: &str) -> Result<(), Excess> {
-        let (mut variables, mut bytes, mut copied_bytes) = (BTreeMap::new(), 0, self.copied_bytes);
+        let (mut variables, mut bytes, mut copies) = (BTreeMap::new(), 0, self.copies);
         let lines = text.lines().map(str::trim).zip(1..);
         for (text, line) in lines.filter(|(text, _)| !text.is_empty() && !text.starts_with('#')) {
             let name = text.split_once('=').map(|(name, _)| name.trim_end());
@@ -123,12 +128,10 @@ impl Shape {
                     let size = VALUE_BYTES + text.len() as u64;
                     bytes = bytes + size - variables.insert(name, size).unwrap_or(0);
                 }
-                None => {
-                    copy(&mut copied_bytes, bytes, "variables").map_err(|limit| Excess { line, limit })?
-                }
+                None => copies.add(bytes, "variables").map_err(|limit| Excess { line, limit })?,
             }
         }
-        self.copied_bytes = copied_bytes;
+        self.copies = copies;
         Ok(())
     }
 }
@@ -141,7 +144,7 @@ struct Walk {
     values: u64,
     /// Bytes of all values so far, with their copies.
     bytes: u64,
-    copied_bytes: u64,
+    copies: Copies,
     /// Lists and mappings that have not ended: the anchor of each, and `bytes` at its start.
     open: Vec<(Option<String>, u64)>,
     /// Anchors of this document, each with the bytes of its value once that has ended.
@@ -166,7 +169,7 @@ impl Walk {
                 let bytes = self.anchors.get(&anchor).copied().unwrap_or(Some(VALUE_BYTES));
                 let bytes = bytes.ok_or(Limit::Cycle(anchor))?;
                 self.bytes += bytes;
-                copy(&mut self.copied_bytes, bytes, "aliases")?;
+                self.copies.add(bytes, "aliases")?;
             }
             EventData::DocumentEnd { .. } => {
                 self.documents += 1;
@@ -190,7 +193,7 @@ impl Walk {
         self.values += 1;
         self.bytes += VALUE_BYTES + tag_bytes;
         // A tag has a copy of the prefix that its directive names.
-        copy(&mut self.copied_bytes, tag_bytes, "tags")
+        self.copies.add(tag_bytes, "tags")
     }
 
     fn end(&mut self) {
@@ -208,9 +211,24 @@ fn fits(depth: usize, values: u64) -> Result<(), Limit> {
     }
 }
 
-fn copy(copied_bytes: &mut u64, more: u64, by: &'static str) -> Result<(), Limit> {
-    *copied_bytes += more;
-    if *copied_bytes > COPIED_BYTES_MAX { Err(Limit::Copies(by)) } else { Ok(()) }
+/// The bytes that were copied so far, and their limit.
+#[derive(Clone, Copy, Debug)]
+struct Copies {
+    bytes: u64,
+    bytes_max: u64,
+}
+
+impl Default for Copies {
+    fn default() -> Self {
+        Self { bytes: 0, bytes_max: COPIED_BYTES_MAX }
+    }
+}
+
+impl Copies {
+    fn add(&mut self, more: u64, by: &'static str) -> Result<(), Limit> {
+        self.bytes += more;
+        if self.bytes > self.bytes_max { Err(Limit::Copies(by, self.bytes_max)) } else { Ok(()) }
+    }
 }
 
 fn line_at(text: &str, at: usize) -> usize {
@@ -288,7 +306,7 @@ mod tests {
 
     #[test]
     fn copies_have_a_limit_over_all_files() {
-        let copies = Limit::Copies("aliases");
+        let copies = Limit::Copies("aliases", COPIED_BYTES_MAX);
         assert_eq!(excess(&aliases(20_000)), Some((129, copies.clone())));
         let level = |n: usize| format!("- &a{n} [{}]\n", format!("*a{},", n - 1).repeat(10));
         let laughs = format!("- &a0 []\n{}", (1..30).map(level).collect::<String>());
@@ -297,7 +315,7 @@ mod tests {
         assert_eq!([100, 100, 20].map(|count| shape.yaml(&aliases(count)).is_ok()), [true, false, true]);
 
         let tags = format!("%TAG !t! tag:{}\n---\n{}", "x".repeat(100_000), "- !t!a 1\n".repeat(2000));
-        assert_eq!(excess(&tags).unwrap().1, Limit::Copies("tags"));
+        assert_eq!(excess(&tags).unwrap().1, Limit::Copies("tags", COPIED_BYTES_MAX));
         assert_eq!(excess(&"%TAG !t! t\n".repeat(2000)), Some((1001, Limit::Directives)));
     }
 
@@ -305,7 +323,7 @@ mod tests {
     fn variables_of_a_crontab_count_for_each_entry() {
         let (large, entries) = (format!("A = {}\n", "x".repeat(1 << 20)), "* * * * * B=1 run\n".repeat(200));
         let refusal = Shape::default().crontab(&format!("{large}{entries}")).unwrap_err();
-        assert_eq!(refusal, Excess { line: 129, limit: Limit::Copies("variables") });
+        assert_eq!(refusal, Excess { line: 129, limit: Limit::Copies("variables", COPIED_BYTES_MAX) });
         assert_eq!(Shape::default().crontab(&format!("{large}A=short\n{entries}")), Ok(()));
     }
 

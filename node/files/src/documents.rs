@@ -1,0 +1,83 @@
+//! The documents of a text that is YAML or JSON.
+//!
+//! - SYNTAX-1: JSON is read as JSON. A YAML parser refuses its tabs, its escaped emoji, and documents that directly
+//!   follow each other.
+
+use serde::de::DeserializeOwned;
+
+use crate::{Excess, Shape, Syntax, blemish};
+
+/// The reason why a text has no documents. The message follows the name of the file.
+#[derive(Debug, thiserror::Error)]
+pub enum Unreadable {
+    /// The text exceeds a limit.
+    #[error(transparent)]
+    Excess(#[from] Excess),
+    /// The text begins as JSON does, and is neither JSON nor YAML.
+    #[error("invalid JSON: {0}")]
+    Json(String),
+    /// Any other text that is not YAML.
+    #[error("invalid YAML: {0}")]
+    Yaml(String),
+}
+
+impl Shape {
+    /// Reads all documents of a text (SYNTAX-1). Those of JSON may be separated by `---`, too.
+    pub fn documents<T: DeserializeOwned>(&mut self, text: &str) -> Result<Vec<T>, Unreadable> {
+        let json = text.strip_prefix("---\n").unwrap_or(text);
+        let mut json_error = None;
+        if json.trim_start().starts_with(['{', '[']) {
+            Self::json(text)?;
+            // No string of JSON has a line break.
+            let parts =
+                json.split("\n---\n").map(|part| serde_json::Deserializer::from_str(part).into_iter());
+            match parts.flatten().collect() {
+                Ok(documents) => return Ok(documents),
+                // The parser counts lines from the start of its part.
+                Err(error) => json_error = Some(error).filter(|_| !text.lines().any(|line| line == "---")),
+            }
+        }
+        let documents = self.yaml(text)?.map(|document| T::deserialize(document?));
+        documents.collect::<Result<_, _>>().map_err(|error| match json_error {
+            Some(error) => Unreadable::Json(blemish(text, Syntax::Json).unwrap_or_else(|| error.to_string())),
+            None => Unreadable::Yaml(blemish(text, Syntax::Yaml).unwrap_or_else(|| error.to_string())),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn read(text: &str) -> Result<Vec<Value>, String> {
+        Shape::default().documents(text).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn syntax_1_json_is_read_as_json() {
+        let one = "{\n\t\"a\": \"\\ud83d\\udd14\"\n}";
+        for text in [
+            format!("{one}{one}"),
+            format!("\n{one}\n{one}\n"),
+            format!("{one}\n---\n{one}\n---\n"),
+            format!("---\n{one}\n---\n{one}"),
+            "{a: 🔔}\n---\na: 🔔\n".to_owned(),
+        ] {
+            assert_eq!(read(&text), Ok(vec![json!({ "a": "🔔" }); 2]), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_error_names_the_syntax_and_the_line() {
+        for (text, syntax, line) in [
+            ("\n\n{\n\t\"a\" 1}", "invalid JSON: ", "line 4"),
+            ("a: 1\n\tb: 2\n", "invalid YAML: ", "line 2"),
+            ("{\"a\": 1}\n---\n{\"a\": ]}\n", "invalid YAML: ", "line 3"),
+        ] {
+            let error = read(text).unwrap_err();
+            assert!(error.starts_with(syntax) && error.contains(line), "{error}");
+        }
+    }
+}
