@@ -153,10 +153,16 @@ impl From<io::Error> for Failure {
     }
 }
 
-/// The one table that maps errors of calls to exit codes and messages.
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
-        match &error {
+        Self::from(&error)
+    }
+}
+
+/// The one table that maps errors of calls to exit codes and messages.
+impl From<&ClientError> for Failure {
+    fn from(error: &ClientError) -> Self {
+        match error {
             ClientError::NotFound(_) => Self::new(Exit::NotFound, error.to_string()),
             ClientError::AlreadyExists(_) | ClientError::Conflict(_) => {
                 Self::new(Exit::Conflict, error.to_string())

@@ -9,7 +9,6 @@
 
 mod args;
 mod commands;
-mod document;
 mod exit;
 mod login;
 mod logs;

@@ -7,93 +7,16 @@
 
 use std::sync::LazyLock;
 
+pub(crate) use belfry_schedule::names::Noun;
 use belfry_sdk::pb;
 
 use crate::login::Login;
-
-/// Kinds of objects that have names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Noun {
-    Namespace,
-    Pool,
-    Account,
-    Calendar,
-    Schedule,
-    Run,
-    Backfill,
-}
-
-impl Noun {
-    /// The collections in its resource name, the outermost first.
-    fn collections(self) -> &'static [&'static str] {
-        match self {
-            Self::Namespace => &["namespaces"],
-            Self::Pool => &["pools"],
-            Self::Account => &["accounts"],
-            Self::Calendar => &["namespaces", "calendars"],
-            Self::Schedule => &["namespaces", "schedules"],
-            Self::Run => &["namespaces", "schedules", "runs"],
-            Self::Backfill => &["namespaces", "schedules", "backfills"],
-        }
-    }
-
-    /// The forms of a name that are accepted, for error messages.
-    fn forms(self) -> &'static str {
-        match self {
-            Self::Namespace => "a namespace: write NAME or namespaces/NAME",
-            Self::Pool => "a pool: write NAME or pools/NAME",
-            Self::Account => "an account: write NAME or accounts/NAME",
-            Self::Calendar => "a calendar: write NAME, NAMESPACE/NAME or namespaces/NAMESPACE/calendars/NAME",
-            Self::Schedule => "a schedule: write NAME, NAMESPACE/NAME or namespaces/NAMESPACE/schedules/NAME",
-            Self::Run => {
-                "a run: write SCHEDULE/RUN or NAMESPACE/SCHEDULE/RUN as `belfry run list` shows it, or its resource name"
-            }
-            Self::Backfill => {
-                "a backfill: write SCHEDULE/NUMBER or NAMESPACE/SCHEDULE/NUMBER as `belfry backfill list` shows it, or its resource name"
-            }
-        }
-    }
-
-    /// The resource name for a typed name. `namespace` applies to names without one.
-    pub(crate) fn resource_name(self, namespace: &str, typed: &str) -> Result<String, String> {
-        let collections = self.collections();
-        let parts: Vec<&str> = typed.split('/').collect();
-        if parts.len() == 2 * collections.len() && parts.iter().step_by(2).eq(collections) {
-            return Ok(typed.to_owned());
-        }
-        let usual = (parts.len() + 1 == collections.len()).then_some(namespace);
-        let ids: Vec<&str> = usual.into_iter().chain(parts).collect();
-        let last = ids[ids.len() - 1];
-        let is_other = match self {
-            // SCHEDULE/RUN looks like NAMESPACE/SCHEDULE.
-            Self::Schedule => usual.is_none() && is_run_id(last),
-            Self::Backfill => last.parse::<u64>().is_err(),
-            Self::Account | Self::Calendar | Self::Namespace | Self::Pool | Self::Run => false,
-        };
-        if ids.len() != collections.len() || ids.contains(&"") || is_other {
-            return Err(format!("{typed:?} is not the name of {}", self.forms()));
-        }
-        let pairs: Vec<String> =
-            collections.iter().zip(ids).map(|(word, id)| format!("{word}/{id}")).collect();
-        Ok(pairs.join("/"))
-    }
-}
 
 /// The resource name of a schedule or a run. The form of a run's id tells SCHEDULE/RUN from
 /// NAMESPACE/SCHEDULE.
 pub(crate) fn schedule_or_run(namespace: &str, typed: &str) -> Result<String, String> {
     let schedule = Noun::Schedule.resource_name(namespace, typed);
     schedule.or_else(|_| Noun::Run.resource_name(namespace, typed))
-}
-
-/// Ids of runs begin with an instant: `20261123T020000Z`, `20261123T020000.5Z-manual`.
-fn is_run_id(text: &str) -> bool {
-    let form = b"00000000T000000";
-    let has_form =
-        |(byte, form): (&u8, &u8)| if *form == b'0' { byte.is_ascii_digit() } else { byte == form };
-    let Some((second, rest)) = text.split_at_checked(form.len()) else { return false };
-    let fraction = |letter: char| letter == '.' || letter.is_ascii_digit();
-    second.as_bytes().iter().zip(form).all(has_form) && rest.trim_start_matches(fraction).starts_with('Z')
 }
 
 /// The namespace of commands that are given none.

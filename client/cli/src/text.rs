@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::Read as _;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+pub(crate) use belfry_schedule::names::{last as short_name, namespace_of};
 pub(crate) use belfry_schedule::{duration as proto_duration, timestamp};
 
 /// The wall clock of this machine in milliseconds since the epoch.
@@ -79,16 +80,6 @@ pub(crate) fn printable(line: &str) -> String {
 /// A zone as the contract means it: empty is UTC.
 pub(crate) fn zone_or_utc(zone: &str) -> &str {
     if zone.is_empty() { "UTC" } else { zone }
-}
-
-/// The last part of a resource name.
-pub(crate) fn short_name(name: &str) -> &str {
-    name.rsplit('/').next().unwrap_or(name)
-}
-
-/// The namespace in a resource name; empty when there is none.
-pub(crate) fn namespace_of(name: &str) -> &str {
-    name.strip_prefix("namespaces/").and_then(|rest| rest.split('/').next()).unwrap_or("")
 }
 
 /// A `KEY=VALUE` argument. An empty text is no pair, and clears the map.

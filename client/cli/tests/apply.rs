@@ -159,17 +159,18 @@ fn a_document_that_cannot_be_read_stops_all() {
     let files = folder(&[document("a", ""), document("b", "polcies: {}\n"), document("c", "name: c\n")]);
     let ended = run(&node, &["apply", "-f", &path(&files)]);
     assert_eq!((ended.code, ended.stdout.as_str()), (Some(2), ""));
-    assert!(ended.stderr.contains("is no YAML"), "{}", ended.stderr);
+    assert!(ended.stderr.contains("invalid YAML"), "{}", ended.stderr);
     write(files.path(), &[document("a", ""), document("b", "polcies: {}\n"), document("c", "pool: 7\n")]);
     let ended = run(&node, &["apply", "-f", &path(&files)]);
     let lines: Vec<&str> = ended.stderr.lines().collect();
     assert_eq!((ended.code, lines.len()), (Some(2), 2), "{}", ended.stderr);
     assert!(
-        lines[0].ends_with("schedules.yaml, document 2 (b): polcies is no field: did you mean `policies`?"),
+        lines[0]
+            .ends_with("schedules.yaml, document 2 (b): unknown field `polcies`: did you mean `policies`?"),
         "{}",
         lines[0]
     );
-    assert!(lines[1].ends_with("document 3 (c): pool is no text: put it in quotes"), "{}", lines[1]);
+    assert!(lines[1].ends_with("document 3 (c): pool: must be a string: put it in quotes"), "{}", lines[1]);
     assert!(node.calls().is_empty(), "FILES-2");
 }
 

@@ -172,9 +172,9 @@ fn calendars_come_from_files_and_what_is_written_reads_back() {
         assert_eq!(again.stdout.matches("unchanged").count(), 2, "{}", again.stdout);
     }
     for (text, part) in [
-        ("name: c\ncolour: red\n", "document 2 (c): colour is no field"),
+        ("name: c\ncolour: red\n", "document 2 (c): unknown field `colour`"),
         ("name: c\ndays: ['2026-13-01']\n", "2026-13-01"),
-        ("days: []\n", "document 2: name is missing"),
+        ("days: []\n", "document 2: name: is required"),
         ("kind: Pool\nname: p\n", "kind is Pool and should be Calendar"),
         (": [", ""),
     ] {

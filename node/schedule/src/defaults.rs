@@ -90,6 +90,48 @@ pub fn misfire_window(policy: pb::MisfirePolicy) -> Option<Duration> {
     }
 }
 
+/// Writes out the defaults that documents show and a message may leave out. The event of a deleted schedule has only
+/// its name and labels.
+pub fn write_out(schedule: &mut pb::Schedule) {
+    write_out_timing(schedule.timing.get_or_insert_default());
+    if let Some(pb::target::Target::Http(http)) = &mut schedule.target.get_or_insert_default().target
+        && http.method.is_empty()
+    {
+        http.method = "POST".to_owned();
+    }
+    schedule.policies.get_or_insert_default();
+    schedule.history.get_or_insert_default();
+    schedule.liveness.get_or_insert_default();
+    schedule.status.get_or_insert_default();
+    if schedule.pool.is_empty() {
+        schedule.pool = POOL.to_owned();
+    }
+    if schedule.priority == 0 {
+        schedule.priority = PRIORITY;
+    }
+}
+
+/// Writes out the defaults of a timing, as [`write_out`] does.
+pub fn write_out_timing(timing: &mut pb::Timing) {
+    use pb::rule::Rule;
+    if timing.time_zone.is_empty() {
+        timing.time_zone = "UTC".to_owned();
+    }
+    for rule in timing.include.iter_mut().chain(&mut timing.exclude) {
+        match &mut rule.rule {
+            Some(Rule::Interval(interval)) => {
+                interval.every.get_or_insert_default();
+                interval.phase.get_or_insert_default();
+            }
+            Some(Rule::FixedDelay(fixed)) => drop(fixed.delay.get_or_insert_default()),
+            Some(
+                Rule::Cron(_) | Rule::Quartz(_) | Rule::AtTime(_) | Rule::AtLocalTime(_) | Rule::Calendar(_),
+            )
+            | None => {}
+        }
+    }
+}
+
 const fn seconds(seconds: i64) -> Option<prost_types::Duration> {
     Some(prost_types::Duration { seconds, nanos: 0 })
 }

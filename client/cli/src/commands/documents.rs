@@ -3,6 +3,7 @@
 //! - WHOLE-1: a change of some fields loses no concurrent change. The write is bound to the state that was
 //!   read, and a conflict starts the change again.
 
+use belfry_apply::TRIES_MAX;
 use belfry_sdk::ClientError;
 use clap::Args;
 
@@ -12,8 +13,6 @@ use crate::exit::Failure;
 use crate::names::Noun;
 use crate::output::prose;
 
-/// Tries of a change while concurrent changes win.
-pub(crate) const TRIES_MAX: u32 = 5;
 /// Documents per call: the most that a node gives.
 pub(crate) const PAGE_SIZE: i32 = 1000;
 

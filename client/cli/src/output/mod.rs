@@ -8,6 +8,8 @@
 //! - OUT-4: colours appear on a terminal only, and never when NO_COLOR is set.
 //! - OUT-5: output may contain users' text, and none of it controls the terminal, in any format.
 
+#[cfg(test)]
+pub(crate) mod examples;
 mod lines;
 mod listing;
 mod table;

@@ -104,7 +104,6 @@ const QUESTIONS_MAX: u32 = 3_000_000;
 pub(crate) use self::allowance::Allowance;
 pub(crate) use self::edge::EdgeService;
 pub(crate) use self::serve::{Runtimes, Server};
-pub(crate) use self::weight::ITEMS_MAX;
 
 /// The parts that the API needs.
 pub struct ApiParts<E = ExecutorSessions> {

@@ -14,7 +14,7 @@ use prost::encoding::{WireType, decode_key, decode_varint};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
 /// Items of one list or map: the arguments of a command that fills the default limit of a payload.
-pub(crate) const ITEMS_MAX: usize = 1 << 17;
+const ITEMS_MAX: usize = 1 << 17;
 /// Memory that any request may take: a full batch of schedules with the most rules.
 const FREE_BYTES: usize = 24 << 20;
 /// Further memory for each byte of a request.

@@ -2,20 +2,20 @@
 
 use std::time::Duration;
 
+use belfry_document::{Shape, number_in, rest_json};
 use belfry_proto::RawCodec;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use http::{HeaderMap, Method, Request, Response, StatusCode, header};
-use prost::Message as _;
-use prost_reflect::DynamicMessage;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::client::Grpc;
 
-use super::errors::{Refused, Unread, failed};
+use super::errors::{Refused, Unread, failed, item_error};
 use super::rules::{BodyOf, Captured, NoRule, Rule, decoded};
-use super::streams::{self, Form};
-use super::{Web, body, line, patch, read, response_of, write};
+use super::streams::{self, Form, Message};
+use super::zones::LocalTimes;
+use super::{Web, body, line, patch, read, response_of};
 
 /// Time limit of a call that asks for none. A person waits for the answer.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
@@ -45,8 +45,8 @@ impl Web {
             }
             Err(refusal) => return *refusal,
         };
-        let message = match message {
-            Ok(message) => message,
+        let (message, local_times) = match message {
+            Ok(read) => read,
             Err(refusal) => return refusal.response(),
         };
         let mut call = tonic::Request::new(message);
@@ -63,14 +63,14 @@ impl Web {
         *call.extensions_mut() = parts.extensions;
         let mut api = Grpc::new(self.api.clone()).max_decoding_message_size(usize::MAX);
         let (path, output) = (rule.grpc.clone(), rule.method.output());
-        let decode = move |answer: Bytes| {
-            DynamicMessage::decode(output.clone(), answer)
-                .map_err(|error| Status::internal(error.to_string()))
+        let shape = Shape::of(&output);
+        let json = move |answer: &[u8]| {
+            rest_json(shape, answer, item_error).map_err(|error| Status::internal(error.to_string()))
         };
         if !rule.method.is_server_streaming() {
             let answer = async {
                 let answer = api.unary(call, path, RawCodec).await?.into_inner();
-                let json = allowance.pace(answer.len(), async { decode(answer).map(|it| write::json(&it)) });
+                let json = allowance.pace(answer.len(), async { json(&local_times.warn(answer, &output)) });
                 allowance.hold(line(json.await?))
             };
             return answer
@@ -80,7 +80,10 @@ impl Web {
         let form = Form::of(&parts.headers);
         match api.server_streaming(call, path, RawCodec).await {
             Ok(answer) => {
-                let messages = answer.into_inner().map(move |answer| decode(answer?));
+                let messages = answer.into_inner().map(move |answer| {
+                    let answer = answer?;
+                    Ok(Message { revision: number_in(shape, &answer, "revision"), json: json(&answer)? })
+                });
                 streams::answer(messages, form).map(|stream| allowance.pace_stream(stream))
             }
             Err(status) if form == Form::Events => streams::failed(status),
@@ -95,7 +98,7 @@ fn message(
     captured: Vec<Captured>,
     parts: &http::request::Parts,
     json: Vec<u8>,
-) -> Result<Bytes, Unread> {
+) -> Result<(Bytes, LocalTimes), Unread> {
     let input = rule.method.input();
     let mut object = body::fields(rule, json)?;
     let query = parts.uri.query().unwrap_or_default();
@@ -116,7 +119,7 @@ fn message(
     {
         object.insert("start_revision".to_owned(), last.into());
     }
-    Ok(read::message(&object, &input)?.encode_to_vec().into())
+    Ok(read::message(object, &input)?)
 }
 
 fn no_rule(none: &NoRule) -> Response<Body> {

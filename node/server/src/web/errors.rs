@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use belfry_schedule::Violations;
 use http::{HeaderValue, Response, StatusCode, header};
+use prost::Message as _;
 use serde_json::{Value, json};
 use tonic::body::Body;
 use tonic::{Code, Status};
@@ -96,6 +97,12 @@ pub(super) fn error_object(status: &Status) -> Value {
             fields.map(|one| json!({ "field": one.field, "message": one.description })).collect();
     }
     error
+}
+
+/// The error of an item in a batch, which is an encoded `google.rpc.Status`, as JSON.
+pub(super) fn item_error(encoded: &[u8]) -> Value {
+    let status = tonic_types::pb::Status::decode(encoded).unwrap_or_default();
+    error_object(&Status::with_details(status.code.into(), status.message, encoded.to_vec().into()))
 }
 
 /// The table of google.rpc.Code.

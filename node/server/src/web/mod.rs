@@ -25,7 +25,7 @@ mod sending;
 mod streams;
 #[cfg(test)]
 mod tests;
-mod write;
+mod zones;
 
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};

@@ -4,10 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use belfry_document::BASE64;
 use prost_reflect::{EnumDescriptor, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
 use serde_json::{Map, Value, json};
 
-use super::read::BASE64;
 use super::rules::{BodyOf, Rule, Rules, Segment};
 
 /// The document for all paths.

@@ -17,14 +17,12 @@ use futures_util::{Stream, StreamExt as _, stream};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, header};
 use http_body::Frame;
 use http_body_util::StreamBody;
-use prost_reflect::DynamicMessage;
 use serde_json::json;
 use tokio::time::timeout;
 use tonic::Status;
 use tonic::body::Body;
 
 use super::errors::{error_object, retry_after};
-use super::write;
 
 /// Silence after which a stream of events shows that it lives. Proxies close silent connections after a minute or less.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(5);
@@ -32,6 +30,13 @@ const SIGN_OF_LIFE: Duration = Duration::from_secs(5);
 const DIAL_AGAIN: Duration = Duration::from_secs(1);
 /// Time after which a browser dials again whose page did not close a stream that is over.
 const DIAL_IN_VAIN: Duration = Duration::from_secs(60);
+
+/// A message of a stream.
+pub(super) struct Message {
+    /// 0 if it has none.
+    pub(super) revision: u64,
+    pub(super) json: Vec<u8>,
+}
 
 /// The form of a stream.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,10 +57,10 @@ impl Form {
 /// The answer for messages that go on.
 pub(super) fn answer<S>(messages: S, form: Form) -> Response<Body>
 where
-    S: Stream<Item = Result<DynamicMessage, Status>> + Send + 'static,
+    S: Stream<Item = Result<Message, Status>> + Send + 'static,
 {
     let parts = match form {
-        Form::Lines => messages.map(|message| line(&message)).boxed(),
+        Form::Lines => messages.map(line).boxed(),
         Form::Events => {
             let begin = format!("retry: {}\n\n", DIAL_AGAIN.as_millis());
             stream::once(async { begin.into_bytes() }).chain(events(messages)).boxed()
@@ -80,10 +85,10 @@ pub(super) fn failed(status: Status) -> Response<Body> {
     answer(stream::once(async { Err(status) }), Form::Events)
 }
 
-fn line(message: &Result<DynamicMessage, Status>) -> Vec<u8> {
+fn line(message: Result<Message, Status>) -> Vec<u8> {
     let mut line = match message {
-        Ok(message) => write::json(message),
-        Err(status) => json!({ "error": error_object(status) }).to_string().into_bytes(),
+        Ok(message) => message.json,
+        Err(status) => json!({ "error": error_object(&status) }).to_string().into_bytes(),
     };
     line.push(b'\n');
     line
@@ -92,7 +97,7 @@ fn line(message: &Result<DynamicMessage, Status>) -> Vec<u8> {
 /// The events for messages. Each waits at most [`SIGN_OF_LIFE`] for the next one.
 fn events<S>(messages: S) -> impl Stream<Item = Vec<u8>> + Send
 where
-    S: Stream<Item = Result<DynamicMessage, Status>> + Send + 'static,
+    S: Stream<Item = Result<Message, Status>> + Send + 'static,
 {
     stream::unfold(Some(messages.boxed()), |messages| async {
         let mut messages = messages?;
@@ -118,15 +123,14 @@ fn last_event(name: &str, data: &str) -> Vec<u8> {
     format!("retry: {}\nevent: {name}\ndata: {data}\n\n", DIAL_IN_VAIN.as_millis()).into_bytes()
 }
 
-fn event(message: &DynamicMessage) -> Vec<u8> {
+fn event(message: &Message) -> Vec<u8> {
     let mut event = Vec::with_capacity(1024);
-    let revision = message.get_field_by_name("revision").and_then(|value| value.as_u64());
-    if let Some(revision) = revision.filter(|revision| *revision > 0) {
-        event.extend_from_slice(format!("id: {revision}\n").as_bytes());
+    if message.revision > 0 {
+        event.extend_from_slice(format!("id: {}\n", message.revision).as_bytes());
     }
     // JSON has no line breaks of its own.
     event.extend_from_slice(b"data: ");
-    event.extend(write::json(message));
+    event.extend_from_slice(&message.json);
     event.extend_from_slice(b"\n\n");
     event
 }
@@ -148,7 +152,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_last_event_says_how_the_stream_ended() {
-        let last = async |messages: Vec<Result<DynamicMessage, Status>>| {
+        let last = async |messages: Vec<Result<Message, Status>>| {
             let events: Vec<_> = events(stream::iter(messages)).collect().await;
             assert_eq!(events.len(), 1);
             String::from_utf8(events[0].clone()).unwrap()

@@ -9,17 +9,15 @@
 
 use std::collections::BTreeSet;
 
+use belfry_apply::{Change, Document, Kind, Mode, calendars_of, changes};
 use belfry_sdk::{Client, ClientError, pb};
 use clap::Args;
 use futures_util::{StreamExt as _, stream};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::declare::{Mode, calendars_of, made};
-use super::declared::{Change, changes};
-use super::document::{Document, Kind};
 use super::files::{Accepted, Origins};
-use super::{CONCURRENT, FilesArgs, files, surplus};
+use super::{CONCURRENT, FilesArgs, files, made, surplus};
 use crate::commands::common::{Failures, Selector, schedules};
 use crate::commands::{Context, converse};
 use crate::exit::{Exit, Failure};
@@ -232,7 +230,7 @@ async fn differing(
             }
             made => made?,
         };
-        let changes = changes(before.as_ref(), &after)?;
+        let changes = changes(before.as_ref(), &after);
         let fires = |document: &Document| document.schedule().map(fires).unwrap_or_default();
         let (old, new) = (before.as_ref().map(fires).unwrap_or_default(), fires(&after));
         let zone = zone(after.schedule());

@@ -5,12 +5,11 @@
 
 use std::collections::BTreeSet;
 
+use belfry_apply::{Document, Kind, exported, uses};
 use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use serde_json::{Map, Value};
 
-use super::declare::uses;
-use super::declared::exported;
-use super::document::{Document, Kind};
 use crate::commands::common::{Selector, schedules};
 use crate::commands::{Context, account, calendar, converse, namespace, pool};
 use crate::exit::Failure;
@@ -22,8 +21,13 @@ pub(crate) struct ExportArgs {
     #[arg(short = 'l', long, default_value = "", value_parser = Selector::parse, hide_default_value = true)]
     selector: Selector,
     /// Export only documents of this kind; repeat it for several.
-    #[arg(long, value_name = "KIND", value_enum, ignore_case = true)]
+    #[arg(long, value_name = "KIND", value_parser = kinds(), ignore_case = true)]
     kind: Vec<Kind>,
+}
+
+fn kinds() -> impl TypedValueParser<Value = Kind> {
+    let names = PossibleValuesParser::new(["namespace", "pool", "account", "calendar", "schedule"]);
+    names.try_map(|name| Kind::parse(&name).ok_or("unknown kind"))
 }
 
 pub(crate) fn run(context: &Context, args: &ExportArgs) -> Result<(), Failure> {
@@ -80,7 +84,7 @@ impl Exporting<'_> {
         for document in documents {
             self.used.extend(document.schedule().into_iter().flat_map(uses));
             if self.wants(document.kind()) {
-                text += &written(&exported(&document)?, self.context.printer.format())?;
+                text += &written(&exported(&document), self.context.printer.format())?;
                 self.count += 1;
             }
         }
@@ -114,5 +118,61 @@ fn written(document: &Map<String, Value>, format: Format) -> Result<String, Fail
             Ok(document.get("name").and_then(Value::as_str).unwrap_or_default().to_owned() + "\n")
         }
         Format::Table | Format::Wide | Format::Yaml => Ok("---\n".to_owned() + &yaml(document)?),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use belfry_files::Shape;
+    use belfry_sdk::pb;
+
+    use super::*;
+    use crate::output::examples::{self, examples, full};
+
+    /// ROUND-1
+    #[test]
+    fn documents_are_read_back() {
+        for choice in 0..4 {
+            let namespace = pb::Namespace { name: "namespaces/billing".into(), ..full("Namespace", choice) };
+            let pool = pb::Pool { name: "pools/gpu".into(), ..full("Pool", choice) };
+            let calendar = pb::Calendar {
+                name: "namespaces/billing/calendars/freeze".into(),
+                time_zone: "Europe/Berlin".into(),
+                days: vec!["*-12-25".into()],
+                periods: vec![pb::calendar::Period {
+                    start: "2026-11-27T18:00".into(),
+                    end: "2026-11-30T06:00".into(),
+                }],
+                ..full("Calendar", choice)
+            };
+            let mut schedule =
+                pb::Schedule { name: "namespaces/ops/schedules/full".into(), ..full("Schedule", choice) };
+            schedule.timing.as_mut().unwrap().time_zone = "Europe/Berlin".into();
+            for document in [
+                Document::Namespace(namespace),
+                Document::Pool(pool),
+                Document::Calendar(calendar),
+                Document::Schedule(Box::new(schedule)),
+            ] {
+                let declared = json(&document.written().declared()).unwrap();
+                for text in [json(&document.written()).unwrap(), yaml(&document.written()).unwrap()] {
+                    let read = belfry_apply::documents(&text, &mut Shape::default(), "x", Kind::Schedule);
+                    let read = read.unwrap().unwrap().remove(0).unwrap();
+                    assert_eq!(json(&read.written().declared()).unwrap(), declared);
+                    assert!(json(&read.written()).unwrap().contains(r#""etag":"""#), "{read:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn exported_documents_stay_as_they_are() {
+        let schedules = examples("Schedule").into_iter().map(Box::new).map(Document::Schedule);
+        let pools = examples("Pool").into_iter().map(Document::Pool);
+        let calendars = examples("Calendar").into_iter().map(Document::Calendar);
+        let namespaces = examples("Namespace").into_iter().map(Document::Namespace);
+        let all = schedules.chain(pools).chain(calendars).chain(namespaces);
+        let written = |document| yaml(&exported(&document)).unwrap();
+        examples::check("exported.txt", &all.map(written).collect::<Vec<_>>().join("---\n"));
     }
 }

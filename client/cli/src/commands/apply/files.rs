@@ -5,16 +5,13 @@
 //! - FILES-3: a file or folder without documents is an error: its path or its content must be wrong.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use belfry_files::{Shape, Syntax};
-use serde::Deserialize as _;
-use serde_yaml_ng::Value;
+use belfry_apply::{Document, Kind, Unread};
+use belfry_files::Shape;
 
-use super::document::{self, Document, Kind};
 use crate::exit::Failure;
 use crate::text;
 
@@ -86,17 +83,23 @@ impl Reading<'_> {
             files(Path::new(path), 0, &mut 0)
                 .map_err(|error| Failure::usage(format!("cannot read {path}: {error}")))?
         };
+        let usual = match self.accepted {
+            Accepted::All => Kind::Schedule,
+            Accepted::Only(kind) => kind,
+        };
         let mut is_empty = true;
         for file in files {
             let title = belfry_files::title(&file);
             let text = belfry_files::read(&file).map_err(|error| error.to_string());
-            match text
-                .and_then(|text| parse(&text, &mut self.shape).map_err(|error| format!("{title}: {error}")))
-            {
+            let read = text.and_then(|text| {
+                let read = belfry_apply::documents(&text, &mut self.shape, self.namespace, usual);
+                read.map_err(|error| format!("{title}: {error}"))
+            });
+            match read {
                 Ok(None) => {}
                 Ok(Some(documents)) => {
                     is_empty = false;
-                    self.documents(&title, &documents);
+                    self.documents(&title, documents);
                 }
                 Err(problem) => {
                     is_empty = false;
@@ -120,19 +123,14 @@ impl Reading<'_> {
         Ok(())
     }
 
-    fn documents(&mut self, file: &str, documents: &[(Option<Kind>, Value)]) {
-        let usual = match self.accepted {
-            Accepted::All => Kind::Schedule,
-            Accepted::Only(kind) => kind,
-        };
-        for (index, (kind, document)) in documents.iter().enumerate() {
+    fn documents(&mut self, file: &str, documents: Vec<Result<Document, Unread>>) {
+        for (index, document) in documents.into_iter().enumerate() {
             let place = format!("{file}, document {}", index + 1);
-            match document::read(document, self.namespace, kind.unwrap_or(usual)) {
+            match document {
                 Ok(document) => self.keep(document, place),
-                Err(problems) => {
-                    let title = document::title(document).map(|title| format!(" ({title})"));
-                    let place = place + &title.unwrap_or_default();
-                    self.problems.extend(problems.iter().map(|problem| format!("{place}: {problem}")));
+                Err(Unread { title, mistakes }) => {
+                    let place = place + &title.map(|title| format!(" ({title})")).unwrap_or_default();
+                    self.problems.extend(mistakes.iter().map(|mistake| format!("{place}: {mistake}")));
                 }
             }
         }
@@ -187,53 +185,6 @@ fn files(path: &Path, depth: usize, seen: &mut usize) -> io::Result<Vec<PathBuf>
         }
     }
     Ok(found)
-}
-
-/// A document, with its kind if the list that contained it implies one.
-type Found = (Option<Kind>, Value);
-
-/// Reads the documents of a text, or returns `None` if it has none. A list stands for its items. A list as
-/// `belfry schedule list -o yaml` writes it also implies their kind.
-fn parse(text: &str, shape: &mut Shape) -> Result<Option<Vec<Found>>, String> {
-    let mut yaml = || -> Result<Result<Vec<Value>, serde_yaml_ng::Error>, String> {
-        let documents = shape.yaml(text).map_err(|excess| excess.to_string())?;
-        Ok(documents.map(|document| Value::deserialize(document?)).collect())
-    };
-    let refused = |syntax, name: &str, error: &dyn Display| match belfry_files::blemish(text, syntax) {
-        Some(blemish) => format!("is no {name}: {blemish}"),
-        None => format!("is no {name}: {error}"),
-    };
-    let documents: Vec<Value> = if text.trim_start().starts_with(['{', '[']) {
-        // Try JSON first. A YAML parser reads JSON too, but refuses its tabs and documents that directly
-        // follow each other.
-        Shape::json(text).map_err(|excess| excess.to_string())?;
-        let documents: Result<_, _> = serde_json::Deserializer::from_str(text).into_iter().collect();
-        documents.or_else(|error| yaml()?.map_err(|_| refused(Syntax::Json, "JSON", &error)))?
-    } else {
-        yaml()?.map_err(|error| refused(Syntax::Yaml, "YAML", &error))?
-    };
-    let documents: Vec<Value> = documents.into_iter().filter(|document| !document.is_null()).collect();
-    if documents.is_empty() {
-        return Ok(None);
-    }
-    let mut flat = Vec::with_capacity(documents.len());
-    for document in documents {
-        if let Value::Sequence(items) = document {
-            flat.extend(items.into_iter().map(|item| (None, item)));
-            continue;
-        }
-        // Namespaces and accounts name pools, too, but no list has a name of its own.
-        let lists = Kind::ALL.iter().filter(|_| document.get("name").is_none());
-        let list = lists.copied().find_map(|kind| Some((kind, document.get(kind.list())?)));
-        match list {
-            Some((kind, Value::Sequence(items))) => {
-                flat.extend(items.iter().map(|item| (Some(kind), item.clone())));
-            }
-            Some((kind, _)) => return Err(format!("has `{}` that are no list", kind.list())),
-            None => flat.push((None, document)),
-        }
-    }
-    Ok(Some(flat))
 }
 
 #[cfg(test)]
@@ -324,13 +275,13 @@ mod tests {
             fs::write(&file, text).unwrap();
             names(&[file.display().to_string()]).unwrap_err().to_string()
         };
-        assert!(refused(": [").contains("x.yaml: is no YAML: "));
-        assert!(refused("{\"name\" 1}").contains("x.yaml: is no JSON: "));
+        assert!(refused(": [").contains("x.yaml: invalid YAML: "));
+        assert!(refused("{\"name\" 1}").contains("x.yaml: invalid JSON: "));
         assert!(refused("name: a\nname: b").contains("duplicate entry"));
-        assert!(refused("schedules: 7").contains("no list"));
+        assert!(refused("schedules: 7").contains("must be a list"));
         let second = refused(&format!("{}---\nname: b\ncolour: red\n", document("a")));
-        assert!(second.contains("x.yaml, document 2 (b): colour is no field"), "{second}");
-        assert!(refused("pools: 7").contains("has `pools` that are no list"));
+        assert!(second.contains("x.yaml, document 2 (b): unknown field `colour`"), "{second}");
+        assert!(refused("pools: 7").contains("`pools` must be a list"));
         fs::write(&file, "calendars: [{name: a, days: ['*-12-25']}]\n---\nkind: Pool\nname: p\n").unwrap();
         let only = documents(&[file.display().to_string()], "n", Accepted::Only(Kind::Calendar));
         let only = only.unwrap_err().to_string();

@@ -6,9 +6,9 @@
 //!                                   └──────────────────► differences, with their fires   diff
 //! cluster ──► documents                                                                  export
 //! ```
-//! - APPLY-1: a document declares its object completely: a field that it leaves out gets its default. A pause
-//!   counts only when the document creates the schedule or pool; later `pause` and `resume` decide.
-//! - APPLY-2: applying the same documents again changes nothing.
+//! `belfry_apply` reads, compares and writes documents (APPLY-1, APPLY-2). This module finds the files, keeps the
+//! order and prints the results.
+//!
 //! - APPLY-3: `--prune` deletes nothing unless all documents could be applied and at least one of them
 //!   defines a schedule. It deletes only schedules: labels select them, and nothing else uses them. A pool or
 //!   calendar may have other users.
@@ -17,31 +17,24 @@
 //! - APPLY-6: a schedule whose only instants have passed is not created again: it has run, or its document
 //!   came too late. This is no failure, because files keep their documents.
 
-mod batch;
-mod declare;
-mod declared;
 mod diff;
-mod document;
 mod export;
 mod files;
 mod over;
 
+use std::borrow::Borrow;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use belfry_sdk::{Client, pb};
+pub(crate) use belfry_apply::in_calls;
+use belfry_apply::{Document, Kind, Mode, batches, changes, made_together, uses};
+use belfry_sdk::{Client, ClientError, pb};
 use clap::Args;
 use futures_util::StreamExt as _;
 use futures_util::stream;
 use serde::Serialize;
 
-pub(crate) use self::batch::{in_calls, write};
-use self::declare::{Mode, made, repeatable, uses};
-use self::declared::changes;
-pub(crate) use self::declared::{Change, changes_between};
 pub(crate) use self::diff::{DiffArgs, change_rows, run as run_diff};
-use self::document::Document;
-pub(crate) use self::document::Kind;
 pub(crate) use self::export::{ExportArgs, run as run_export};
 use self::files::{Accepted, Origins};
 use super::common::{CheckArgs, DELETED_TOGETHER, Failures, Selector, agree, check_narrow, schedules};
@@ -232,7 +225,7 @@ impl Applying {
 
     /// Applies schedules in batches, because there may be many.
     async fn apply_schedules(&mut self, documents: Vec<Document>) -> Result<(), Failure> {
-        for batch in batch::batches(documents, &self.mode) {
+        for batch in batches(documents, &self.mode) {
             let applied = self.applied_together(batch).await;
             self.show(applied)?;
         }
@@ -245,12 +238,12 @@ impl Applying {
         let hindrances: Vec<_> = documents.iter().map(|it| hindrance(it, failed, is_over)).collect();
         let free = documents.iter().zip(&hindrances).filter(|(_, hindrance)| hindrance.is_none());
         let free: Vec<&pb::Schedule> = free.filter_map(|(document, _)| document.schedule()).collect();
-        let made = if free.is_empty() { Vec::new() } else { batch::made(client, &free, mode).await };
-        let mut made = made.into_iter();
+        let made = if free.is_empty() { Vec::new() } else { made_together(client, &free, mode).await };
+        let mut made = made.into_iter().map(|made| made.map_err(repeatable));
         let mut all = Vec::with_capacity(documents.len());
         for (document, hindrance) in documents.into_iter().zip(hindrances) {
             let result = match hindrance.map_or_else(|| made.next().unwrap_or(Ok(None)), Err) {
-                Ok(Some((before, after))) => fate(before.as_ref(), &after),
+                Ok(Some((before, after))) => Ok(fate(before.as_ref(), &after)),
                 Ok(None) => {
                     all.push(applied(client, document, mode, failed, is_over).await);
                     continue;
@@ -344,21 +337,51 @@ fn hindrance(document: &Document, failed: &BTreeSet<String>, is_over: &AtomicBoo
 
 async fn change(client: &Client, document: &Document, mode: &Mode) -> Result<(Fate, Vec<String>), Failure> {
     let (before, after) = made(client, document, mode).await?;
-    fate(before.as_ref(), &after)
+    Ok(fate(before.as_ref(), &after))
+}
+
+/// Applies a document and returns the object before and after.
+async fn made(
+    client: &Client,
+    document: &Document,
+    mode: &Mode,
+) -> Result<(Option<Document>, Document), Failure> {
+    belfry_apply::made(client, document, mode).await.map_err(repeatable)
+}
+
+/// Creates and updates schedules, as [`belfry_apply::write`] does.
+pub(crate) async fn write(
+    client: &Client,
+    creations: Vec<(usize, pb::CreateScheduleRequest)>,
+    updates: Vec<(usize, pb::UpdateScheduleRequest)>,
+) -> impl Iterator<Item = (usize, Result<Option<pb::Schedule>, Failure>)> {
+    let after = belfry_apply::write(client, creations, updates).await;
+    after.into_iter().map(|(index, after)| (index, after.map_err(repeatable)))
+}
+
+/// Reports an error. A lost answer needs no request id: the user can apply again (APPLY-2).
+fn repeatable(error: impl Borrow<ClientError>) -> Failure {
+    match error.borrow() {
+        ClientError::OutcomeUnknown { cause, .. } => Failure::new(
+            Exit::OutcomeUnknown,
+            format!("outcome unknown ({cause}): apply again, which changes nothing twice"),
+        ),
+        other => other.into(),
+    }
 }
 
 fn not_tried() -> Failure {
     Failure::new(Exit::NoLeader, "not tried: the cluster cannot be reached")
 }
 
-fn fate(before: Option<&Document>, after: &Document) -> Result<(Fate, Vec<String>), Failure> {
-    let fields = changes(before, after)?.into_iter().map(|change| change.field).collect::<Vec<_>>();
+fn fate(before: Option<&Document>, after: &Document) -> (Fate, Vec<String>) {
+    let fields = changes(before, after).into_iter().map(|change| change.field).collect::<Vec<_>>();
     let fate = match before {
         None => Fate::Created,
         Some(_) if fields.is_empty() => Fate::Unchanged,
         Some(_) => Fate::Changed,
     };
-    Ok((fate, fields))
+    (fate, fields)
 }
 
 /// The schedules that `--prune` deletes: a selector matches them and no document defines them (APPLY-3).

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use belfry_apply::Document;
 use belfry_sdk::pb::rule::Rule;
 use belfry_sdk::{Client, ClientError, pb};
 
 use super::Fate;
-use super::document::Document;
 use crate::commands::timings::Timings;
 use crate::exit::Failure;
 use crate::names;

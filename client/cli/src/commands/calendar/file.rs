@@ -1,9 +1,10 @@
 //! `belfry calendar apply`: `belfry apply` for calendars alone. Their documents may omit the field `kind`.
 
+use belfry_apply::Kind;
 use clap::Args;
 
 use crate::commands::Context;
-use crate::commands::apply::{FilesArgs, Kind, run_only};
+use crate::commands::apply::{FilesArgs, run_only};
 use crate::commands::common::CheckArgs;
 use crate::exit::Failure;
 

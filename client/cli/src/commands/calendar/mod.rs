@@ -4,7 +4,7 @@ mod file;
 mod set;
 
 use belfry_sdk::{Client, pb};
-use belfry_timing::{Calendar, CalendarError, TimeZone};
+use belfry_timing::{Calendar, TimeZone};
 use clap::{Args, Subcommand};
 
 use super::documents::{self, DeleteArgs, PAGE_SIZE};
@@ -114,14 +114,6 @@ fn view(calendar: pb::Calendar, zone: &TimeZone, now: i64) -> CalendarView {
 /// Compiles a calendar, so that its coverage can be computed.
 pub(crate) fn compile(calendar: &pb::Calendar) -> Result<Calendar, Failure> {
     belfry_schedule::calendar(calendar).map_err(|error| Failure::usage(format!("{}: {error}", calendar.name)))
-}
-
-/// The days and periods of a calendar, with the zone that it names.
-pub(crate) fn entries(calendar: &pb::Calendar, zone: Option<TimeZone>) -> Result<Calendar, CalendarError> {
-    let days: Vec<&str> = calendar.days.iter().map(String::as_str).collect();
-    let periods: Vec<_> =
-        calendar.periods.iter().map(|period| (period.start.as_str(), period.end.as_str())).collect();
-    Calendar::parse(text::short_name(&calendar.name), zone, &days, &periods)
 }
 
 /// The next spans that the calendar covers, the current one included.

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use belfry_document::written;
 use belfry_sdk::pb;
 use clap::Args;
 
 use super::matched::{Asks, MatchArgs};
 use crate::commands::Context;
 use crate::commands::common::{ActorArgs, CheckArgs, Failures, RequestArgs, range};
-use crate::document::written;
 use crate::exit::Failure;
 use crate::names;
 use crate::output::view::{Instant, enum_name};

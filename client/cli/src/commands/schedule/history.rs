@@ -1,10 +1,11 @@
 //! `belfry schedule history`, and the former definitions to which `belfry schedule set --as-of` goes back.
 
+use belfry_apply::{Change, changes_between};
 use belfry_sdk::{Client, ClientError, pb};
 use serde::Serialize;
 
 use super::NameArgs;
-use crate::commands::apply::{Change, change_rows, changes_between};
+use crate::commands::apply::change_rows;
 use crate::commands::{Context, audit};
 use crate::exit::{Exit, Failure};
 use crate::output::view::{ChangeView, Instant};
@@ -46,7 +47,7 @@ pub(super) async fn run(context: &Context, args: &NameArgs) -> Result<(), Failur
         Err(ClientError::NotFound(_)) if !changes.is_empty() => None,
         Err(error) => return Err(error.into()),
     };
-    let history = History { schedule: name, changes: entries(changes, current)? };
+    let history = History { schedule: name, changes: entries(changes, current) };
     if history.changes.is_empty() && !context.printer.is_document() {
         prose("no change of it is kept (retention.changes_for)");
         return Ok(());
@@ -74,7 +75,7 @@ async fn changes_of(client: &Client, name: &str) -> Result<Vec<pb::Change>, Fail
 }
 
 /// Compares each definition with the one before it, from the current one backwards.
-fn entries(changes: Vec<pb::Change>, current: Option<pb::Schedule>) -> Result<Vec<Entry>, Failure> {
+fn entries(changes: Vec<pb::Change>, current: Option<pb::Schedule>) -> Vec<Entry> {
     let mut after = current;
     let mut entries = Vec::with_capacity(changes.len());
     for mut change in changes {
@@ -82,7 +83,7 @@ fn entries(changes: Vec<pb::Change>, current: Option<pb::Schedule>) -> Result<Ve
         let former_dropped = change.method == "UpdateSchedule" && former.is_none();
         let (generation, fields) = match (change.method.as_str(), &after) {
             ("UpdateSchedule", Some(after)) if !former_dropped => {
-                (Some(after.generation), changes_between(former.as_ref(), after)?)
+                (Some(after.generation), changes_between(former.as_ref(), after))
             }
             ("CreateSchedule" | "UpdateSchedule", Some(after)) => (Some(after.generation), Vec::new()),
             _other => (None, Vec::new()),
@@ -102,7 +103,7 @@ fn entries(changes: Vec<pb::Change>, current: Option<pb::Schedule>) -> Result<Ve
             by: view.by(),
         });
     }
-    Ok(entries)
+    entries
 }
 
 impl Entry {
@@ -231,7 +232,7 @@ mod tests {
             change("UpdateSchedule", Some(schedule(1, "first"))),
         ];
         let printer = Printer::new(Format::Table, true);
-        let entries = entries(changes, Some(schedule(2, "new"))).unwrap();
+        let entries = entries(changes, Some(schedule(2, "new")));
         let text: String = entries.iter().map(|entry| entry.shown(&printer)).collect();
         let expected = "2026-11-23T02:00:00Z  changed by anna  generation 2\n  +  description: new\n\
                         2026-11-23T02:00:00Z  created by anna  generation 1\n\
@@ -247,7 +248,7 @@ mod tests {
             vec![change("UpdateSchedule", Some(schedule(2, "second"))), change("UpdateSchedule", None)];
         let ends: Vec<_> = changes.iter().filter(|it| is_end(it)).cloned().collect();
         assert_eq!(AsOf::Time(0).find(&ends).map(|change| &change.former), Some(&None));
-        let entries = entries(changes, Some(schedule(3, "third"))).unwrap();
+        let entries = entries(changes, Some(schedule(3, "third")));
         assert_eq!(
             entries[1].shown(&Printer::new(Format::Table, true)),
             "2026-11-23T02:00:00Z  changed by anna  generation 2  (the differences are no longer kept)\n"

@@ -2,12 +2,12 @@
 
 use std::ops::Deref;
 
+use belfry_document::written;
 use belfry_sdk::pb;
 use pb::backfill::{Mode, State};
 use serde::{Serialize, Serializer};
 
 use super::{Instant, enum_name};
-use crate::document::written;
 use crate::names;
 use crate::output::{Cell, Printer, Row, Tone};
 use crate::text;

@@ -3,11 +3,11 @@
 use std::fmt;
 use std::ops::Deref;
 
+use belfry_document::written;
 use belfry_sdk::pb;
 use serde::{Serialize, Serializer};
 
 use super::{Instant, described};
-use crate::document::written;
 use crate::names;
 use crate::output::{Cell, Printer, Row, Table, Tone};
 use crate::text;

@@ -2,12 +2,12 @@
 
 use std::ops::Deref;
 
+use belfry_document::written;
 use belfry_sdk::pb;
 use serde::{Serialize, Serializer};
 
 use super::member::{last_ack, role};
 use super::{ExecutorView, Instant};
-use crate::document::written;
 use crate::output::{Cell, Printer, Row as _, Table, Tone};
 use crate::text;
 

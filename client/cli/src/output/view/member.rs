@@ -2,11 +2,11 @@
 
 use std::ops::Deref;
 
+use belfry_document::written;
 use belfry_sdk::pb;
 use pb::member::Role;
 use serde::{Serialize, Serializer};
 
-use crate::document::written;
 use crate::output::{Cell, Printer, Row, Table, Tone};
 use crate::text;
 

@@ -25,10 +25,10 @@ pub(crate) use run::RunView;
 
 use std::ops::Deref;
 
+use belfry_document::{Documented, written};
 use belfry_sdk::pb;
 use serde::{Serialize, Serializer};
 
-use crate::document::{Documented, written};
 use crate::output::Cell;
 use crate::text;
 
@@ -125,7 +125,7 @@ mod tests {
     use belfry_sdk::pb;
 
     use super::*;
-    use crate::document::examples::{self, examples};
+    use crate::output::examples::{self, examples};
     use crate::output::{json, yaml};
 
     /// The documents of all examples of a message, as JSON and as YAML.

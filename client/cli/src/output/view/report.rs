@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
+use belfry_document::written;
 use belfry_sdk::pb;
 use pb::run::State;
 use pb::schedule_report::StateCount;
 use serde::{Serialize, Serializer};
 
 use super::{DiscrepancyView, enum_name};
-use crate::document::written;
 use crate::names;
 use crate::text;
 

@@ -4,12 +4,12 @@ use std::ops::Deref;
 use std::time::Duration;
 
 use belfry_diagnosis::words::reason_in_words;
+use belfry_document::written;
 use belfry_sdk::pb;
 use pb::run::{Reason, State, Trigger};
 use serde::{Serialize, Serializer};
 
 use super::{Instant, enum_name};
-use crate::document::written;
 use crate::names;
 use crate::output::{Cell, Printer, Row, Table, Tone};
 use crate::text;

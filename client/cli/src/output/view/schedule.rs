@@ -3,10 +3,8 @@
 use belfry_schedule::defaults;
 use belfry_schedule::words::pairs;
 use belfry_sdk::pb;
-use pb::rule::Rule;
 use pb::schedule::State;
 use pb::schedule_status::Freeze;
-use pb::target::Target;
 
 use super::{Instant, ScheduleView, Shown, enum_name, target, timing};
 use crate::output::{Cell, Row, Tone};
@@ -17,48 +15,13 @@ const COMPLETE: &str = "completed when the view was made";
 
 impl Shown for pb::Timing {
     fn complete(&mut self) {
-        if self.time_zone.is_empty() {
-            self.time_zone = text::zone_or_utc("").to_owned();
-        }
-        for rule in self.include.iter_mut().chain(&mut self.exclude) {
-            match &mut rule.rule {
-                Some(Rule::Interval(interval)) => {
-                    interval.every.get_or_insert_default();
-                    interval.phase.get_or_insert_default();
-                }
-                Some(Rule::FixedDelay(fixed)) => drop(fixed.delay.get_or_insert_default()),
-                Some(
-                    Rule::Cron(_)
-                    | Rule::Quartz(_)
-                    | Rule::AtTime(_)
-                    | Rule::AtLocalTime(_)
-                    | Rule::Calendar(_),
-                )
-                | None => {}
-            }
-        }
+        defaults::write_out_timing(self);
     }
 }
 
 impl Shown for pb::Schedule {
-    /// Events of deleted schedules have names and labels alone.
     fn complete(&mut self) {
-        self.timing.get_or_insert_default().complete();
-        if let Some(Target::Http(http)) = &mut self.target.get_or_insert_default().target
-            && http.method.is_empty()
-        {
-            http.method = "POST".to_owned();
-        }
-        self.policies.get_or_insert_default();
-        self.history.get_or_insert_default();
-        self.liveness.get_or_insert_default();
-        self.status.get_or_insert_default();
-        if self.pool.is_empty() {
-            self.pool = defaults::POOL.to_owned();
-        }
-        if self.priority == 0 {
-            self.priority = defaults::PRIORITY;
-        }
+        defaults::write_out(self);
     }
 }
 

@@ -1,61 +1,79 @@
 //! The declared fields of a document, and the differences between two documents.
 
+use belfry_schedule::names::{last, namespace_of};
+use belfry_schedule::{Limits, Reader, Violations};
 use belfry_sdk::pb;
+use belfry_timing::HashSeed;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::document::Document;
-use crate::exit::{Exit, Failure};
+use crate::document::Document;
 
 /// A field that differs. Absent values are null.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Change {
-    pub(super) field: String,
-    pub(super) before: Value,
-    pub(super) after: Value,
+pub struct Change {
+    /// Its path.
+    pub field: String,
+    /// The former value.
+    pub before: Value,
+    /// The new value.
+    pub after: Value,
 }
 
 /// The fields that differ between two answers of a node. Every default is written out in them. A pause is no
 /// declaration: operators pause and resume.
-pub(super) fn changes(before: Option<&Document>, after: &Document) -> Result<Vec<Change>, Failure> {
+pub fn changes(before: Option<&Document>, after: &Document) -> Vec<Change> {
     let declared = |document: &Document| {
-        declared(document).map(|mut fields| {
-            fields.shift_remove("pause");
-            fields
-        })
+        let mut fields = declared(document);
+        fields.shift_remove("pause");
+        fields
     };
-    let before = before.map(declared).transpose()?.unwrap_or_default();
     let mut changes = Vec::new();
-    compare("", &before, &declared(after)?, &mut changes);
-    Ok(changes)
+    compare("", &before.map(declared).unwrap_or_default(), &declared(after), &mut changes);
+    changes
 }
 
 /// The fields that differ between two definitions of a schedule.
-pub(crate) fn changes_between(
-    before: Option<&pb::Schedule>,
-    after: &pb::Schedule,
-) -> Result<Vec<Change>, Failure> {
+pub fn changes_between(before: Option<&pb::Schedule>, after: &pb::Schedule) -> Vec<Change> {
     let document = |schedule: &pb::Schedule| Document::Schedule(Box::new(schedule.clone()));
     changes(before.map(document).as_ref(), &document(after))
 }
 
+/// The paths in which a declared schedule differs from the one that a node returned. If there is none, an update
+/// would change nothing. A field that a node would refuse differs.
+///
+/// Defaults are filled in as a node does it. Only a node knows its `limits.lease_min`: where that exceeds the default
+/// lease, a `lease_duration` that is left out always differs.
+pub fn differences(declared: &pb::Schedule, stored: &pb::Schedule) -> Vec<String> {
+    let seed = HashSeed::new(namespace_of(&stored.name), last(&stored.name));
+    let mut found = Violations::default();
+    let normal =
+        Reader { limits: Limits::UNKNOWN, seed, now: None, stored }.schedule(declared.clone(), &mut found);
+    let changes = changes_between(Some(stored), &pb::Schedule { name: stored.name.clone(), ..normal });
+    let mut paths: Vec<String> = changes.into_iter().map(|change| change.field).collect();
+    if paths.is_empty() {
+        paths.extend(found.all().iter().map(|one| one.field.trim_start_matches("schedule.").to_owned()));
+    }
+    paths
+}
+
 /// The document for `belfry apply` that makes an object as it is. A pause is part of it.
-pub(super) fn exported(document: &Document) -> Result<Map<String, Value>, Failure> {
+pub fn exported(document: &Document) -> Map<String, Value> {
     let mut written = Map::new();
     written.insert("kind".to_owned(), document.kind().name().into());
-    written.extend(declared(document)?);
+    written.extend(declared(document));
     if let Some(Value::Object(pause)) = written.get_mut("pause") {
         // Exports lie under version control, where another order would be a change.
         let (reasons, others): (Map<_, _>, Map<_, _>) =
             std::mem::take(pause).into_iter().partition(|(name, _)| name == "reason");
         *pause = [reasons, others].into_iter().flat_map(Map::into_iter).collect();
     }
-    Ok(written)
+    written
 }
 
-fn declared(document: &Document) -> Result<Map<String, Value>, Failure> {
+fn declared(document: &Document) -> Map<String, Value> {
     let fields = serde_json::to_value(document.written().declared()).and_then(serde_json::from_value);
-    fields.map_err(|error| Failure::new(Exit::Failed, format!("cannot write {}: {error}", document.name())))
+    fields.expect("the document of a message is a mapping")
 }
 
 fn compare(path: &str, before: &Map<String, Value>, after: &Map<String, Value>, changes: &mut Vec<Change>) {
@@ -74,8 +92,7 @@ fn compare(path: &str, before: &Map<String, Value>, after: &Map<String, Value>, 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::document::examples::{self, examples};
-    use crate::output::yaml;
+    use crate::document::tests::schedule as read;
 
     fn document(schedule: pb::Schedule) -> Document {
         Document::Schedule(Box::new(schedule))
@@ -101,7 +118,7 @@ mod tests {
     }
 
     fn changed(before: Option<pb::Schedule>, after: pb::Schedule) -> Vec<String> {
-        let changes = changes(before.map(document).as_ref(), &document(after)).unwrap();
+        let changes = changes(before.map(document).as_ref(), &document(after));
         changes.into_iter().map(|change| change.field).collect()
     }
 
@@ -122,7 +139,7 @@ mod tests {
         let expected =
             ["labels.team", "labels.tier", "timing.time_zone", "policies.overlap_policy", "priority"];
         assert_eq!(changed(Some(schedule()), after.clone()), expected);
-        let change = changes(Some(&document(schedule())), &document(after.clone())).unwrap().remove(0);
+        let change = changes(Some(&document(schedule())), &document(after.clone())).remove(0);
         assert_eq!((change.before, change.after), ("ops".into(), Value::Null));
         assert!(changed(None, after).starts_with(&["name".to_owned(), "labels".to_owned()]));
     }
@@ -131,7 +148,7 @@ mod tests {
     fn an_exported_schedule_keeps_its_pause_and_nothing_of_the_nodes() {
         let pause =
             pb::Pause { reason: "disk".into(), actor: "anna".into(), skipped_count: 3, ..Default::default() };
-        let exported = exported(&document(pb::Schedule { pause: Some(pause), ..schedule() })).unwrap();
+        let exported = exported(&document(pb::Schedule { pause: Some(pause), ..schedule() }));
         let text = Value::Object(exported).to_string();
         assert!(text.starts_with(r#"{"kind":"Schedule","name":"namespaces/a/schedules/b""#), "{text}");
         assert!(text.ends_with(r#""pause":{"reason":"disk","actor":"anna"}}"#), "{text}");
@@ -141,14 +158,39 @@ mod tests {
     }
 
     #[test]
-    fn exported_documents_stay_as_they_are() {
-        let schedules = examples("Schedule").into_iter().map(document);
-        let pools = examples("Pool").into_iter().map(Document::Pool);
-        let calendars = examples("Calendar").into_iter().map(Document::Calendar);
-        let namespaces = examples("Namespace").into_iter().map(Document::Namespace);
-        let all = schedules.chain(pools).chain(calendars).chain(namespaces);
-        let written = |document| yaml(&exported(&document).unwrap()).unwrap();
-        examples::check("exported.txt", &all.map(written).collect::<Vec<_>>().join("---\n"));
+    fn a_declared_schedule_differs_only_where_an_update_would_change_it() {
+        let text = "
+name: a
+timing: {include: [{cron: {expression: H 3 * * *}}, {calendar: {weekdays: [{day: mon}], times: ['09:00:00']}}]}
+target: {http: {url: 'http://a.example'}}
+policies: {overlap_policy: allow, retry: {initial_backoff: 1h}}
+";
+        let empty = pb::Schedule::default();
+        let node = Reader {
+            limits: Limits::UNKNOWN,
+            seed: HashSeed::new("default", "a"),
+            now: None,
+            stored: &empty,
+        };
+        let mut found = Violations::default();
+        let stored = pb::Schedule {
+            name: read(text).name,
+            etag: "7".into(),
+            pause: Some(pb::Pause::default()),
+            ..node.schedule(read(text), &mut found)
+        };
+        assert_eq!(found.check(), Ok(()));
+        for (former, new, expected) in [
+            ("", "", &[][..]),
+            ("name: a", "name: a\npool: default\npriority: 5\nliveness: {owes: latest}", &[]),
+            ("allow,", "allow, overlap_limit: 10, attempt_timeout: 60m,", &[]),
+            ("H 3", "H 4", &["timing.include"]),
+            ("name: a", "name: a\nlabels: {team: shop}", &["labels.team"]),
+            ("overlap_policy: allow, ", "", &["policies.overlap_policy", "policies.overlap_limit"]),
+            ("1h}", "1h, max_backoff: 1s}", &["policies.retry.max_backoff"]),
+        ] {
+            assert_eq!(differences(&read(&text.replacen(former, new, 1)), &stored), expected, "{new}");
+        }
     }
 
     #[test]
@@ -157,8 +199,8 @@ mod tests {
         let pause = pb::Verdict { reason: "r".into(), actor: "a".into(), ..Default::default() };
         let after = pb::Pool { running_count: 1, etag: "2".into(), pause: Some(pause), ..before.clone() };
         let (before, after) = (Document::Pool(before), Document::Pool(after));
-        assert_eq!(changes(Some(&before), &after), Ok(vec![]));
-        let text = Value::Object(exported(&after).unwrap()).to_string();
+        assert_eq!(changes(Some(&before), &after), []);
+        let text = Value::Object(exported(&after)).to_string();
         let expected = r#"{"kind":"Pool","name":"pools/p","description":"","slots":1,"pause":{"reason":"r","actor":"a"}}"#;
         assert_eq!(text, expected);
     }

@@ -5,13 +5,13 @@
 //!   (DECLARE-1).
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use belfry_sdk::{Client, ClientError, ItemResult, pb};
 use prost::Message as _;
 
-use super::declare::{Mode, creation, repeatable, update};
-use super::document::Document;
-use crate::exit::Failure;
+use crate::declare::{Mode, creation, update};
+use crate::document::Document;
 
 /// Schedules per call: few enough to show progress, enough to make network latency negligible.
 const ITEMS_MAX: usize = 250;
@@ -20,10 +20,10 @@ const BYTES_MAX: usize = 1024 * 1024;
 
 /// The schedule before and after the change, or `None` if a concurrent change won and the schedule must be
 /// applied by itself.
-pub(super) type Made = Result<Option<(Option<Document>, Document)>, Failure>;
+pub type Made = Result<Option<(Option<Document>, Document)>, Arc<ClientError>>;
 
 /// Splits documents of schedules into batches of one call each.
-pub(super) fn batches(documents: Vec<Document>, mode: &Mode) -> Vec<Vec<Document>> {
+pub fn batches(documents: Vec<Document>, mode: &Mode) -> Vec<Vec<Document>> {
     let assumed = |schedule: &pb::Schedule| -> usize {
         mode.assumed(schedule).iter().map(prost::Message::encoded_len).sum()
     };
@@ -34,10 +34,7 @@ pub(super) fn batches(documents: Vec<Document>, mode: &Mode) -> Vec<Vec<Document
 }
 
 /// Splits items, each about one schedule, into groups that fit into one call.
-pub(crate) fn in_calls<T>(
-    items: impl IntoIterator<Item = T>,
-    encoded_len: impl Fn(&T) -> usize,
-) -> Vec<Vec<T>> {
+pub fn in_calls<T>(items: impl IntoIterator<Item = T>, encoded_len: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
     let mut calls: Vec<Vec<T>> = Vec::new();
     let mut bytes = 0;
     for item in items {
@@ -58,11 +55,11 @@ pub(crate) fn in_calls<T>(
 
 /// Applies schedules in few calls and returns one answer for each, in order. A failed call fails all of its
 /// schedules.
-pub(super) async fn made(client: &Client, schedules: &[&pb::Schedule], mode: &Mode) -> Vec<Made> {
+pub async fn made_together(client: &Client, schedules: &[&pb::Schedule], mode: &Mode) -> Vec<Made> {
     let names = schedules.iter().map(|schedule| schedule.name.clone()).collect();
     let before = match client.batch_get_schedules(names).await {
         Ok(before) => before,
-        Err(error) => return vec![Err(error.into()); schedules.len()],
+        Err(error) => return vec![Err(Arc::new(error)); schedules.len()],
     };
     let (mut creations, mut updates) = (Vec::new(), Vec::new());
     for (index, (schedule, before)) in schedules.iter().zip(&before).enumerate() {
@@ -80,7 +77,7 @@ pub(super) async fn made(client: &Client, schedules: &[&pb::Schedule], mode: &Mo
     let made = before.into_iter().enumerate().map(|(index, before)| match (before, after.remove(&index)) {
         (before, Some(Ok(Some(after)))) => Ok(Some((before.ok().map(document), document(after)))),
         (_, Some(Ok(None))) => Ok(None),
-        (_, Some(Err(failure))) => Err(failure),
+        (_, Some(Err(error))) => Err(error),
         (Err(error), None) => Err(error.into()),
         (Ok(_), None) => unreachable!("what was read is updated"),
     });
@@ -89,7 +86,7 @@ pub(super) async fn made(client: &Client, schedules: &[&pb::Schedule], mode: &Mo
 
 /// Creates and updates schedules, with one call for each of the two. Results are keyed by the index that came
 /// with each request.
-pub(crate) async fn write(
+pub async fn write(
     client: &Client,
     creations: Vec<(usize, pb::CreateScheduleRequest)>,
     updates: Vec<(usize, pb::UpdateScheduleRequest)>,
@@ -110,7 +107,7 @@ pub(crate) async fn write(
 }
 
 /// The schedule after the change, or `None` if a concurrent change won.
-pub(crate) type After = Result<Option<pb::Schedule>, Failure>;
+pub type After = Result<Option<pb::Schedule>, Arc<ClientError>>;
 
 /// The answers to the items of a call, each with its index.
 fn answers(
@@ -120,8 +117,8 @@ fn answers(
     match answered {
         Ok(answers) => places.into_iter().zip(answers.into_iter().map(after)).collect(),
         Err(error) => {
-            let failure = repeatable(error);
-            places.into_iter().map(|place| (place, Err(failure.clone()))).collect()
+            let error = Arc::new(error);
+            places.into_iter().map(|place| (place, Err(Arc::clone(&error)))).collect()
         }
     }
 }
@@ -130,7 +127,7 @@ fn after(answer: ItemResult<pb::Schedule>) -> After {
     match answer {
         Ok(schedule) => Ok(Some(schedule)),
         Err(ClientError::Conflict(_) | ClientError::AlreadyExists(_)) => Ok(None),
-        Err(error) => Err(repeatable(error)),
+        Err(error) => Err(error.into()),
     }
 }
 

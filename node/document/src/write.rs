@@ -2,9 +2,12 @@
 //!
 //! The fields are written straight from the encoded message. Lists of schedules are long, and making dynamic
 //! messages of them alone would take longer than this.
+//!
+//! Numbers are written as numbers: no counter comes near 2^53, beyond which JavaScript rounds.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use belfry_timing::{format_duration, format_time};
 use prost::Message as _;
 use prost::encoding::{WireType, decode_key, decode_varint};
 use serde::ser::{Error, SerializeMap, SerializeSeq as _};
@@ -12,28 +15,51 @@ use serde::{Serialize, Serializer};
 use serde_json::Value;
 use smallvec::SmallVec;
 
-use super::shape::{Documented, Field, Form, Shape};
-use crate::output::view::Instant;
-use crate::text;
+use crate::shape::{Documented, Field, Form, Shape};
 
 /// A message as a document.
 #[derive(Clone, Debug)]
-pub(crate) struct Written {
+pub struct Written {
     shape: &'static Shape,
     bytes: Vec<u8>,
     computed: Vec<(&'static str, Value)>,
-    is_declaration: bool,
+    style: Style,
 }
 
+#[derive(Clone, Copy, Debug)]
+enum Style {
+    /// The fields in the order of their shape, with durations as `1h30m`.
+    Whole,
+    /// As `Whole`, without the fields that only nodes set.
+    Declared,
+    /// The fields that have a value in the order of their numbers, with durations as `5400s`.
+    Rest(WriteError),
+}
+
+/// Turns an encoded `google.rpc.Status` into JSON.
+type WriteError = fn(&[u8]) -> Value;
+
 /// The document of a message.
-pub(crate) fn written<T: Documented>(message: &T) -> Written {
+pub fn written<T: Documented>(message: &T) -> Written {
     let bytes = message.encode_to_vec();
-    Written { shape: T::shape(), bytes, computed: Vec::new(), is_declaration: false }
+    Written { shape: T::shape(), bytes, computed: Vec::new(), style: Style::Whole }
+}
+
+/// An encoded message as the JSON of a REST answer. Fields that this release does not know are left out.
+pub fn rest_json(shape: &Shape, bytes: &[u8], error: WriteError) -> serde_json::Result<Vec<u8>> {
+    serde_json::to_vec(&Encoded { shape, bytes, computed: &[], style: Style::Rest(error) })
+}
+
+/// The unsigned number in a field of an encoded message, or 0 if it has none of this name.
+pub fn number_in(shape: &Shape, bytes: &[u8], name: &str) -> u64 {
+    let field = shape.fields.iter().find(|field| field.name == name);
+    let record = field.and_then(|field| Records(bytes).find(|(number, _)| *number == field.number));
+    record.map_or(0, |(_, raw)| raw.number())
 }
 
 impl Written {
     /// Adds a computed value, unless it is `None`. It replaces the field of the same name.
-    pub(crate) fn with(mut self, name: &'static str, value: impl Serialize) -> Self {
+    pub fn with(mut self, name: &'static str, value: impl Serialize) -> Self {
         let value = serde_json::to_value(value).expect("computed values have texts as keys");
         if !value.is_null() {
             self.computed.push((name, value));
@@ -42,16 +68,16 @@ impl Written {
     }
 
     /// Leaves out the fields that only nodes set.
-    pub(crate) fn declared(mut self) -> Self {
-        self.is_declaration = true;
+    pub fn declared(mut self) -> Self {
+        self.style = Style::Declared;
         self
     }
 }
 
 impl Serialize for Written {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { shape, bytes, computed, is_declaration } = self;
-        Encoded { shape, bytes, computed, is_declaration: *is_declaration }.serialize(serializer)
+        let Self { shape, bytes, computed, style } = self;
+        Encoded { shape, bytes, computed, style: *style }.serialize(serializer)
     }
 }
 
@@ -61,7 +87,7 @@ struct Encoded<'a> {
     shape: &'a Shape,
     bytes: &'a [u8],
     computed: &'a [(&'static str, Value)],
-    is_declaration: bool,
+    style: Style,
 }
 
 /// Fields that are read without an allocation: a schedule has fewer.
@@ -93,7 +119,8 @@ impl<'a> Raw<'a> {
     }
 }
 
-/// The numbers and values of the encoded fields of a message. They are well formed: this program encoded them.
+/// The numbers and values of the encoded fields of a message. They are well formed: prost encoded them, in this
+/// program or in another node.
 struct Records<'a>(&'a [u8]);
 
 impl<'a> Iterator for Records<'a> {
@@ -101,11 +128,14 @@ impl<'a> Iterator for Records<'a> {
 
     fn next(&mut self) -> Option<(u32, Raw<'a>)> {
         let (number, wire_type) = decode_key(&mut self.0).ok()?;
-        let value = decode_varint(&mut self.0).ok()?;
-        if wire_type != WireType::LengthDelimited {
-            return Some((number, Raw::Number(value)));
-        }
-        let (own, rest) = self.0.split_at_checked(usize::try_from(value).ok()?)?;
+        let length = match wire_type {
+            WireType::Varint => return Some((number, Raw::Number(decode_varint(&mut self.0).ok()?))),
+            WireType::LengthDelimited => usize::try_from(decode_varint(&mut self.0).ok()?).ok()?,
+            WireType::SixtyFourBit => 8,
+            WireType::ThirtyTwoBit => 4,
+            WireType::StartGroup | WireType::EndGroup => return None,
+        };
+        let (own, rest) = self.0.split_at_checked(length)?;
         self.0 = rest;
         Some((number, Raw::Bytes(own)))
     }
@@ -128,15 +158,20 @@ impl<'a> Encoded<'a> {
         loop {
             let rest = records.0;
             let Some((number, raw)) = records.next() else { break };
-            let place = self.shape.places[number as usize];
+            let Some(&Some(place)) = self.shape.places.get(number as usize) else { continue };
             values[place] = match values[place] {
                 Raw::Items(items) => Raw::Items(items),
                 _ if fields[place].has_items() => Raw::Items(rest),
                 _ => raw,
             };
         }
+        if let Style::Rest(_) = self.style {
+            let mut set =
+                self.shape.places.iter().flatten().filter(|place| !matches!(values[**place], Raw::Unset));
+            return set.try_for_each(|place| self.write_field(&fields[*place], values[*place], map));
+        }
         for (field, raw) in fields.iter().zip(&values) {
-            if self.is_declaration && field.is_set_by_nodes {
+            if matches!(self.style, Style::Declared) && field.is_set_by_nodes {
                 continue;
             }
             match self.computed.iter().find(|(name, _)| *name == field.name) {
@@ -155,14 +190,16 @@ impl<'a> Encoded<'a> {
     ) -> Result<(), M::Error> {
         let (name, form, message) = (&field.name, &field.form, *self);
         match form {
-            Form::Message(shape) if field.is_inlined => self.within(shape, raw).write_fields(map),
+            Form::Message(shape) if field.is_inlined && !matches!(self.style, Style::Rest(_)) => {
+                self.within(shape, raw).write_fields(map)
+            }
             _ if matches!(raw, Raw::Unset) && (field.is_left_out_empty || field.has_presence) => Ok(()),
             Form::Map(form) => map.serialize_entry(name, &Map { form, number: field.number, raw, message }),
             _ if field.is_list => {
                 map.serialize_entry(name, &List { form, number: field.number, raw, message })
             }
             Form::Bytes { encoded } => match std::str::from_utf8(raw.bytes()) {
-                Ok("") => Ok(()),
+                Ok("") if !field.has_presence => Ok(()),
                 Ok(text) => map.serialize_entry(name, text),
                 Err(_) => map.serialize_entry(encoded, &BASE64_STANDARD.encode(raw.bytes())),
             },
@@ -172,7 +209,7 @@ impl<'a> Encoded<'a> {
 
     /// A message in a field of this one.
     fn within(&self, shape: &'a Shape, raw: Raw<'a>) -> Self {
-        Self { shape, bytes: raw.bytes(), computed: &[], is_declaration: self.is_declaration }
+        Self { shape, bytes: raw.bytes(), computed: &[], style: self.style }
     }
 }
 
@@ -206,12 +243,27 @@ impl Serialize for Single<'_> {
             }
             Form::Time => {
                 let time = prost_types::Timestamp::decode(bytes).map_err(S::Error::custom)?;
-                Instant(text::millis(&time)).serialize(serializer)
+                let millis =
+                    time.seconds.saturating_mul(1000).saturating_add(i64::from(time.nanos / 1_000_000));
+                serializer.serialize_str(&format_time(millis))
             }
             Form::Duration => {
                 let duration = prost_types::Duration::decode(bytes).map_err(S::Error::custom)?;
-                serializer.serialize_str(&text::duration(&duration))
+                match self.message.style {
+                    Style::Rest(_) => serializer.collect_str(&duration),
+                    Style::Whole | Style::Declared => {
+                        serializer.serialize_str(&format_duration(belfry_schedule::span(duration)))
+                    }
+                }
             }
+            Form::Mask => {
+                let mask = prost_types::FieldMask::decode(bytes).map_err(S::Error::custom)?;
+                serializer.serialize_str(&mask.paths.join(","))
+            }
+            Form::Error => match self.message.style {
+                Style::Rest(error) => error(bytes).serialize(serializer),
+                Style::Whole | Style::Declared => Err(S::Error::custom("an error in a document")),
+            },
             Form::Message(shape) => self.message.within(shape, self.raw).serialize(serializer),
             Form::Map(_) => Err(S::Error::custom("a map in a map")),
         }

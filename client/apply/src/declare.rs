@@ -5,16 +5,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use belfry_schedule::names::{last, namespace_of};
 use belfry_sdk::{Client, ClientError, pb};
 
-use super::document::Document;
-use crate::commands::documents::TRIES_MAX;
-use crate::exit::{Exit, Failure};
-use crate::text;
+use crate::document::Document;
+
+/// Tries of a change while concurrent changes win.
+pub const TRIES_MAX: u32 = 5;
 
 /// Applies documents, or only checks them.
 #[derive(Clone, Debug)]
-pub(super) enum Mode {
+pub enum Mode {
+    /// Changes the cluster.
     Write,
     /// Checks schedules as if these calendars were stored already.
     Check {
@@ -24,12 +26,13 @@ pub(super) enum Mode {
 }
 
 impl Mode {
-    pub(super) fn is_check(&self) -> bool {
+    /// Returns true if nothing is changed.
+    pub fn is_check(&self) -> bool {
         matches!(self, Self::Check { .. })
     }
 
     /// A check that assumes the calendars among these documents.
-    pub(super) fn check(documents: &[Document]) -> Self {
+    pub fn check(documents: &[Document]) -> Self {
         let calendars = documents.iter().filter_map(|document| match document {
             Document::Calendar(calendar) => Some((calendar.name.clone(), calendar.clone())),
             Document::Namespace(_) | Document::Pool(_) | Document::Account(_) | Document::Schedule(_) => None,
@@ -38,7 +41,7 @@ impl Mode {
     }
 
     /// The assumed calendars that a schedule uses.
-    pub(super) fn assumed(&self, schedule: &pb::Schedule) -> Vec<pb::Calendar> {
+    pub fn assumed(&self, schedule: &pb::Schedule) -> Vec<pb::Calendar> {
         match self {
             Self::Write => Vec::new(),
             Self::Check { calendars } => {
@@ -50,38 +53,38 @@ impl Mode {
 }
 
 /// The calendars that a schedule uses, by resource name.
-pub(super) fn calendars_of(schedule: &pb::Schedule) -> impl Iterator<Item = String> {
-    let namespace = text::namespace_of(&schedule.name).to_owned();
+pub fn calendars_of(schedule: &pb::Schedule) -> impl Iterator<Item = String> {
+    let namespace = namespace_of(&schedule.name).to_owned();
     let used = schedule.timing.iter().flat_map(|timing| &timing.calendars);
     used.map(move |used| format!("namespaces/{namespace}/calendars/{}", used.calendar))
 }
 
 /// Resource names of all objects that a schedule uses: its namespace, pool and calendars.
-pub(super) fn uses(schedule: &pb::Schedule) -> impl Iterator<Item = String> {
-    let namespace = format!("namespaces/{}", text::namespace_of(&schedule.name));
+pub fn uses(schedule: &pb::Schedule) -> impl Iterator<Item = String> {
+    let namespace = format!("namespaces/{}", namespace_of(&schedule.name));
     let pool = if schedule.pool.is_empty() { "default" } else { &schedule.pool };
     [namespace, format!("pools/{pool}")].into_iter().chain(calendars_of(schedule))
 }
 
 /// Applies a document and returns the object before and after. A check returns the object as it would become.
-pub(super) async fn made(
+pub async fn made(
     client: &Client,
     document: &Document,
     mode: &Mode,
-) -> Result<(Option<Document>, Document), Failure> {
+) -> Result<(Option<Document>, Document), ClientError> {
     let mut tries = 0;
     loop {
         tries += 1;
         let before = current(client, document).await?;
         match Box::pin(declare(client, document.clone(), before.as_ref(), mode)).await {
             Err(ClientError::Conflict(_)) if tries < TRIES_MAX => {}
-            after => return Ok((before, after.map_err(repeatable)?)),
+            after => return Ok((before, after?)),
         }
     }
 }
 
 /// Reads the object that the cluster has under this name.
-async fn current(client: &Client, document: &Document) -> Result<Option<Document>, Failure> {
+async fn current(client: &Client, document: &Document) -> Result<Option<Document>, ClientError> {
     let name = document.name().to_owned();
     let read = match document {
         Document::Namespace(_) => {
@@ -102,7 +105,7 @@ async fn current(client: &Client, document: &Document) -> Result<Option<Document
     match read {
         Ok(current) => Ok(Some(current)),
         Err(ClientError::NotFound(_)) => Ok(None),
-        Err(error) => Err(error.into()),
+        Err(error) => Err(error),
     }
 }
 
@@ -163,10 +166,10 @@ async fn declare(
 }
 
 /// A request that creates a schedule together with its pause.
-pub(super) fn creation(schedule: pb::Schedule, mode: &Mode) -> pb::CreateScheduleRequest {
+pub fn creation(schedule: pb::Schedule, mode: &Mode) -> pb::CreateScheduleRequest {
     pb::CreateScheduleRequest {
-        parent: format!("namespaces/{}", text::namespace_of(&schedule.name)),
-        schedule_id: text::short_name(&schedule.name).to_owned(),
+        parent: format!("namespaces/{}", namespace_of(&schedule.name)),
+        schedule_id: last(&schedule.name).to_owned(),
         validate_only: mode.is_check(),
         assumed_calendars: mode.assumed(&schedule),
         schedule: Some(pb::Schedule { name: String::new(), ..schedule }),
@@ -175,7 +178,7 @@ pub(super) fn creation(schedule: pb::Schedule, mode: &Mode) -> pb::CreateSchedul
 }
 
 /// A request that creates or replaces a schedule and leaves out its pause.
-pub(super) fn update(schedule: pb::Schedule, mode: &Mode) -> pb::UpdateScheduleRequest {
+pub fn update(schedule: pb::Schedule, mode: &Mode) -> pb::UpdateScheduleRequest {
     pb::UpdateScheduleRequest {
         update_mask: Some(prost_types::FieldMask { paths: vec!["*".to_owned()] }),
         allow_missing: true,
@@ -183,16 +186,5 @@ pub(super) fn update(schedule: pb::Schedule, mode: &Mode) -> pb::UpdateScheduleR
         assumed_calendars: mode.assumed(&schedule),
         schedule: Some(schedule),
         ..Default::default()
-    }
-}
-
-/// Reports an error. A lost answer needs no request id: the user can apply again (APPLY-2).
-pub(super) fn repeatable(error: ClientError) -> Failure {
-    match error {
-        ClientError::OutcomeUnknown { cause, .. } => Failure::new(
-            Exit::OutcomeUnknown,
-            format!("outcome unknown ({cause}): apply again, which changes nothing twice"),
-        ),
-        other => other.into(),
     }
 }

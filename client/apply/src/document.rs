@@ -5,21 +5,19 @@
 //! - ROUND-1: a document that a command wrote reads back as the same message, without the fields that only
 //!   nodes set.
 
+use belfry_document::{Dialect, Documented, Reader, Written, written};
+use belfry_files::Shape;
+use belfry_schedule::names::{Noun, last, namespace_of};
+use belfry_schedule::{Violation, Violations, defaults};
 use belfry_sdk::pb;
 use belfry_timing::TimeZone;
-use clap::ValueEnum;
 use serde::Serialize;
 use serde_yaml_ng::Value;
 
-use crate::commands::calendar;
-use crate::document::{Fields, Found, Written, written};
-use crate::names::Noun;
-use crate::output::view::Shown as _;
-use crate::text;
-
 /// The kinds of documents, in the order in which they are applied. A pool comes before the schedules that use it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ValueEnum)]
-pub(crate) enum Kind {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[expect(missing_docs, reason = "the names of the variants say all")]
+pub enum Kind {
     Namespace,
     Pool,
     Account,
@@ -28,11 +26,10 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    pub(super) const ALL: [Self; 5] =
-        [Self::Namespace, Self::Pool, Self::Account, Self::Calendar, Self::Schedule];
+    const ALL: [Self; 5] = [Self::Namespace, Self::Pool, Self::Account, Self::Calendar, Self::Schedule];
 
     /// As documents have it.
-    pub(super) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Namespace => "Namespace",
             Self::Pool => "Pool",
@@ -43,7 +40,7 @@ impl Kind {
     }
 
     /// The name of a list of such documents.
-    pub(super) fn list(self) -> &'static str {
+    fn list(self) -> &'static str {
         match self {
             Self::Namespace => "namespaces",
             Self::Pool => "pools",
@@ -51,6 +48,10 @@ impl Kind {
             Self::Calendar => "calendars",
             Self::Schedule => "schedules",
         }
+    }
+
+    fn has_namespace(self) -> bool {
+        matches!(self, Self::Calendar | Self::Schedule)
     }
 
     fn noun(self) -> Noun {
@@ -63,7 +64,8 @@ impl Kind {
         }
     }
 
-    fn parse(text: &str) -> Option<Self> {
+    /// Reads the name of a kind, in any case.
+    pub fn parse(text: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(text))
     }
 
@@ -82,7 +84,8 @@ impl Kind {
 
 /// The message of a document, or the one that a cluster has in its place.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Document {
+#[expect(missing_docs, reason = "the names of the variants say all")]
+pub enum Document {
     Namespace(pb::Namespace),
     Pool(pb::Pool),
     Account(pb::Account),
@@ -91,7 +94,8 @@ pub(crate) enum Document {
 }
 
 impl Document {
-    pub(crate) fn kind(&self) -> Kind {
+    /// Its kind.
+    pub fn kind(&self) -> Kind {
         match self {
             Self::Namespace(_) => Kind::Namespace,
             Self::Pool(_) => Kind::Pool,
@@ -102,7 +106,7 @@ impl Document {
     }
 
     /// The resource name.
-    pub(crate) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         match self {
             Self::Namespace(namespace) => &namespace.name,
             Self::Pool(pool) => &pool.name,
@@ -113,7 +117,7 @@ impl Document {
     }
 
     /// The document, with the defaults written out.
-    pub(super) fn written(&self) -> Written {
+    pub fn written(&self) -> Written {
         match self {
             Self::Namespace(namespace) => written(namespace),
             Self::Pool(pool) => written(pool),
@@ -121,13 +125,14 @@ impl Document {
             Self::Calendar(calendar) => written(calendar),
             Self::Schedule(schedule) => {
                 let mut schedule = schedule.clone();
-                schedule.complete();
+                defaults::write_out(&mut schedule);
                 written(&*schedule)
             }
         }
     }
 
-    pub(super) fn schedule(&self) -> Option<&pb::Schedule> {
+    /// The schedule, if it is one.
+    pub fn schedule(&self) -> Option<&pb::Schedule> {
         match self {
             Self::Schedule(schedule) => Some(schedule),
             Self::Namespace(_) | Self::Pool(_) | Self::Account(_) | Self::Calendar(_) => None,
@@ -135,80 +140,128 @@ impl Document {
     }
 }
 
-/// Reads a document. `namespace` is for names without a namespace, and `usual` for documents without a kind
-/// (KIND-1).
-pub(super) fn read(document: &Value, namespace: &str, usual: Kind) -> Result<Document, Vec<String>> {
-    let mut found = Found::default();
-    let kind = kind_of(document, usual, &mut found);
-    // The fields of another kind would all be unknown.
-    if !found.0.is_empty() {
-        return Err(found.0);
+/// A document that has mistakes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unread {
+    /// The last part of its name, if it has one.
+    pub title: Option<String>,
+    /// One line for each mistake.
+    pub mistakes: Vec<String>,
+}
+
+/// Reads the documents of a text in YAML or JSON, or returns `None` if it has none. A list stands for its items.
+/// `namespace` is for names without a namespace, and `usual` for documents without a kind (KIND-1).
+pub fn documents(
+    text: &str,
+    shape: &mut Shape,
+    namespace: &str,
+    usual: Kind,
+) -> Result<Option<Vec<Result<Document, Unread>>>, String> {
+    let mut values: Vec<Value> = shape.documents(text).map_err(|error| error.to_string())?;
+    values.retain(|value| !value.is_null());
+    let mut all = Vec::with_capacity(values.len());
+    for value in &values {
+        // Namespaces and accounts name pools, too, but no list has a name of its own.
+        let mut lists = Kind::ALL.into_iter().filter(|_| value.get("name").is_none());
+        let (kind, items) = match (value, lists.find_map(|kind| Some((kind, value.get(kind.list())?)))) {
+            (Value::Sequence(items), _) => (usual, items.as_slice()),
+            (_, Some((kind, Value::Sequence(items)))) => (kind, items.as_slice()),
+            (_, Some((kind, _))) => return Err(format!("`{}` must be a list", kind.list())),
+            (_, None) => (usual, std::slice::from_ref(value)),
+        };
+        all.extend(items.iter().map(|item| {
+            let title = || item.get("name")?.as_str().map(|name| last(name).to_owned());
+            read(item, namespace, kind).map_err(|found| Unread { title: title(), mistakes: lines(&found) })
+        }));
     }
-    let mut fields = Fields::of(document, &mut found);
-    fields.ignore("kind");
-    let name = name(&mut fields, kind, namespace, &mut found);
+    Ok((!values.is_empty()).then_some(all))
+}
+
+/// One line for each mistake.
+pub(crate) fn lines(found: &Violations) -> Vec<String> {
+    let line = |one: &Violation| if one.field.is_empty() { one.description.clone() } else { one.to_string() };
+    let more = found.count() - found.all().len();
+    found
+        .all()
+        .iter()
+        .map(line)
+        .chain((more > 0).then(|| format!("{more} more mistakes are not shown")))
+        .collect()
+}
+
+fn read(document: &Value, namespace: &str, usual: Kind) -> Result<Document, Violations> {
+    // The fields of another kind would all be unknown.
+    let kind = kind_of(document, usual)?;
+    let mut reader = Reader::new(Dialect::File);
+    let name =
+        if document.is_mapping() { name(document, kind, namespace, &mut reader) } else { String::new() };
     let read = match kind {
-        Kind::Namespace => Document::Namespace(pb::Namespace { name, ..fields.message(&mut found) }),
-        Kind::Pool => Document::Pool(pb::Pool { name, ..fields.message(&mut found) }),
-        Kind::Account => Document::Account(pb::Account { name, ..fields.message(&mut found) }),
-        Kind::Calendar => Document::Calendar(pb::Calendar { name, ..fields.message(&mut found) }),
+        Kind::Namespace => {
+            Document::Namespace(pb::Namespace { name, ..message(document, kind, &mut reader) })
+        }
+        Kind::Pool => Document::Pool(pb::Pool { name, ..message(document, kind, &mut reader) }),
+        Kind::Account => Document::Account(pb::Account { name, ..message(document, kind, &mut reader) }),
+        Kind::Calendar => {
+            let calendar = pb::Calendar { name, ..message(document, kind, &mut reader) };
+            // Check days and periods here, so that either all documents are applied or none. The error names the entry.
+            if reader.found.count() == 0 {
+                reader.found.take("", belfry_schedule::calendar(&calendar));
+            }
+            Document::Calendar(calendar)
+        }
         Kind::Schedule => {
-            let mut schedule = pb::Schedule { name, ..fields.message(&mut found) };
+            let mut schedule = pb::Schedule { name, ..message(document, kind, &mut reader) };
             schedule.timing.iter_mut().for_each(leave_out_zero_phases);
             Document::Schedule(Box::new(schedule))
         }
     };
-    if let Document::Calendar(calendar) = &read {
-        check_entries(calendar, &mut found);
-    }
-    if found.0.is_empty() { Ok(read) } else { Err(found.0) }
+    reader.found.or(Some(read))
 }
 
-fn kind_of(document: &Value, kind: Kind, found: &mut Found) -> Kind {
+fn message<T: Documented>(document: &Value, kind: Kind, reader: &mut Reader) -> T {
+    let own: &[&str] = if kind.has_namespace() { &["kind", "name", "namespace"] } else { &["kind", "name"] };
+    reader.message(document, &TimeZone::utc(), own)
+}
+
+fn kind_of(document: &Value, usual: Kind) -> Result<Kind, Violations> {
     let text = |field: &str| document.get(field).and_then(Value::as_str);
-    match document.get("kind").filter(|kind| !kind.is_null()) {
-        None => text("name").and_then(Kind::of_name).unwrap_or(kind),
-        Some(_) => text("kind").and_then(Kind::parse).unwrap_or_else(|| {
-            let import = match text("kind") {
-                Some("CronJob" | "List") => ": `belfry import kubernetes` reads CronJobs",
-                Some(_) | None => "",
-            };
-            let kinds = Kind::ALL.map(Kind::name).join(", ");
-            found.add("kind", format_args!("is none of {kinds}{import}"));
-            kind
-        }),
+    if document.get("kind").is_none_or(Value::is_null) {
+        return Ok(text("name").and_then(Kind::of_name).unwrap_or(usual));
     }
-}
-
-/// The name in a document, for messages about it.
-pub(super) fn title(document: &Value) -> Option<&str> {
-    document.get("name")?.as_str().map(text::short_name)
+    text("kind").and_then(Kind::parse).ok_or_else(|| {
+        let import = match text("kind") {
+            Some("CronJob" | "List") => ": `belfry import kubernetes` reads CronJobs",
+            Some(_) | None => "",
+        };
+        let kinds = Kind::ALL.map(Kind::name).join(", ");
+        Violations::one(
+            "kind",
+            format_args!("must be one of {kinds}{import}"),
+            belfry_schedule::INVALID_FIELD,
+        )
+    })
 }
 
 /// Reads the resource name. A short name is in `namespace:`, or in the namespace of the command line.
-fn name(fields: &mut Fields<'_>, kind: Kind, namespace: &str, found: &mut Found) -> String {
-    let written = fields.text("name", found);
-    let own = match kind {
-        Kind::Calendar | Kind::Schedule => fields.text("namespace", found),
-        Kind::Namespace | Kind::Pool | Kind::Account => String::new(),
-    };
+fn name(document: &Value, kind: Kind, namespace: &str, reader: &mut Reader) -> String {
+    let written = reader.text_of(document, "name");
+    let own = if kind.has_namespace() { reader.text_of(document, "namespace") } else { String::new() };
     if written.is_empty() {
         let kind = kind.name().to_lowercase();
-        found.add("name", format_args!("is missing: say which {kind} this is"));
+        // A name that is not a string has been reported.
+        if reader.found.count() == 0 {
+            reader.found.add("name", format_args!("is required: say which {kind} this is"));
+        }
         return written;
     }
     let namespace = if own.is_empty() { namespace } else { &own };
-    match kind.noun().resource_name(namespace, &written) {
-        Ok(name) if own.is_empty() || text::namespace_of(&name) == own => name,
-        Ok(name) => {
-            found.add("namespace", format_args!("`{own}` is not that of the name {name}"));
-            name
-        }
-        Err(error) => {
-            found.add("name", error);
-            written
-        }
+    let Some(name) = reader.found.take("name", kind.noun().resource_name(namespace, &written)) else {
+        return written;
+    };
+    if !own.is_empty() && namespace_of(&name) != own {
+        reader.found.add("namespace", format_args!("`{own}` is not the namespace of {name}: leave it out"));
     }
+    name
 }
 
 /// Leaves out the phase of an interval that is not shifted, as nodes do. Documents have it as `0s`.
@@ -220,64 +273,17 @@ fn leave_out_zero_phases(timing: &mut pb::Timing) {
     }
 }
 
-/// Checks the days and periods of a calendar here, so that either all documents are applied or none.
-fn check_entries(calendar: &pb::Calendar, found: &mut Found) {
-    // Entries that could not be read have been reported.
-    if found.0.is_empty()
-        && let Err(error) = calendar::entries(calendar, TimeZone::parse(&calendar.time_zone).ok())
-    {
-        // The error names the entry.
-        found.0.push(error.to_string());
-    }
-}
-
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
-    use crate::document::examples::full;
-    use crate::output::{json, yaml};
-
-    fn parse_in(text: &str, namespace: &str) -> Result<Document, Vec<String>> {
-        read(&serde_yaml_ng::from_str(text).unwrap(), namespace, Kind::Schedule)
-    }
 
     fn parse(text: &str) -> Result<Document, Vec<String>> {
-        parse_in(text, "default")
+        read(&serde_yaml_ng::from_str(text).unwrap(), "default", Kind::Schedule)
+            .map_err(|found| lines(&found))
     }
 
-    /// ROUND-1
-    #[test]
-    fn documents_are_read_back() {
-        for choice in 0..4 {
-            let namespace = pb::Namespace { name: "namespaces/billing".into(), ..full("Namespace", choice) };
-            let pool = pb::Pool { name: "pools/gpu".into(), ..full("Pool", choice) };
-            let calendar = pb::Calendar {
-                name: "namespaces/billing/calendars/freeze".into(),
-                time_zone: "Europe/Berlin".into(),
-                days: vec!["*-12-25".into()],
-                periods: vec![pb::calendar::Period {
-                    start: "2026-11-27T18:00".into(),
-                    end: "2026-11-30T06:00".into(),
-                }],
-                ..full("Calendar", choice)
-            };
-            let mut schedule =
-                pb::Schedule { name: "namespaces/ops/schedules/full".into(), ..full("Schedule", choice) };
-            schedule.timing.as_mut().unwrap().time_zone = "Europe/Berlin".into();
-            for document in [
-                Document::Namespace(namespace),
-                Document::Pool(pool),
-                Document::Calendar(calendar),
-                Document::Schedule(Box::new(schedule)),
-            ] {
-                let declared = json(&document.written().declared()).unwrap();
-                for text in [json(&document.written()).unwrap(), yaml(&document.written()).unwrap()] {
-                    let read = parse_in(&text, "x").unwrap();
-                    assert_eq!(json(&read.written().declared()).unwrap(), declared);
-                    assert!(json(&read.written()).unwrap().contains(r#""etag":"""#), "{read:?}");
-                }
-            }
-        }
+    pub(crate) fn schedule(text: &str) -> pb::Schedule {
+        parse(text).unwrap().schedule().unwrap().clone()
     }
 
     #[test]
@@ -288,24 +294,24 @@ mod tests {
         assert_eq!(kind("{kind: Calendar, name: c, namespace: ops}"), Ok(Kind::Calendar));
         assert_eq!(kind("{name: namespaces/ops}"), Ok(Kind::Namespace));
         let refused = kind("{kind: Pond, name: a}").unwrap_err();
-        assert_eq!(refused[0], "kind is none of Namespace, Pool, Account, Calendar, Schedule");
+        assert_eq!(refused[0], "kind: must be one of Namespace, Pool, Account, Calendar, Schedule");
         let foreign = kind("{kind: CronJob, spec: {}}").unwrap_err();
         assert!(foreign.len() == 1 && foreign[0].ends_with("`belfry import kubernetes` reads CronJobs"));
         let other = kind("{kind: Pool, name: namespaces/ops}").unwrap_err();
-        assert!(other[0].starts_with("name \"namespaces/ops\" is not the name of a pool"), "{other:?}");
-        assert_eq!(kind("{kind: Pool}").unwrap_err(), ["name is missing: say which pool this is"]);
+        assert!(other[0].starts_with("name: \"namespaces/ops\" is not the name of a pool"), "{other:?}");
+        assert_eq!(kind("{kind: Pool}").unwrap_err(), ["name: is required: say which pool this is"]);
     }
 
     #[test]
     fn what_is_wrong_is_said_with_its_field() {
         for (text, expected) in [
-            ("{kind: Pool, name: a, slot: 1}", "slot is no field: did you mean `slots`?"),
-            ("{kind: Pool, name: a, rate: {count: -1}}", "rate.count is a number and should be "),
-            ("{kind: Namespace, name: a, spread: soon}", "spread is no duration: "),
-            ("{kind: Calendar, name: a, time_zone: Mars}", "time_zone is unknown: "),
+            ("{kind: Pool, name: a, slot: 1}", "unknown field `slot`: did you mean `slots`?"),
+            ("{kind: Pool, name: a, rate: {count: -1}}", "rate.count: must be from 0 to 4294967295"),
+            ("{kind: Namespace, name: a, spread: soon}", "spread: `soon` is not a duration"),
+            ("{kind: Calendar, name: a, time_zone: Mars}", "time_zone: "),
             ("{kind: Calendar, name: a, days: ['2026-13-01']}", "days[0]: `2026-13-01` "),
             ("{kind: Calendar, name: a, periods: [{start: x}]}", "periods[0]"),
-            ("{kind: Calendar, name: a, days: [1.5]}", "days[0] is no text: put it in quotes"),
+            ("{kind: Calendar, name: a, days: [1.5]}", "days[0]: must be a string: put it in quotes"),
         ] {
             let problems = parse(text).unwrap_err();
             assert!(problems[0].starts_with(expected), "{problems:?} instead of {expected}");
@@ -343,10 +349,7 @@ mod tests {
         };
         assert!(rule("{cron: {expression: '0 3 * * *'}, at_time: ''}").is_ok());
         let problems = rule("{at_time: ''}").unwrap_err();
-        assert!(
-            problems[0].starts_with("timing.include[0] should have exactly one of cron, "),
-            "{problems:?}"
-        );
+        assert!(problems[0].starts_with("timing.include[0]: must have one of cron, "), "{problems:?}");
     }
 
     #[test]
@@ -359,19 +362,19 @@ mod tests {
         )
         .unwrap_err();
         let expected = [
-            "namespace `c` is not that of the name namespaces/a/schedules/b",
-            "labels.tier is no text: put it in quotes",
-            "timing.time_zone is unknown: ",
-            "timing.include[0].cron.expresion is no field: did you mean `expression`?",
-            "timing.include[0] should have exactly one of cron, interval, ",
-            "timing.include[1].at_time is no time: `soon` is not a time",
-            "target is a list and should be a mapping of fields",
-            "policies.misfire_policy `FORBID` is unknown: it can be COALESCE, SKIP, FIRE_ALL",
-            "policies.retry.max_attempts is a number and should be a whole number that fits",
-            "policies.retry.initial_backoff is no duration: ",
-            "policies.overlap_polcy is no field: did you mean `overlap_policy`?",
-            "liveness.disabled is a text and should be true or false",
-            "colour is no field: there are kind, name, namespace, uid, ",
+            "namespace: `c` is not the namespace of namespaces/a/schedules/b",
+            "labels.tier: must be a string: put it in quotes",
+            "unknown field `colour`: the fields are kind, name, namespace, labels, ",
+            "timing.time_zone: ",
+            "timing.include[0].cron: unknown field `expresion`: did you mean `expression`?",
+            "timing.include[0].interval: cannot be combined with cron",
+            "timing.include[1].at_time: `soon` is not a time",
+            "target: must be a mapping, not a list",
+            "policies: unknown field `overlap_polcy`: did you mean `overlap_policy`?",
+            "policies.misfire_policy: must be one of COALESCE, SKIP, FIRE_ALL, not `FORBID`",
+            "policies.retry.max_attempts: must be from 0 to 4294967295",
+            "policies.retry.initial_backoff: `soon` is not a duration",
+            "liveness.disabled: must be true or false, not a string",
         ];
         assert_eq!(problems.len(), expected.len(), "{problems:#?}");
         for (problem, expected) in problems.iter().zip(expected) {
@@ -381,7 +384,7 @@ mod tests {
 
     #[test]
     fn a_document_is_a_mapping_with_a_name() {
-        assert_eq!(parse("- 1").unwrap_err()[0], "the document is a list and should be a mapping of fields");
-        assert_eq!(parse("{}").unwrap_err(), ["name is missing: say which schedule this is"]);
+        assert_eq!(parse("- 1").unwrap_err()[0], "must be a mapping, not a list");
+        assert_eq!(parse("{}").unwrap_err(), ["name: is required: say which schedule this is"]);
     }
 }

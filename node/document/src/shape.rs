@@ -1,9 +1,13 @@
 //! The fields of documents.
 
-use std::sync::LazyLock;
+use std::collections::HashMap;
+use std::sync::{LazyLock, OnceLock};
 
-use belfry_sdk::pb;
+use belfry_proto::v1 as pb;
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+
+/// The suffix of a field of bytes that are given as base64.
+pub const BASE64: &str = "_base64";
 
 /// Messages with documents of a special shape. A plain document has all fields in the order of their numbers.
 ///
@@ -12,7 +16,8 @@ use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 /// - `-` marks a field that only nodes set. It is written and never read.
 /// - `*` puts the fields of the message in its place.
 ///
-/// Names that the contract does not have are values that the command line computes.
+/// Names that the contract does not have are values that the command line computes. REST uses nothing of this
+/// table.
 const SHAPES: [(&str, &str); 26] = [
     (
         "Schedule",
@@ -85,7 +90,7 @@ const SHAPES: [(&str, &str); 26] = [
 ];
 
 /// A message that has documents.
-pub(crate) trait Documented: prost::Message + Default {
+pub trait Documented: prost::Message + Default {
     /// The fields of its documents.
     fn shape() -> &'static Shape;
 }
@@ -94,8 +99,7 @@ macro_rules! documented {
     ($($message:ident)*) => {$(
         impl Documented for pb::$message {
             fn shape() -> &'static Shape {
-                static SHAPE: LazyLock<Shape> = LazyLock::new(|| Shape::named(stringify!($message)));
-                &SHAPE
+                Shape::named(concat!("belfry.v1.", stringify!($message)))
             }
         }
     )*};
@@ -107,32 +111,32 @@ documented!(Session);
 
 /// The fields of a message, in the order of its documents.
 #[derive(Debug)]
-pub(crate) struct Shape {
-    pub(super) descriptor: MessageDescriptor,
-    pub(super) fields: Vec<Field>,
+pub struct Shape {
+    pub(crate) descriptor: MessageDescriptor,
+    pub(crate) fields: Vec<Field>,
     /// The places of the fields in this order, by their numbers.
-    pub(super) places: Vec<usize>,
+    pub(crate) places: Vec<Option<usize>>,
 }
 
 /// A field of a document.
 #[derive(Debug)]
-pub(super) struct Field {
-    pub(super) name: String,
+pub(crate) struct Field {
+    pub(crate) name: String,
     /// The field of the contract, or `None` for a value that the command line computes.
-    pub(super) descriptor: Option<FieldDescriptor>,
-    pub(super) number: u32,
-    pub(super) form: Form,
-    pub(super) is_list: bool,
+    pub(crate) descriptor: Option<FieldDescriptor>,
+    pub(crate) number: u32,
+    pub(crate) form: Form,
+    pub(crate) is_list: bool,
     /// An unset field is told from an empty one.
-    pub(super) has_presence: bool,
-    pub(super) is_left_out_empty: bool,
-    pub(super) is_set_by_nodes: bool,
-    pub(super) is_inlined: bool,
+    pub(crate) has_presence: bool,
+    pub(crate) is_left_out_empty: bool,
+    pub(crate) is_set_by_nodes: bool,
+    pub(crate) is_inlined: bool,
 }
 
 /// The form of a value.
 #[derive(Debug)]
-pub(super) enum Form {
+pub(crate) enum Form {
     Flag,
     /// A negative number of this kind has all its bits on the wire.
     Signed,
@@ -148,18 +152,31 @@ pub(super) enum Form {
     Choice(Vec<(i32, String)>),
     Time,
     Duration,
-    Message(Shape),
+    Mask,
+    /// The error of an item in a batch.
+    Error,
+    Message(&'static Shape),
     /// A map from texts.
     Map(Box<Form>),
 }
 
 impl Shape {
-    fn named(message: &str) -> Self {
-        let descriptor = belfry_proto::descriptors().get_message_by_name(&format!("belfry.v1.{message}"));
-        Self::of(descriptor.expect("a message of the contract"))
+    /// The shape of a message of the contract.
+    pub fn of(descriptor: &MessageDescriptor) -> &'static Self {
+        Self::named(descriptor.full_name())
     }
 
-    fn of(descriptor: MessageDescriptor) -> Self {
+    fn named(message: &str) -> &'static Self {
+        // Each shape is made at its first use: a command needs few of them.
+        static ALL: LazyLock<HashMap<String, (MessageDescriptor, OnceLock<Shape>)>> = LazyLock::new(|| {
+            let all = belfry_proto::descriptors().all_messages();
+            all.map(|message| (message.full_name().to_owned(), (message, OnceLock::new()))).collect()
+        });
+        let (descriptor, shape) = ALL.get(message).expect("a message of the contract");
+        shape.get_or_init(|| Self::new(descriptor.clone()))
+    }
+
+    fn new(descriptor: MessageDescriptor) -> Self {
         let own = SHAPES
             .iter()
             .find(|(message, _)| *message == descriptor.name() && descriptor.parent_message().is_none());
@@ -175,15 +192,21 @@ impl Shape {
             }
         }
         let numbers = fields.iter().map(|field| field.number as usize);
-        let mut places = vec![0; numbers.clone().max().map_or(0, |last| last + 1)];
-        numbers.enumerate().for_each(|(place, number)| places[number] = place);
+        let mut places = vec![None; numbers.clone().max().map_or(0, |last| last + 1)];
+        numbers.enumerate().for_each(|(place, number)| places[number] = Some(place));
         Self { descriptor, fields, places }
     }
 }
 
 impl Field {
+    /// The names under which a document may have this field.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        let encoded = if let Form::Bytes { encoded } = &self.form { Some(encoded.as_str()) } else { None };
+        std::iter::once(self.name.as_str()).chain(encoded)
+    }
+
     /// Returns true for a list or a map.
-    pub(super) fn has_items(&self) -> bool {
+    pub(crate) fn has_items(&self) -> bool {
         self.is_list || matches!(self.form, Form::Map(_))
     }
 
@@ -205,7 +228,7 @@ impl Field {
 
 impl Form {
     /// Returns true for numbers. Those of a list are encoded in one piece.
-    pub(super) fn is_number(&self) -> bool {
+    pub(crate) fn is_number(&self) -> bool {
         matches!(self, Self::Flag | Self::Signed | Self::Zigzag | Self::Unsigned | Self::Choice(_))
     }
 
@@ -217,14 +240,16 @@ impl Form {
             Kind::Message(message) => match message.full_name() {
                 "google.protobuf.Timestamp" => Self::Time,
                 "google.protobuf.Duration" => Self::Duration,
-                _own => Self::Message(Shape::of(message)),
+                "google.protobuf.FieldMask" => Self::Mask,
+                "google.rpc.Status" => Self::Error,
+                _own => Self::Message(Shape::of(&message)),
             },
             Kind::Enum(values) => {
                 Self::Choice(values.values().map(|value| (value.number(), value.name().to_owned())).collect())
             }
             Kind::Bool => Self::Flag,
             Kind::String => Self::Text,
-            Kind::Bytes => Self::Bytes { encoded: format!("{}_base64", field.name()) },
+            Kind::Bytes => Self::Bytes { encoded: format!("{}{BASE64}", field.name()) },
             Kind::Int32 | Kind::Int64 => Self::Signed,
             Kind::Sint32 | Kind::Sint64 => Self::Zigzag,
             Kind::Uint32 | Kind::Uint64 => Self::Unsigned,
