@@ -3,7 +3,7 @@
 //! - SYNTAX-1: JSON is read as JSON. A YAML parser refuses its tabs, its escaped emoji, and documents that directly
 //!   follow each other.
 
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::{Excess, Shape, Syntax, blemish};
 
@@ -22,27 +22,48 @@ pub enum Unreadable {
 }
 
 impl Shape {
-    /// Reads all documents of a text (SYNTAX-1). Those of JSON may be separated by `---`, too.
+    /// Reads all documents of a text (SYNTAX-1).
     pub fn documents<T: DeserializeOwned>(&mut self, text: &str) -> Result<Vec<T>, Unreadable> {
-        let json = text.strip_prefix("---\n").unwrap_or(text);
-        let mut json_error = None;
-        if json.trim_start().starts_with(['{', '[']) {
-            Self::json(text)?;
-            // No string of JSON has a line break.
-            let parts =
-                json.split("\n---\n").map(|part| serde_json::Deserializer::from_str(part).into_iter());
-            match parts.flatten().collect() {
-                Ok(documents) => return Ok(documents),
-                // The parser counts lines from the start of its part.
-                Err(error) => json_error = Some(error).filter(|_| !text.lines().any(|line| line == "---")),
-            }
+        if let Some(texts) = Self::json_texts(text)?
+            && let Ok(documents) = texts.into_iter().map(serde_json::from_str).collect()
+        {
+            return Ok(documents);
         }
         let documents = self.yaml(text)?.map(|document| T::deserialize(document?));
-        documents.collect::<Result<_, _>>().map_err(|error| match json_error {
-            Some(error) => Unreadable::Json(blemish(text, Syntax::Json).unwrap_or_else(|| error.to_string())),
-            None => Unreadable::Yaml(blemish(text, Syntax::Yaml).unwrap_or_else(|| error.to_string())),
+        documents.collect::<Result<_, _>>().map_err(|error| {
+            // The parser of JSON would blame a separator.
+            let is_json = begins_as_json(text) && !text.lines().any(|line| line == "---");
+            let mut values = serde_json::Deserializer::from_str(text).into_iter::<T>();
+            match is_json.then(|| values.find_map(Result::err)).flatten() {
+                Some(error) => {
+                    Unreadable::Json(blemish(text, Syntax::Json).unwrap_or_else(|| error.to_string()))
+                }
+                None => Unreadable::Yaml(blemish(text, Syntax::Yaml).unwrap_or_else(|| error.to_string())),
+            }
         })
     }
+
+    /// The text of each document, or `None` unless all are JSON. They follow each other, directly or after `---`.
+    pub fn json_texts(text: &str) -> Result<Option<Vec<&str>>, Excess> {
+        let json = text.strip_prefix("---\n").unwrap_or(text);
+        if !begins_as_json(json) {
+            return Ok(None);
+        }
+        Self::json(text)?;
+        // No string of JSON has a line break.
+        let texts = json.split("\n---\n").flat_map(|part| {
+            let mut values = serde_json::Deserializer::from_str(part).into_iter::<IgnoredAny>();
+            std::iter::from_fn(move || {
+                let start = values.byte_offset();
+                Some(values.next()?.ok().and_then(|_| part.get(start..values.byte_offset())))
+            })
+        });
+        Ok(texts.collect())
+    }
+}
+
+fn begins_as_json(text: &str) -> bool {
+    text.trim_start().starts_with(['{', '['])
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::cell::OnceCell;
 use std::fmt;
 
 use belfry_files::{Excess, Shape, Syntax};
-use serde::de::{DeserializeSeed, IgnoredAny};
+use serde::de::DeserializeSeed;
 use serde::de::{Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess as _, Visitor};
 use serde_yaml_ng::{Mapping, Value};
 
@@ -25,18 +25,12 @@ pub(super) type Document = Result<serde_json::Value, Fault>;
 
 /// The documents of a text as JSON, with merge keys (`<<`) resolved.
 pub(super) fn documents(text: &str) -> Result<Box<dyn Iterator<Item = Document> + '_>, Excess> {
+    if let Some(texts) = Shape::json_texts(text)? {
+        let read = |text| document(text, &mut serde_json::Deserializer::from_str(text));
+        return Ok(Box::new(texts.into_iter().map(read)));
+    }
     let rest = text.trim_start_matches(|sign: char| matches!(sign, '{' | '[') || sign.is_whitespace());
     let is_like_json = text.trim_start().starts_with(['{', '[']) && rest.starts_with('"');
-    if is_like_json {
-        Shape::json(text)?;
-        if json_values(text).all(|value| value.is_some()) {
-            return Ok(Box::new(
-                json_values(text)
-                    .flatten()
-                    .map(|value| document(value, &mut serde_json::Deserializer::from_str(value))),
-            ));
-        }
-    }
     let syntax = if is_like_json { Syntax::Json } else { Syntax::Yaml };
     Ok(Box::new(Shape::default().yaml(text)?.map(move |parsed| {
         let parsed = parsed.map_err(|error| Fault::Syntax(error.to_string()));
@@ -45,15 +39,6 @@ pub(super) fn documents(text: &str) -> Result<Box<dyn Iterator<Item = Document> 
             twice @ Fault::Twice(_) => twice,
         })
     })))
-}
-
-/// The texts of JSON values that follow one another. An item is `None` where the text is no JSON.
-fn json_values(text: &str) -> impl Iterator<Item = Option<&str>> {
-    let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
-    std::iter::from_fn(move || {
-        let start = values.byte_offset();
-        Some(values.next()?.ok().and_then(|_| text.get(start..values.byte_offset())))
-    })
 }
 
 fn document<'t>(text: &'t str, parsed: impl Deserializer<'t>) -> Document {
@@ -245,6 +230,7 @@ mod tests {
     #[test]
     fn json_is_read_as_json() {
         assert_eq!(read("{\n\t\"a\": \"\\ud83d\\udcbe\\/\"\n}")["a"], "\u{1f4be}/");
+        assert_eq!(read("---\n{\"a\": \"\\ud83d\\udcbe\"}\n---\n{}")["a"], "\u{1f4be}");
         for text in ["{\"a\": 1}\n{\"a\": 2}\n", "{\"a\": 1}\n---\n{\"a\": 2,}\n"] {
             let values: Vec<_> = documents(text).unwrap().map(|value| value.unwrap()["a"].clone()).collect();
             assert_eq!(values, [1, 2], "{text}");
