@@ -1,9 +1,8 @@
-//! A small API server of Kubernetes: keeps Jobs and pods, tells watchers of changes, and fails on request.
+//! A small API server of Kubernetes for the faults that a real one cannot be made to show: lost answers, calls that hang,
+//! and versions that are too old. The scenarios in `tests/kubernetes` cover everything else.
 //!
-//! It is the Job controller and the only node, too. The image of a pod's first container determines its
-//! behaviour: `exit-N` ends at once with that code, `works` goes on until [`ApiServer::finish`] or until its
-//! Job is deleted, `stubborn` also after that until [`ApiServer::kill`], `out-of-memory` is killed,
-//! `missing` cannot be pulled, `rejected` is refused by its node, and `over-quota` gets no pod.
+//! It has one namespace, and is the Job controller and the only node, too. A pod with the image `done` succeeds at once.
+//! Any other works until [`ApiServer::finish`], or until its Job is deleted. Changes come in the order of a real cluster.
 //!
 //! [`ApiServer::started`] has an item for each pod that began to work, so it shows the real runs.
 
@@ -20,7 +19,7 @@ use tokio::time::timeout;
 
 use crate::cluster::PATIENCE;
 
-/// A name within a namespace.
+/// The collection of an object, such as `jobs`, and its name.
 type Key = (String, String);
 
 /// The server; it ends when dropped.
@@ -59,10 +58,9 @@ struct Planned {
 #[derive(Default)]
 struct World {
     version: u64,
-    jobs: BTreeMap<Key, Value>,
-    pods: BTreeMap<Key, Value>,
-    /// The events of Jobs, each with its version.
-    events: Vec<(u64, Key, Value)>,
+    objects: BTreeMap<Key, Value>,
+    /// The events, each with its version and its collection.
+    events: Vec<(u64, String, Value)>,
     /// Watches from before this version are refused as too old.
     compacted: u64,
     started: Vec<String>,
@@ -89,7 +87,7 @@ struct Request {
 enum Answer {
     Json(u16, Value),
     Text(String),
-    Events { key: Key, since: u64 },
+    Events { collection: String, since: u64 },
 }
 
 impl ApiServer {
@@ -122,14 +120,14 @@ impl ApiServer {
         self.shared.world().started.clone()
     }
 
-    /// The calls so far: `create job`, `list jobs`, `watch jobs`, `delete job`, `list pods`, `read log`.
+    /// The calls so far: `create jobs`, `get jobs`, `list pods`, `watch events`, `read log` and so on.
     pub fn calls(&self) -> Vec<String> {
         self.shared.world().calls.clone()
     }
 
     /// The present Jobs.
     pub fn jobs(&self) -> Vec<Value> {
-        self.shared.world().jobs.values().cloned().collect()
+        self.shared.world().all("jobs").cloned().collect()
     }
 
     /// Plans a fault for one call, after so many of its kind have passed. An empty name stands for any call.
@@ -162,68 +160,30 @@ impl ApiServer {
         }
     }
 
-    /// Ends all pods that are at work, with this exit code.
-    pub fn finish(&self, exit_code: i32) {
+    /// Lets all pods that are at work succeed.
+    pub fn finish(&self) {
+        self.change(|world| world.working().iter().for_each(|job| world.succeed(job)));
+    }
+
+    /// Lets all pods that are at work succeed, and forgets all events before a watch has had them.
+    pub fn finish_and_compact(&self) {
         self.change(|world| {
-            let working: Vec<Key> = world.working();
-            working.iter().for_each(|job| {
-                world.end(job, exit_code, if exit_code == 0 { "Completed" } else { "Error" })
-            });
+            world.working().iter().for_each(|job| world.succeed(job));
+            world.compacted = world.version;
         });
     }
 
-    /// Begins to evict the pods that are at work. They go on until [`ApiServer::finish`] or [`ApiServer::finish_and_remove`].
+    /// Evicts all pods that are at work. They exit with 0, and are gone before their Jobs are complete.
     pub fn evict(&self) {
+        let condition =
+            json!({"type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI"});
         self.change(|world| {
-            for key in world.working() {
-                let pod = world.pods.get_mut(&pod_of(&key)).expect("the Job has a pod");
-                pod["status"]["conditions"] =
-                    json!([{"type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI"}]);
-                world.put("MODIFIED", &key, world.jobs[&key].clone());
+            for job in world.working() {
+                world.edit("pods", &job, |pod| pod["status"]["conditions"] = json!([condition]));
+                world.remove_pod(&job, 0);
+                world.complete(&job);
             }
         });
-    }
-
-    /// Ends all pods that are at work with exit code 0 and removes them at once, as after an eviction.
-    pub fn finish_and_remove(&self) {
-        self.change(|world| {
-            for key in world.working() {
-                world.end(&key, 0, "Completed");
-                world.pods.remove(&pod_of(&key));
-            }
-        });
-    }
-
-    /// Deletes all Jobs and leaves their pods, as `kubectl delete --cascade=orphan` does.
-    pub fn orphan_all(&self) {
-        self.change(|world| world.jobs.clear());
-    }
-
-    /// Ends the pods of Jobs that are being deleted, or are gone.
-    pub fn kill(&self) {
-        self.change(|world| {
-            let World { jobs, pods, .. } = world;
-            pods.retain(|pod, _| jobs.keys().any(|job| pod_of(job) == *pod));
-            let deleted =
-                world.jobs.iter().filter(|(_, job)| !job["metadata"]["deletionTimestamp"].is_null());
-            let deleted: Vec<Key> = deleted.map(|(key, _)| key.clone()).collect();
-            deleted.iter().for_each(|job| world.remove(job));
-        });
-    }
-
-    /// Deletes all Jobs, as another client would.
-    pub fn delete_all(&self) {
-        self.change(|world| {
-            let all: Vec<Key> = world.jobs.keys().cloned().collect();
-            all.iter().for_each(|job| world.remove(job));
-        });
-    }
-
-    /// Forgets all events, so that watches must begin anew.
-    pub fn compact(&self) {
-        let mut world = self.shared.world();
-        world.version += 1;
-        world.compacted = world.version;
     }
 
     fn change(&self, change: impl FnOnce(&mut World)) {
@@ -255,8 +215,8 @@ async fn serve(mut stream: TcpStream, shared: Arc<Shared>) {
         let call = request.call();
         let fault = {
             let mut world = shared.world();
-            world.calls.push(call.to_owned());
-            world.fault_of(call)
+            world.calls.push(call.clone());
+            world.fault_of(&call)
         };
         shared.tell();
         let carry_out = || {
@@ -347,72 +307,75 @@ async fn send(stream: &mut TcpStream, answer: Answer, shared: &Shared) -> std::i
     let (status, body) = match answer {
         Answer::Json(status, body) => (status, body.to_string()),
         Answer::Text(text) => (200, text),
-        Answer::Events { key, since } => return send_events(stream, &key, since, shared).await,
+        Answer::Events { collection, since } => return send_events(stream, &collection, since, shared).await,
     };
     let text = format!("HTTP/1.1 {status} Status\r\ncontent-length: {}\r\n\r\n{body}", body.len());
     stream.write_all(text.as_bytes()).await
 }
 
-/// Sends the first events that come, and then ends the watch, as proxies and API servers do now and then.
-async fn send_events(stream: &mut TcpStream, key: &Key, since: u64, shared: &Shared) -> std::io::Result<()> {
-    stream.write_all(b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n").await?;
+/// Sends events until the client goes, or until it has missed some.
+async fn send_events(
+    stream: &mut TcpStream,
+    collection: &str,
+    mut since: u64,
+    shared: &Shared,
+) -> std::io::Result<()> {
+    stream.write_all(b"HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n").await?;
     let mut changed = shared.changed.subscribe();
-    let lines = loop {
-        let lines: String = {
+    loop {
+        let lines = {
             let world = shared.world();
-            let new = world.events.iter().filter(|(version, of, _)| *version > since && of == key);
-            new.map(|(_, _, event)| format!("{event}\n")).collect()
+            let new = world.events.iter().filter(|(version, of, _)| *version > since && of == collection);
+            let lines: String = new.map(|(_, _, event)| format!("{event}\n")).collect();
+            (std::mem::replace(&mut since, world.version) >= world.compacted).then_some(lines)
         };
-        if !lines.is_empty() {
-            break lines;
-        }
+        let Some(lines) = lines else {
+            let expired =
+                json!({"type": "ERROR", "object": status(410, "Expired", "too old resource version")});
+            stream.write_all(format!("{expired}\n").as_bytes()).await?;
+            break;
+        };
+        stream.write_all(lines.as_bytes()).await?;
         let mut gone = [0];
         tokio::select! {
             _ = changed.changed() => {}
-            _ = stream.read(&mut gone) => return Err(std::io::ErrorKind::ConnectionAborted.into()),
+            _ = stream.read(&mut gone) => break,
         }
-    };
-    stream.write_all(format!("{:x}\r\n{lines}\r\n", lines.len()).as_bytes()).await?;
+    }
     Err(std::io::ErrorKind::ConnectionAborted.into())
 }
 
 fn refusal(code: u16, reason: &str, message: &str) -> Answer {
-    Answer::Json(
-        code,
-        json!({"kind": "Status", "status": "Failure", "reason": reason, "message": message, "code": code}),
-    )
+    Answer::Json(code, status(code, reason, message))
+}
+
+fn status(code: u16, reason: &str, message: &str) -> Value {
+    json!({"kind": "Status", "status": "Failure", "reason": reason, "message": message, "code": code})
 }
 
 impl Request {
-    fn call(&self) -> &'static str {
-        let is_watch = self.query.contains_key("watch");
-        match (self.method.as_str(), self.path.last().map(String::as_str)) {
-            ("POST", _) => "create job",
-            ("DELETE", _) => "delete job",
-            (_, Some("jobs")) if is_watch => "watch jobs",
-            (_, Some("jobs")) => "list jobs",
-            (_, Some("pods")) => "list pods",
-            _ => "read log",
-        }
+    fn call(&self) -> String {
+        let (collection, name) = self.key();
+        let verb = match self.method.as_str() {
+            "POST" => "create",
+            "DELETE" => "delete",
+            "PATCH" => "patch",
+            _ if self.path.last().is_some_and(|part| part == "log") => return "read log".to_owned(),
+            _ if self.query.contains_key("watch") => "watch",
+            _ if name.is_empty() => "list",
+            _ => "get",
+        };
+        format!("{verb} {collection}")
     }
 
-    /// The part of the path behind another one.
-    fn behind(&self, collection: &str) -> String {
-        let at = self.path.iter().position(|part| part == collection);
-        at.and_then(|at| self.path.get(at + 1)).cloned().unwrap_or_default()
+    fn key(&self) -> Key {
+        let mut parts = self.path.iter().skip_while(|part| *part != "namespaces").skip(2).cloned();
+        (parts.next().unwrap_or_default(), parts.next().unwrap_or_default())
     }
 
     fn selects(&self, object: &Value) -> bool {
-        let labels = &object["metadata"]["labels"];
-        let by_label = self.query.get("labelSelector").is_none_or(|selector| {
-            selector.split(',').all(|part| match part.split_once('=') {
-                Some((label, value)) => labels[label] == value,
-                None => !labels[part].is_null(),
-            })
-        });
-        let name =
-            self.query.get("fieldSelector").and_then(|selector| selector.strip_prefix("metadata.name="));
-        by_label && name.is_none_or(|name| object["metadata"]["name"] == name)
+        let selector = self.query.get("labelSelector").and_then(|selector| selector.split_once('='));
+        selector.is_none_or(|(label, value)| object["metadata"]["labels"][label] == value)
     }
 }
 
@@ -432,156 +395,124 @@ impl World {
     }
 
     fn answer(&mut self, request: &Request) -> Answer {
-        let namespace = request.behind("namespaces");
-        match request.call() {
-            "create job" => self.create(namespace, request.body.clone()),
-            "delete job" => self.delete(&(namespace, request.behind("jobs"))),
-            "watch jobs" => {
-                let since = request
-                    .query
-                    .get("resourceVersion")
-                    .and_then(|version| version.parse().ok())
-                    .unwrap_or(0);
-                let name = request.query.get("fieldSelector").map(|text| text.replace("metadata.name=", ""));
-                if since < self.compacted {
-                    return refusal(410, "Expired", "too old resource version");
-                }
-                Answer::Events { key: (namespace, name.unwrap_or_default()), since }
+        let key @ (collection, name) = &request.key();
+        match (request.call().split(' ').next().unwrap_or_default(), self.objects.get(key).cloned()) {
+            ("create", _) => self.create(request.body.clone()),
+            ("watch", _) => {
+                let since = request.query.get("resourceVersion").and_then(|version| version.parse().ok());
+                Answer::Events { collection: collection.clone(), since: since.unwrap_or(0) }
             }
-            "list jobs" => self.list(&self.jobs, &namespace, request),
-            "list pods" => self.list(&self.pods, &namespace, request),
-            _ => match self.pods.get(&(namespace, request.behind("pods"))) {
-                Some(pod) => Answer::Text(format!(
-                    "log of {}\n",
-                    pod["metadata"]["labels"]["job-name"].as_str().unwrap_or("?")
-                )),
-                None => refusal(404, "NotFound", "there is no such pod"),
-            },
+            ("list", _) => {
+                let items = Vec::from_iter(self.all(collection).filter(|object| request.selects(object)));
+                Answer::Json(
+                    200,
+                    json!({"metadata": {"resourceVersion": self.version.to_string()}, "items": items}),
+                )
+            }
+            (_, None) => refusal(404, "NotFound", "there is no such object"),
+            ("read", Some(_)) => Answer::Text(format!("2026-01-01T00:00:00.000000000Z log of {name}\n")),
+            ("delete", Some(job)) => {
+                self.delete(name);
+                Answer::Json(200, job)
+            }
+            (_, Some(object)) => Answer::Json(200, object),
         }
     }
 
-    fn list(&self, objects: &BTreeMap<Key, Value>, namespace: &str, request: &Request) -> Answer {
-        let of = objects.iter().filter(|((of, _), object)| of == namespace && request.selects(object));
-        let items: Vec<&Value> = of.map(|(_, object)| object).collect();
-        Answer::Json(200, json!({"metadata": {"resourceVersion": self.version.to_string()}, "items": items}))
+    fn all(&self, collection: &str) -> impl Iterator<Item = &Value> {
+        self.objects.iter().filter(move |((of, _), _)| of == collection).map(|(_, object)| object)
     }
 
-    fn create(&mut self, namespace: String, mut job: Value) -> Answer {
-        let Some(name) = job["metadata"]["name"].as_str().map(str::to_owned) else {
-            return refusal(422, "Invalid", "Job.batch is invalid: metadata.name: Required value");
-        };
-        let key = (namespace, name);
-        if self.jobs.contains_key(&key) {
-            return refusal(409, "AlreadyExists", &format!("jobs.batch {:?} already exists", key.1));
+    /// Creates a Job and starts its pod, which has the same name.
+    fn create(&mut self, mut job: Value) -> Answer {
+        let name = job["metadata"]["name"].as_str().unwrap_or_default().to_owned();
+        if self.objects.contains_key(&("jobs".to_owned(), name.clone())) {
+            return refusal(409, "AlreadyExists", &format!("jobs.batch {name:?} already exists"));
         }
-        let template = job["spec"]["template"].clone();
-        let image = template["spec"]["containers"][0]["image"].as_str().unwrap_or_default().to_owned();
-        if image.is_empty() {
-            return refusal(
-                422,
-                "Invalid",
-                "Job.batch is invalid: spec.template.spec.containers[0].image: Required value",
-            );
-        }
-        job["status"] = json!({});
-        self.put("ADDED", &key, job.clone());
-        let mut labels = template["metadata"]["labels"].clone();
-        // A Job with a selector of its own has only its own labels.
-        if job["spec"]["manualSelector"] != true {
-            labels["job-name"] = key.1.as_str().into();
-        }
-        match image.as_str() {
-            "over-quota" => {}
-            "rejected" => self.reject(&key, &labels),
-            _ => self.start(&key, labels, &image),
-        }
-        match image.strip_prefix("exit-").and_then(|code| code.parse().ok()) {
-            Some(code) => self.end(&key, code, if code == 0 { "Completed" } else { "Error" }),
-            None if image == "out-of-memory" => self.end(&key, 137, "OOMKilled"),
-            None => {}
+        let uid = format!("uid-{}", self.version);
+        job["metadata"]["uid"] = uid.as_str().into();
+        self.put("ADDED", "jobs", job.clone());
+        let mut metadata = job["spec"]["template"]["metadata"].clone();
+        metadata["name"] = name.as_str().into();
+        metadata["namespace"] = job["metadata"]["namespace"].clone();
+        metadata["uid"] = format!("pod-{uid}").into();
+        metadata["labels"]["batch.kubernetes.io/controller-uid"] = uid.as_str().into();
+        metadata["ownerReferences"] = json!([{"kind": "Job", "name": name, "uid": uid, "controller": true}]);
+        let status =
+            json!({"phase": "Running", "containerStatuses": [{"name": "main", "state": {"running": {}}}]});
+        self.put(
+            "ADDED",
+            "pods",
+            json!({"metadata": metadata, "spec": {"nodeName": "node-1"}, "status": status}),
+        );
+        self.started.push(name.clone());
+        if job["spec"]["template"]["spec"]["containers"][0]["image"] == "done" {
+            self.succeed(&name);
         }
         Answer::Json(201, job)
     }
 
-    fn start(&mut self, job: &Key, labels: Value, image: &str) {
-        let state = if image == "missing" {
-            json!({"waiting": {"reason": "ImagePullBackOff", "message": "not found"}})
-        } else {
-            self.started.push(job.1.clone());
-            json!({"running": {"startedAt": "2026-01-01T00:00:00Z"}})
-        };
-        let pod = json!({
-            "metadata": {"name": format!("{}-x7x7x", job.1), "namespace": job.0, "labels": labels},
-            "spec": {"nodeName": "node-1"},
-            "status": {
-                "phase": if image == "missing" { "Pending" } else { "Running" },
-                "containerStatuses": [{"name": "main", "image": image, "state": state}],
-            },
-        });
-        self.pods.insert(pod_of(job), pod);
+    /// The names of the Jobs whose pods are at work.
+    fn working(&self) -> Vec<String> {
+        let working = self.all("pods").filter(|pod| pod["status"]["phase"] == "Running");
+        working.filter_map(|pod| pod["metadata"]["name"].as_str().map(str::to_owned)).collect()
     }
 
-    /// Gives a Job a pod that the kubelet does not admit.
-    fn reject(&mut self, key: &Key, labels: &Value) {
-        let pod = json!({
-            "metadata": {"name": pod_of(key).1, "namespace": key.0, "labels": labels},
-            "status": {"phase": "Failed", "reason": "OutOfcpu", "message": "Pod was rejected"},
-        });
-        self.pods.insert(pod_of(key), pod);
-        let mut job = self.jobs[key].clone();
-        job["status"] = json!({"failed": 1, "conditions": [{"type": "Failed", "status": "True"}]});
-        self.put("MODIFIED", key, job);
+    fn succeed(&mut self, job: &str) {
+        self.end_pod(job, 0);
+        self.complete(job);
     }
 
-    /// Jobs whose pods are at work.
-    fn working(&self) -> Vec<Key> {
-        let is_working =
-            |key: &&Key| self.pods.get(&pod_of(key)).is_some_and(|pod| pod["status"]["phase"] == "Running");
-        self.jobs.keys().filter(is_working).cloned().collect()
+    fn complete(&mut self, job: &str) {
+        let status = json!({"succeeded": 1, "conditions": [{"type": "Complete", "status": "True"}]});
+        self.edit("jobs", job, |job| job["status"] = status);
     }
 
-    /// Ends the pod of a Job, and the Job with it.
-    fn end(&mut self, key: &Key, exit_code: i32, reason: &str) {
-        let (phase, condition) =
-            if exit_code == 0 { ("Succeeded", "Complete") } else { ("Failed", "Failed") };
-        let pod = self.pods.get_mut(&pod_of(key)).expect("the Job has a pod");
-        pod["status"]["phase"] = phase.into();
-        pod["status"]["containerStatuses"][0]["state"] =
-            json!({"terminated": {"exitCode": exit_code, "reason": reason}});
-        let mut job = self.jobs[key].clone();
-        job["status"]["conditions"] =
-            json!([{"type": condition, "status": "True", "reason": "BackoffLimitExceeded"}]);
-        self.put("MODIFIED", key, job);
-    }
-
-    fn delete(&mut self, key: &Key) -> Answer {
-        let Some(mut job) = self.jobs.get(key).cloned() else {
-            return refusal(404, "NotFound", "there is no such Job");
-        };
-        job["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
-        let is_stubborn = job["spec"]["template"]["spec"]["containers"][0]["image"] == "stubborn";
-        self.put("MODIFIED", key, job);
-        if !is_stubborn {
-            self.remove(key);
+    fn end_pod(&mut self, job: &str, exit_code: i32) {
+        if self.working().iter().any(|working| working == job) {
+            self.edit("pods", job, |pod| {
+                pod["status"]["phase"] = if exit_code == 0 { "Succeeded" } else { "Failed" }.into();
+                pod["status"]["containerStatuses"][0]["state"] =
+                    json!({"terminated": {"exitCode": exit_code}});
+            });
         }
-        Answer::Json(200, json!({}))
     }
 
-    fn remove(&mut self, key: &Key) {
-        self.pods.remove(&pod_of(key));
-        let job = self.jobs[key].clone();
-        self.put("DELETED", key, job);
-        self.jobs.remove(key);
+    fn delete(&mut self, job: &str) {
+        self.edit("jobs", job, |job| {
+            job["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
+            job["metadata"]["finalizers"] = json!(["foregroundDeletion"]);
+        });
+        self.remove_pod(job, 143);
+        self.remove("jobs", job);
     }
 
-    fn put(&mut self, event: &str, key: &Key, mut job: Value) {
+    fn remove_pod(&mut self, job: &str, exit_code: i32) {
+        self.edit("pods", job, |pod| pod["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into());
+        self.end_pod(job, exit_code);
+        self.remove("pods", job);
+    }
+
+    fn edit(&mut self, collection: &str, name: &str, change: impl FnOnce(&mut Value)) {
+        if let Some(mut object) = self.objects.remove(&(collection.to_owned(), name.to_owned())) {
+            change(&mut object);
+            self.put("MODIFIED", collection, object);
+        }
+    }
+
+    fn remove(&mut self, collection: &str, name: &str) {
+        if let Some(object) = self.objects.remove(&(collection.to_owned(), name.to_owned())) {
+            self.put("DELETED", collection, object);
+        }
+    }
+
+    fn put(&mut self, event: &str, collection: &str, mut object: Value) {
         self.version += 1;
-        job["metadata"]["resourceVersion"] = self.version.to_string().into();
-        self.events.push((self.version, key.clone(), json!({"type": event, "object": job})));
-        self.jobs.insert(key.clone(), job);
+        object["metadata"]["resourceVersion"] = self.version.to_string().into();
+        self.events.push((self.version, collection.to_owned(), json!({"type": event, "object": object})));
+        if event != "DELETED" {
+            let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
+            self.objects.insert((collection.to_owned(), name), object);
+        }
     }
-}
-
-fn pod_of(job: &Key) -> Key {
-    (job.0.clone(), format!("{}-x7x7x", job.1))
 }

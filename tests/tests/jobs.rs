@@ -1,5 +1,4 @@
-//! Runs as Jobs of Kubernetes, with a real cluster and a small API server: a Job goes on when its executor
-//! ends, and the next executor reports its result.
+//! A successor of an executor of Jobs that panics. The scenarios in `tests/kubernetes` cover the ordinary take-over.
 
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 
@@ -12,13 +11,11 @@ use belfry_executor::{ClusterAccess, JobHandler};
 use belfry_sdk::executor::{Executor, ExecutorBuilder, Summary};
 use belfry_sdk::transport::Dialer;
 use belfry_sdk::{Client, pb};
-use belfry_tests::binary;
 use belfry_tests::by_hand::{trigger, wait_for};
 use belfry_tests::cluster::Cluster;
 use belfry_tests::kubernetes::ApiServer;
 use pb::run::State;
 use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
 
 struct Site {
     cluster: Cluster,
@@ -35,17 +32,14 @@ impl Site {
     }
 
     /// Runs a Job whose pod works until it is told to end, and waits until it does.
-    async fn begin(&self, schedule: &str, lease_seconds: i64) -> String {
+    async fn begin(&self, schedule: &str) -> String {
         let manifest = r#"{"apiVersion": "batch/v1", "kind": "Job", "spec": {"template": {"spec": {"containers": [{"name": "main", "image": "works"}]}}}}"#;
-        let lease = format!("{lease_seconds}s");
         let create = [
             "schedule",
             "create",
             schedule,
             "--cron",
             "0 0 29 2 *",
-            "--lease",
-            &lease,
             "--handler",
             "job",
             "--payload",
@@ -59,15 +53,9 @@ impl Site {
         run
     }
 
-    /// Starts an executor of Jobs. Aborting the task kills it.
-    fn executor(&self, shutdown: CancellationToken) -> JoinHandle<Summary> {
-        self.executor_with(shutdown, |successor| successor)
-    }
-
-    /// Starts an executor whose successors are changed by `adapt`.
-    fn executor_with(
+    /// Starts an executor of Jobs whose successors are changed by `adapt`. Aborting the task kills it.
+    fn executor(
         &self,
-        shutdown: CancellationToken,
         adapt: impl Fn(ExecutorBuilder) -> ExecutorBuilder + Send + Sync + 'static,
     ) -> JoinHandle<Summary> {
         let (client, endpoints, access) =
@@ -85,7 +73,7 @@ impl Site {
                 Some(BTreeSet::from_iter(status.executors.into_iter().map(|executor| executor.executor_id)))
             };
             tokio::select! {
-                summary = executor.run(shutdown.cancelled_owned()) => summary.unwrap(),
+                summary = executor.run(std::future::pending()) => summary.unwrap(),
                 never = handler.take_up(&id, &client, || adapt(describe()), connected) => match never {},
             }
         })
@@ -93,85 +81,18 @@ impl Site {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_job_outlives_its_executor_and_the_next_one_reports_it() {
-    let site = Site::start().await;
-    let first = site.executor(CancellationToken::new());
-    let held = site.begin("held", 30).await;
-    let lost = site.begin("lost", 2).await;
-    let cancelled = site.begin("cancelled", 30).await;
-    first.abort();
-    // The lease ends before another executor goes on with the run.
-    wait_for(&site.client, &lost, &[State::Unknown]).await.unwrap();
-
-    let shutdown = CancellationToken::new();
-    let second = site.executor(shutdown.clone());
-    let request = pb::CancelRunRequest {
-        name: cancelled.clone(),
-        actor: "ann".to_owned(),
-        reason: "wrong data".to_owned(),
-        ..Default::default()
-    };
-    site.client.cancel_run(request).await.unwrap();
-    wait_for(&site.client, &cancelled, &[State::Cancelled]).await.unwrap();
-    site.server.finish(0);
-    for run in [&held, &lost] {
-        let run = wait_for(&site.client, run, &[State::Succeeded]).await.unwrap();
-        assert_eq!(run.attempt, 1);
-    }
-    assert_eq!(site.server.started().len(), 3);
-    shutdown.cancel();
-    second.await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_executor_that_is_told_to_stop_leaves_its_jobs_to_the_next_one() {
-    let site = Site::start().await;
-    let shutdown = CancellationToken::new();
-    let first = site.executor(shutdown.clone());
-    let run = site.begin("report", 30).await;
-    shutdown.cancel();
-    let summary = first.await.unwrap();
-    assert_eq!((summary.left, summary.undelivered, summary.failed), (1, 0, 0));
-    let second = site.executor(CancellationToken::new());
-    site.server.finish(3);
-    let run = wait_for(&site.client, &run, &[State::Failed, State::Unknown]).await.unwrap();
-    assert_eq!((run.state(), run.exit_code, run.message.as_str()), (State::Failed, Some(3), "exit code 3"));
-    assert_eq!(site.server.started().len(), 1);
-    second.abort();
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_successor_that_panics_is_followed_by_another() {
     let site = Site::start().await;
-    let first = site.executor(CancellationToken::new());
-    let run = site.begin("report", 30).await;
+    let first = site.executor(|successor| successor);
+    let run = site.begin("report").await;
     first.abort();
     let is_first = AtomicBool::new(true);
-    let second = site.executor_with(CancellationToken::new(), move |successor| {
+    let second = site.executor(move |successor| {
         let panics = Dialer::by(Arc::new(|_| panic!("the first successor breaks")));
         if is_first.swap(false, Ordering::Relaxed) { successor.dialer(panics) } else { successor }
     });
-    site.server.finish(0);
+    site.server.finish();
     wait_for(&site.client, &run, &[State::Succeeded]).await.unwrap();
     assert_eq!((site.server.started().len(), second.is_finished()), (1, false));
     second.abort();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_command_line_runs_jobs() {
-    let mut site = Site::start().await;
-    let endpoints = site.cluster.endpoints().join(",");
-    let url = site.server.url();
-    let arguments =
-        ["executor", "--jobs", "--endpoint", &endpoints, "--kube-server", &url, "--kube-namespace", "apps"];
-    let program = binary::belfry().unwrap();
-    site.cluster.start_executor_of("jobs", &program, &arguments.map(str::to_owned)).unwrap();
-    let run = site.begin("report", 30).await;
-    site.server.finish(0);
-    let run = wait_for(&site.client, &run, &[State::Succeeded, State::Failed]).await.unwrap();
-    assert_eq!((run.state(), run.exit_code), (State::Succeeded, Some(0)));
-    assert!(run.output_tail.starts_with(b"log of report-"), "{run:?}");
-    // The Job is deleted once its end is recorded.
-    site.server.until(|server| server.jobs().is_empty()).await;
-    site.cluster.stop_executor("jobs").await.unwrap();
 }

@@ -312,6 +312,7 @@ fn refused_values_are_one_line_that_says_where() {
     check_refused(&["schedule", "list", "--endpoint", "https://a:1"], "needs a token");
     check_refused(&["executor", "--endpoint", "nowhere"], "it has no port");
     check_refused(&["executor", "--jobs"], "this process is in no pod that has a service account");
+    check_refused(&["executor", "--jobs", "--pair-namespace=a", "--pair-namespace=a=b"], "names a twice");
     check_refused(&["import", "crontab", "-", "--per-user"], "not stdin");
 }
 

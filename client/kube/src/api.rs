@@ -5,7 +5,6 @@
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use belfry_sdk::executor::OutputTail;
 use reqwest::header::RETRY_AFTER;
 use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};
 use serde::Deserialize;
@@ -14,26 +13,25 @@ use serde_json::{Value, json};
 
 use super::access::{Access, Token};
 use super::metadata::{Object, or_default};
-use super::objects::{Job, Pod};
+use super::objects::Pod;
 use crate::innermost;
 
 /// Limit of connecting. API servers are near, and several share an address.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Limit of a call. API servers themselves give up after 60 s, and one that needs half of that is not well.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// Duration of a watch, and limit of its connection. The next watch goes on where it ended.
+/// Duration of a watch, and limit of its connection. The next watch goes on where it ended. A watch may be silent
+/// for all that time, so only TCP keepalive notices a lost connection sooner.
 const WATCH_SECONDS: u64 = 600;
 const WATCH_TIMEOUT: Duration = Duration::from_secs(WATCH_SECONDS + 10);
-/// Silence after which the connection of a watch counts as lost. API servers send a bookmark every minute.
-const SILENCE_MAX: Duration = Duration::from_secs(90);
 /// Objects in a page of a list. A Job or a pod has about 6 kB.
 const PAGE_OBJECTS: &str = "250";
 /// Largest answer or event accepted. Kubernetes keeps objects of at most 1.5 MiB, and most are far smaller.
 const ANSWER_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// Lines of a log that are asked for. The output of a run keeps 64 KiB of them.
 const LOG_LINES: &str = "2000";
-/// Most bytes of a log that are read. Its lines may be long.
-const LOG_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// Limit of the connection of a log that is followed. A container may be silent for any time.
+const FOLLOW_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Longest text that is kept of a refusal.
 const WORDS_MAX: usize = 600;
 /// Without this parameter the API server drops unknown fields.
@@ -201,81 +199,23 @@ impl Api {
         ];
         let request = self.request(Method::GET, self.url(&path::<T>(namespace), &query)).await?;
         let opened = tokio::time::timeout(CALL_TIMEOUT, self.send(request.timeout(WATCH_TIMEOUT))).await;
-        let response = opened.map_err(|_| silent())??;
+        let response = opened.map_err(|elapsed| ApiError::Unanswered { cause: elapsed.to_string() })??;
         Ok(Watch { response, buffer: Vec::new(), read: 0, kind: PhantomData })
     }
 
-    /// The Job of that name, if there is one, and the version from which to watch it.
-    pub async fn job(&self, namespace: &str, name: &str) -> Result<(Option<Job>, String), ApiError> {
-        let selector = format!("metadata.name={name}");
-        let mut list: List<Job> = self.read(&jobs(namespace), &[("fieldSelector", &selector)]).await?;
-        Ok((list.items.pop(), list.metadata.resource_version))
-    }
-
-    /// All Jobs with this label. They may be a moment old, because the API server answers from memory.
-    pub async fn recent_jobs(&self, namespace: &str, label: &str) -> Result<Vec<Job>, ApiError> {
-        let query = [("labelSelector", label), ("resourceVersion", "0")];
-        let list: List<Job> = self.read(&jobs(namespace), &query).await?;
-        Ok(list.items)
-    }
-
-    /// All Jobs with these labels.
-    pub async fn jobs(&self, namespace: &str, labels: &str) -> Result<Vec<Job>, ApiError> {
-        let list: List<Job> = self.read(&jobs(namespace), &[("labelSelector", labels)]).await?;
-        Ok(list.items)
-    }
-
-    /// Completes when the Job may have changed since that version: it did, or the watch ended, or the version
-    /// is too old. [`Api::job`] has the new state. Returns true if the API server reported a change.
-    pub async fn changed(&self, namespace: &str, name: &str, version: &str) -> Result<bool, ApiError> {
-        let selector = format!("metadata.name={name}");
-        let seconds = 60.to_string();
+    /// Opens the log of a container at its latest lines, each with its time and a space in front. A time in `since` leaves
+    /// out the lines before that second. With `follows` the log goes on until the container ends.
+    pub async fn log(&self, pod: &Pod, container: &str, since: &str, follows: bool) -> Result<Log, ApiError> {
+        let path = format!("{}/{}/log", path::<Pod>(&pod.metadata.namespace), pod.metadata.name);
         let query = [
-            ("watch", "true"),
-            ("fieldSelector", &selector),
-            ("resourceVersion", version),
-            ("timeoutSeconds", &seconds),
+            ("container", container),
+            ("tailLines", LOG_LINES),
+            ("timestamps", "true"),
+            ("sinceTime", since),
+            ("follow", if follows { "true" } else { "" }),
         ];
-        let request = self.request(Method::GET, self.url(&jobs(namespace), &query)).await?;
-        let mut response = self.send(request.timeout(WATCH_TIMEOUT)).await?;
-        let event = response.chunk().await.map_err(|error| unanswered(&error))?;
-        Ok(event.is_some_and(|event| !event.starts_with(br#"{"type":"ERROR""#)))
-    }
-
-    /// Deletes a Job. It exists until its pods are gone.
-    pub async fn delete_job(&self, namespace: &str, name: &str) -> Result<(), ApiError> {
-        let options = json!({"apiVersion": "v1", "kind": "DeleteOptions", "propagationPolicy": "Foreground"});
-        let url = self.url(&format!("{}/{name}", jobs(namespace)), &[]);
-        let request = self.request(Method::DELETE, url).await?.header("content-type", "application/json");
-        match self.send(request.body(options.to_string())).await {
-            Err(error) if !error.is_not_found() => Err(error),
-            Ok(_) | Err(_) => Ok(()),
-        }
-    }
-
-    /// All pods with these labels, oldest first.
-    pub async fn pods(&self, namespace: &str, labels: &str) -> Result<Vec<Pod>, ApiError> {
-        let path = format!("/api/v1/namespaces/{namespace}/pods");
-        let mut list: List<Pod> = self.read(&path, &[("labelSelector", labels)]).await?;
-        list.items
-            .sort_by(|one, other| one.metadata.creation_timestamp.cmp(&other.metadata.creation_timestamp));
-        Ok(list.items)
-    }
-
-    /// Appends the end of a container's log to the output.
-    pub async fn log(&self, pod: &Pod, container: &str, output: &OutputTail) -> Result<(), ApiError> {
-        let path = format!("/api/v1/namespaces/{}/pods/{}/log", pod.metadata.namespace, pod.metadata.name);
-        let url = self.url(&path, &[("container", container), ("tailLines", LOG_LINES)]);
-        let mut response = self.send(self.request(Method::GET, url).await?).await?;
-        let mut bytes = 0;
-        while let Some(chunk) = response.chunk().await.map_err(|error| unanswered(&error))? {
-            output.write(&chunk);
-            bytes += chunk.len();
-            if bytes > LOG_BYTES_MAX {
-                break;
-            }
-        }
-        Ok(())
+        let request = self.request(Method::GET, self.url(&path, &query)).await?;
+        self.send(request.timeout(if follows { FOLLOW_TIMEOUT } else { CALL_TIMEOUT })).await.map(Log)
     }
 
     async fn read<T: DeserializeOwned>(&self, path: &str, query: &[(&str, &str)]) -> Result<T, ApiError> {
@@ -339,6 +279,16 @@ impl Api {
     }
 }
 
+/// An open log.
+pub struct Log(Response);
+
+impl Log {
+    /// The next bytes. `None` at the end.
+    pub async fn chunk(&mut self) -> Result<Option<impl AsRef<[u8]> + use<>>, ApiError> {
+        self.0.chunk().await.map_err(|error| unanswered(&error))
+    }
+}
+
 /// An open watch. Each line of its answer is an event.
 pub(crate) struct Watch<T> {
     response: Response,
@@ -366,9 +316,9 @@ impl<T: Object> Watch<T> {
                 return watched(&unread[..end]).map(Some);
             }
             self.buffer.drain(..std::mem::take(&mut self.read));
-            let chunk =
-                tokio::time::timeout(SILENCE_MAX, self.response.chunk()).await.map_err(|_| silent())?;
-            let Some(chunk) = chunk.map_err(|error| unanswered(&error))? else { return Ok(None) };
+            let Some(chunk) = self.response.chunk().await.map_err(|error| unanswered(&error))? else {
+                return Ok(None);
+            };
             append(&mut self.buffer, &chunk)?;
         }
     }
@@ -435,10 +385,6 @@ fn decode<T: DeserializeOwned>(answer: &[u8]) -> Result<T, ApiError> {
         .map_err(|error| ApiError::Unanswered { cause: format!("its answer cannot be read: {error}") })
 }
 
-fn jobs(namespace: &str) -> String {
-    format!("/apis/batch/v1/namespaces/{namespace}/jobs")
-}
-
 /// The error for a status that is no success. An overloaded server says so before it begins (429). A server
 /// that fails may have written the object before (5xx).
 fn refusal(status: StatusCode, retry_after: Option<Duration>, answer: &[u8]) -> ApiError {
@@ -483,10 +429,6 @@ fn append(buffer: &mut Vec<u8>, chunk: &[u8]) -> Result<(), ApiError> {
     }
     buffer.extend_from_slice(chunk);
     Ok(())
-}
-
-fn silent() -> ApiError {
-    ApiError::Unanswered { cause: "the connection of a watch is silent".to_owned() }
 }
 
 fn unanswered(error: &reqwest::Error) -> ApiError {

@@ -13,8 +13,6 @@ pub trait Object: DeserializeOwned + Send + Sync + 'static {
     const PLURAL: &'static str;
     /// The field selector of lists and watches. Empty selects all objects.
     const FIELDS: &'static str = "";
-    /// False for kinds that the API server does not cache. Their watches are silent while nothing changes.
-    const HAS_BOOKMARKS: bool = true;
 
     fn metadata(&self) -> &Metadata;
 
@@ -113,8 +111,8 @@ impl<K: AsRef<str>, V: AsRef<str>> FromIterator<(K, V)> for Pairs {
 
 impl<'de> Deserialize<'de> for Pairs {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let pairs: std::collections::BTreeMap<String, String> = or_default(deserializer)?;
-        Ok(pairs.into_iter().collect())
+        let pairs: std::collections::BTreeMap<String, Option<String>> = or_default(deserializer)?;
+        Ok(pairs.into_iter().map(|(key, value)| (key, value.unwrap_or_default())).collect())
     }
 }
 

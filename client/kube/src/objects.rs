@@ -59,6 +59,9 @@ pub struct Pod {
     /// True if a former state showed the pod both active and deleted.
     #[serde(skip)]
     was_interrupted: bool,
+    /// True if a former state showed a container at work.
+    #[serde(skip)]
+    had_begun: bool,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -189,7 +192,8 @@ impl Pod {
 
     /// Returns true if a container of the pod is at work, or may have been.
     pub fn has_begun(&self) -> bool {
-        matches!(self.status.phase.as_str(), "Running" | "Succeeded" | "Unknown")
+        self.had_begun
+            || matches!(self.status.phase.as_str(), "Running" | "Succeeded" | "Unknown")
             || self.containers().any(Container::has_begun)
     }
 
@@ -242,6 +246,7 @@ impl Object for Pod {
 
     fn remember(&mut self, former: &Self) {
         self.was_interrupted |= former.is_interrupted();
+        self.had_begun |= former.has_begun();
         // A drain also evicts pods that have ended. That says nothing about their work.
         if !former.is_active() {
             self.status.conditions = former.status.conditions.clone();
@@ -277,7 +282,6 @@ impl Object for Warning {
     const API: &'static str = "/api/v1";
     const PLURAL: &'static str = "events";
     const FIELDS: &'static str = "type=Warning";
-    const HAS_BOOKMARKS: bool = false;
 
     fn metadata(&self) -> &Metadata {
         &self.metadata

@@ -1,7 +1,7 @@
 //! The creation of an attempt's Job, once.
 //!
 //! ```text
-//!  former attempts gone ──► create ──201, or 409 and it is ours──► created
+//!  former work is over  ──► create ──201, or 409 and it is ours──► created
 //!                             │  ▲
 //!                             │  └─no answer: the same name again, and later only a look for it
 //!                             └─refused──► outcome
@@ -12,23 +12,28 @@
 //! - JOB-8: creates are sent only while the lease of the attempt certainly holds, and not after the attempt
 //!   was told to end. Later another attempt may be at work.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use belfry_kube::api::ApiError;
+use belfry_kube::metadata::Object as _;
+use belfry_kube::objects::Job;
+use belfry_kube::tries::Tries;
 use belfry_sdk::executor::{Cancellation, Outcome, RunContext};
 use reqwest::StatusCode;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
-use super::follow::{delete, patience};
-use super::manifest::{ATTEMPT, Manifest, Place, RUN_KEY, pods_of};
-use super::verdict::{Stage, seem_done, stage};
-use belfry_kube::api::{Api, ApiError};
-use belfry_kube::metadata::Metadata;
-use belfry_kube::objects::{Job, Pod};
-use belfry_kube::tries::Tries;
+use super::follow::{delete, time_is_up};
+use super::former::{Attempts, Former};
+use super::manifest::Manifest;
+use super::settle::settle_once_reported;
+use super::site::Site;
+use super::verdict::was_deleted;
 
-/// Time for which the Jobs of former attempts may be out of sight before the run goes back, and time for
-/// which the executor then takes no others.
-const NOT_NOW_FOR: Duration = Duration::from_secs(30);
+/// Time for which an attempt waits for former work, if half of its lease is not shorter. Then the run goes back, which
+/// frees the slot, and the next try has a new lease for its create (JOB-8).
+const WAIT_FOR: Duration = Duration::from_secs(15);
+/// Time for which an executor takes no other runs when it cannot reach the API server.
 const HOLD_OFFERS_FOR: Duration = Duration::from_secs(5);
 /// Time after the start of an attempt in which creates are sent, if its lease is not shorter (JOB-8).
 const CREATE_FOR: Duration = Duration::from_secs(30);
@@ -37,32 +42,22 @@ const CREATE_FOR: Duration = Duration::from_secs(30);
 const LOOK_FOR: Duration = Duration::from_secs(1800);
 /// Time after which no create is under way that could start the Job again. API servers give up on a call
 /// after half of it.
-const UNDER_WAY_FOR: Duration = Duration::from_secs(120);
+pub(super) const UNDER_WAY_FOR: Duration = Duration::from_secs(120);
 
 /// A Job that is to be created.
-pub(super) struct Creation<'a> {
-    pub(super) api: &'a Api,
-    pub(super) run: &'a RunContext,
-    pub(super) manifest: &'a Manifest,
+struct Creation<'a> {
+    site: &'a Site,
+    run: &'a RunContext,
+    manifest: &'a Manifest,
     /// The start of the attempt.
-    pub(super) begun_at: Instant,
-    /// The time for ending the attempt if no cancel sets it.
-    pub(super) end_within: Duration,
+    begun_at: Instant,
 }
 
 /// A Job that exists.
-pub(super) struct Created {
+pub(crate) struct Created {
+    pub(crate) job: Arc<Job>,
     /// Before this instant a create may be under way, which would start the Job again after a deletion.
     pub(super) removable_at: Instant,
-}
-
-/// The state of former attempts.
-enum Former {
-    Over,
-    /// One is still at work, or Kubernetes has not said yet how it ended.
-    Ending,
-    /// One did its work, but was not reported.
-    Succeeded,
 }
 
 /// The state of the creates that were sent.
@@ -83,74 +78,70 @@ enum Hitch {
     Over(Outcome),
 }
 
+/// Creates the Job, once. An error is the outcome of the attempt.
+pub(crate) async fn create(site: &Site, run: &RunContext, manifest: &Manifest) -> Result<Created, Outcome> {
+    let creation = Creation { site, run, manifest, begun_at: Instant::now() };
+    creation.make_way().await?;
+    creation.create().await
+}
+
 impl Creation<'_> {
-    /// Creates the Job, once. An error is the outcome of the attempt.
-    pub(super) async fn carry_out(&self) -> Result<Created, Outcome> {
-        if self.run.attempt > 1 {
-            self.end_former().await?;
+    /// Waits for the end of former work (JOB-11). If a former attempt has succeeded after all, that is the outcome of
+    /// this one.
+    async fn make_way(&self) -> Result<(), Outcome> {
+        let Self { site, run, manifest, .. } = *self;
+        let former = Former { site, run, manifest };
+        let (mut obstacle, mut failure) = (String::new(), None);
+        let way_is_free = async {
+            if run.attempt > 1 {
+                self.end_attempts(&former, &mut obstacle, &mut failure).await?;
+            }
+            if run.alone {
+                former.until_alone(&mut obstacle).await;
+            }
+            Ok(())
+        };
+        match run.cancelled.run_until_cancelled(timeout(WAIT_FOR.min(run.lease / 2), way_is_free)).await {
+            Some(Ok(result)) => result,
+            _ if !obstacle.is_empty() && failure.is_none() => Err(not_created(&obstacle)),
+            Some(Err(_elapsed)) => {
+                let error = failure.or(site.jobs.health().error).or(site.pods.health().error);
+                Err(self.not_now(error.as_ref()))
+            }
+            None => Err(not_created("the run was told to end before")),
         }
-        self.create().await
     }
 
-    /// Ends former attempts that are still at work: their executor was lost, and the schedule wants another
-    /// attempt. If one has succeeded after all, that is the outcome of this one.
-    async fn end_former(&self) -> Result<(), Outcome> {
-        let Manifest { place: Place { namespace, .. }, run_key, .. } = self.manifest;
-        let labels = format!("{RUN_KEY}={run_key}");
+    /// Completes when the former attempts are over. Until then `obstacle` or `failure` names the reason.
+    async fn end_attempts(
+        &self,
+        former: &Former<'_>,
+        obstacle: &mut String,
+        failure: &mut Option<ApiError>,
+    ) -> Result<(), Outcome> {
         let mut tries = Tries::new();
         loop {
-            match self.end_jobs(&labels).await {
-                Ok(Former::Over) => return Ok(()),
-                Ok(Former::Succeeded) => {
-                    let message =
-                        "a former attempt had succeeded after all: nothing was started again".to_owned();
-                    return Err(Outcome::SucceededWith { exit_code: 0, message });
+            let attempts = former.end_attempts().await;
+            *failure = attempts.as_ref().err().cloned();
+            match attempts {
+                Ok(Attempts::Over) => return Ok(()),
+                Ok(Attempts::Succeeded(job)) => return Err(self.done_before(job)),
+                Ok(Attempts::Ending) => {
+                    "the pods of the former attempt have not ended".clone_into(obstacle);
+                    self.run.blocked(&*obstacle);
                 }
-                Ok(Former::Ending) => self.run.blocked("waits for the end of the former attempt's pods"),
                 Err(error @ ApiError::Refused { .. }) => return Err(refused(&error)),
-                Err(error) if tries.last() > NOT_NOW_FOR => return Err(self.not_now(Some(&error))),
-                Err(error) => tracing::info!(namespace, %error, "cannot look for Jobs of former attempts"),
+                Err(_) => {}
             }
-            tokio::select! {
-                () = tries.pause(Duration::ZERO) => {}
-                () = self.run.cancelled.cancelled() => return Err(not_created("a former attempt of it was still ending")),
-            }
+            tries.pause(Duration::ZERO).await;
         }
     }
 
-    /// Deletes the Jobs of former attempts that are still at work.
-    async fn end_jobs(&self, labels: &str) -> Result<Former, ApiError> {
-        let namespace = &self.manifest.place.namespace;
-        let former_attempt = |metadata: &Metadata| {
-            let number = metadata.labels.get(ATTEMPT)?.parse::<u32>().ok()?;
-            (number < self.run.attempt).then_some(number)
-        };
-        let jobs = self.api.jobs(namespace, labels).await?;
-        let mut pods = self.api.pods(namespace, labels).await?;
-        pods.retain(|pod| former_attempt(&pod.metadata).is_some());
-        // Pods may outlive a Job that was deleted by hand.
-        let mut former = if pods.iter().any(Pod::is_active) { Former::Ending } else { Former::Over };
-        for job in jobs {
-            let Some(number) = former_attempt(&job.metadata) else { continue };
-            let name = &job.metadata.name;
-            let is_of_it = |pod: &&Pod| former_attempt(&pod.metadata) == Some(number);
-            let its_pods: Vec<_> = pods.iter().filter(is_of_it).cloned().collect();
-            match stage(&job, &its_pods) {
-                Stage::Over(Outcome::SucceededWith { .. }) => return Ok(Former::Succeeded),
-                Stage::Over(_) | Stage::NeverBegan(_) | Stage::Unknown(_) => {}
-                Stage::Waits(_) if seem_done(&its_pods) => former = Former::Ending,
-                Stage::Waits(_) | Stage::Works { .. } => {
-                    tracing::warn!(
-                        namespace,
-                        job = name,
-                        "a former attempt is still at work: its Job is deleted"
-                    );
-                    self.api.delete_job(namespace, name).await?;
-                    former = Former::Ending;
-                }
-            }
-        }
-        Ok(former)
+    fn done_before(&self, job: Arc<Job>) -> Outcome {
+        let message = "a former attempt had succeeded after all: nothing was started again".to_owned();
+        let outcome = Outcome::SucceededWith { exit_code: 0, message };
+        settle_once_reported(self.site, self.run, &outcome, Created::found(job));
+        outcome
     }
 
     async fn create(&self) -> Result<Created, Outcome> {
@@ -164,11 +155,10 @@ impl Creation<'_> {
             self.run.leave();
             return Err(Outcome::cancelled("if its Job was created, another executor goes on with it"));
         }
-        let Manifest { place, .. } = self.manifest;
-        tokio::spawn(delete_if_created(self.api.clone(), place.clone(), pods_of(self.run)));
+        let Manifest { namespace, name, .. } = self.manifest;
+        tokio::spawn(delete_if_created(self.site.clone(), self.manifest.clone()));
         Err(Outcome::cancelled(format!(
-            "it is not known whether its Job {}/{} was created; if it was, this executor deletes it",
-            place.namespace, place.name
+            "it is not known whether its Job {namespace}/{name} was created; if it was, this executor deletes it"
         )))
     }
 
@@ -176,12 +166,12 @@ impl Creation<'_> {
     async fn time_is_up(&self) {
         self.run.cancelled.cancelled().await;
         if self.run.cancellation() != Some(Cancellation::Draining) {
-            sleep(patience(self.run, self.end_within)).await;
+            time_is_up(self.site, self.run).await;
         }
     }
 
     async fn create_or_find(&self) -> Result<Created, Outcome> {
-        let Place { namespace, name } = &self.manifest.place;
+        let Manifest { namespace, name, .. } = self.manifest;
         let create_until = self.begun_at + CREATE_FOR.min(self.run.lease);
         let (mut tries, mut sent) = (Tries::new(), Sent::default());
         let mut latest = None;
@@ -222,11 +212,14 @@ impl Creation<'_> {
 
     /// Sends one create, and finds out the meaning of a refusal.
     async fn create_once(&self, sent: &mut Sent) -> Result<Created, Hitch> {
-        let Manifest { place: Place { namespace, name }, job, .. } = self.manifest;
+        let Manifest { namespace, name, job, .. } = self.manifest;
         let sent_at = Instant::now();
-        let Err(error) = self.api.create::<Job>(namespace, job).await else {
-            tracing::info!(namespace, job = name, "Job created");
-            return Ok(Created::after(sent.unanswered));
+        let error = match self.site.api.create(namespace, job).await {
+            Ok(job) => {
+                tracing::info!(namespace, job = name, "Job created");
+                return Ok(Created::after(job, sent.unanswered));
+            }
+            Err(error) => error,
         };
         if matches!(error, ApiError::Unanswered { .. }) {
             sent.unanswered = Some(sent_at);
@@ -249,21 +242,21 @@ impl Creation<'_> {
 
     /// Looks for the Job of a create that was sent at `sent_at` and not answered.
     async fn look(&self, sent: &Sent, sent_at: Instant) -> Result<Created, Hitch> {
-        let place @ Place { namespace, name } = &self.manifest.place;
-        match self.api.job(namespace, name).await {
-            Ok((Some(there), _)) if self.manifest.is_of(&there) => {
+        let Manifest { namespace, name, .. } = self.manifest;
+        match self.site.api.get::<Job>(namespace, name).await {
+            Ok(Some(there)) if self.manifest.is_of(&there) => {
                 tracing::info!(namespace, job = name, "the Job of this attempt is there already");
-                Ok(Created::after(Some(sent_at)))
+                Ok(Created::after(there, Some(sent_at)))
             }
-            Ok((Some(_), _)) => Err(Hitch::Over(Outcome::failed(format!(
+            Ok(Some(_)) => Err(Hitch::Over(Outcome::failed(format!(
                 "there is a Job {namespace}/{name} that is not of this run: delete it"
             )))),
             // The Job may have run.
-            Ok((None, _)) if sent.was_there => Err(Hitch::Over(self.run.unknown(place.was_deleted()))),
-            Ok((None, _)) if sent_at.elapsed() > UNDER_WAY_FOR => {
+            Ok(None) if sent.was_there => Err(Hitch::Over(self.run.unknown(was_deleted(namespace, name)))),
+            Ok(None) if sent_at.elapsed() > UNDER_WAY_FOR => {
                 Err(Hitch::Over(not_created("the API server did not answer, and has none")))
             }
-            Ok((None, _)) => Err(Hitch::Absent),
+            Ok(None) => Err(Hitch::Absent),
             Err(unseen) => Err(Hitch::Again(unseen)),
         }
     }
@@ -271,10 +264,10 @@ impl Creation<'_> {
     /// Gives the run back. Nothing has happened, and another executor may succeed, or this one later.
     fn not_now(&self, error: Option<&ApiError>) -> Outcome {
         let Some(error) = error else {
-            return not_created("the pods of the former attempt took long to end, and the lease may be lost");
+            return not_created("the API server was too slow, and the lease may be lost");
         };
         // If one namespace is full or closed, runs for others may still come.
-        if !matches!(error, ApiError::Full { .. } | ApiError::NoRight { .. }) {
+        if !matches!(error, ApiError::Full { .. } | ApiError::Conflict { .. } | ApiError::NoRight { .. }) {
             self.run.hold_offers(HOLD_OFFERS_FOR);
         }
         not_created(&error.to_string())
@@ -282,18 +275,26 @@ impl Creation<'_> {
 }
 
 impl Created {
+    /// A Job that another process has created. That process may have died while one of its creates was under way.
+    pub(crate) fn found(job: Arc<Job>) -> Self {
+        Self { job, removable_at: Instant::now() + UNDER_WAY_FOR }
+    }
+
     /// `unanswered` is the time of the last create without an answer.
-    pub(super) fn after(unanswered: Option<Instant>) -> Self {
-        Self { removable_at: unanswered.map_or_else(Instant::now, |sent_at| sent_at + UNDER_WAY_FOR) }
+    fn after(job: Job, unanswered: Option<Instant>) -> Self {
+        let job = Arc::new(job.slim().expect("every Job has a slim form"));
+        Self { job, removable_at: unanswered.map_or_else(Instant::now, |sent_at| sent_at + UNDER_WAY_FOR) }
     }
 }
 
 /// Deletes the Job of an abandoned create, if it comes through.
-async fn delete_if_created(api: Api, place: Place, labels: String) {
+async fn delete_if_created(site: Site, manifest: Manifest) {
     let mut tries = Tries::new();
     while tries.last() < UNDER_WAY_FOR {
-        if let Ok((Some(_), _)) = api.job(&place.namespace, &place.name).await {
-            delete(api, place, labels).await;
+        if let Ok(Some(job)) = site.api.get::<Job>(&manifest.namespace, &manifest.name).await {
+            if manifest.is_of(&job) {
+                delete(site, Arc::new(job)).await;
+            }
             return;
         }
         tries.pause(Duration::ZERO).await;

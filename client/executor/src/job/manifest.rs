@@ -4,30 +4,52 @@
 //!   of one attempt.
 //! - JOB-2: Kubernetes starts no second pod by itself, unless the manifest asks for that: no retries, no
 //!   restarts, and no replacement while the former pod may be at work.
-//! - JOB-3: a Job stays for at least an hour. That is longer than an executor looks for the Job of an
-//!   unanswered create.
+//! - JOB-3: until its end is recorded, a Job stays for at least an hour. That is longer than an executor looks
+//!   for the Job of an unanswered create.
 
 use std::time::Duration;
 
+use belfry_kube::metadata::Metadata;
+use belfry_kube::objects::Job;
 use belfry_sdk::executor::{Outcome, RunContext};
 use ring::digest::{SHA256, digest};
+use serde::Deserialize as _;
 use serde_json::{Map, Value, json};
 
-use belfry_kube::objects::Job;
+use super::site::Scope;
 
 /// Labels that select the Jobs of Belfry, and those of one run.
 pub(super) const RUN_KEY: &str = "belfry/run-key";
 pub(super) const ATTEMPT: &str = "belfry/attempt";
+/// The label of a Job that is kept for people: `failed` or `succeeded`.
+pub(super) const KEPT: &str = "belfry/kept";
 /// Labels for people: `kubectl get pods -l belfry/schedule=report`.
 const NAMESPACE: &str = "belfry/namespace";
 const SCHEDULE: &str = "belfry/schedule";
 /// Annotations. Their values may have any length and any characters.
 const RUN: &str = "belfry/run";
 const NOMINAL_TIME: &str = "belfry/nominal-time";
-const FENCING_TOKEN: &str = "belfry/fencing-token";
-const IDEMPOTENCY_KEY: &str = "belfry/idempotency-key";
+pub(super) const FENCING_TOKEN: &str = "belfry/fencing-token";
+pub(super) const IDEMPOTENCY_KEY: &str = "belfry/idempotency-key";
 /// Annotation of the Job alone: the claim with which another executor goes on with the attempt.
-pub(super) const CLAIM: &str = "belfry/claim";
+pub(crate) const CLAIM: &str = "belfry/claim";
+/// Annotation of the Job alone: the manifest's `ttlSecondsAfterFinished`, which applies once the end is recorded.
+pub(super) const TTL: &str = "belfry/ttl";
+
+/// Fields of `metadata` that the API server sets. A manifest that `kubectl get` has printed has them.
+const SET_BY_THE_SERVER: [&str; 8] = [
+    "uid",
+    "resourceVersion",
+    "generation",
+    "selfLink",
+    "managedFields",
+    "creationTimestamp",
+    "deletionTimestamp",
+    "deletionGracePeriodSeconds",
+];
+/// Labels by which a Job selects its pods. Kubernetes sets them unless the manifest has `manualSelector`.
+const SELECTING: [&str; 4] =
+    ["controller-uid", "job-name", "batch.kubernetes.io/controller-uid", "batch.kubernetes.io/job-name"];
 
 /// Longest label value, and longest name of a Job, because pods have that name in a label.
 const LABEL_BYTES_MAX: usize = 63;
@@ -47,7 +69,7 @@ const DEADLINE_MARGIN: Duration = Duration::from_secs(60);
 
 /// The reason why a payload is no valid Job.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-pub(super) enum ManifestError {
+pub(crate) enum ManifestError {
     #[error("the payload is not the manifest of a Job in JSON: {0}")]
     Json(String),
     #[error("{field}: {problem}")]
@@ -56,56 +78,55 @@ pub(super) enum ManifestError {
         "metadata.namespace: this executor creates no Jobs in {namespace:?}, only in {allowed}: start it with --kube-namespace for that namespace, or give the schedule another pool"
     )]
     Namespace { namespace: String, allowed: String },
+    #[error(
+        "metadata.namespace: schedules of the namespace {of} may not create Jobs in {namespace:?}: leave the field out, or move the schedule"
+    )]
+    Unpaired { namespace: String, of: String },
 }
 
 impl ManifestError {
     /// Another executor may create Jobs in that namespace. No executor can mend the other errors.
-    pub(super) fn outcome(&self) -> Outcome {
+    pub(crate) fn outcome(&self) -> Outcome {
         let failed = Outcome::failed(self.to_string());
         match self {
             Self::Json(_) | Self::Field { .. } => failed.non_retryable(),
-            Self::Namespace { .. } => failed,
+            Self::Namespace { .. } | Self::Unpaired { .. } => failed,
         }
-    }
-}
-
-/// The namespace and the name of a Job.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place {
-    pub(super) namespace: String,
-    pub(super) name: String,
-}
-
-impl Place {
-    /// The message of a run whose Job is gone.
-    pub(super) fn was_deleted(&self) -> String {
-        let Self { namespace, name } = self;
-        format!("somebody deleted its Job {namespace}/{name}, which may have done some of its work")
     }
 }
 
 /// A Job that is ready to be created.
 #[derive(Clone, Debug)]
-pub(super) struct Manifest {
-    pub(super) place: Place,
+pub(crate) struct Manifest {
+    pub(crate) namespace: String,
+    pub(crate) name: String,
     pub(super) run_key: String,
-    /// True if the manifest sets the time for which Kubernetes keeps the Job.
-    pub(super) keeps_itself: bool,
-    pub(super) job: Value,
+    /// The `metadata` of `job`.
+    pub(super) metadata: Metadata,
+    pub(crate) job: Value,
 }
 
 impl Manifest {
-    /// Reads the payload of a run. `allowed` are the namespaces in which this executor may create Jobs. If
-    /// there is only one, the manifest need not name it.
-    pub(super) fn of(run: &RunContext, allowed: &[String]) -> Result<Self, ManifestError> {
-        let mut job: Value =
+    /// Reads the payload of a run. If the scope leaves only one namespace, the manifest need not name it.
+    pub(super) fn of(run: &RunContext, scope: &Scope) -> Result<Self, ManifestError> {
+        let job: Value =
             serde_json::from_slice(&run.payload).map_err(|error| ManifestError::Json(error.to_string()))?;
         expect(&job, "apiVersion", "batch/v1")?;
         expect(&job, "kind", "Job")?;
-        let namespace = namespace(&job, allowed)?;
+        let namespace = namespace(&job, scope, run.run.namespace())?;
+        Self::new(run, job, namespace, job_name(run))
+    }
+
+    /// Makes the Job of an attempt from a manifest. The name must follow from the run and the attempt alone (JOB-1).
+    pub(crate) fn new(
+        run: &RunContext,
+        mut job: Value,
+        namespace: String,
+        name: String,
+    ) -> Result<Self, ManifestError> {
         let run_key = run_key(run);
-        let name = job_name(run);
-        let keeps_itself = complete(&mut job, run)?;
+        forget_origin(&mut job);
+        let ttl = complete(&mut job, run)?;
         let metadata = object(&mut job, "metadata", "metadata")?;
         metadata.remove("generateName");
         metadata.insert("name".to_owned(), name.as_str().into());
@@ -114,20 +135,25 @@ impl Manifest {
         if let Some(claim) = run.claim() {
             metadata["annotations"][CLAIM] = claim.to_string().into();
         }
-        Ok(Self { place: Place { namespace, name }, run_key, keeps_itself, job })
-    }
-
-    /// Returns true if the executor removes the Job. If the manifest sets a time for that, Kubernetes does.
-    pub(super) fn is_to_be_removed(job: &Job) -> bool {
-        job.spec.ttl_seconds_after_finished == Some(KEEP_SECONDS)
+        if let Some(seconds) = ttl {
+            metadata["annotations"][TTL] = seconds.to_string().into();
+        }
+        let metadata =
+            Metadata::deserialize(&job["metadata"]).map_err(|error| field("metadata", &error.to_string()))?;
+        Ok(Self { namespace, name, run_key, metadata, job })
     }
 
     /// Returns true if a Job with this name belongs to this attempt.
     pub(super) fn is_of(&self, job: &Job) -> bool {
-        let labels = &job.metadata.labels;
-        let ours = &self.job["metadata"]["labels"];
-        [RUN_KEY, ATTEMPT].iter().all(|label| labels.get(label) == ours[*label].as_str())
+        [RUN_KEY, ATTEMPT]
+            .iter()
+            .all(|label| job.metadata.labels.get(label) == self.metadata.labels.get(label))
     }
+}
+
+/// The name of the schedule that a Job or a pod belongs to. The labels lack names that do not fit a label.
+pub(super) fn schedule_of(metadata: &Metadata) -> Option<&str> {
+    metadata.annotations.get(RUN)?.rsplit_once("/runs/").map(|(schedule, _)| schedule)
 }
 
 /// The key of a run in labels and names.
@@ -138,13 +164,8 @@ fn run_key(run: &RunContext) -> String {
     digest.as_ref()[..KEY_BYTES].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The labels that select the pods of an attempt, even if its manifest has a selector of its own.
-pub(super) fn pods_of(run: &RunContext) -> String {
-    format!("{RUN_KEY}={},{ATTEMPT}={}", run_key(run), run.attempt)
-}
-
 /// The name of an attempt's Job (JOB-1). It begins with the schedule's name, for people.
-pub(super) fn job_name(run: &RunContext) -> String {
+pub(crate) fn job_name(run: &RunContext) -> String {
     let run_key = run_key(run);
     let allowed = |sign: char| if sign.is_ascii_alphanumeric() { sign.to_ascii_lowercase() } else { '-' };
     let prefix: String = run.run.schedule().chars().map(allowed).take(PREFIX_BYTES_MAX).collect();
@@ -154,7 +175,9 @@ pub(super) fn job_name(run: &RunContext) -> String {
     format!("{prefix}-{run_key}-{}", run.attempt)
 }
 
-fn namespace(job: &Value, allowed: &[String]) -> Result<String, ManifestError> {
+/// The namespace of the Job of a schedule in the namespace `of` (JOB-9).
+fn namespace(job: &Value, scope: &Scope, of: &str) -> Result<String, ManifestError> {
+    let allowed = scope.of(of);
     let named = match &job["metadata"]["namespace"] {
         Value::Null => None,
         Value::String(text) if text.is_empty() => None,
@@ -163,6 +186,9 @@ fn namespace(job: &Value, allowed: &[String]) -> Result<String, ManifestError> {
     };
     match (named, allowed) {
         (Some(namespace), _) if allowed.contains(&namespace) => Ok(namespace),
+        (Some(namespace), _) if matches!(scope, Scope::Paired(_)) => {
+            Err(ManifestError::Unpaired { namespace, of: of.to_owned() })
+        }
         (Some(namespace), _) => Err(ManifestError::Namespace { namespace, allowed: allowed.join(", ") }),
         (None, [only]) => Ok(only.clone()),
         (None, _) => Err(field(
@@ -175,9 +201,28 @@ fn namespace(job: &Value, allowed: &[String]) -> Result<String, ManifestError> {
     }
 }
 
-/// Fills in missing fields, and gives the containers the run's variables. Returns true if the manifest sets
-/// the time for which the Job is kept.
-fn complete(job: &mut Value, run: &RunContext) -> Result<bool, ManifestError> {
+/// Removes the fields that tie a printed manifest to the Job from which it was printed.
+fn forget_origin(job: &mut Value) {
+    let has_own_selector = job["spec"]["manualSelector"] == true;
+    let mut remove = |pointer: &str, keys: &[&str]| {
+        if let Some(Value::Object(object)) = job.pointer_mut(pointer) {
+            object.retain(|key, _| !keys.contains(&key.as_str()));
+        }
+    };
+    remove("", &["status"]);
+    remove("/metadata", &SET_BY_THE_SERVER);
+    remove("/metadata/labels", &[KEPT]);
+    remove("/metadata/annotations", &[CLAIM, TTL]);
+    if !has_own_selector {
+        remove("/spec", &["selector"]);
+        remove("/metadata/labels", &SELECTING);
+        remove("/spec/template/metadata/labels", &SELECTING);
+    }
+}
+
+/// Fills in missing fields, and gives the containers the run's variables. Returns the manifest's own
+/// `ttlSecondsAfterFinished`.
+fn complete(job: &mut Value, run: &RunContext) -> Result<Option<u64>, ManifestError> {
     let spec = present(job, "spec", "spec")?;
     // Kubernetes treats a field that is null as missing.
     spec.retain(|_, value| !value.is_null());
@@ -213,7 +258,7 @@ fn complete(job: &mut Value, run: &RunContext) -> Result<bool, ManifestError> {
             tell(container, &format!("{path}[{index}]"), run)?;
         }
     }
-    Ok(keep.is_some())
+    Ok(keep)
 }
 
 /// Puts the run's variables before those of the container, which can then refer to them:
@@ -343,12 +388,16 @@ mod tests {
         json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": {"generateName": "report-"}, "spec": spec})
     }
 
+    fn apps() -> Scope {
+        Scope::Open(vec!["apps".to_owned()])
+    }
+
     fn smallest() -> Value {
         job(json!({"template": {"spec": {"containers": [{"name": "a", "image": "a:1"}]}}}))
     }
 
     fn made(payload: &Value) -> Result<Manifest, String> {
-        Manifest::of(&run("report", payload), &["apps".to_owned()]).map_err(|error| error.to_string())
+        Manifest::of(&run("report", payload), &apps()).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -356,7 +405,7 @@ mod tests {
         let name = |schedule: &str, attempt: u32| {
             let mut run = run(schedule, &smallest());
             run.attempt = attempt;
-            Manifest::of(&run, &["apps".to_owned()]).unwrap().place.name
+            Manifest::of(&run, &apps()).unwrap().name
         };
         assert_eq!(name("report", 1), name("report", 1));
         assert_ne!(name("report", 1), name("report", 2));
@@ -412,7 +461,10 @@ mod tests {
             }
             let manifest = made(&own).unwrap();
             assert_eq!(manifest.job["spec"]["ttlSecondsAfterFinished"], kept);
-            assert_eq!(manifest.keeps_itself, given.is_some());
+            assert_eq!(
+                manifest.metadata.annotations.get(TTL),
+                given.map(|given| given.to_string()).as_deref()
+            );
         }
     }
 
@@ -423,7 +475,7 @@ mod tests {
         own["spec"]["template"]["spec"]["containers"][0]["env"] = env;
         own["spec"]["template"]["spec"]["initContainers"] = json!([{"name": "before"}]);
         let run = run("report", &own);
-        let job = Manifest::of(&run, &["apps".to_owned()]).unwrap().job;
+        let job = Manifest::of(&run, &apps()).unwrap().job;
         let pod = &job["spec"]["template"]["spec"];
         let told = run.environment().len();
         assert_eq!(pod["initContainers"][0]["env"].as_array().unwrap().len(), told);
@@ -467,18 +519,18 @@ mod tests {
         ] {
             assert!(error.starts_with(words), "{error}");
         }
-        let error = Manifest::of(&run("s", &json!(null)), &[]).unwrap_err().to_string();
+        let error = Manifest::of(&run("s", &json!(null)), &apps()).unwrap_err().to_string();
         assert!(error.starts_with("apiVersion: "), "{error}");
     }
 
     #[test]
     fn jobs_are_created_only_where_the_executor_may() {
-        let allowed = ["apps".to_owned(), "batch".to_owned()];
+        let allowed = Scope::Open(vec!["apps".to_owned(), "batch".to_owned()]);
         let of = |namespace: Value| {
             let mut own = smallest();
             own["metadata"]["namespace"] = namespace;
             Manifest::of(&run("s", &own), &allowed)
-                .map(|manifest| manifest.place.namespace)
+                .map(|manifest| manifest.namespace)
                 .map_err(|error| error.to_string())
         };
         assert_eq!(of(json!("batch")).unwrap(), "batch");
@@ -488,7 +540,24 @@ mod tests {
                 .contains("only in apps, batch: start it with --kube-namespace")
         );
         assert!(of(Value::Null).unwrap_err().contains("name one of them"));
-        assert_eq!(made(&smallest()).unwrap().place.namespace, "apps");
+        assert_eq!(made(&smallest()).unwrap().namespace, "apps");
+    }
+
+    #[test]
+    fn job_9_a_paired_schedule_has_one_namespace() {
+        let pairs = [("shop", "shop-prod"), ("billing", "billing")];
+        let scope = Scope::Paired(pairs.map(|(of, to)| (of.to_owned(), to.to_owned())).into());
+        let of = |named: Value| {
+            let mut own = smallest();
+            own["metadata"]["namespace"] = named;
+            Manifest::of(&run("s", &own), &scope).map(|manifest| manifest.namespace)
+        };
+        for named in [Value::Null, json!("shop-prod")] {
+            assert_eq!(of(named).unwrap(), "shop-prod");
+        }
+        for named in ["billing", "shop"] {
+            assert!(matches!(of(json!(named)), Err(ManifestError::Unpaired { .. })), "{named}");
+        }
     }
 
     #[test]

@@ -8,32 +8,35 @@
 //!
 //! A Job does not end with its executor: the next one goes on with it.
 //!
-//! A watch only says that it is time to look again. If it breaks off, or begins too late for the API server,
-//! that costs one look and no event.
+//! All runs read from one mirror of Jobs, one of pods and one of warnings for each namespace. A decision that could repeat
+//! work asks the API server.
 
-mod create;
-mod follow;
-mod manifest;
+pub(crate) mod create;
+pub(crate) mod follow;
+mod former;
+mod logs;
+pub(crate) mod manifest;
+pub(crate) mod settle;
+pub(crate) mod site;
 mod successor;
+mod tracker;
 mod verdict;
 mod waits;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use belfry_kube::access::Access;
 use belfry_kube::api::Api;
 use belfry_sdk::Client;
-use belfry_sdk::executor::{Cancellation, ExecutorBuilder, Handler, Outcome, RunContext};
-use tokio::time::{Instant, sleep_until};
+use belfry_sdk::executor::{ExecutorBuilder, Handler, Outcome, RunContext};
 
 pub use belfry_kube::access::{AccessError, ClusterAccess};
 
-use create::{Created, Creation};
-use follow::Follower;
-use manifest::{Manifest, Place};
+use manifest::Manifest;
+use site::{Limits, Scope, Site};
 use successor::Successor;
 
 /// Time for the pods of an attempt to end, if no cancel sets it. It is shorter than the lease of 30 s, after
@@ -50,10 +53,15 @@ const NAMESPACE_BYTES_MAX: usize = 63;
 /// Runs Jobs of Kubernetes.
 #[derive(Clone, Debug)]
 pub struct JobHandler {
-    api: Arc<Api>,
-    /// The namespaces in which it may create Jobs. If there is only one, manifests need not name it.
+    api: Api,
+    scope: Scope,
+    /// The namespaces of the scope.
     namespaces: Vec<String>,
-    end_within: Duration,
+    /// The namespace of the executor's pod.
+    own_namespace: Option<String>,
+    /// The mirrors start when they are first needed, because they need a runtime.
+    sites: Arc<OnceLock<BTreeMap<String, Site>>>,
+    limits: Limits,
     absent_for: Duration,
 }
 
@@ -62,12 +70,29 @@ impl JobHandler {
     /// [`ExecutorBuilder::abort_after`](belfry_sdk::executor::ExecutorBuilder::abort_after).
     pub const ABORT_AFTER: Duration = END_WITHIN.saturating_add(LAST_WORDS);
 
+    /// The default of [`JobHandler::start_timeout`]. Autoscalers add a machine in less.
+    pub const START_TIMEOUT: Duration = Duration::from_secs(600);
+
     /// A handler that creates Jobs in these namespaces of Kubernetes. Without any it takes the namespace of
     /// its own pod, or of its kubeconfig's context.
     pub fn new(access: &ClusterAccess, namespaces: Vec<String>) -> Result<Self, AccessError> {
-        let access = Access::of(access)?;
-        let namespaces =
-            if namespaces.is_empty() { access.namespace.iter().cloned().collect() } else { namespaces };
+        Self::with(access, |own| {
+            Scope::Open(if namespaces.is_empty() { Vec::from_iter(own) } else { namespaces })
+        })
+    }
+
+    /// A handler that creates the Jobs of each namespace of Belfry in one namespace of Kubernetes, and no others.
+    pub fn paired(access: &ClusterAccess, pairs: BTreeMap<String, String>) -> Result<Self, AccessError> {
+        Self::with(access, |_| Scope::Paired(pairs))
+    }
+
+    fn with(
+        source: &ClusterAccess,
+        scope: impl FnOnce(Option<String>) -> Scope,
+    ) -> Result<Self, AccessError> {
+        let access = Access::of(source)?;
+        let scope = scope(access.namespace.clone());
+        let namespaces = Vec::from_iter(scope.all().into_iter().cloned());
         if namespaces.is_empty() {
             return Err(AccessError::NoNamespace);
         }
@@ -75,9 +100,12 @@ impl JobHandler {
             return Err(AccessError::Namespace { name: name.clone() });
         }
         Ok(Self {
-            api: Arc::new(Api::new(access)),
+            own_namespace: access.namespace.clone().filter(|_| *source == ClusterAccess::Pod),
+            api: Api::new(access),
+            scope,
             namespaces,
-            end_within: END_WITHIN,
+            sites: Arc::default(),
+            limits: Limits { end_within: END_WITHIN, start_timeout: Self::START_TIMEOUT },
             absent_for: ABSENT_FOR,
         })
     }
@@ -85,7 +113,21 @@ impl JobHandler {
     /// Sets the time for pods to end, for runs whose cancel does not set it.
     #[must_use]
     pub fn end_within(self, end_within: Duration) -> Self {
-        Self { end_within, ..self }
+        Self { limits: Limits { end_within, ..self.limits }, ..self }
+    }
+
+    /// Sets the time for which an obstacle may keep a Job from its first container. Then the Job is deleted, and the run
+    /// goes back as not started.
+    #[must_use]
+    pub fn start_timeout(self, start_timeout: Duration) -> Self {
+        Self { limits: Limits { start_timeout, ..self.limits }, ..self }
+    }
+
+    /// Warnings for a setup in which the right to edit schedules reaches other teams, or Belfry itself. `served` are the
+    /// namespaces of Belfry whose runs the executor takes: all of them if it is empty.
+    #[must_use]
+    pub fn risks(&self, served: &[String]) -> Vec<String> {
+        self.scope.risks(self.own_namespace.as_ref(), served)
     }
 
     /// The namespaces in which it creates Jobs.
@@ -117,51 +159,30 @@ impl JobHandler {
     {
         Successor::new(self, own_id, client, describe).run(connected).await
     }
-}
 
-/// Deletes a Job once the cluster knows how it ended. Until then the Job is the only proof.
-///
-/// A Job that has succeeded too late stays. The cluster knows only a timeout, and the next attempt finds that
-/// nothing is left to do. After a hand-back the name belongs to the Job of the next try.
-fn remove_once_reported(run: &RunContext, outcome: &Outcome, api: Arc<Api>, place: Place, created: Created) {
-    let is_late = matches!(run.cancellation(), Some(Cancellation::AttemptTimeout { .. }));
-    if is_late && matches!(outcome, Outcome::SucceededWith { .. })
-        || matches!(outcome, Outcome::NotStarted { .. })
-    {
-        return;
+    /// The namespaces of Kubernetes with their mirrors, by name.
+    pub(crate) fn sites(&self) -> &BTreeMap<String, Site> {
+        let start = |namespace: &String| (namespace.clone(), Site::start(&self.api, namespace, self.limits));
+        self.sites.get_or_init(|| self.namespaces.iter().map(start).collect())
     }
-    let reported = run.reported();
-    // The task is not joined: Kubernetes does the rest of its work (JOB-3).
-    tokio::spawn(async move {
-        if !reported.await {
-            return;
-        }
-        sleep_until(created.removable_at).await;
-        let Place { namespace, name } = place;
-        if let Err(error) = api.delete_job(&namespace, &name).await {
-            tracing::info!(namespace, job = name, %error, "the Job is left for Kubernetes to remove");
-        }
-    });
+
+    /// Returns true if schedules of a namespace of Belfry may have Jobs at a site (JOB-9).
+    pub(crate) fn allows(&self, namespace: &str, site: &Site) -> bool {
+        self.scope.of(namespace).contains(&site.namespace)
+    }
 }
 
 impl Handler for JobHandler {
     async fn run(&self, run: RunContext) -> Outcome {
-        let manifest = match Manifest::of(&run, &self.namespaces) {
+        let manifest = match Manifest::of(&run, &self.scope) {
             Ok(manifest) => manifest,
             Err(error) => return error.outcome(),
         };
-        let (api, end_within) = (&*self.api, self.end_within);
-        let creation = Creation { api, run: &run, manifest: &manifest, begun_at: Instant::now(), end_within };
-        let created = match creation.carry_out().await {
-            Ok(created) => created,
-            Err(outcome) => return outcome,
-        };
-        let (place, removable_at) = (&manifest.place, created.removable_at);
-        let outcome = Follower { api, run: &run, place, end_within, removable_at }.to_the_end().await;
-        if !manifest.keeps_itself {
-            remove_once_reported(&run, &outcome, Arc::clone(&self.api), manifest.place, created);
+        let site = &self.sites()[&manifest.namespace];
+        match create::create(site, &run, &manifest).await {
+            Ok(created) => follow::follow(site, &run, created).await,
+            Err(outcome) => outcome,
         }
-        outcome
     }
 }
 

@@ -1,38 +1,48 @@
 //! Goes on with the Jobs of executors that are gone.
 //!
 //! ```text
-//!  list Jobs ──► those of absent executors ──► dial under the executor's id, with its leases
-//!      ▲                                         ├── each Job to its end ──► report ──► Job removed
+//!  all Jobs ───► those of absent executors ──► dial under the executor's id, with its leases
+//!      ▲                                         ├── each Job to its end ──► report ──► Job settled
 //!      └──────────── every few seconds ────────  └── connection lost ──► look again
 //! ```
 //!
-//! Leases that still hold are kept this way. For the others the end is reported, which settles UNKNOWN.
+//! Leases that still hold are kept this way. For the others the end is reported, which resolves UNKNOWN. Any Job
+//! with a claim counts, whatever its name and its schedule's handler. A Job whose end the cluster has already is settled.
 //!
 //! - SUCCESSOR-1: two processes may go on with one Job. Both only watch it, and the cluster takes one report.
 //!   The latest connection counts as the executor.
 //! - SUCCESSOR-2: the Jobs of other clusters are left alone, even in the same namespaces. The idempotency key
 //!   tells runs apart.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use belfry_sdk::executor::{Claim, ExecutorBuilder, Handler, Outcome, RunContext};
+use belfry_kube::objects::Job;
+use belfry_sdk::executor::{Claim, ExecutorBuilder, Handler, Outcome, RunContext, RunName};
 use belfry_sdk::{Client, ClientError, pb};
+use pb::run::State;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
-use super::create::Created;
-use super::follow::Follower;
-use super::manifest::{CLAIM, Manifest, Place, RUN_KEY, job_name};
-use super::{JobHandler, remove_once_reported};
+use super::JobHandler;
+use super::create::{Created, UNDER_WAY_FOR};
+use super::follow::{delete, follow};
+use super::manifest::{CLAIM, IDEMPOTENCY_KEY};
+use super::settle::{Ending, settle};
+use super::site::Site;
 use crate::JOB;
+
+/// Most ended Jobs whose runs are looked up in one round, and most Jobs that are being settled. A pile of old Jobs must
+/// not delay the others.
+const ENDED_MAX: usize = 100;
 
 /// A Job of another executor, which may be gone.
 struct Found {
-    place: Place,
+    site: Site,
+    job: Arc<Job>,
     claim: Claim,
-    is_to_be_removed: bool,
 }
 
 /// Looks for such Jobs, and runs a successor for each executor that is gone.
@@ -45,12 +55,29 @@ pub(super) struct Successor<'a, D> {
     /// The executors whose Jobs this process goes on with.
     taken_up: BTreeSet<String>,
     running: JoinSet<String>,
-    settled: Settled,
+    /// The deletions and settlements under way.
+    tidying: JoinSet<()>,
+    passed: Passed,
 }
 
-/// Jobs that exist and need nothing more: the cluster knows their end, or does not know them at all.
+/// Jobs that need no further look, by uid. The value is true if a Job needs one again when it has ended.
 #[derive(Clone, Default)]
-struct Settled(Arc<Mutex<BTreeSet<Place>>>);
+struct Passed(Arc<Mutex<BTreeMap<String, bool>>>);
+
+/// The next step for a Job whose executor is gone.
+#[derive(Debug, PartialEq, Eq)]
+enum Step {
+    Follow,
+    /// Its run was ended while no executor had it.
+    Delete,
+    Settle(Ending),
+    /// A later attempt of its run is open, and may need the Job as proof.
+    Wait,
+    /// Its run is over, and it is not.
+    LetItEnd,
+    /// It belongs to another cluster (SUCCESSOR-2).
+    LeaveAlone,
+}
 
 impl<'a, D: Fn() -> ExecutorBuilder> Successor<'a, D> {
     pub(super) fn new(handler: &'a JobHandler, own_id: &'a str, client: &'a Client, describe: D) -> Self {
@@ -62,7 +89,8 @@ impl<'a, D: Fn() -> ExecutorBuilder> Successor<'a, D> {
             absences: Absences::default(),
             taken_up: BTreeSet::new(),
             running: JoinSet::new(),
-            settled: Settled::default(),
+            tidying: JoinSet::new(),
+            passed: Passed::default(),
         }
     }
 
@@ -72,88 +100,119 @@ impl<'a, D: Fn() -> ExecutorBuilder> Successor<'a, D> {
     where
         C: Future<Output = Option<BTreeSet<String>>>,
     {
+        // Start the mirrors before the first run needs them.
+        self.handler.sites();
         loop {
             sleep(self.handler.absent_for / 2).await;
             while let Some(ended) = self.running.try_join_next() {
                 self.taken_up.remove(&ended.expect("an executor does not panic"));
             }
-            let found = self.find().await;
+            while self.tidying.try_join_next().is_some() {}
+            let mut found = self.find();
             if found.is_empty() {
                 continue;
             }
             let Some(connected) = connected().await else { continue };
-            let gone = self.absences.note(found.keys(), &connected, Instant::now(), self.handler.absent_for);
-            for (executor_id, jobs) in found {
-                if gone.contains(&executor_id) {
-                    let awaited = self.awaited(jobs).await;
-                    self.take_up(executor_id, awaited);
-                }
+            let executors: BTreeSet<_> =
+                found.iter().map(|found| found.claim.executor_id().to_owned()).collect();
+            let gone =
+                self.absences.note(executors.iter(), &connected, Instant::now(), self.handler.absent_for);
+            found.retain(|found| gone.contains(found.claim.executor_id()));
+            for (executor_id, jobs) in self.awaited(found).await {
+                self.take_up(executor_id, jobs);
             }
         }
     }
 
-    /// The Jobs of other executors, by the executor's id. Jobs that need nothing more are left out.
-    async fn find(&self) -> BTreeMap<String, Vec<Found>> {
-        let mut found = BTreeMap::<String, Vec<Found>>::new();
-        for namespace in &self.handler.namespaces {
-            let jobs = match self.handler.api.recent_jobs(namespace, RUN_KEY).await {
-                Ok(jobs) => jobs,
-                Err(error) => {
-                    tracing::info!(namespace, %error, "cannot look for Jobs of other executors");
-                    continue;
+    /// The Jobs of other executors that need a look: first those at work, then the others from the newest on.
+    fn find(&self) -> Vec<Found> {
+        let mut passed = self.passed.lock();
+        let mut before = std::mem::take(&mut *passed);
+        let mut found = Vec::new();
+        for site in self.handler.sites().values() {
+            for job in site.jobs.select(|job| job.metadata.annotations.get(CLAIM).is_some()) {
+                match before.remove_entry(&job.metadata.uid) {
+                    Some((uid, until_its_end)) if !until_its_end || job.end().is_none() => {
+                        passed.insert(uid, until_its_end);
+                        continue;
+                    }
+                    Some(_) | None => {}
                 }
-            };
-            let there: BTreeSet<&str> = jobs.iter().map(|job| job.metadata.name.as_str()).collect();
-            let is_there =
-                |place: &Place| place.namespace != *namespace || there.contains(place.name.as_str());
-            self.settled.lock().retain(is_there);
-            for job in jobs {
-                let place = Place { namespace: namespace.clone(), name: job.metadata.name.clone() };
                 let Some(claim) = job.metadata.annotations.get(CLAIM).and_then(Claim::parse) else {
                     continue;
                 };
-                let executor_id = claim.executor_id().to_owned();
-                let is_looked_after = executor_id == self.own_id || self.taken_up.contains(&executor_id);
-                if !is_looked_after && !self.settled.lock().contains(&place) {
-                    let is_to_be_removed = Manifest::is_to_be_removed(&job);
-                    found.entry(executor_id).or_default().push(Found { place, claim, is_to_be_removed });
+                let is_looked_after =
+                    claim.executor_id() == self.own_id || self.taken_up.contains(claim.executor_id());
+                if !is_looked_after && self.handler.allows(claim.run().namespace(), site) {
+                    found.push(Found { site: site.clone(), job, claim });
                 }
             }
         }
+        found.sort_by_cached_key(|Found { job, .. }| {
+            (job.end().is_some(), Reverse(job.metadata.creation_timestamp.clone()))
+        });
         found
     }
 
-    /// The Jobs whose end the cluster waits for (SUCCESSOR-2).
-    async fn awaited(&self, found: Vec<Found>) -> Vec<Found> {
-        let mut awaited = Vec::new();
-        for job in found {
-            match self.client.get_run(pb::GetRunRequest { name: job.claim.run().to_string() }).await {
-                Ok(run) if job.claim.is_of(&run) && is_open(run.state()) => awaited.push(job),
-                Ok(_) | Err(ClientError::NotFound(_)) => {
-                    let Place { namespace, name } = &job.place;
+    /// The Jobs whose end the cluster waits for, by the id of their executor. It begins to tidy up the others.
+    async fn awaited(&mut self, found: Vec<Found>) -> BTreeMap<String, Vec<Found>> {
+        let mut awaited = BTreeMap::<String, Vec<Found>>::new();
+        let at_work = found.iter().filter(|found| found.job.end().is_none()).count();
+        for Found { site, job, claim } in found.into_iter().take(at_work + ENDED_MAX) {
+            let step = match self.client.get_run(pb::GetRunRequest { name: claim.run().to_string() }).await {
+                Ok(run) => step(&job, &claim, &run),
+                Err(ClientError::NotFound(_)) => Step::LeaveAlone,
+                Err(error) => {
+                    tracing::info!(run = %claim.run(), %error, "nothing is known of the run now");
+                    continue;
+                }
+            };
+            let (uid, until_its_end) = (job.metadata.uid.clone(), step == Step::LetItEnd);
+            // A create of the executor may be under way for a while, and would start a deleted Job again.
+            let removable_at = self.absences.since(claim.executor_id()) + UNDER_WAY_FOR;
+            match step {
+                Step::Follow => {
+                    awaited.entry(claim.executor_id().to_owned()).or_default().push(Found {
+                        site,
+                        job,
+                        claim,
+                    });
+                    continue;
+                }
+                Step::Wait => continue,
+                Step::Settle(_) if self.tidying.len() >= ENDED_MAX => continue,
+                Step::Settle(ending) => {
+                    self.tidying.spawn(async move {
+                        sleep_until(removable_at).await;
+                        settle(&site, &job, ending).await;
+                    });
+                }
+                Step::Delete => {
+                    self.tidying.spawn(async move {
+                        delete(site.clone(), Arc::clone(&job)).await;
+                        sleep_until(removable_at).await;
+                        settle(&site, &job, Ending::CutShort).await;
+                    });
+                }
+                Step::LetItEnd | Step::LeaveAlone => {
+                    let (namespace, job) = (&site.namespace, &job.metadata.name);
                     tracing::info!(
                         namespace,
-                        job = name,
+                        job,
                         "this cluster does not wait for the Job: it is left alone"
                     );
-                    self.settled.lock().insert(job.place);
-                }
-                Err(error) => {
-                    tracing::info!(run = %job.claim.run(), %error, "nothing is known of the run now")
                 }
             }
+            self.passed.lock().insert(uid, until_its_end);
         }
         awaited
     }
 
     fn take_up(&mut self, executor_id: String, found: Vec<Found>) {
-        if found.is_empty() {
-            return;
-        }
         tracing::info!(executor_id, jobs = found.len(), "an executor is gone: going on with its Jobs");
         let claims: Vec<Claim> = found.iter().map(|job| job.claim.clone()).collect();
-        let jobs = found.into_iter().map(|job| (job.place.name.clone(), job)).collect();
-        let left = LeftJobs { handler: self.handler.clone(), jobs, settled: self.settled.clone() };
+        let jobs = found.into_iter().map(|job| (job.claim.run().clone(), job)).collect();
+        let left = LeftJobs { jobs, passed: self.passed.clone() };
         let builder = (self.describe)().abort_after(JobHandler::ABORT_AFTER).handler(JOB, left);
         let executor = match builder.take_up(claims).build() {
             Ok(executor) => executor,
@@ -176,52 +235,53 @@ impl<'a, D: Fn() -> ExecutorBuilder> Successor<'a, D> {
     }
 }
 
-impl Settled {
-    fn lock(&self) -> MutexGuard<'_, BTreeSet<Place>> {
-        // A set is valid after every operation, so a panic elsewhere does not spoil it.
+impl Passed {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, bool>> {
+        // A map is valid after every operation, so a panic elsewhere does not spoil it.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// The handler of Jobs that exist already.
 struct LeftJobs {
-    handler: JobHandler,
-    /// The Jobs by their names.
-    jobs: BTreeMap<String, Found>,
-    settled: Settled,
+    jobs: BTreeMap<RunName, Found>,
+    passed: Passed,
 }
 
 impl Handler for LeftJobs {
     async fn run(&self, run: RunContext) -> Outcome {
-        let Some(Found { place, is_to_be_removed, .. }) = self.jobs.get(&job_name(&run)) else {
-            run.leave();
-            return Outcome::failed("its Job has another name than its attempt");
-        };
-        let JobHandler { api, end_within, .. } = &self.handler;
-        // The executor may have died while one of its creates was under way.
-        let created = Created::after(Some(Instant::now()));
-        let follower =
-            Follower { api, run: &run, place, end_within: *end_within, removable_at: created.removable_at };
-        let outcome = follower.to_the_end().await;
-        let (reported, settled, noted) = (run.reported(), self.settled.clone(), place.clone());
-        // The next try of an attempt that is handed back has a Job of the same name.
-        let is_over = !matches!(outcome, Outcome::NotStarted { .. });
+        let Found { site, job, .. } =
+            self.jobs.get(&run.run).expect("a successor takes only the runs of its claims");
+        let outcome = follow(site, &run, Created::found(Arc::clone(job))).await;
+        let (reported, passed, uid) = (run.reported(), self.passed.clone(), job.metadata.uid.clone());
         tokio::spawn(async move {
-            if is_over && reported.await {
-                settled.lock().insert(noted);
+            if reported.await {
+                passed.lock().insert(uid, false);
             }
         });
-        if *is_to_be_removed {
-            remove_once_reported(&run, &outcome, Arc::clone(api), place.clone(), created);
-        }
         outcome
     }
 }
 
-/// True while the cluster does not know how a run ended.
-fn is_open(state: pb::run::State) -> bool {
-    use pb::run::State;
-    matches!(state, State::Unspecified | State::Due | State::Running | State::Unknown)
+/// Decides by the run of that name in this cluster.
+fn step(job: &Job, claim: &Claim, run: &pb::Run) -> Step {
+    let is_latest = claim.is_of(run);
+    if !is_latest && job.metadata.annotations.get(IDEMPOTENCY_KEY) != Some(&run.idempotency_key) {
+        return Step::LeaveAlone;
+    }
+    let is_open = matches!(run.state(), State::Unspecified | State::Due | State::Running | State::Unknown);
+    match job.end() {
+        _ if is_open && is_latest => Step::Follow,
+        _ if is_open => Step::Wait,
+        Some(end) if end.kind == "Complete" => Step::Settle(Ending::Succeeded),
+        Some(_) => Step::Settle(Ending::Failed),
+        None if job.metadata.is_being_deleted()
+            || matches!(run.state(), State::Cancelled | State::TimedOut) =>
+        {
+            Step::Delete
+        }
+        None => Step::LetItEnd,
+    }
 }
 
 /// The instants since which executors are not connected. They are needed because a new leader does not hear
@@ -230,6 +290,10 @@ fn is_open(state: pb::run::State) -> bool {
 struct Absences(BTreeMap<String, Instant>);
 
 impl Absences {
+    fn since(&self, executor_id: &str) -> Instant {
+        self.0.get(executor_id).copied().unwrap_or_else(Instant::now)
+    }
+
     /// Records the connected executors. Returns those that have been away for `long_enough`.
     fn note<'a>(
         &mut self,
@@ -247,7 +311,47 @@ impl Absences {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+
+    #[test]
+    fn a_job_without_an_executor_gets_the_step_that_its_run_needs() {
+        let name = "namespaces/n/schedules/s/runs/r".to_owned();
+        let grant = pb::Grant { run: name, idempotency_key: "key".to_owned(), ..Default::default() };
+        let hex: String =
+            prost::Message::encode_to_vec(&grant).iter().map(|byte| format!("{byte:02x}")).collect();
+        let claim = Claim::parse(&format!("gone:7:0:{hex}")).unwrap();
+        for (end, key, fencing_token, state, expected) in [
+            ("", "key", 7, State::Running, Step::Follow),
+            ("Complete", "key", 7, State::Unknown, Step::Follow),
+            ("Complete", "key", 8, State::Running, Step::Wait),
+            ("Complete", "key", 7, State::Succeeded, Step::Settle(Ending::Succeeded)),
+            ("Failed", "key", 8, State::Succeeded, Step::Settle(Ending::Failed)),
+            ("", "key", 7, State::Cancelled, Step::Delete),
+            ("", "key", 7, State::Succeeded, Step::LetItEnd),
+            ("Complete", "of another cluster", 7, State::Succeeded, Step::LeaveAlone),
+            ("", "of another cluster", 7, State::Cancelled, Step::LeaveAlone),
+        ] {
+            let job = json!({
+                "metadata": {"annotations": {IDEMPOTENCY_KEY: "key"}},
+                "status": {"conditions": [{"type": end, "status": "True"}]},
+            });
+            let (executor, idempotency_key) = ("account/gone".to_owned(), key.to_owned());
+            let run = pb::Run {
+                executor,
+                idempotency_key,
+                fencing_token,
+                state: state.into(),
+                ..Default::default()
+            };
+            assert_eq!(
+                step(&serde_json::from_value(job).unwrap(), &claim, &run),
+                expected,
+                "{end} {key} {state:?}"
+            );
+        }
+    }
 
     #[test]
     fn an_executor_is_gone_when_it_was_not_connected_all_the_while() {

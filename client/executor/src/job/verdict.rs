@@ -3,14 +3,31 @@
 //! - JOB-4: a run is over when its Job is over and no pod of it may still be at work. Another attempt must
 //!   not meet the former one.
 
-use belfry_sdk::executor::Outcome;
+use std::sync::Arc;
 
-use belfry_kube::objects::{Condition, Container, Job, Pod, Terminated};
+use belfry_kube::metadata::Object as _;
+use belfry_kube::objects::{Condition, Container, Job, Pod, Terminated, Warning};
+use belfry_sdk::executor::Outcome;
 
 /// Longest text of Kubernetes or of a container in a message.
 const WORDS_MAX: usize = 300;
-/// The cause of a wait without an obstacle.
+/// The causes of waits without an obstacle.
 const STARTING: &str = "its pod is starting";
+const ENDING: &str = "its pods have ended";
+/// The cause of a wait for the Job controller.
+const NO_POD: &str = "no pod yet";
+/// The reason of a pod that is gone and whose end was not seen.
+const VANISHED: &str = "Vanished";
+
+/// A Job and its pods.
+#[derive(Clone, Debug)]
+pub(super) struct Seen {
+    /// The latest state of the Job, or the last one.
+    pub(super) job: Arc<Job>,
+    pub(super) is_gone: bool,
+    /// The pods, oldest first. Those that are gone have passed [`as_gone`].
+    pub(super) pods: Vec<Arc<Pod>>,
+}
 
 /// The stage that a Job has reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,57 +61,144 @@ impl Wait {
         Self { cause: cause.to_owned(), details: one_line(details) }
     }
 
+    pub(super) fn ending() -> Self {
+        Self::new(ENDING, "Kubernetes has not said yet what that means")
+    }
+
     /// Returns true if the pod is on its ordinary way, as during the pull of a large image.
     pub(super) fn is_usual(&self) -> bool {
-        [STARTING, "ContainerCreating"].contains(&self.cause.as_str())
+        [STARTING, ENDING, "ContainerCreating"].contains(&self.cause.as_str())
     }
 }
 
-pub(super) fn stage(job: &Job, pods: &[Pod]) -> Stage {
-    let active = pods.iter().rev().find(|pod| pod.is_active());
-    match (end(job), active) {
-        (Some(_), Some(pod)) => {
-            Stage::Waits(Wait::new("the Job is over and a pod of it is ending", &pod.metadata.name))
+impl Seen {
+    pub(super) fn stage(&self) -> Stage {
+        let active = self.pods.iter().rev().find(|pod| pod.is_active());
+        // A Job that is deleted still completes, as long as a finalizer keeps it.
+        let may_complete = !self.is_gone && self.seems_done() && self.job.spec.completions <= Some(1);
+        match (self.job.end(), active) {
+            (Some(_), Some(pod)) => {
+                Stage::Waits(Wait::new("the Job is over and a pod of it is ending", &pod.metadata.name))
+            }
+            (Some(condition), None) if condition.kind == "Complete" => self.completion(condition),
+            (Some(condition), None) => self.failure(condition),
+            (None, Some(_)) if self.is_deleted() => {
+                Stage::Waits(Wait::new("its Job was deleted", "its pods are ending"))
+            }
+            (None, None) if self.is_deleted() && !may_complete => self.deleted(),
+            (None, Some(pod)) => at_work(pod),
+            (None, None) if self.job.spec.suspend => Stage::Waits(Wait::new("its Job is suspended", "")),
+            (None, None) if self.pods.is_empty() => {
+                Stage::Waits(Wait::new(NO_POD, "`kubectl describe job` shows why"))
+            }
+            (None, None) => Stage::Waits(Wait::ending()),
         }
-        (Some(condition), None) if condition.kind == "Complete" => {
-            let cut = pods.iter().filter(|pod| pod.status.phase == "Succeeded").find_map(cut_short);
-            cut.unwrap_or(Stage::Over(Outcome::SucceededWith { exit_code: 0, message: String::new() }))
+    }
+
+    pub(super) fn is_deleted(&self) -> bool {
+        self.is_gone || self.job.metadata.is_being_deleted()
+    }
+
+    /// Returns true if the pods seem to have done the work. Kubernetes confirms that a moment later, or starts another
+    /// pod. Until then the Job must not be deleted.
+    pub(super) fn seems_done(&self) -> bool {
+        !self.pods.iter().any(|pod| pod.is_active()) && self.pods.iter().any(|pod| has_done_its_work(pod))
+    }
+
+    /// Returns false only if no container of the Job has started.
+    pub(super) fn may_have_begun(&self) -> bool {
+        self.pods.len() < self.job.status.succeeded + self.job.status.failed
+            || self.pods.iter().any(|pod| pod.has_begun() || is_lost(pod) || pod.status.reason == VANISHED)
+    }
+
+    /// The container whose failure is the cause of the Job's.
+    pub(super) fn culprit(&self) -> Option<(&Arc<Pod>, &Container)> {
+        let pod = self.failed_pod().filter(|_| self.job.end().is_some_and(|end| end.kind == "Failed"))?;
+        Some((pod, failed_container(pod)?.0))
+    }
+
+    /// Returns true if a warning concerns the present obstacle: the Job's own while it has no active pod.
+    pub(super) fn is_subject_of(&self, warning: &Warning) -> bool {
+        let active = self.pods.iter().rev().find(|pod| pod.is_active());
+        warning.involved_object.uid == active.map_or(&self.job.metadata, |pod| &pod.metadata).uid
+    }
+
+    /// Replaces a wait that names no obstacle by the latest warning. Only events name a refused pod or a missing volume.
+    pub(super) fn explain(&self, wait: Wait, warnings: &[Arc<Warning>]) -> Wait {
+        let is_vague = wait.cause == NO_POD || wait.is_usual() && !self.may_have_begun();
+        let latest = warnings.iter().filter(|_| is_vague).max_by_key(|it| &it.metadata.creation_timestamp);
+        latest.map_or(wait, |warning| Wait::new(&warning.reason, &warning.message))
+    }
+
+    /// Many programs answer SIGTERM with exit code 0, however far they are. That completes their Job.
+    fn completion(&self, condition: &Condition) -> Stage {
+        let done = self.pods.iter().filter(|pod| has_done_its_work(pod)).count();
+        // A Job that meets its success policy ends its other pods by itself.
+        let is_proved = done >= self.job.status.succeeded.max(1) || condition.reason == "SuccessPolicy";
+        let counted =
+            self.pods.iter().filter(|pod| pod.status.phase == "Succeeded" || pod.status.reason == VANISHED);
+        match counted.rev().find_map(|pod| interference(pod)).filter(|_| !is_proved) {
+            Some(why) => Stage::Unknown(format!("{why}; exit code 0 does not say whether its work is done")),
+            None => Stage::Over(Outcome::SucceededWith { exit_code: 0, message: String::new() }),
         }
-        (Some(condition), None) => failure(job, condition, pods),
-        (None, Some(pod)) => at_work(pod),
-        (None, None) if pods.is_empty() => {
-            Stage::Waits(Wait::new("no pod yet", "`kubectl describe job` shows why"))
+    }
+
+    fn failure(&self, condition: &Condition) -> Stage {
+        if condition.reason == "DeadlineExceeded" {
+            let message = "the activeDeadlineSeconds of its Job passed".to_owned();
+            return Stage::Over(Outcome::TimedOut { message });
         }
-        (None, None) => {
-            Stage::Waits(Wait::new("its pods have ended", "Kubernetes has not said yet what that means"))
+        let failed = self.failed_pod();
+        let exit_code = failed.and_then(|pod| failed_container(pod)).map(|(_, ended)| ended.exit_code);
+        let message = failed.and_then(|pod| why_failed(pod)).unwrap_or_else(|| {
+            one_line(if condition.message.is_empty() { &condition.reason } else { &condition.message })
+        });
+        if self.pods.last().is_some_and(|pod| is_lost(pod)) {
+            Stage::Unknown(message)
+        } else if self.is_deleted() && failed.is_some_and(|pod| was_only_deleted(pod)) {
+            self.deleted()
+        } else if !self.pods.is_empty()
+            && !self.may_have_begun()
+            && self.pods.iter().all(|pod| was_turned_away(pod))
+        {
+            Stage::NeverBegan(message)
+        } else {
+            Stage::Over(Outcome::Failed { exit_code, message })
         }
+    }
+
+    /// The latest pod that failed. A Job that fails deletes its other pods, so a pod that was only deleted counts last.
+    fn failed_pod(&self) -> Option<&Arc<Pod>> {
+        let failed = self.pods.iter().filter(|pod| pod.status.phase == "Failed");
+        failed.max_by_key(|pod| (why_failed(pod).is_some(), !was_only_deleted(pod)))
+    }
+
+    fn deleted(&self) -> Stage {
+        Stage::Unknown(was_deleted(&self.job.metadata.namespace, &self.job.metadata.name))
     }
 }
 
-/// The stage of a complete Job if Kubernetes has told this pod of it to end. Many programs answer SIGTERM with exit
-/// code 0, however far they are.
-pub(super) fn cut_short(pod: &Pod) -> Option<Stage> {
-    let why = disruption(pod.disruption()?);
-    Some(Stage::Unknown(format!("{why}; exit code 0 does not say whether its work is done")))
+/// The message of a run whose Job is gone.
+pub(super) fn was_deleted(namespace: &str, name: &str) -> String {
+    format!("somebody deleted its Job {namespace}/{name}, which may have done some of its work")
 }
 
-/// Returns true if the pods of a Job seem to have done its work. Kubernetes confirms that a moment later, or
-/// starts another pod. Until then the Job must not be deleted.
-pub(super) fn seem_done(pods: &[Pod]) -> bool {
-    !pods.iter().any(Pod::is_active) && pods.iter().any(|pod| pod.status.phase == "Succeeded")
-}
-
-/// The condition that says that a Job has ended.
-fn end(job: &Job) -> Option<&Condition> {
-    job.status.conditions.iter().find(|condition| {
-        condition.status == "True" && matches!(condition.kind.as_str(), "Complete" | "Failed")
-    })
+/// The last state of a pod that is gone. It has ended, even if that state does not say how.
+pub(super) fn as_gone(mut pod: Pod) -> Pod {
+    if pod.is_active() {
+        pod.remember(&pod.clone());
+        // No node takes a pod that is being deleted.
+        let never_had_a_node = pod.spec.node_name.is_empty() && pod.metadata.is_being_deleted();
+        if !never_had_a_node && pod.status.reason.is_empty() {
+            VANISHED.clone_into(&mut pod.status.reason);
+        }
+        "Failed".clone_into(&mut pod.status.phase);
+    }
+    pod
 }
 
 fn at_work(pod: &Pod) -> Stage {
-    let unscheduled =
-        pod.status.conditions.iter().find(|it| it.kind == "PodScheduled" && it.status == "False");
-    if let Some(condition) = unscheduled {
+    if let Some(condition) = pod.unscheduled() {
         return Stage::Waits(Wait::new(&condition.reason, &condition.message));
     }
     let waiting = |container: &Container| {
@@ -118,59 +222,52 @@ fn at_work(pod: &Pod) -> Stage {
     }
 }
 
-fn failure(job: &Job, condition: &Condition, pods: &[Pod]) -> Stage {
-    if condition.reason == "DeadlineExceeded" {
-        return Stage::Over(Outcome::TimedOut {
-            message: "the activeDeadlineSeconds of its Job passed".to_owned(),
-        });
-    }
-    let (exit_code, message) = pods.iter().rev().find_map(why_failed).unwrap_or_else(|| {
-        let words = if condition.message.is_empty() { &condition.reason } else { &condition.message };
-        (None, one_line(words))
-    });
-    if pods.last().is_some_and(is_lost) {
-        Stage::Unknown(message)
-    } else if pods.len() >= job.status.failed.max(1) && pods.iter().all(was_turned_away) {
-        Stage::NeverBegan(message)
-    } else {
-        Stage::Over(Outcome::Failed { exit_code, message })
-    }
+fn has_done_its_work(pod: &Pod) -> bool {
+    pod.status.phase == "Succeeded" && interference(pod).is_none()
 }
 
 /// Returns true if the node of a pod is gone. Its last status may be out of date.
-pub(super) fn is_lost(pod: &Pod) -> bool {
+fn is_lost(pod: &Pod) -> bool {
     pod.status.reason == "NodeLost" || pod.disruption().is_some_and(|it| it.reason == "DeletionByPodGC")
 }
 
-/// Returns true if a pod was refused by its node, preempted or evicted before any of its containers started.
+/// Returns true if a pod was refused by its node, preempted, evicted or deleted.
 fn was_turned_away(pod: &Pod) -> bool {
-    !pod.has_begun() && !is_lost(pod) && (!pod.status.reason.is_empty() || pod.disruption().is_some())
+    !pod.status.reason.is_empty() || interference(pod).is_some()
+}
+
+fn was_only_deleted(pod: &Pod) -> bool {
+    pod.is_interrupted() && pod.disruption().is_none()
+}
+
+/// The action that told a pod to end before it was done.
+fn interference(pod: &Pod) -> Option<String> {
+    let deletion = || pod.is_interrupted().then(|| format!("its pod {} was deleted", pod.metadata.name));
+    pod.disruption().map(disruption).or_else(deletion)
 }
 
 /// The reason why a pod failed: an action on the pod, or else the exit of its container.
-fn why_failed(pod: &Pod) -> Option<(Option<i32>, String)> {
+fn why_failed(pod: &Pod) -> Option<String> {
     let status = &pod.status;
-    if status.phase != "Failed" {
-        return None;
+    if let Some(why) = interference(pod) {
+        return Some(why);
     }
-    // Sidecars are among the init containers, and are ended after the others. So the others come first.
-    let containers = status.container_statuses.iter().chain(&status.init_container_statuses);
-    let failed = containers.into_iter().find_map(|container| {
-        let ended = container.state.terminated.as_ref().filter(|ended| ended.exit_code != 0)?;
-        Some((container, ended))
-    });
-    let exit_code = failed.map(|(_, ended)| ended.exit_code);
-    if let Some(condition) = pod.disruption() {
-        return Some((exit_code, disruption(condition)));
-    }
-    if !status.reason.is_empty() {
+    if !status.reason.is_empty() && status.reason != VANISHED {
         // For example Evicted, NodeLost or UnexpectedAdmissionError.
-        return Some((exit_code, described(&status.reason, &status.message)));
+        return Some(described(&status.reason, &status.message));
     }
-    let (container, ended) = failed?;
+    let (container, ended) = failed_container(pod)?;
     let where_from =
         if pod.containers().count() > 1 { format!("container {}: ", container.name) } else { String::new() };
-    Some((exit_code, format!("{where_from}{}", last_words(ended))))
+    Some(format!("{where_from}{}", last_words(ended)))
+}
+
+/// The container that failed first. Sidecars count last, because Kubernetes ends them after the others.
+fn failed_container(pod: &Pod) -> Option<(&Container, &Terminated)> {
+    let failed = pod.containers().filter(|container| container.has_begun()).filter_map(|container| {
+        Some((container, container.state.terminated.as_ref().filter(|ended| ended.exit_code != 0)?))
+    });
+    failed.min_by_key(|(container, ended)| (pod.is_sidecar(container), &ended.finished_at))
 }
 
 fn disruption(condition: &Condition) -> String {
@@ -219,8 +316,13 @@ mod tests {
             .into_iter()
             .map(|(kind, reason)| json!({"type": kind, "status": "True", "reason": reason, "message": "words"}))
             .collect();
-        let job = serde_json::from_value(json!({"status": {"conditions": conditions}})).unwrap();
-        stage(&job, &serde_json::from_value::<Vec<Pod>>(pods).unwrap())
+        seen(json!({"status": {"conditions": conditions}}), pods).stage()
+    }
+
+    fn seen(job: Value, pods: Value) -> Seen {
+        let pods: Vec<Pod> = serde_json::from_value(pods).unwrap();
+        let job = Arc::new(serde_json::from_value(job).unwrap());
+        Seen { job, is_gone: false, pods: pods.into_iter().map(Arc::new).collect() }
     }
 
     fn pod(phase: &str, state: Value) -> Value {
@@ -247,6 +349,7 @@ mod tests {
         let mut with_sidecar = exit(3, "Error", "");
         with_sidecar["status"]["initContainerStatuses"] =
             json!([{"name": "proxy", "state": {"terminated": {"exitCode": 137, "reason": "Error"}}}]);
+        with_sidecar["spec"]["initContainers"] = json!([{"name": "proxy", "restartPolicy": "Always"}]);
         assert_eq!(failed(with_sidecar), (Some(3), "container main: exit code 3".to_owned()));
         let mut evicted = pod("Failed", json!({"running": {}}));
         evicted["status"]["reason"] = json!("Evicted");
@@ -286,6 +389,45 @@ mod tests {
     }
 
     #[test]
+    fn a_pod_that_is_gone_counts_with_its_last_state() {
+        let of_gone = |end: &str, mut last: Value, disruption: &str| {
+            last["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
+            if !disruption.is_empty() {
+                last["status"]["conditions"] =
+                    json!([{"type": "DisruptionTarget", "status": "True", "reason": disruption}]);
+            }
+            let mut seen =
+                seen(json!({"status": {"conditions": [{"type": end, "status": "True"}]}}), json!([]));
+            seen.pods.push(Arc::new(as_gone(serde_json::from_value(last).unwrap())));
+            seen.stage()
+        };
+        let (running, pending) =
+            (pod("Running", json!({"running": {}})), pod("Pending", json!({"waiting": {}})));
+        for last in [&running, &pending] {
+            assert_eq!(
+                of_gone("Failed", last.clone(), "DeletionByPodGC"),
+                Stage::Unknown("its node is gone".to_owned())
+            );
+        }
+        assert!(
+            matches!(of_gone("Complete", running, ""), Stage::Unknown(why) if why.starts_with("its pod p was deleted"))
+        );
+        // Its node may have started it after the last state that was seen.
+        assert!(matches!(
+            of_gone("Failed", pending, "PreemptionByScheduler"),
+            Stage::Over(Outcome::Failed { .. })
+        ));
+        let mut stopped =
+            pod("Failed", json!({"terminated": {"exitCode": 137, "reason": "ContainerStatusUnknown"}}));
+        assert!(matches!(of_gone("Failed", stopped.clone(), "PreemptionByScheduler"), Stage::NeverBegan(_)));
+        stopped["status"]["containerStatuses"][0]["containerID"] = json!("containerd://7");
+        assert!(matches!(
+            of_gone("Failed", stopped, "PreemptionByScheduler"),
+            Stage::Over(Outcome::Failed { .. })
+        ));
+    }
+
+    #[test]
     fn a_job_that_does_not_get_on_says_what_it_waits_for() {
         for reason in ["ErrImagePull", "ImagePullBackOff"] {
             let waiting = pod("Pending", json!({"waiting": {"reason": reason, "message": "not found"}}));
@@ -312,7 +454,7 @@ mod tests {
         let success = Outcome::SucceededWith { exit_code: 0, message: String::new() };
         assert_eq!(of(Some(("Complete", "")), json!([done])), Stage::Over(success));
         assert!(matches!(of(None, json!([done])), Stage::Waits(_)), "the Job decides");
-        let seem_done = |pods: Value| seem_done(&serde_json::from_value::<Vec<Pod>>(pods).unwrap());
+        let seem_done = |pods: Value| seen(json!({}), pods).seems_done();
         let (failed, working) = (pod("Failed", json!({})), pod("Running", json!({"running": {}})));
         assert!(seem_done(json!([failed, done])));
         assert!(!seem_done(json!([failed])) && !seem_done(json!([done, working])) && !seem_done(json!([])));

@@ -12,10 +12,6 @@ use super::verdict::Wait;
 pub(super) struct Waits(Option<(Wait, Instant)>);
 
 impl Waits {
-    pub(super) fn is_waiting(&self) -> bool {
-        self.0.is_some()
-    }
-
     pub(super) fn note(&mut self, wait: Wait) -> String {
         let since = match &self.0 {
             Some((former, since)) if former.cause == wait.cause => *since,

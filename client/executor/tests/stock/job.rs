@@ -1,4 +1,4 @@
-//! The handler `job`, with a small API server that fails on demand.
+//! The handler `job` under faults that a real API server cannot be made to show. `tests/kubernetes` has the other cases.
 
 use std::time::Duration;
 
@@ -27,88 +27,17 @@ fn run(image: &str) -> RunContext {
     RunContext::for_trial(name, manifest(image).to_string())
 }
 
+/// Completes when the handler follows a pod.
+async fn is_followed(server: &ApiServer) {
+    server.until(|server| count(server, "read log") > 0).await;
+}
+
+fn count(server: &ApiServer, call: &str) -> usize {
+    server.calls().iter().filter(|made| *made == call).count()
+}
+
 fn requested(grace: Duration) -> Cancellation {
     Cancellation::Requested { reason: "by ann".to_owned(), grace }
-}
-
-#[tokio::test]
-async fn a_job_is_created_followed_and_taken_away_once_the_end_is_reported() {
-    let server = ApiServer::start().await.unwrap();
-    let run = run("works");
-    let (ended, ()) = tokio::join!(outcome(&server, run.clone()), async {
-        server.until(|server| server.calls().contains(&"watch jobs".to_owned())).await;
-        server.finish(0);
-    });
-    assert_eq!(ended, SUCCESS);
-    let name = server.started().remove(0);
-    assert_eq!(run.output.bytes(), format!("log of {name}\n"));
-    assert_eq!(run.latest_progress().unwrap(), format!("pod {name}-x7x7x on node-1"));
-    assert_eq!(server.jobs().len(), 1, "it is the proof until the end is reported");
-    run.report_trial();
-    server.until(|server| server.jobs().is_empty()).await;
-    assert_eq!(server.started().len(), 1);
-}
-
-#[tokio::test]
-async fn pods_are_found_where_the_manifest_has_a_selector_of_its_own() {
-    let server = ApiServer::start().await.unwrap();
-    let mut own = manifest("exit-3");
-    own["spec"]["manualSelector"] = json!(true);
-    let run = RunContext::for_trial(run("").run, own.to_string());
-    assert!(matches!(outcome(&server, run.clone()).await, Outcome::Failed { exit_code: Some(3), .. }));
-    assert!(run.output.bytes().starts_with(b"log of "));
-}
-
-#[tokio::test]
-async fn a_failure_says_why() {
-    let server = ApiServer::start().await.unwrap();
-    for (image, exit_code, message) in [
-        ("exit-3", 3, "exit code 3"),
-        ("out-of-memory", 137, "OOMKilled: it needed more memory than its limit"),
-    ] {
-        let mut run = run(image);
-        run.idempotency_key = image.to_owned();
-        let expected = Outcome::Failed { exit_code: Some(exit_code), message: message.to_owned() };
-        assert_eq!(outcome(&server, run).await, expected);
-    }
-}
-
-#[tokio::test]
-async fn what_kubernetes_does_not_take_fails_for_good_and_names_the_field() {
-    let server = ApiServer::start().await.unwrap();
-    for (payload, words) in [
-        (json!({"kind": "Job"}), "apiVersion: is missing"),
-        (manifest(""), "spec.template.spec.containers[0].image: Required value"),
-    ] {
-        let run = RunContext::for_trial(run("").run, payload.to_string());
-        let ended = outcome(&server, run).await;
-        let Outcome::FailedForGood { exit_code: None, message } = ended else { panic!("{ended:?}") };
-        assert!(message.contains(words), "{message}");
-    }
-    assert!(server.started().is_empty());
-}
-
-#[tokio::test]
-async fn a_cancel_deletes_the_job_and_says_whether_its_pods_are_gone() {
-    for (image, words) in [
-        ("works", "its Job and its pods are gone"),
-        ("stubborn", "is being deleted, and its pods were not gone in time"),
-        (
-            "missing",
-            "its Job and its pods are gone; before that: ImagePullBackOff since 0 seconds: missing: not found",
-        ),
-    ] {
-        let server = ApiServer::start().await.unwrap();
-        let run = run(image);
-        let (ended, ()) = tokio::join!(outcome(&server, run.clone()), async {
-            server.until(|server| server.calls().contains(&"watch jobs".to_owned())).await;
-            run.cancel_trial(requested(Duration::ZERO));
-        });
-        let Outcome::Cancelled { exit_code: None, message } = ended else { panic!("{ended:?}") };
-        assert!(message.contains(words), "{message}");
-        let is_left = server.jobs().iter().any(|job| job["metadata"]["deletionTimestamp"].is_null());
-        assert!(!is_left, "{image}");
-    }
 }
 
 #[tokio::test]
@@ -117,7 +46,7 @@ async fn a_run_that_was_told_to_end_before_creates_nothing() {
     let run = run("works");
     run.cancel_trial(requested(Duration::from_secs(5)));
     assert!(matches!(outcome(&server, run).await, Outcome::NotStarted { .. }));
-    assert!(server.calls().is_empty());
+    assert_eq!(count(&server, "create jobs"), 0);
 }
 
 #[tokio::test]
@@ -126,7 +55,7 @@ async fn a_create_is_sent_only_while_the_lease_holds() {
     let mut run = run("works");
     run.lease = Duration::ZERO;
     assert!(matches!(outcome(&server, run).await, Outcome::NotStarted { .. }));
-    assert!(server.calls().is_empty());
+    assert_eq!(count(&server, "create jobs"), 0);
 }
 
 #[tokio::test]
@@ -136,7 +65,7 @@ async fn a_run_that_is_told_to_end_creates_nothing_any_more() {
         (Cancellation::Draining, "if its Job was created, another executor"),
     ] {
         let server = ApiServer::start().await.unwrap();
-        server.plan("create job", 0, Fault::Hangs { carried_out: false });
+        server.plan("create jobs", 0, Fault::Hangs { carried_out: false });
         let run = run("works");
         let (ended, ()) = tokio::join!(outcome(&server, run.clone()), async {
             server.hangs().await;
@@ -145,7 +74,7 @@ async fn a_run_that_is_told_to_end_creates_nothing_any_more() {
         });
         let Outcome::Cancelled { message, .. } = ended else { panic!("{ended:?}") };
         assert!(message.starts_with(words), "{message}");
-        assert_eq!(server.calls().iter().filter(|call| *call == "create job").count(), 1);
+        assert_eq!(count(&server, "create jobs"), 1);
         assert!(server.started().is_empty());
     }
 }
@@ -153,8 +82,8 @@ async fn a_run_that_is_told_to_end_creates_nothing_any_more() {
 #[tokio::test]
 async fn a_job_that_comes_through_after_a_cancel_is_deleted() {
     let server = ApiServer::start().await.unwrap();
-    server.plan("create job", 0, Fault::Hangs { carried_out: true });
-    server.plan("list jobs", 0, Fault::Hangs { carried_out: true });
+    server.plan("create jobs", 0, Fault::Hangs { carried_out: true });
+    server.plan("get jobs", 0, Fault::Hangs { carried_out: true });
     let run = run("works");
     let (ended, ()) = tokio::join!(outcome(&server, run.clone()), async {
         server.hangs().await;
@@ -169,20 +98,21 @@ async fn a_job_that_comes_through_after_a_cancel_is_deleted() {
 #[tokio::test]
 async fn a_job_is_found_whose_create_was_not_answered_also_when_there_is_no_room_for_another() {
     let server = ApiServer::start().await.unwrap();
-    server.plan("create job", 0, Fault::Unanswered);
-    server.plan("create job", 1, Fault::Busy(0));
-    assert_eq!(outcome(&server, run("exit-0")).await, SUCCESS);
-    assert_eq!(server.calls().iter().filter(|call| *call == "create job").count(), 2);
+    server.plan("create jobs", 0, Fault::Unanswered);
+    server.plan("create jobs", 1, Fault::Busy(0));
+    assert_eq!(outcome(&server, run("done")).await, SUCCESS);
+    assert_eq!(count(&server, "create jobs"), 2);
     assert_eq!(server.started().len(), 1);
 }
 
 #[tokio::test]
 async fn a_job_that_succeeds_as_its_time_is_up_is_not_done_again() {
     let server = ApiServer::start().await.unwrap();
-    let first = run("works");
+    let mut first = run("works");
+    first.max_attempts = 3;
     let (ended, ()) = tokio::join!(outcome(&server, first.clone()), async {
-        server.until(|server| server.calls().contains(&"watch jobs".to_owned())).await;
-        server.finish(0);
+        is_followed(&server).await;
+        server.finish();
         first.cancel_trial(Cancellation::AttemptTimeout { timeout: Duration::from_secs(3600) });
     });
     assert!(matches!(ended, Outcome::SucceededWith { .. }), "{ended:?}");
@@ -196,10 +126,10 @@ async fn a_job_that_succeeds_as_its_time_is_up_is_not_done_again() {
 #[tokio::test]
 async fn a_job_that_cannot_be_deleted_in_time_is_deleted_later() {
     let server = ApiServer::start().await.unwrap();
-    server.plan("delete job", 0, Fault::Hangs { carried_out: false });
+    server.plan("delete jobs", 0, Fault::Hangs { carried_out: false });
     let run = run("works");
     let (ended, ()) = tokio::join!(outcome(&server, run.clone()), async {
-        server.until(|server| server.calls().contains(&"watch jobs".to_owned())).await;
+        is_followed(&server).await;
         run.cancel_trial(requested(Duration::ZERO));
     });
     let Outcome::Cancelled { message, .. } = ended else { panic!("{ended:?}") };
@@ -209,54 +139,14 @@ async fn a_job_that_cannot_be_deleted_in_time_is_deleted_later() {
 }
 
 #[tokio::test]
-async fn another_attempt_waits_for_pods_whose_job_somebody_has_deleted() {
-    let server = ApiServer::start().await.unwrap();
-    let mut first = Box::pin(outcome(&server, run("works")));
-    tokio::select! {
-        ended = &mut first => panic!("{ended:?}"),
-        () = server.until(|server| !server.started().is_empty()) => drop(first),
-    }
-    server.orphan_all();
-    let looks = |server: &ApiServer| server.calls().iter().filter(|call| *call == "list pods").count();
-    let before = looks(&server);
-    let mut second = run("exit-0");
-    (second.attempt, second.max_attempts) = (2, 3);
-    let (ended, ()) = tokio::join!(outcome(&server, second), async {
-        server.until(|server| looks(server) >= before + 2).await;
-        assert_eq!(server.started().len(), 1);
-        server.kill();
-    });
-    assert_eq!((ended, server.started().len()), (SUCCESS, 2));
-}
-
-#[tokio::test]
-async fn another_attempt_begins_when_the_pods_of_the_former_one_are_gone() {
-    let server = ApiServer::start().await.unwrap();
-    let mut first = Box::pin(outcome(&server, run("stubborn")));
-    tokio::select! {
-        ended = &mut first => panic!("{ended:?}"),
-        () = server.until(|server| !server.started().is_empty()) => drop(first),
-    }
-    let mut second = run("exit-0");
-    (second.attempt, second.max_attempts) = (2, 3);
-    let (ended, ()) = tokio::join!(outcome(&server, second), async {
-        let is_deleted = |job: &Value| !job["metadata"]["deletionTimestamp"].is_null();
-        server.until(|server| server.jobs().iter().any(is_deleted)).await;
-        assert_eq!(server.started().len(), 1);
-        server.kill();
-    });
-    assert_eq!((ended, server.started().len()), (SUCCESS, 2));
-}
-
-#[tokio::test]
 async fn what_a_lost_attempt_has_done_is_not_done_again() {
     let server = ApiServer::start().await.unwrap();
-    server.plan("list jobs", 0, Fault::Hangs { carried_out: true });
+    server.plan("create jobs", 0, Fault::Hangs { carried_out: true });
     tokio::select! {
-        ended = outcome(&server, run("exit-0")) => panic!("{ended:?}"),
+        ended = outcome(&server, run("done")) => panic!("{ended:?}"),
         () = server.hangs() => server.heal(),
     }
-    let mut second = run("exit-0");
+    let mut second = run("done");
     (second.attempt, second.max_attempts) = (2, 3);
     let ended = outcome(&server, second).await;
     assert!(
@@ -266,90 +156,56 @@ async fn what_a_lost_attempt_has_done_is_not_done_again() {
 }
 
 #[tokio::test]
-async fn a_pod_that_its_node_refuses_is_tried_again_as_the_same_attempt() {
+async fn a_job_that_an_evicted_pod_has_completed_is_no_proof_for_the_next_attempt() {
     let server = ApiServer::start().await.unwrap();
-    let first = run("rejected");
-    let message = "its pod never started: OutOfcpu: Pod was rejected".to_owned();
-    assert_eq!(outcome(&server, first.clone()).await, Outcome::NotStarted { message });
-    assert!(server.jobs().is_empty(), "its name is free");
-    first.report_trial();
-    assert_eq!((outcome(&server, run("exit-0")).await, server.started().len()), (SUCCESS, 1));
-    assert_eq!(server.calls().iter().filter(|call| *call == "delete job").count(), 1);
-}
-
-#[tokio::test]
-async fn a_job_without_a_started_pod_at_its_timeout_never_began() {
-    for (image, never_began) in [("over-quota", true), ("missing", true), ("works", false)] {
-        let server = ApiServer::start().await.unwrap();
-        let run = run(image);
-        let (ended, ()) = tokio::join!(outcome(&server, run.clone()), async {
-            server.until(|server| server.calls().contains(&"watch jobs".to_owned())).await;
-            run.cancel_trial(Cancellation::AttemptTimeout { timeout: Duration::from_secs(3600) });
-        });
-        assert_eq!(matches!(ended, Outcome::NotStarted { .. }), never_began, "{image}: {ended:?}");
-        assert!(server.jobs().is_empty());
-    }
-}
-
-#[tokio::test]
-async fn an_evicted_pod_that_ends_with_0_is_no_success() {
-    for is_removed in [false, true] {
-        let server = ApiServer::start().await.unwrap();
-        let run = run("works");
-        let watches = |server: &ApiServer| server.calls().iter().filter(|call| *call == "watch jobs").count();
-        let (ended, ()) = tokio::join!(outcome(&server, run.clone()), async {
-            server.until(|server| watches(server) == 1).await;
-            server.evict();
-            server.until(|server| watches(server) == 2).await;
-            if is_removed { server.finish_and_remove() } else { server.finish(0) }
-        });
-        assert!(
-            matches!(&ended, Outcome::Failed { message, .. } if message.starts_with("evicted")),
-            "{ended:?}"
-        );
-        assert_eq!(run.detail(), Detail::Unknown);
-    }
-}
-
-#[tokio::test]
-async fn a_job_that_somebody_deletes_has_no_known_result() {
-    let server = ApiServer::start().await.unwrap();
-    let run = run("works");
-    let (ended, ()) = tokio::join!(outcome(&server, run.clone()), async {
-        server.until(|server| server.calls().contains(&"watch jobs".to_owned())).await;
-        server.delete_all();
+    let first = run("works");
+    let (ended, ()) = tokio::join!(outcome(&server, first.clone()), async {
+        is_followed(&server).await;
+        server.evict();
     });
-    assert!(
-        matches!(ended, Outcome::Failed { message, .. } if message.starts_with("somebody deleted its Job"))
-    );
-    assert_eq!(run.detail(), Detail::Unknown);
+    assert!(matches!(&ended, Outcome::Failed { message, .. } if message.starts_with("evicted")), "{ended:?}");
+    assert_eq!(first.detail(), Detail::Unknown);
+    // The executor of the next attempt has never seen the pod.
+    let mut second = run("done");
+    (second.attempt, second.max_attempts) = (2, 2);
+    assert_eq!((outcome(&server, second).await, server.started().len()), (SUCCESS, 2));
+}
+
+#[tokio::test]
+async fn a_mirror_lists_again_only_when_its_version_is_too_old() {
+    for (is_too_old, lists) in [(false, 1), (true, 2)] {
+        let server = ApiServer::start().await.unwrap();
+        server.plan("watch jobs", 0, Fault::Unanswered);
+        server.plan("watch jobs", 1, Fault::Status(503));
+        let (ended, ()) = tokio::join!(outcome(&server, run("works")), async {
+            is_followed(&server).await;
+            if is_too_old { server.finish_and_compact() } else { server.finish() }
+        });
+        assert_eq!((ended, count(&server, "list jobs")), (SUCCESS, lists));
+    }
 }
 
 #[tokio::test]
 async fn faults_of_the_api_server_start_nothing_twice_and_end_nothing() {
     for (call, fault) in [
-        ("create job", Fault::Status(500)),
-        ("create job", Fault::Busy(0)),
-        ("create job", Fault::FailsAfterwards),
-        ("create job", Fault::Unanswered),
+        ("create jobs", Fault::Status(500)),
+        ("create jobs", Fault::Busy(0)),
+        ("create jobs", Fault::FailsAfterwards),
+        ("create jobs", Fault::Unanswered),
         ("list jobs", Fault::Status(503)),
         ("list pods", Fault::Unanswered),
-        ("watch jobs", Fault::Status(410)),
-        ("watch jobs", Fault::Unanswered),
+        ("watch pods", Fault::Status(410)),
         ("read log", Fault::Status(500)),
     ] {
         let server = ApiServer::start().await.unwrap();
         server.plan(call, 0, fault.clone());
-        let (ended, ()) = tokio::join!(outcome(&server, run("works")), async {
-            // Wait for the second watch if the first one fails.
-            let watches =
-                |server: &ApiServer| server.calls().iter().filter(|made| *made == "watch jobs").count();
-            let wanted = if call == "watch jobs" { 2 } else { 1 };
-            server.until(|server| watches(server) >= wanted).await;
-            server.compact();
-            server.finish(0);
+        let run = run("works");
+        let (ended, ()) = tokio::join!(outcome(&server, run.clone()), async {
+            is_followed(&server).await;
+            server.finish();
         });
         assert_eq!((ended, server.started().len()), (SUCCESS, 1), "{call} {fault:?}");
+        assert_eq!(run.output.text(), format!("log of {}\n", server.started()[0]), "{call} {fault:?}");
     }
 }
 
@@ -357,7 +213,7 @@ async fn faults_of_the_api_server_start_nothing_twice_and_end_nothing() {
 /// executor that goes on with the attempt must not start a second pod.
 async fn kill_everywhere(attempt: u32, prepare: impl AsyncFn(&ApiServer)) {
     let this_attempt = |fencing_token| {
-        let mut run = run("exit-0");
+        let mut run = run("done");
         (run.attempt, run.max_attempts, run.fencing_token) = (attempt, attempt, fencing_token);
         run
     };
@@ -386,7 +242,7 @@ async fn kill_everywhere(attempt: u32, prepare: impl AsyncFn(&ApiServer)) {
             break;
         }
     }
-    assert!(killed >= 8, "create, list jobs, list pods, read log: {killed}");
+    assert!(killed >= 8, "lists, watches, the create and the log: {killed}");
 }
 
 #[tokio::test]
@@ -399,7 +255,7 @@ async fn another_attempt_starts_one_pod_wherever_its_executor_is_killed() {
     let lose_the_first = async |server: &ApiServer| {
         tokio::select! {
             ended = outcome(server, run("works")) => panic!("{ended:?}"),
-            () = server.until(|server| server.calls().contains(&"watch jobs".to_owned())) => {}
+            () = is_followed(server) => {}
         }
     };
     kill_everywhere(2, lose_the_first).await;

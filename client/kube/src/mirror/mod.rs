@@ -140,8 +140,8 @@ impl<T: Object> Shared<T> {
                     Err(error) => Err(error),
                 },
             };
-            let has_worked =
-                version.is_some() && began.elapsed() >= CAUGHT_UP_AFTER && self.health.borrow().is_watching;
+            let has_worked = self.health.borrow().is_watching && began.elapsed() >= CAUGHT_UP_AFTER;
+            self.health.send_modify(|health| health.is_watching = false);
             if has_worked {
                 tries = Tries::new();
             }
@@ -209,8 +209,9 @@ impl<T: Object> Shared<T> {
             Ok(())
         };
         let mut apply = std::pin::pin!(apply);
-        if let Ok(ended) = timeout(CAUGHT_UP_AFTER, &mut apply).await {
-            self.health.send_modify(|health| health.is_watching = false);
+        let has_missed_nothing =
+            self.health.borrow().listed_at.is_some_and(|at| at.elapsed() < CAUGHT_UP_AFTER);
+        if !has_missed_nothing && let Ok(ended) = timeout(CAUGHT_UP_AFTER, &mut apply).await {
             return ended;
         }
         self.health.send_modify(|health| (health.is_watching, health.error) = (true, None));
@@ -242,7 +243,7 @@ impl<T: Object> Shared<T> {
         } else if former != Some(std::mem::discriminant(&error)) {
             tracing::warn!(namespace, kind, %error, "cannot watch these objects: trying again");
         }
-        self.health.send_modify(|health| (health.is_watching, health.error) = (false, Some(error)));
+        self.health.send_modify(|health| health.error = Some(error));
     }
 }
 

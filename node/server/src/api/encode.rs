@@ -117,12 +117,32 @@ impl RunView {
     }
 }
 
+/// A warning for a payload that the stock handler `job` would refuse. Users may have a handler of that name, too.
+fn no_job(target: &pb::target::Target) -> Option<String> {
+    #[derive(serde::Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Head {
+        api_version: String,
+        kind: String,
+        #[serde(rename = "spec")]
+        _spec: serde::de::IgnoredAny,
+    }
+    let pb::target::Target::Handler(pb::HandlerTarget { handler, payload }) = target else { return None };
+    let is_job = |head: Head| head.api_version == "batch/v1" && head.kind == "Job";
+    (handler == "job" && !serde_json::from_slice(payload).is_ok_and(is_job)).then(|| {
+        "the payload is not the manifest of a Job: `belfry executor --jobs` needs JSON with apiVersion \"batch/v1\", \
+         kind \"Job\" and a spec"
+            .to_owned()
+    })
+}
+
 pub(super) fn schedule(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedule {
     let ScheduleView { schedule, .. } = view;
     let declared = definition::declared(&schedule.definition);
     let target = declared.target.as_ref().and_then(|target| target.target.as_ref());
     let mut status = status(view, now, next_times);
     status.warnings.extend(target.into_iter().flat_map(belfry_schedule::plain_secrets));
+    status.warnings.extend(target.and_then(no_job));
     pb::Schedule {
         name: names::schedule_name(&schedule.key),
         uid: schedule.uid.to_string(),

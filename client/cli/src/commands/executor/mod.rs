@@ -24,7 +24,7 @@ pub(crate) struct ExecutorArgs {
     #[command(subcommand)]
     command: Option<ExecutorCommand>,
     #[command(flatten)]
-    serve: serve::ServeArgs,
+    serve: Box<serve::ServeArgs>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -37,7 +37,7 @@ enum ExecutorCommand {
 
 pub(crate) fn run(context: &Context, args: ExecutorArgs) -> Result<(), Failure> {
     match args.command {
-        None => serve::run(context, args.serve),
+        None => serve::run(context, *args.serve),
         Some(ExecutorCommand::List(args)) => converse(list::run(context, &args)),
         Some(ExecutorCommand::Drain(args)) => converse(drain::run(context, &args)),
     }

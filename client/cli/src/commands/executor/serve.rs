@@ -5,7 +5,7 @@
 //! signal ends the process at once. After `belfry executor drain` the process ends with its last run and with
 //! exit code 0, so a supervisor may start it again.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
@@ -53,10 +53,19 @@ pub(super) struct ServeArgs {
     /// Run Jobs of Kubernetes, and nothing else: the runs of schedules with the handler `job`.
     #[arg(long)]
     jobs: bool,
-    /// A namespace of Kubernetes in which it may create Jobs. May be given several times. Without it: that of
-    /// its own pod.
+    /// Take the runs of this namespace, and create their Jobs only in the namespace of Kubernetes with the same name, or
+    /// in KUBE_NS. May be given several times.
+    #[arg(long, value_name = "NAMESPACE[=KUBE_NS]", value_parser = pair, requires = "jobs")]
+    #[arg(conflicts_with_all = ["kube_namespace", "allow_namespace"])]
+    pair_namespace: Vec<(String, String)>,
+    /// A namespace of Kubernetes in which schedules of any namespace may create Jobs. May be given several times. Without
+    /// it and --pair-namespace: that of its own pod.
     #[arg(long, value_name = "NS", requires = "jobs")]
     kube_namespace: Vec<String>,
+    /// Time for which an obstacle may keep a Job from its first container. Then the Job is deleted, and its run is tried
+    /// again. 10m unless given.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "jobs")]
+    start_timeout: Option<Duration>,
     /// Outside of Kubernetes: use the API server of this file's current context.
     #[arg(long, value_name = "FILE", requires = "jobs", conflicts_with = "kube_server")]
     kubeconfig: Option<PathBuf>,
@@ -112,6 +121,13 @@ fn label(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) => Ok((key.to_owned(), value.to_owned())),
         None => Err("write KEY=VALUE".to_owned()),
+    }
+}
+
+fn pair(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=').unwrap_or((text, text)) {
+        ("", _) | (_, "") => Err("write NAMESPACE or NAMESPACE=KUBE_NS".to_owned()),
+        (namespace, paired) => Ok((namespace.to_owned(), paired.to_owned())),
     }
 }
 
@@ -231,9 +247,14 @@ fn offer(
         programs: args.program.iter().map(|(name, path)| (name.clone(), ProgramHandler::new(path))).collect(),
         users: args.allow_user.clone(),
         secrets: secrets.transpose()?,
-        namespaces: args.allow_namespace.clone(),
+        namespaces: served(args),
         outputs,
     })
+}
+
+/// The namespaces whose runs the executor takes. Empty: all of them.
+fn served(args: &ServeArgs) -> Vec<String> {
+    args.pair_namespace.iter().map(|(namespace, _)| namespace).chain(&args.allow_namespace).cloned().collect()
 }
 
 /// The executor as its flags describe it, still without handlers.
@@ -256,10 +277,25 @@ fn job_handler(args: &ServeArgs) -> Result<JobHandler, Failure> {
         (None, Some(file)) => ClusterAccess::Kubeconfig(file.clone()),
         (None, None) => ClusterAccess::Pod,
     };
-    let handler = JobHandler::new(&access, args.kube_namespace.clone())
-        .map_err(|error| Failure::usage(error.to_string()))?;
+    let pairs = BTreeMap::from_iter(args.pair_namespace.iter().cloned());
+    if let Some((namespace, _)) =
+        args.pair_namespace.iter().find(|(namespace, paired)| pairs[namespace] != *paired)
+    {
+        return Err(Failure::usage(format!(
+            "--pair-namespace names {namespace} twice: give it one namespace of Kubernetes"
+        )));
+    }
+    let handler = if pairs.is_empty() {
+        JobHandler::new(&access, args.kube_namespace.clone())
+    } else {
+        JobHandler::paired(&access, pairs)
+    };
+    let handler = handler.map_err(|error| Failure::usage(error.to_string()))?;
     tracing::info!(namespaces = ?handler.namespaces(), "creates Jobs of Kubernetes");
-    Ok(handler)
+    for risk in handler.risks(&served(args)) {
+        tracing::warn!("{risk}");
+    }
+    Ok(handler.start_timeout(args.start_timeout.unwrap_or(JobHandler::START_TIMEOUT)))
 }
 
 /// The ids of the connected executors, or `None` if the leader does not answer.
