@@ -16,6 +16,8 @@ pub const COMMAND: &str = "command";
 pub const HTTP: &str = "http";
 /// See [`COMMAND`]. Users may offer a handler of this name themselves.
 pub const CONTAINER: &str = "container";
+/// The handler of a schedule that stands for an adopted CronJob of Kubernetes.
+pub const CRON_JOB: &str = "kubernetes.cronjob";
 
 /// Most bytes of one argument, or of one variable with its name: the limit of Linux (`MAX_ARG_STRLEN` of
 /// execve(2), which counts the NUL at the end) with pages of 4 KiB.

@@ -11,6 +11,7 @@ use belfry_core::{Action, Command, Rejection, Revision, Schedule, ScheduleId, Sc
 use belfry_proto::v1 as pb;
 use belfry_schedule::names::check_segment;
 use belfry_schedule::{INVALID_FIELD, Reader, Violations, is_one_off};
+use belfry_timing::Budget;
 use pb::rule::Rule;
 
 use super::encode::{self, NEXT_TIMES, ScheduleView};
@@ -20,8 +21,8 @@ use crate::access::{Caller, Permit};
 use crate::codec::definition::declared_timing;
 use crate::codec::normal::instant;
 use crate::errors::ApiError;
-use crate::names;
 use crate::timings::{Assumed, Calendars};
+use crate::{freeze, names};
 
 /// A schedule to create.
 pub(super) struct Creation {
@@ -35,11 +36,19 @@ pub(super) struct Creation {
     pub(super) past: Past,
 }
 
-/// The fate of a one-off whose instant has passed.
+/// Most passed instants that a schedule takes over from another scheduler: the newest ones. Each gets a row, and
+/// a misfire policy runs no more than this.
+const TAKEN_OVER_MAX: usize = 1000;
+
+/// The fate of instants that have passed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Past {
+    /// They are left out, and a one-off of the past is refused.
     Refused,
+    /// A one-off of the past runs at once.
     RunsAtOnce,
+    /// Those after this one count as missed.
+    MissedAfter(UnixMillis),
 }
 
 impl Past {
@@ -106,7 +115,14 @@ impl Api {
         let namespace = found.take("parent", names::parse_namespace(&request.parent, max));
         found.take("schedule_id", check_segment("schedule", &request.schedule_id, max));
         let key = ScheduleKey::new(namespace.unwrap_or_default(), request.schedule_id.as_str());
-        let past = Past::take(&mut request.allow_past);
+        let mut past = Past::take(&mut request.allow_past);
+        if let Some(after) = &request.after_time {
+            match instant(after) {
+                Some(after) if past == Past::Refused => past = Past::MissedAfter(after),
+                Some(_) => found.add("after_time", "cannot be given together with allow_past"),
+                None => found.add("after_time", "is not a time"),
+            }
+        }
         let request_key = request_key(&mut request, caller, &mut found);
         let assumed = self.read_assumed(request.assumed_calendars, request.validate_only, &mut found);
         let given = request.schedule.unwrap_or_else(|| {
@@ -177,12 +193,43 @@ impl Api {
         let Creation { permit, key, definition, assumed, past, .. } = creation;
         self.check_pool(permit, key, definition)?;
         let now = self.0.clock.now();
-        let (next_fire_at, calendars) = self.first_after(key, &definition.timing, now, assumed)?;
+        let after = match *past {
+            Past::MissedAfter(after) => self.before_missed(creation, after, now)?,
+            Past::Refused | Past::RunsAtOnce => now,
+        };
+        let (next_fire_at, calendars) = self.first_after(key, &definition.timing, after, assumed)?;
         let next_fire_at = match next_fire_at {
             None => self.passed_instant(key, &definition.timing, *past, assumed)?,
             next => next,
         };
         Ok((now, next_fire_at, calendars))
+    }
+
+    /// The time after which a schedule begins that takes over from another scheduler, whose last instant was `after`.
+    fn before_missed(
+        &self,
+        creation: &Creation,
+        after: UnixMillis,
+        now: UnixMillis,
+    ) -> Result<UnixMillis, ApiError> {
+        let Creation { key, definition, assumed, .. } = creation;
+        let (level, fired) = self.0.replica.read(|state| (state.feature_level(), state.fired_until(key)));
+        if level < 7 {
+            return Err(ApiError::FeatureLevel { what: "after_time", level, needed: 7 });
+        }
+        if definition.timing.fixed_delay.is_some() {
+            return Err(
+                Violations::one("after_time", "cannot be given with a fixed delay", INVALID_FIELD).into()
+            );
+        }
+        let after = after.max(fired.unwrap_or(after));
+        let (_, calendars) = self.next_after(key, &definition.timing, now, assumed)?;
+        let timing = self.0.timings.compile(&definition.timing, &calendars)?;
+        let mut budget = Budget::new(freeze::QUESTIONS_MAX);
+        let mut earlier = |before: &i64| budget.previous(&timing, *before).ok().flatten();
+        let passed = std::iter::successors(earlier(&now.next().0), earlier);
+        let oldest = passed.take(TAKEN_OVER_MAX).take_while(|at| *at > after.0).last();
+        Ok(oldest.map_or(after.max(now), |oldest| UnixMillis(oldest - 1)))
     }
 
     /// Decides about a new timing that has no instant to come. Returns the instant of a one-off that runs at once.

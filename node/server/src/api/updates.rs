@@ -7,7 +7,7 @@ use belfry_core::command::{Command, Fire, FireGroup, Outcome, RequestKey, Retime
 use belfry_core::definition::Definition;
 use belfry_core::{Action, Rejection, Revision, Schedule, ScheduleKey, UnixMillis};
 use belfry_proto::v1 as pb;
-use belfry_schedule::{Mask, Violations};
+use belfry_schedule::{CRON_JOB, Mask, Violations};
 
 use super::batch::Single;
 use super::creation::{Creation, Past, only_too_late};
@@ -35,6 +35,7 @@ pub(super) struct Update {
     validate_only: bool,
     assumed: Assumed,
     past: Past,
+    from_cron_job: bool,
     /// Number of next times in the answer. An answer to `validate_only` always has [`NEXT_TIMES`].
     next_times: usize,
 }
@@ -140,6 +141,7 @@ impl Api {
     ) -> Result<Update, ApiError> {
         let mut found = Violations::default();
         let past = Past::take(&mut request.allow_past);
+        let from_cron_job = request.from_cron_job;
         let request_key = request_key(&mut request, caller, &mut found);
         let mask = Mask::read(request.update_mask.as_ref(), &mut found);
         let assumed = self.read_assumed(request.assumed_calendars, request.validate_only, &mut found);
@@ -161,6 +163,7 @@ impl Api {
             validate_only: request.validate_only,
             assumed,
             past,
+            from_cron_job,
             next_times,
         })
     }
@@ -302,6 +305,12 @@ impl Api {
         let merged = update.mask.merged(&stored, &update.given);
         let merged = update.past.read(self.reader(&update.key, &stored), merged, &mut found);
         found.check()?;
+        if current.target.handler == CRON_JOB && !update.from_cron_job {
+            let but_for_the_pool = pb::Schedule { pool: stored.pool, ..merged.clone() };
+            if *self.define(but_for_the_pool)? != *current {
+                return Err(ApiError::Adopted { key: update.key.clone() });
+            }
+        }
         self.define(merged)
     }
 }
@@ -334,6 +343,7 @@ mod tests {
             validate_only: false,
             assumed: Assumed::new(),
             past: Past::Refused,
+            from_cron_job: false,
             next_times: NEXT_TIMES,
         };
         [

@@ -102,6 +102,14 @@ pub enum ApiError {
         /// Its display name.
         executor: String,
     },
+    /// The schedule is a copy of a CronJob, and an edit would be undone.
+    #[error(
+        "schedule {key} follows a CronJob of Kubernetes: change that CronJob; only the pool can be changed here"
+    )]
+    Adopted {
+        /// The schedule.
+        key: belfry_core::ScheduleKey,
+    },
     /// A member of the cluster does not understand the feature yet.
     #[error(
         "{what} needs feature level {needed}, and the cluster is at {level}: it rises by itself once every node runs this release"
@@ -306,6 +314,7 @@ impl ApiError {
             ApiError::ExecutorTooOld { executor } => {
                 Row::new(Code::FailedPrecondition, "EXECUTOR_TOO_OLD").with("executor", executor)
             }
+            ApiError::Adopted { key } => schedule_row("ADOPTED", key),
             ApiError::FeatureLevel { level, needed, .. } => {
                 Row::new(Code::FailedPrecondition, "FEATURE_LEVEL")
                     .with("level", level)

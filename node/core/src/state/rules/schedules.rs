@@ -293,8 +293,7 @@ impl State {
     /// Refuses an instant that the schedule of a name has had, or a deleted one that is still kept.
     pub fn has_not_fired(&self, key: &ScheduleKey, at: UnixMillis) -> Result<(), Rejection> {
         let has_had = |schedule: &Schedule| match self.run_at(schedule.id, at, Series::Timing) {
-            // A deletion took the run back before it began.
-            Some(run) => run.attempt.0 > 0 || run.reason() != Some(Reason::ScheduleDeleted),
+            Some(run) => !was_taken_back(run),
             None => schedule.handed_until == at && schedule.counters.ended() > 0,
         };
         let namesakes = self.schedule_named(key).into_iter().chain(self.deleted_named(key));
@@ -302,6 +301,19 @@ impl State {
             true => Err(Rejection::AlreadyFired { key: key.clone(), at }),
             false => Ok(()),
         }
+    }
+
+    /// The newest instant that a deleted schedule of a name has had, as far as the ledger keeps it.
+    pub fn fired_until(&self, key: &ScheduleKey) -> Option<UnixMillis> {
+        let newest = |schedule: &Schedule| {
+            let rows = self.rows_before(schedule.id, (schedule.watermark, Series::LAST));
+            let mut rows = rows.filter(|run| run.series() == Series::Timing).peekable();
+            if rows.peek().is_none() {
+                return (schedule.counters.ended() > 0).then_some(schedule.watermark);
+            }
+            rows.find(|run| !was_taken_back(run)).map(|run| run.nominal_at)
+        };
+        self.deleted_named(key).take(NAMESAKES_MAX).filter_map(newest).max()
     }
 
     /// Makes room for an instant that has passed, so that it gets a row. As the first one it gets a window, too: time
@@ -378,4 +390,9 @@ impl State {
     pub(super) fn schedule_outcome(&self, id: ScheduleId) -> Outcome {
         Outcome::Schedule(Box::new(self.slots[&id].schedule.clone()))
     }
+}
+
+/// Reports whether the deletion of its schedule ended a run before it began.
+fn was_taken_back(run: &Run) -> bool {
+    run.attempt.0 == 0 && run.reason() == Some(Reason::ScheduleDeleted)
 }

@@ -190,6 +190,9 @@ async fn a_new_field_waits_for_the_last_member() {
     };
     let refused = schedules.create_schedule(one_off("past", 1_000_000_000)).await.unwrap_err();
     assert_eq!(told(&refused), (Code::FailedPrecondition, "FEATURE_LEVEL".into()));
+    let taken_over =
+        pb::CreateScheduleRequest { after_time: Some(Default::default()), ..creation("team", "over") };
+    assert_eq!(told(&schedules.create_schedule(taken_over).await.unwrap_err()).1, "FEATURE_LEVEL");
     schedules.create_schedule(one_off("future", 4_000_000_000)).await.unwrap();
 
     // The last member is replaced by one of this release. The level then rises by itself.

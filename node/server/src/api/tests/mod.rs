@@ -1,6 +1,7 @@
 //! Tests of the API over the network: of a whole node, and of the edge with stand-in services.
 
 mod access;
+mod adopted;
 mod attention;
 mod audit;
 mod batch;
