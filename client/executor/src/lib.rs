@@ -3,6 +3,7 @@
 //! - [`CommandHandler`], offered as `command`, runs programs.
 //! - [`HttpHandler`], offered as `http`, makes HTTP requests.
 //! - [`JobHandler`], offered as `job`, runs Jobs of Kubernetes.
+//! - [`CronJobHandler`], offered as `kubernetes.cronjob`, adopts CronJobs and runs their Jobs.
 //! - [`ContainerHandler`], offered as `container`, runs commands in containers of docker or podman.
 //! - [`ProgramHandler`] runs one program, under a name that the executor's host gives it.
 //!
@@ -27,6 +28,7 @@
 
 mod command;
 mod container;
+mod cronjob;
 mod http;
 mod job;
 mod offer;
@@ -39,6 +41,7 @@ use belfry_sdk::executor::ExecutorBuilder;
 
 pub use command::CommandHandler;
 pub use container::{ContainerError, ContainerHandler};
+pub use cronjob::{CronJobHandler, Translate};
 pub use http::HttpHandler;
 pub use job::{AccessError, ClusterAccess, JobHandler};
 pub use offer::Offer;

@@ -1,11 +1,12 @@
 //! The handlers that an executor offers, with the guards of its host. They hold whatever the cluster says.
 
+use belfry_schedule::CRON_JOB;
 use belfry_sdk::executor::{ExecutorBuilder, Handler, Outcome, RunContext};
 
 use crate::command::{HostCommandHandler, OfHost, Users};
 use crate::{
-    COMMAND, CONTAINER, CommandHandler, ContainerHandler, HTTP, HttpHandler, JOB, JobHandler, OutputFolder,
-    ProgramHandler, Secrets,
+    COMMAND, CONTAINER, CommandHandler, ContainerHandler, CronJobHandler, HTTP, HttpHandler, JOB, JobHandler,
+    OutputFolder, ProgramHandler, Secrets,
 };
 
 /// Handlers, and what they may do.
@@ -19,6 +20,8 @@ pub struct Offer {
     pub containers: Option<ContainerHandler>,
     /// Runs Jobs of Kubernetes.
     pub jobs: Option<JobHandler>,
+    /// Runs the Jobs of adopted CronJobs. It needs `jobs`.
+    pub cron_jobs: Option<CronJobHandler>,
     /// Programs, by the names of their handlers.
     pub programs: Vec<(String, ProgramHandler)>,
     /// The users that commands, programs and containers may run as. Empty: all that the executor may become.
@@ -34,12 +37,13 @@ pub struct Offer {
 impl Offer {
     /// The names of the handlers.
     pub fn handlers(&self) -> Vec<String> {
-        let Self { commands, http, containers, jobs, programs, .. } = self;
+        let Self { commands, http, containers, jobs, cron_jobs, programs, .. } = self;
         let stock = [
             (commands.is_some(), COMMAND),
             (http.is_some(), HTTP),
             (containers.is_some(), CONTAINER),
             (jobs.is_some(), JOB),
+            (cron_jobs.is_some(), CRON_JOB),
         ];
         let stock = stock.into_iter().filter(|(is_offered, _)| *is_offered).map(|(_, name)| name.to_owned());
         stock.chain(programs.iter().map(|(name, _)| name.clone())).collect()
@@ -61,7 +65,18 @@ impl Offer {
     /// Adds the handlers to an executor.
     #[must_use]
     pub fn to(self, builder: ExecutorBuilder) -> ExecutorBuilder {
-        let Self { commands, http, containers, jobs, programs, users, secrets, namespaces, outputs } = self;
+        let Self {
+            commands,
+            http,
+            containers,
+            jobs,
+            cron_jobs,
+            programs,
+            users,
+            secrets,
+            namespaces,
+            outputs,
+        } = self;
         let builder = namespaces.into_iter().fold(builder, ExecutorBuilder::namespace);
         let (mut offering, users) = (Offering { builder, outputs }, Users::new(users));
         // Only executors with secrets get the runs that need some.
@@ -91,6 +106,7 @@ impl Offer {
                 offering.builder = offering.builder.abort_after(JobHandler::ABORT_AFTER);
                 offering.outputs = None;
                 offering.add(JOB, jobs);
+                cron_jobs.into_iter().for_each(|handler| offering.add(CRON_JOB, handler));
                 offering.builder
             }
             None => offering.builder,

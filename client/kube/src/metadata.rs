@@ -69,6 +69,10 @@ impl Metadata {
         self.owner_references.iter().find(|owner| owner.controller)
     }
 
+    pub fn is_owned_by(&self, uid: &str) -> bool {
+        self.owner_references.iter().any(|owner| owner.uid == uid)
+    }
+
     /// Returns true if the object was deleted, and stays for a grace period or a finalizer.
     pub fn is_being_deleted(&self) -> bool {
         self.deletion_timestamp.is_some()

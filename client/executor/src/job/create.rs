@@ -45,12 +45,12 @@ const LOOK_FOR: Duration = Duration::from_secs(1800);
 pub(super) const UNDER_WAY_FOR: Duration = Duration::from_secs(120);
 
 /// A Job that is to be created.
-struct Creation<'a> {
-    site: &'a Site,
-    run: &'a RunContext,
-    manifest: &'a Manifest,
+pub(crate) struct Creation<'a> {
+    pub(crate) site: &'a Site,
+    pub(crate) run: &'a RunContext,
+    pub(crate) manifest: &'a Manifest,
     /// The start of the attempt.
-    begun_at: Instant,
+    pub(crate) begun_at: Instant,
 }
 
 /// A Job that exists.
@@ -79,7 +79,7 @@ enum Hitch {
 }
 
 /// Creates the Job, once. An error is the outcome of the attempt.
-pub(crate) async fn create(site: &Site, run: &RunContext, manifest: &Manifest) -> Result<Created, Outcome> {
+pub(super) async fn create(site: &Site, run: &RunContext, manifest: &Manifest) -> Result<Created, Outcome> {
     let creation = Creation { site, run, manifest, begun_at: Instant::now() };
     creation.make_way().await?;
     creation.create().await
@@ -88,7 +88,7 @@ pub(crate) async fn create(site: &Site, run: &RunContext, manifest: &Manifest) -
 impl Creation<'_> {
     /// Waits for the end of former work (JOB-11). If a former attempt has succeeded after all, that is the outcome of
     /// this one.
-    async fn make_way(&self) -> Result<(), Outcome> {
+    pub(crate) async fn make_way(&self) -> Result<(), Outcome> {
         let Self { site, run, manifest, .. } = *self;
         let former = Former { site, run, manifest };
         let (mut obstacle, mut failure) = (String::new(), None);
@@ -144,7 +144,7 @@ impl Creation<'_> {
         outcome
     }
 
-    async fn create(&self) -> Result<Created, Outcome> {
+    pub(crate) async fn create(&self) -> Result<Created, Outcome> {
         tokio::select! {
             biased;
             known = self.create_or_find() => return known,
@@ -301,7 +301,7 @@ async fn delete_if_created(site: Site, manifest: Manifest) {
     }
 }
 
-fn not_created(why: &str) -> Outcome {
+pub(crate) fn not_created(why: &str) -> Outcome {
     Outcome::NotStarted { message: format!("no Job was created: {why}") }
 }
 

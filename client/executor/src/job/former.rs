@@ -108,11 +108,10 @@ impl Former<'_> {
         open.first().map(|job| format!("the Job {namespace}/{}", job.metadata.name))
     }
 
-    /// Returns true for objects that name the schedule, and for Jobs that have the same controller as the manifest.
+    /// Returns true for objects that name the schedule, and for Jobs that an owner of the manifest controls.
     fn is_of_schedule(&self, other: &Metadata) -> bool {
         let own = &self.manifest.metadata;
-        let have_one_owner =
-            other.controller().zip(own.controller()).is_some_and(|(one, own)| one.uid == own.uid);
+        let have_one_owner = other.controller().is_some_and(|owner| own.is_owned_by(&owner.uid));
         have_one_owner || schedule_of(other) == schedule_of(own)
     }
 

@@ -30,11 +30,11 @@ const SCHEDULE: &str = "belfry/schedule";
 const RUN: &str = "belfry/run";
 const NOMINAL_TIME: &str = "belfry/nominal-time";
 pub(super) const FENCING_TOKEN: &str = "belfry/fencing-token";
-pub(super) const IDEMPOTENCY_KEY: &str = "belfry/idempotency-key";
+pub(crate) const IDEMPOTENCY_KEY: &str = "belfry/idempotency-key";
 /// Annotation of the Job alone: the claim with which another executor goes on with the attempt.
 pub(crate) const CLAIM: &str = "belfry/claim";
 /// Annotation of the Job alone: the manifest's `ttlSecondsAfterFinished`, which applies once the end is recorded.
-pub(super) const TTL: &str = "belfry/ttl";
+pub(crate) const TTL: &str = "belfry/ttl";
 
 /// Fields of `metadata` that the API server sets. A manifest that `kubectl get` has printed has them.
 const SET_BY_THE_SERVER: [&str; 8] = [
@@ -143,16 +143,17 @@ impl Manifest {
         Ok(Self { namespace, name, run_key, metadata, job })
     }
 
-    /// Returns true if a Job with this name belongs to this attempt.
+    /// Returns true if a Job with this name belongs to this attempt. A CronJob may have made it for the same instant.
     pub(super) fn is_of(&self, job: &Job) -> bool {
-        [RUN_KEY, ATTEMPT]
-            .iter()
-            .all(|label| job.metadata.labels.get(label) == self.metadata.labels.get(label))
+        job.metadata.controller().is_some_and(|owner| self.metadata.is_owned_by(&owner.uid))
+            || [RUN_KEY, ATTEMPT]
+                .iter()
+                .all(|label| job.metadata.labels.get(label) == self.metadata.labels.get(label))
     }
 }
 
 /// The name of the schedule that a Job or a pod belongs to. The labels lack names that do not fit a label.
-pub(super) fn schedule_of(metadata: &Metadata) -> Option<&str> {
+pub(crate) fn schedule_of(metadata: &Metadata) -> Option<&str> {
     metadata.annotations.get(RUN)?.rsplit_once("/runs/").map(|(schedule, _)| schedule)
 }
 

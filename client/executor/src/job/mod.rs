@@ -166,6 +166,18 @@ impl JobHandler {
         self.sites.get_or_init(|| self.namespaces.iter().map(start).collect())
     }
 
+    /// The namespace of Kubernetes whose CronJobs each namespace of Belfry adopts. None of them is there twice.
+    pub(crate) fn pairs(&self) -> BTreeMap<String, String> {
+        let adopter = |kube_namespace: &String| match &self.scope {
+            Scope::Paired(pairs) if pairs.get(kube_namespace) != Some(kube_namespace) => pairs
+                .iter()
+                .find(|(_, paired)| *paired == kube_namespace)
+                .map(|(namespace, _)| namespace.clone()),
+            Scope::Paired(_) | Scope::Open(_) => Some(kube_namespace.clone()),
+        };
+        self.namespaces.iter().filter_map(|paired| Some((adopter(paired)?, paired.clone()))).collect()
+    }
+
     /// Returns true if schedules of a namespace of Belfry may have Jobs at a site (JOB-9).
     pub(crate) fn allows(&self, namespace: &str, site: &Site) -> bool {
         self.scope.of(namespace).contains(&site.namespace)

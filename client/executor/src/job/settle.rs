@@ -1,7 +1,8 @@
 //! The fate of a Job whose end the cluster has recorded. Until then the Job is the only proof, and stays.
 //!
 //! - JOB-10: a schedule keeps its newest failed Job. If its manifest has `ttlSecondsAfterFinished`, it also keeps its
-//!   newest successful one, and neither for longer than that. All other Jobs are deleted.
+//!   newest successful one, and neither for longer than that. All other Jobs are deleted. The Jobs of an adopted
+//!   CronJob follow its history limits instead.
 
 use std::sync::Arc;
 
@@ -17,6 +18,7 @@ use super::create::Created;
 use super::follow::{CHANGE_FOR, Deletion, delete};
 use super::manifest::{CLAIM, FENCING_TOKEN, KEPT, TTL, schedule_of};
 use super::site::Site;
+use crate::cronjob::ownership;
 
 /// The end of a Job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +72,12 @@ pub(crate) async fn settle(site: &Site, job: &Job, ending: Ending) {
 }
 
 async fn settle_once(site: &Site, job: &Job, ending: Ending) -> Result<(), ApiError> {
+    if ownership::is_adopted(job) {
+        if ending == Ending::HandedBack {
+            site.api.delete(job).await?;
+        }
+        return ownership::release(site, job).await;
+    }
     let ttl = job.metadata.annotations.get(TTL).and_then(|seconds| seconds.parse::<u64>().ok());
     let kept_as = match ending {
         Ending::Failed => "failed",

@@ -33,6 +33,7 @@ use super::manifest::{CLAIM, IDEMPOTENCY_KEY};
 use super::settle::{Ending, settle};
 use super::site::Site;
 use crate::JOB;
+use crate::cronjob::ownership;
 
 /// Most ended Jobs whose runs are looked up in one round, and most Jobs that are being settled. A pile of old Jobs must
 /// not delay the others.
@@ -252,6 +253,7 @@ impl Handler for LeftJobs {
     async fn run(&self, run: RunContext) -> Outcome {
         let Found { site, job, .. } =
             self.jobs.get(&run.run).expect("a successor takes only the runs of its claims");
+        ownership::enlist_left(site, &run, job).await;
         let outcome = follow(site, &run, Created::found(Arc::clone(job))).await;
         let (reported, passed, uid) = (run.reported(), self.passed.clone(), job.metadata.uid.clone());
         tokio::spawn(async move {

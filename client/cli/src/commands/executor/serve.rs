@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use belfry_executor::{
-    COMMAND, ClusterAccess, CommandHandler, ContainerHandler, HTTP, HttpHandler, JobHandler, Offer,
-    OutputFolder, ProgramHandler, Secrets,
+    COMMAND, ClusterAccess, CommandHandler, ContainerHandler, CronJobHandler, HTTP, HttpHandler, JobHandler,
+    Offer, OutputFolder, ProgramHandler, Secrets,
 };
 use belfry_sdk::executor::{Executor, ExecutorBuilder, ExecutorError, Summary};
 use belfry_timing::parse_duration;
@@ -25,7 +25,7 @@ use tonic::Code;
 use super::metrics::{self, ExecutorMetrics};
 use super::outputs::OutputArgs;
 use super::{files, init};
-use crate::commands::{Context, cannot_start};
+use crate::commands::{Context, cannot_start, import};
 use crate::exit::{Exit, Failure};
 use crate::logs::{self, LogFormat, Usually};
 
@@ -50,7 +50,8 @@ pub(super) struct ServeArgs {
     /// Kubernetes go on without the executor.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     grace: Option<Duration>,
-    /// Run Jobs of Kubernetes, and nothing else: the runs of schedules with the handler `job`.
+    /// Run Jobs of Kubernetes, and nothing else: the runs of schedules with the handler `job`, and of the CronJobs
+    /// that it adopts.
     #[arg(long)]
     jobs: bool,
     /// Take the runs of this namespace, and create their Jobs only in the namespace of Kubernetes with the same name, or
@@ -179,7 +180,13 @@ pub(super) fn run(context: &Context, args: ServeArgs) -> Result<(), Failure> {
     let builder = args.handler_slots.iter().fold(describe(dialling, &args), limit);
     let containers = args.container.as_ref().map(ContainerHandler::new);
     let outputs = args.outputs.open()?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| cannot_start(&error))?;
+    let client = args.jobs.then(|| runtime.block_on(async { context.client() })).transpose()?;
+    let cron_jobs = jobs.clone().zip(client.clone());
+    let cron_jobs = cron_jobs.map(|(jobs, client)| CronJobHandler::new(jobs, &served(&args), client));
     let offer = offer(&args, jobs.clone(), containers.clone(), outputs.clone())?;
+    let offer = Offer { cron_jobs: cron_jobs.clone(), ..offer };
     let as_root = offer.work_as_root().join(", ");
     let port = args.metrics.map(metrics::listen).transpose()?;
     let metrics =
@@ -189,8 +196,6 @@ pub(super) fn run(context: &Context, args: ServeArgs) -> Result<(), Failure> {
         None => builder,
     };
     let executor = offer.to(builder).build().map_err(|error| Failure::usage(error.to_string()))?;
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| cannot_start(&error))?;
     let result = runtime.block_on(async {
         if let Some((port, metrics)) = metrics {
             metrics::serve(port, metrics).map_err(|error| cannot_start(&error))?;
@@ -203,16 +208,18 @@ pub(super) fn run(context: &Context, args: ServeArgs) -> Result<(), Failure> {
                 "runs as root: schedules may run {as_root} as root; --allow-user limits them to other users"
             );
         }
-        let Some(handler) = jobs else { return serve(executor, &args).await };
+        let (Some(handler), Some(cron_jobs), Some(client)) = (jobs, cron_jobs, client) else {
+            return serve(executor, &args).await;
+        };
         let id = executor.id().to_owned();
         let describe = || {
             // The credentials were good at the start.
             describe(context.executor().unwrap_or_default(), &args)
         };
-        let client = context.client()?;
         tokio::select! {
             ended = serve(executor, &args) => ended,
             never = handler.take_up(&id, &client, describe, || connected(context)) => match never {},
+            never = cron_jobs.adopt(&args.pool, import::translate_adopted) => match never {},
         }
     });
     // Do not wait for threads that are still busy after the grace period.
@@ -244,6 +251,7 @@ fn offer(
         http: has(Stock::Http).then(HttpHandler::new),
         containers,
         jobs,
+        cron_jobs: None,
         programs: args.program.iter().map(|(name, path)| (name.clone(), ProgramHandler::new(path))).collect(),
         users: args.allow_user.clone(),
         secrets: secrets.transpose()?,

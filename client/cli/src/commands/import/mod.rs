@@ -36,6 +36,7 @@ use std::time::Duration;
 use belfry_timing::{TimeZone, parse_duration, parse_time};
 use clap::{Args, Subcommand};
 
+pub(crate) use self::kubernetes::adopted::translate as translate_adopted;
 use self::plan::{Draft, Outlooks, Plan, Rejected};
 use self::report::Report;
 use super::{Context, converse};

@@ -1,6 +1,7 @@
 //! `belfry import kubernetes`: reads CronJobs as drafts, from manifests or from the output of `kubectl get
 //! cronjobs -A -o yaml`.
 
+pub(super) mod adopted;
 mod check;
 mod template;
 mod variables;
@@ -175,7 +176,8 @@ impl Reader<'_> {
                 "spec.schedule: `{expression}` is a template: import what `helm template` prints"
             ));
         }
-        let when = self.when(node, &spec, expression, &mut remarks)?;
+        let unknown = "without spec.timeZone it is the controller manager's, which no CronJob says: read in UTC; --assume-tz gives it";
+        let when = when(node, &spec, expression, (self.assumed, unknown), &mut remarks)?;
         let template = Template::read(&spec, &mut remarks)?;
         let mut schedule = match &self.args.target {
             TargetChoice::Job => template.job(metadata.non_empty("namespace")?, short, &mut remarks)?,
@@ -188,12 +190,7 @@ impl Reader<'_> {
         template.attempt_timeout(self.args.import.attempt_timeout, policies, &mut remarks)?;
         schedule.history = history(&spec, &mut remarks)?;
         schedule.labels = metadata.pairs("labels")?.into_iter().collect();
-        let annotations = metadata.get("annotations");
-        let description = match &annotations {
-            Some(annotations) => annotations.text("kubernetes.io/description")?.unwrap_or_default(),
-            None => "",
-        };
-        schedule.description = description.to_owned();
+        schedule.description = description(&metadata)?;
         schedule.pool = self.args.import.pool.clone();
         let pause = spec.flag("suspend")?.then(|| "suspended in Kubernetes".to_owned());
         remarks.not_carried.extend(spec.besides(&KNOWN));
@@ -209,31 +206,39 @@ impl Reader<'_> {
             pause,
         })
     }
+}
 
-    fn when(
-        &self,
-        node: &Node<'_>,
-        spec: &Node<'_>,
-        text: &str,
-        remarks: &mut Remarks,
-    ) -> Result<super::plan::When, String> {
-        let (in_text, rest) = split_zone(text);
-        let zone = match (spec.non_empty("timeZone")?, in_text) {
-            (Some(_), Some(_)) => {
-                return Err("spec.timeZone: the schedule names a zone too; Kubernetes refuses both together: remove one".to_owned());
-            }
-            (Some(zone), None) => Zone::Known(zone),
-            (None, Some(zone)) => {
-                remarks.note("the zone in front of the schedule is the schedule's time zone here");
-                Zone::Known(zone)
-            }
-            (None, None) => self.assumed.map_or(Zone::Machine, Zone::Known),
-        };
-        let unknown = "without spec.timeZone it is the controller manager's, which no CronJob says: read in UTC; --assume-tz gives it";
-        let anchor = anchor(node)?;
-        let schedule = GoSchedule { field: "spec.schedule", text: rest, seconds: Seconds::None, anchor };
-        schedule.when(&zone, unknown, remarks)
-    }
+/// Translates the timing. Without a zone it takes `assumed`, or else UTC with the remark `unknown`.
+fn when(
+    node: &Node<'_>,
+    spec: &Node<'_>,
+    text: &str,
+    (assumed, unknown): (Option<&str>, &str),
+    remarks: &mut Remarks,
+) -> Result<super::plan::When, String> {
+    let (in_text, rest) = split_zone(text);
+    let zone = match (spec.non_empty("timeZone")?, in_text) {
+        (Some(_), Some(_)) => {
+            return Err(
+                "spec.timeZone: the schedule names a zone too; Kubernetes refuses both together: remove one"
+                    .to_owned(),
+            );
+        }
+        (Some(zone), None) => Zone::Known(zone),
+        (None, Some(zone)) => {
+            remarks.note("the zone in front of the schedule is the schedule's time zone here");
+            Zone::Known(zone)
+        }
+        (None, None) => assumed.map_or(Zone::Machine, Zone::Known),
+    };
+    let anchor = anchor(node)?;
+    let schedule = GoSchedule { field: "spec.schedule", text: rest, seconds: Seconds::None, anchor };
+    schedule.when(&zone, unknown, remarks)
+}
+
+fn description(metadata: &Node<'_>) -> Result<String, String> {
+    let Some(annotations) = metadata.get("annotations") else { return Ok(String::new()) };
+    Ok(annotations.text("kubernetes.io/description")?.unwrap_or_default().to_owned())
 }
 
 const KNOWN: [&str; 8] = [
