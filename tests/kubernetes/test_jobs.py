@@ -79,7 +79,7 @@ def test_a_failure_has_its_true_cause(belfry: Installation, name: str, witness: 
     sidecar = witness.container('trap "exit 143" TERM; echo up; sleep 900 & wait', "proxy")
     flood = witness.container(f"until [ -s /witness/{name} ]; do sleep 1; done; seq -f %080.0f 1500", "proxy")
     init = [sidecar | {"restartPolicy": "Always"}, witness.container(fails, "migrate")]
-    shards = {"completions": 3, "parallelism": 3, "completionMode": "Indexed", "backoffLimitPerIndex": 0}
+    shards: Json = {"completions": 3, "parallelism": 3, "completionMode": "Indexed", "backoffLimitPerIndex": 0}
     shard = f"if [ $JOB_COMPLETION_INDEX = 0 ]; then {fails}; fi; sleep 3; echo fine"
     manifest, message = {
         "init": (job(witness.pod("true", initContainers=init)), "container migrate: exit code 7"),
@@ -209,26 +209,29 @@ def test_the_next_run_waits_for_the_pod(belfry: Installation, name: str, witness
 def test_another_executor_goes_on_with_jobs(belfry: Installation, team: str, witness: Witness) -> None:
     executors = belfry.add_executors(team, f"--pair-namespace={team}")
     runs = {}
-    for schedule, lease in (("held", "5m"), ("lost", "5s"), ("cancelled", "5m")):
+    for schedule, lease in (("held", "5m"), ("lost", "5s"), ("cancelled", "5m"), ("dropped", "30s")):
         pod = witness.pod(f"say {schedule} began; echo working; hold; say {schedule} ended")
         belfry.create(f"{team}/{schedule}", job(pod, team), f"--pool={team}", f"--lease={lease}")
         runs[schedule] = trigger(belfry, f"{team}/{schedule}")
-    wait_for("three pods", lambda: len(witness.lines()) == 3)
+    wait_for("four pods", lambda: len(witness.lines()) == 4)
     executors.scale(0)
+    belfry("run", "cancel", runs["dropped"], "--reason=test")
     reaches(belfry, runs["lost"], "UNKNOWN")
     runs["next"] = trigger(belfry, f"{team}/lost")
+    reaches(belfry, runs.pop("dropped"), "UNKNOWN")
     executors.scale(1)
     says(belfry, runs["next"], "of an earlier run has not ended")
 
     belfry("run", "cancel", runs["cancelled"], "--reason=test")
     assert "its Job and its pods are gone" in reaches(belfry, runs.pop("cancelled"), "CANCELLED")["message"]
+    wait_for("the end of the Job that was cancelled without an executor", lambda: not of("pods", f"{team}/dropped"))
     witness.release()
     for run in runs.values():
         assert reaches(belfry, run, "SUCCEEDED")["attempt"] == 1
         assert output(belfry, run) == "working\n"
-    said = {schedule: [line for line in witness.lines() if schedule in line] for schedule in ("lost", "cancelled")}
-    assert said == {"lost": ["lost began", "lost ended"] * 2, "cancelled": ["cancelled began"]}
-    assert witness.lines().count("held began") == 1
+    assert [line for line in witness.lines() if "lost" in line] == ["lost began", "lost ended"] * 2
+    others = sorted(line for line in witness.lines() if "lost" not in line)
+    assert others == ["cancelled began", "dropped began", "held began", "held ended"]
 
 
 def test_a_short_time_to_live_frees_a_quota(belfry: Installation, team: str, witness: Witness) -> None:

@@ -65,6 +65,8 @@ struct Reader {
     sink: Arc<Mutex<Sink>>,
     /// The time of the last line that was copied.
     reached: String,
+    /// True once the log could be opened.
+    was_open: bool,
 }
 
 impl Logs {
@@ -132,6 +134,7 @@ impl Logs {
             title: format!("{} {container}", pod.metadata.name),
             sink: Arc::clone(&self.sink),
             reached: String::new(),
+            was_open: false,
         }
     }
 }
@@ -165,8 +168,8 @@ impl Reader {
                 continue;
             }
             match self.read(Until::Now).await {
-                // A pod that was deleted takes its log with it.
-                Err(error) if self.reached.is_empty() && !self.pod.metadata.is_being_deleted() => {
+                // A pod that is deleted takes its log with it, and the read before has had all of it.
+                Err(error) if !(self.was_open && error.is_not_found()) => {
                     lock(&self.sink)
                         .remark(&format!("the log of {} cannot be read: {error}", self.container));
                 }
@@ -185,6 +188,7 @@ impl Reader {
 
     async fn read(&mut self, until: Until) -> Result<(), ApiError> {
         let mut log = self.api.log(&self.pod, &self.container, &self.reached, until == Until::ItsEnd).await?;
+        self.was_open = true;
         let (mut lines, mut bytes) = (Lines::default(), 0);
         while let Some(chunk) = log.chunk().await? {
             let text = lines.take(chunk.as_ref(), &mut self.reached);
@@ -239,7 +243,7 @@ fn lock(sink: &Mutex<Sink>) -> MutexGuard<'_, Sink> {
 #[derive(Default)]
 struct Lines {
     stamp: Vec<u8>,
-    /// Whether the present line is kept. `None` while its time is being read.
+    /// True if the present line is kept. `None` while its time is being read.
     is_kept: Option<bool>,
     /// True after the first new line. The times of stdout and stderr are not in order with each other.
     has_caught_up: bool,

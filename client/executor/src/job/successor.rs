@@ -28,7 +28,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::JobHandler;
 use super::create::{Created, UNDER_WAY_FOR};
-use super::follow::{delete, follow};
+use super::follow::{Deletion, delete, follow};
 use super::manifest::{CLAIM, IDEMPOTENCY_KEY};
 use super::settle::{Ending, settle};
 use super::site::Site;
@@ -168,7 +168,8 @@ impl<'a, D: Fn() -> ExecutorBuilder> Successor<'a, D> {
                     continue;
                 }
             };
-            let (uid, until_its_end) = (job.metadata.uid.clone(), step == Step::LetItEnd);
+            let (uid, until_its_end) =
+                (job.metadata.uid.clone(), matches!(step, Step::LetItEnd | Step::Delete));
             // A create of the executor may be under way for a while, and would start a deleted Job again.
             let removable_at = self.absences.since(claim.executor_id()) + UNDER_WAY_FOR;
             match step {
@@ -190,9 +191,10 @@ impl<'a, D: Fn() -> ExecutorBuilder> Successor<'a, D> {
                 }
                 Step::Delete => {
                     self.tidying.spawn(async move {
-                        delete(site.clone(), Arc::clone(&job)).await;
-                        sleep_until(removable_at).await;
-                        settle(&site, &job, Ending::CutShort).await;
+                        if matches!(delete(site.clone(), Arc::clone(&job)).await, Deletion::Done) {
+                            sleep_until(removable_at).await;
+                            settle(&site, &job, Ending::CutShort).await;
+                        }
                     });
                 }
                 Step::LetItEnd | Step::LeaveAlone => {
@@ -273,6 +275,8 @@ fn step(job: &Job, claim: &Claim, run: &pb::Run) -> Step {
     }
     let is_open = matches!(run.state(), State::Unspecified | State::Due | State::Running | State::Unknown);
     match job.end() {
+        // The leader repeats a cancel only while the lease holds.
+        None if run.state() == State::Unknown && run.cancel.is_some() => Step::Delete,
         _ if is_open && is_latest => Step::Follow,
         _ if is_open => Step::Wait,
         Some(end) if end.kind == "Complete" => Step::Settle(Ending::Succeeded),
