@@ -77,7 +77,7 @@ class Ticks:
     SECONDS = 10
 
     def __init__(self, belfry: Installation, witness: Witness, schedule: str = "shop/ticks") -> None:
-        self.witness = witness
+        self.name, self.witness = schedule, witness
         target = ("--handler", "job", "--payload", json.dumps(job(witness.pod('say "$BELFRY_NOMINAL_TIME"'))))
         policies = ("--overlap", "buffer-all", "--misfire", "fire-all")
         belfry("schedule", "create", schedule, "--every", f"{self.SECONDS}s", *policies, *target)
@@ -87,14 +87,17 @@ class Ticks:
         """Waits for an instant after now. Then each instant has run once, apart from so many stretches of time."""
         now = time.time()
 
-        def instants() -> list[float]:
-            return sorted(datetime.fromisoformat(line).timestamp() for line in self.witness.lines())
+        def steps() -> list[int]:
+            ran = sorted(datetime.fromisoformat(line).timestamp() for line in self.witness.lines())
+            assert max(ran, default=0) > now, "no instant after now has run"
+            steps = [round(later - earlier) for earlier, later in pairwise(ran)]
+            # Instants that are made up for may run after one that is on time.
+            assert sum(step > self.SECONDS for step in steps) <= gaps, (
+                Installation().call("run", "list", self.name).stdout
+            )
+            return [self.SECONDS, *steps]
 
-        wait_for("the next instant", lambda: max(instants(), default=0) > now)
-        ran = instants()
-        steps = [round(later - earlier) for earlier, later in pairwise(ran)]
-        assert 0 not in steps, "an instant ran twice"
-        assert sum(step != self.SECONDS for step in steps) <= gaps, f"instants were lost: {steps}"
+        assert 0 not in wait_for("all instants until now", steps), "an instant ran twice"
 
 
 def test_executors_have_a_token_for_their_namespaces_and_not_the_key(belfry: Installation) -> None:
@@ -103,6 +106,7 @@ def test_executors_have_a_token_for_their_namespaces_and_not_the_key(belfry: Ins
     assert "expire_time" not in token
     pod = belfry.executors.pods()[0]["spec"]
     assert "belfry-key" not in json.dumps(pod)
+    assert {f"--pair-namespace={team}" for team in TEAMS} <= set(pod["containers"][0]["args"])
     for verb, kind in (("get", "secrets"), ("create", "jobs"), ("create", "pods")):
         asked = ("auth", "can-i", verb, kind, "--as", "system:serviceaccount:belfry:belfry-executor")
         assert run("kubectl", "-n", "belfry", *asked, check=False).stdout == "no\n"
@@ -183,7 +187,7 @@ def test_the_key_and_the_token_outlive_the_release_and_are_replaced_when_needed(
     ticks.check()
 
     # A revoked token is replaced, and so is one of a former key. The executors take both without a restart.
-    belfry("schedule", "pause", "shop/ticks")
+    belfry("schedule", "pause", "shop/ticks", "--reason", "the executors have no token")
     (revoked,) = belfry("account", "get", "belfry-executor")["tokens"]
     belfry.call("account", "revoke", "belfry-executor", revoked["id"])
     upgrade("secure=true")

@@ -57,7 +57,7 @@ spec:
             - --slots={{ int .slots }}
             - --metrics=0.0.0.0:7402
             {{- range .namespaces }}
-            - --kube-namespace={{ . }}
+            - --{{ if $.Values.secure }}pair{{ else }}kube{{ end }}-namespace={{ . }}
             {{- end }}
             {{- with .extraArgs }}
             {{- toYaml . | nindent 12 }}
