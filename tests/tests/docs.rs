@@ -9,6 +9,7 @@
 //! | `<!-- run: exit 2 -->` | is run and ends with this exit code |
 //! | `<!-- run: goes on -->` | is one command that prints something and goes on until it is ended |
 //! | `<!-- run if curl -->` | is run where this program is installed |
+//! | `<!-- run on Kubernetes -->` | is run by tests/kubernetes/test_manual.py, and not here |
 //! | `<!-- not run: … -->` | is not run, for this reason |
 //! | `<!-- output -->` | is the exact output of the block before it |
 //!
@@ -253,6 +254,7 @@ impl Run {
             ("run", "") => Some(Self::Ends { code: 0 }),
             ("run:", "goes on") => Some(Self::GoesOn),
             ("run:", rest) => Some(Self::Ends { code: rest.strip_prefix("exit ").unwrap().parse().unwrap() }),
+            ("run", place) if place.starts_with("on Kubernetes") => None,
             ("run", rest) => {
                 is_installed(rest.strip_prefix("if ").unwrap()).then_some(Self::Ends { code: 0 })
             }
