@@ -158,11 +158,63 @@ def test_forbid_holds_between_the_schedulers(
     assert {line.scheduler for line in lines(witness)} == {"belfry", "kubernetes"}
 
 
-def test_replace_ends_the_job_that_kubernetes_started(belfry: Installation, name: str, witness: Witness) -> None:
-    apply(cron_job("shop", name, pod(witness, "hold"), adopt=False, concurrencyPolicy="Replace"))
+@pytest.mark.parametrize("by", ["remedy", "import"])
+def test_kubernetes_does_not_repeat_an_instant_of_another_run(
+    belfry: Installation, name: str, witness: Witness, by: str
+) -> None:
+    schedule = f"shop/{name}"
+    spec = witness.pod('say "ran $BELFRY_ATTEMPT"')
+    minute = (int(time.time()) + 20) // 60 + 1
+    timing = f"{minute % 60} * * * *"
+    if by == "remedy":
+        apply(cron_job("shop", name, spec, adopt=True, schedule=timing))
+        event("shop", name, "Adopted")
+        belfry("schedule", "pause", schedule, "--reason=incident")
+        event("shop", name, "RunSkipped")
+        belfry.call("schedule", "resume", schedule, "--missed=fire-all")
+        belfry.wait_for_run(schedule, "SUCCEEDED")
+    else:
+        manifest = cron_job("shop", name, spec, adopt=False, schedule=timing, suspend=True, timeZone="UTC")
+        apply(manifest)
+        belfry.call("import", "kubernetes", "-", "--apply", stdin=json.dumps(manifest))
+        belfry.call("schedule", "resume", schedule)
+        belfry.wait_for_run(schedule, "SUCCEEDED")
+        belfry.call("schedule", "delete", schedule, "--yes")
+        apply(cron_job("shop", name, spec, adopt=True, schedule=timing))
+        event("shop", name, "Adopted")
+
+    apply(cron_job("shop", name, spec, adopt=False, schedule=timing))
+    event("shop", name, "GivenBack")
+    time.sleep(10)
+    assert witness.lines() == ["ran 1"]
+    assert not items("events", "shop", fields=f"involvedObject.name={name},reason=SuccessfulCreate")
+
+
+def test_a_run_that_waits_outlives_the_deletion_of_its_schedule(
+    belfry: Installation, name: str, witness: Witness
+) -> None:
+    schedule = f"shop/{name}"
+    apply(cron_job("shop", name, pod(witness, "hold"), adopt=False, concurrencyPolicy="Forbid"))
     first = wait_for("the first Job", lambda: lines(witness))[0]
+    apply(cron_job("shop", name, pod(witness, "hold"), adopt=True, concurrencyPolicy="Forbid"))
+    event("shop", name, "Adopted")
+    waiting = belfry.wait_for_run(schedule, "RUNNING")
+    belfry.call("schedule", "delete", schedule, "--yes")
+    wait_for("the new schedule", lambda: stored(belfry, schedule))
+    assert belfry.runs(schedule)[-1]["nominal_time"] == waiting["nominal_time"]
+    witness.release()
+    wait_for("the second Job", lambda: len(lines(witness, "begin")) > 1)
+    assert lines(witness, "begin")[1].minute > first.minute
+
+
+@pytest.mark.parametrize("by_belfry", [False, True], ids=["of-kubernetes", "of-a-former-schedule"])
+def test_replace_ends_an_earlier_job(belfry: Installation, name: str, witness: Witness, by_belfry: bool) -> None:
+    apply(cron_job("shop", name, pod(witness, "hold"), adopt=by_belfry, concurrencyPolicy="Replace"))
+    first = wait_for("the first Job", lambda: lines(witness))[0]
+    if by_belfry:
+        belfry.call("schedule", "delete", f"shop/{name}", "--yes")
     apply(cron_job("shop", name, pod(witness, "hold"), adopt=True, concurrencyPolicy="Replace"))
-    wait_for("a Job of Belfry", lambda: lines(witness)[-1].scheduler == "belfry")
+    wait_for("the next Job of Belfry", lambda: [line for line in lines(witness)[1:] if line.scheduler == "belfry"])
     assert not items("pods", "shop", f"job-name={name}-{first.minute}")
 
 
@@ -369,7 +421,7 @@ def test_many_objects_cost_one_watch_for_each_kind(
         list(threads.map(finished, range(10_000)))
         list(threads.map(create, range(300)))
     executors = belfry.add_executors(team, f"--pair-namespace={team}")
-    adopted = ("schedule", "list", "-N", team, "--limit=0")
+    adopted = ("schedule", "list", "-N", team)
     wait_for("300 schedules", lambda: len(belfry(*adopted).get("schedules", [])) == 300)
     wait_for("the first Jobs", lambda: len(lines(witness, "end")) >= 3)
 

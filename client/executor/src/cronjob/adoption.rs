@@ -15,7 +15,7 @@ use belfry_apply::Mode;
 use belfry_kube::api::ApiError;
 use belfry_kube::mirror::Mirror;
 use belfry_kube::tries::Tries;
-use belfry_sdk::{Client, ClientError, pb};
+use belfry_sdk::{Client, ClientError, UnixMillis, pb};
 use futures_util::StreamExt as _;
 use tokio::time::{Instant, sleep_until};
 
@@ -53,6 +53,8 @@ enum Hitch {
     Belfry(#[from] ClientError),
     #[error("{0}")]
     Refused(String),
+    #[error("a deleted schedule of this name has a run that may still create a Job")]
+    Undecided,
 }
 
 impl Hitch {
@@ -73,7 +75,7 @@ impl Hitch {
             Self::Belfry(error) if error.is_unknown_call() => {
                 Some("the nodes run an older release than the executors: upgrade them".to_owned())
             }
-            Self::Belfry(_) | Self::Kubernetes(_) => None,
+            Self::Belfry(_) | Self::Kubernetes(_) | Self::Undecided => None,
         }
     }
 }
@@ -102,7 +104,8 @@ impl Adoption {
         // The versions of the CronJobs, and the etags of the schedules, that need no further step.
         let mut versions = BTreeMap::<String, u64>::new();
         let mut etags = None::<BTreeMap<String, String>>;
-        let mut undone = BTreeSet::new();
+        // The names whose step must be tried again, with the last warning that was stored for each.
+        let mut undone = BTreeMap::<String, String>::new();
         let (mut review_at, mut repeat_at) = (Instant::now(), Instant::now() + REPEAT_EVERY);
         loop {
             let mut due = BTreeSet::new();
@@ -116,7 +119,7 @@ impl Adoption {
                 },
                 () = sleep_until(review_at) => {
                     review_at = Instant::now() + REVIEW_EVERY;
-                    due.append(&mut undone);
+                    due.extend(undone.keys().cloned());
                     if repeat_at <= Instant::now() {
                         repeat_at = Instant::now() + REPEAT_EVERY;
                         due.extend(versions.keys().cloned());
@@ -146,14 +149,18 @@ impl Adoption {
                     Err(hitch) => hitch,
                 };
                 self.note(&hitch);
-                match (hitch.lasting(), cron_jobs.get(&name)) {
+                let (cron_job, told) = (cron_jobs.get(&name), undone.entry(name).or_default());
+                match (hitch.lasting(), cron_job) {
                     (Some(why), Some(cron_job)) => {
-                        Event::standing("NotApplied", why).put_on(&cron_job.metadata, &self.site.api).await;
+                        let event = Event::standing("NotApplied", why);
+                        let fact = event.fact(&cron_job.metadata);
+                        if *told != fact && event.put_on(&cron_job.metadata, &self.site.api).await {
+                            *told = fact;
+                        }
                     }
                     (Some(_), None) => {}
                     (None, _) => review_at = review_at.min(Instant::now() + AGAIN_AFTER),
                 }
-                undone.insert(name);
             }
         }
     }
@@ -229,7 +236,7 @@ impl Adoption {
             Ok(_) | Err(ClientError::NotFound(_)) => {}
             Err(error) => return Err(error.into()),
         }
-        let after = cron_job.scheduled_until().filter(|_| schedule.pause.is_none());
+        let after = self.hand_over(cron_job, &schedule.name).await?.filter(|_| schedule.pause.is_none());
         let request = belfry_apply::creation(schedule, &Mode::Write);
         let request = pb::CreateScheduleRequest { after_time: after.map(Into::into), ..request };
         let created = self.client.create_schedule(request).await?;
@@ -243,6 +250,35 @@ impl Adoption {
         self.tell(cron_job, Event::normal("Adopted", message, &created.uid)).await;
         self.tell_pause(cron_job, &created).await;
         Ok(created.etag)
+    }
+
+    /// Returns the last instant that has had a Job. A deleted schedule of this name, such as an imported one, may have run
+    /// later ones than the status shows. Kubernetes must learn of those, or it repeats one on the way back.
+    async fn hand_over(&self, cron_job: &CronJob, name: &str) -> Result<Option<UnixMillis>, Hitch> {
+        use pb::run::{State, Trigger};
+        let scheduled = cron_job.scheduled_until();
+        let begun = [State::Running, State::Succeeded, State::Failed, State::TimedOut, State::Unknown];
+        let request = pb::ListRunsRequest {
+            parent: name.to_owned(),
+            states: begun.map(i32::from).into(),
+            from_time: scheduled.map(|time| UnixMillis(time.0 + 1).into()),
+            ..Default::default()
+        };
+        let runs = match self.client.list_runs(request).await {
+            Err(ClientError::NotFound(_)) => Vec::new(),
+            answer => answer?.runs,
+        };
+        let newest = runs.iter().filter(|run| !matches!(run.trigger(), Trigger::Manual | Trigger::Repeat));
+        let Some(run) = newest.max_by_key(|run| run.nominal_time.map(UnixMillis::from)) else {
+            return Ok(scheduled);
+        };
+        if run.state() == State::Running {
+            return Err(Hitch::Undecided);
+        }
+        let instant = UnixMillis::from(run.nominal_time.unwrap_or_default());
+        let Site { api, namespace, .. } = &self.site;
+        api.patch_status::<CronJob>(namespace, &cron_job.metadata.name, &cron_job.passing(instant)).await?;
+        Ok(Some(instant))
     }
 
     async fn keep(

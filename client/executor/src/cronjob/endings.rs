@@ -84,7 +84,7 @@ impl Adoption {
             .collect();
         futures_util::stream::iter(events)
             .for_each_concurrent(AT_ONCE, |(cron_job, event)| async move {
-                event.put_on(&cron_job.metadata, &self.site.api).await
+                event.put_on(&cron_job.metadata, &self.site.api).await;
             })
             .await;
     }

@@ -87,11 +87,16 @@ impl Event {
         Some(Self { is_warning, at, ..Self::normal(reason, message, &run.schedule_uid) })
     }
 
-    /// Stores the event. A failure is only logged: the ledger has the fact, too.
-    pub(super) async fn put_on(self, cron_job: &Metadata, api: &Api) {
-        let Self { is_warning, reason, message, occasion, at } = self;
+    /// A text that is equal for events that report the same fact.
+    pub(super) fn fact(&self, cron_job: &Metadata) -> String {
+        format!("{} {} {} {}", cron_job.uid, self.reason, self.occasion, self.message)
+    }
+
+    /// Stores the event. A failure is only logged: the ledger has the fact, too. Returns true if the event exists.
+    pub(super) async fn put_on(self, cron_job: &Metadata, api: &Api) -> bool {
+        let fact = digest(&SHA256, self.fact(cron_job).as_bytes());
+        let Self { is_warning, reason, message, at, .. } = self;
         let Metadata { name, namespace, uid, .. } = cron_job;
-        let fact = digest(&SHA256, format!("{uid} {reason} {occasion} {message}").as_bytes());
         let suffix: String = fact.as_ref()[..8].iter().map(|byte| format!("{byte:02x}")).collect();
         let event = json!({
             "apiVersion": "v1",
@@ -109,8 +114,9 @@ impl Event {
         match api.create::<Stored>(namespace, &event).await {
             Err(error) if !error.is_already_there() => {
                 tracing::info!(namespace, cron_job = name, reason, %error, "an event is not stored");
+                false
             }
-            Ok(_) | Err(_) => {}
+            Ok(_) | Err(_) => true,
         }
     }
 }

@@ -37,7 +37,7 @@ pub use plan::Translate;
 use crate::JobHandler;
 use crate::job::create::{Created, Creation, not_created};
 use crate::job::follow::follow;
-use crate::job::manifest::{Manifest, job_name, schedule_of};
+use crate::job::manifest::{Manifest, job_name};
 use crate::job::site::Site;
 use adoption::Adoption;
 use events::Event;
@@ -95,7 +95,7 @@ impl CronJobHandler {
         if !is_had(&cron_job, run) {
             let manifest = manifest(&cron_job, run)?;
             let creation = Creation { site, run, manifest: &manifest, begun_at };
-            meet_jobs_of_kubernetes(site, run, &cron_job, &manifest.name).await?;
+            meet_active_jobs(site, run, &cron_job, &manifest.name).await?;
             creation.make_way().await?;
             if begun_at.elapsed() > FRESH_FOR {
                 cron_job = read(site, run).await?;
@@ -165,7 +165,7 @@ async fn read(site: &Site, run: &RunContext) -> Result<CronJob, Outcome> {
         run.cancelled.run_until_cancelled(site.api.get::<CronJob>(&site.namespace, run.run.schedule()));
     match read.await {
         Some(Ok(Some(cron_job))) if cron_job.wish() == Wish::Belfry => Ok(cron_job),
-        Some(Ok(_)) => Err(not_created("its CronJob is not adopted any more")),
+        Some(Ok(_)) => Err(not_created("its CronJob does not ask for Belfry now")),
         Some(Err(error)) => Err(not_created(&format!("its CronJob cannot be read: {error}"))),
         None => Err(not_created("the run was told to end before")),
     }
@@ -204,8 +204,8 @@ fn manifest(cron_job: &CronJob, run: &RunContext) -> Result<Manifest, Outcome> {
     Ok(manifest)
 }
 
-/// Applies the concurrency policy to Jobs that Kubernetes has started. The creation waits for those that the mirror has.
-async fn meet_jobs_of_kubernetes(
+/// Applies the concurrency policy to Jobs that Kubernetes or a former schedule has started. The creation waits for those that the mirror has.
+async fn meet_active_jobs(
     site: &Site,
     run: &RunContext,
     cron_job: &CronJob,
@@ -216,8 +216,7 @@ async fn meet_jobs_of_kubernetes(
     for name in active.filter(|name| run.alone && *name != own) {
         match site.jobs.get(name) {
             Some(job) => {
-                let is_foreign = schedule_of(&job.metadata).is_none();
-                if is_foreign && job.end().is_none() && cron_job.replaces_jobs() && is_of_timing(run) {
+                if job.end().is_none() && cron_job.replaces_jobs() && is_of_timing(run) {
                     site.api.delete(&*job).await.map_err(unreachable)?;
                 }
             }

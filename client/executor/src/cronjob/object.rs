@@ -40,7 +40,7 @@ pub(super) enum Wish {
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Mark {
-    /// The uid of the schedule. Another cluster has another one, and so has a schedule that was created again.
+    /// The uid of the schedule. A schedule that was created again, here or in another cluster, has another one.
     schedule: String,
     time: String,
     /// The last instant that another scheduler has had.
@@ -152,6 +152,12 @@ impl CronJob {
             patch["metadata"]["annotations"] = json!({MARK: json!(mark).to_string()});
         }
         Some(patch)
+    }
+
+    /// The patch of the status that keeps Kubernetes from an instant that another schedule has run.
+    pub(super) fn passing(&self, instant: UnixMillis) -> Value {
+        let version = &self.metadata.resource_version;
+        json!({"metadata": {"resourceVersion": version}, "status": {"lastScheduleTime": instant.to_string()}})
     }
 
     fn last_schedule_time(&self) -> Option<&str> {

@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep};
 
 use super::events::Event;
 use super::object::CronJob;
-use super::{is_of_timing, schedule_uid};
+use super::schedule_uid;
 use crate::job::manifest::{CLAIM, IDEMPOTENCY_KEY, TTL, schedule_of};
 use crate::job::site::Site;
 
@@ -108,7 +108,8 @@ async fn enlist_once(
     let Some(cron_job) = cron_job.filter(|cron_job| job.metadata.is_owned_by(&cron_job.metadata.uid)) else {
         return Ok(());
     };
-    let instant = is_of_timing(run).then_some(run.nominal_time);
+    // A remedy does the work of an instant, too. The repeat of a trigger has an empty window.
+    let instant = (!run.manual && run.window_start < run.nominal_time).then_some(run.nominal_time);
     if let Some(patch) = cron_job.enlisting(&job.metadata, instant, schedule_uid(run)) {
         api.patch_status::<CronJob>(namespace, &cron_job.metadata.name, &patch).await?;
     }

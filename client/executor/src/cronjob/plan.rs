@@ -2,7 +2,7 @@
 //!
 //! - ADOPT-1: the author of a CronJob gains no right. The schedule has the CronJob's name, the executor's pool and a
 //!   target that only creates the CronJob's Jobs. A schedule that was not made by adoption is never changed.
-//! - ADOPT-2: a mistake in the manifest leaves the schedule as it is.
+//! - ADOPT-2: a mistake in the manifest leaves the schedule as it is, unless Kubernetes runs the CronJob then.
 
 use belfry_schedule::CRON_JOB;
 use belfry_sdk::pb;
@@ -62,7 +62,9 @@ impl Planner {
         let own = stored.filter(|stored| is_adopted(stored) && stored.pool == self.pool);
         let cron_job = match (cron_job, cron_job.map_or(Wish::Kubernetes, CronJob::wish)) {
             (Some(cron_job), Wish::Belfry) => cron_job,
-            (_, Wish::Mistaken(why)) if own.is_some() => return Plan::GiveBack(Some(why)),
+            (Some(cron_job), Wish::Mistaken(why)) if own.is_some() && !cron_job.is_suspended() => {
+                return Plan::GiveBack(Some(why));
+            }
             (_, Wish::Mistaken(why)) => return Plan::Refuse(why),
             _ if own.is_some() => return Plan::GiveBack(None),
             _ => return Plan::Nothing,
@@ -188,6 +190,8 @@ mod tests {
     fn adopt_2_a_mistake_keeps_the_schedule_unless_kubernetes_runs_the_cron_job() {
         let stored = declared("");
         assert!(matches!(plan(Some(&with("priorty: 9")), Some(&stored)), Plan::Refuse(_)));
+        let mistyped = cron_job(&json!({"metadata": {"annotations": {ADOPT: "True"}}}));
+        assert!(matches!(plan(Some(&mistyped), Some(&stored)), Plan::Refuse(_)));
         let resumed = cron_job(&json!({"spec": {"suspend": false}}));
         assert!(matches!(plan(Some(&resumed), Some(&stored)), Plan::GiveBack(Some(_))));
         let reverted = cron_job(&json!({"metadata": {"annotations": {ADOPT: "false"}}}));

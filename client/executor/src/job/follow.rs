@@ -27,6 +27,7 @@ use super::site::Site;
 use super::tracker::Tracker;
 use super::verdict::{Stage, Wait};
 use super::waits::Waits;
+use crate::cronjob::ownership;
 
 /// Limits of reading the rest of the logs: for a Job that is over, and for one that was told to end.
 const LOGS_FOR: Duration = Duration::from_secs(20);
@@ -85,8 +86,9 @@ impl Follower<'_> {
         loop {
             let seen = self.tracker.seen();
             self.logs.note(&seen);
-            if seen.job.spec.suspend {
-                // A queue such as Kueue holds the Job, and a new one would lose its place.
+            if seen.job.spec.suspend || ownership::is_adopted(&seen.job) {
+                // A queue such as Kueue holds the Job, and a new one would lose its place. A CronJob that is given back
+                // would get no new one.
                 start_by = Instant::now() + self.site.limits.start_timeout;
             }
             let never_began = match (self.tracker.stage(), self.tracker.error()) {
