@@ -73,7 +73,7 @@ def test_a_triggered_job_succeeds(belfry: Installation, name: str, witness: Witn
     wait_for("the deletion of the Job", lambda: not of("jobs", schedule))
 
 
-@pytest.mark.parametrize("case", ["init", "chatty", "indexed"])
+@pytest.mark.parametrize("case", ["init", "chatty", "indexed", "restarted"])
 def test_a_failure_has_its_true_cause(belfry: Installation, name: str, witness: Witness, case: str) -> None:
     fails = "echo the real cause; say failed; exit 7"
     sidecar = witness.container('trap "exit 143" TERM; echo up; sleep 900 & wait', "proxy")
@@ -85,11 +85,12 @@ def test_a_failure_has_its_true_cause(belfry: Installation, name: str, witness: 
         "init": (job(witness.pod("true", initContainers=init)), "container migrate: exit code 7"),
         "chatty": (job(witness.pod("", containers=[witness.container(fails), flood])), "container main: exit code 7"),
         "indexed": (job(witness.pod(shard), **shards), "exit code 7"),
+        "restarted": (job(witness.pod(fails, restartPolicy="OnFailure"), backoffLimit=1), "exit code 7"),
     }[case]
     belfry.create(f"shop/{name}", manifest)
     run = reaches(belfry, trigger(belfry, f"shop/{name}"), "FAILED")
     assert (run["message"], run["exit_code"]) == (message, 7)
-    assert output(belfry, run["name"]).endswith("\nthe real cause\n")
+    assert f"\n{output(belfry, run['name'])}".endswith("\nthe real cause\n")
 
 
 def test_the_newest_failed_job_is_kept(belfry: Installation, name: str, witness: Witness) -> None:
@@ -234,10 +235,12 @@ def test_another_executor_goes_on_with_jobs(belfry: Installation, team: str, wit
     assert others == ["cancelled began", "dropped began", "held began", "held ended"]
 
 
-def test_a_short_time_to_live_frees_a_quota(belfry: Installation, team: str, witness: Witness) -> None:
+def test_finished_jobs_leave_room_in_a_quota(belfry: Installation, team: str, witness: Witness) -> None:
     belfry.add_executors(team, f"--pair-namespace={team}")
     api("POST", path("resourcequotas", team), {"metadata": {"name": "jobs"}, "spec": {"hard": {"count/jobs.batch": 1}}})
     belfry.create(f"{team}/quick", job(witness.pod("say ran"), team, ttlSecondsAfterFinished=1), f"--pool={team}")
+    belfry.create(f"{team}/failing", job(witness.pod("exit 3"), team), f"--pool={team}")
+    reaches(belfry, trigger(belfry, f"{team}/failing"), "FAILED")
     for _ in range(2):
         reaches(belfry, trigger(belfry, f"{team}/quick"), "SUCCEEDED")
     assert witness.lines() == ["ran", "ran"]
@@ -301,6 +304,7 @@ def test_a_printed_manifest_runs(belfry: Installation, name: str, witness: Witne
     printed = api("POST", path("jobs", "shop"), manifest)
     api("DELETE", path("jobs", "shop", name), {"propagationPolicy": "Background"})
     printed["spec"]["suspend"] = False
+    printed["metadata"]["ownerReferences"] = [{"apiVersion": "batch/v1", "kind": "CronJob", "name": name, "uid": "0"}]
     printed["spec"]["template"]["metadata"]["creationTimestamp"] = None
     belfry.create(f"shop/{name}", printed)
     run = reaches(belfry, trigger(belfry, f"shop/{name}"), "SUCCEEDED")

@@ -100,9 +100,17 @@ pub struct Container {
     pub name: String,
     pub image: String,
     pub state: ContainerState,
+    pub last_state: LastState,
     /// Present once the runtime has created the container.
     #[serde(rename = "containerID")]
     container_id: Option<IgnoredAny>,
+}
+
+/// The end of a container before its last restart.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct LastState {
+    pub terminated: Option<Box<Terminated>>,
 }
 
 /// The state of a container: one of the three is set.
@@ -137,6 +145,8 @@ pub struct Terminated {
 pub struct Warning {
     pub metadata: Metadata,
     pub involved_object: Involved,
+    #[serde(deserialize_with = "or_default")]
+    pub last_timestamp: String,
     pub reason: String,
     pub message: String,
 }

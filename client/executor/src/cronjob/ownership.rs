@@ -29,7 +29,7 @@ use crate::job::manifest::{CLAIM, IDEMPOTENCY_KEY, TTL, schedule_of};
 use crate::job::site::Site;
 
 /// The annotation of a Job that belongs to a run of an adopted CronJob. Its value is the CronJob's name.
-const CRON_JOB: &str = "belfry/cronjob";
+pub(crate) const CRON_JOB: &str = "belfry/cronjob";
 const FINALIZER: &str = "belfry/result";
 /// The annotation in which Kubernetes gives a Job its instant.
 const SCHEDULED: &str = "batch.kubernetes.io/cronjob-scheduled-timestamp";

@@ -26,7 +26,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::follow::{delete, time_is_up};
 use super::former::{Attempts, Former};
 use super::manifest::Manifest;
-use super::settle::settle_once_reported;
+use super::settle::{make_room, settle_once_reported};
 use super::site::Site;
 use super::verdict::was_deleted;
 
@@ -224,6 +224,9 @@ impl Creation<'_> {
         if matches!(error, ApiError::Unanswered { .. }) {
             sent.unanswered = Some(sent_at);
             return Err(Hitch::Again(error));
+        }
+        if matches!(&error, ApiError::Full { cause } if cause.contains("count/jobs.batch")) {
+            make_room(self.site, &self.manifest.metadata).await;
         }
         if error.is_already_there() {
             sent.was_there = true;

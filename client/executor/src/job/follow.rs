@@ -15,8 +15,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use belfry_kube::api::ApiError;
-use belfry_kube::objects::Job;
+use belfry_kube::objects::{Job, Warning};
 use belfry_kube::tries::Tries;
+use belfry_sdk::UnixMillis;
 use belfry_sdk::executor::{Cancellation, Outcome, RunContext};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
@@ -34,6 +35,8 @@ const LOGS_FOR: Duration = Duration::from_secs(20);
 const LAST_LOGS_FOR: Duration = Duration::from_secs(4);
 /// The part of the attempt's time that the logs leave, so that a Job that ended in time is reported in time.
 const REPORT_WITHIN: Duration = Duration::from_secs(1);
+/// Time within which a node repeats the warning of an obstacle that lasts. It sends at least one in five minutes.
+const RECURS_WITHIN: Duration = Duration::from_secs(420);
 /// Time for which a change of a Job is tried. The run does not wait for it.
 pub(super) const CHANGE_FOR: Duration = Duration::from_secs(600);
 
@@ -92,6 +95,9 @@ impl Follower<'_> {
                 start_by = Instant::now() + self.site.limits.start_timeout;
             }
             let never_began = match (self.tracker.stage(), self.tracker.error()) {
+                (Stage::Over(Outcome::TimedOut { message }), _) => {
+                    return self.with_logs(Outcome::TimedOut { message: self.after_waits(message) }).await;
+                }
                 (Stage::Over(outcome), _) => return self.with_logs(outcome).await,
                 (Stage::Unknown(why), _) => return self.with_logs(self.run.unknown(why)).await,
                 (Stage::NeverBegan(why), _) => Some(why),
@@ -106,7 +112,8 @@ impl Follower<'_> {
                     None
                 }
                 (Stage::Waits(wait), None) => {
-                    let wait = seen.explain(wait, &self.site.warnings.select(|it| seen.is_subject_of(it)));
+                    let holds = |it: &Warning| seen.is_subject_of(it) && (seen.pods.is_empty() || recurs(it));
+                    let wait = seen.explain(wait, &self.site.warnings.select(holds));
                     let is_blocked = !seen.may_have_begun() && !wait.is_usual();
                     let words = self.waits.note(wait);
                     if is_blocked {
@@ -115,7 +122,7 @@ impl Follower<'_> {
                         self.run.progress(&words)
                     }
                     // Only a watch shows whether a pod has started between now and its deletion.
-                    let is_provable = seen.pods.is_empty() || self.site.pods.health().is_watching;
+                    let is_provable = self.site.pods.health().is_watching;
                     let is_late = Instant::now() >= start_by.max(self.created.removable_at);
                     (is_blocked && is_late && is_provable && !seen.is_deleted()).then_some(words)
                 }
@@ -170,7 +177,8 @@ impl Follower<'_> {
             is_removed = removed => is_removed.then_some(())?,
             () = time_is_up(site, run) => {}
         }
-        if has_ended || self.tracker.is_dismantled() && !self.tracker.seen().may_have_begun() {
+        let has_seen_all = self.tracker.is_dismantled() && site.pods.health().is_watching;
+        if has_ended || has_seen_all && !self.tracker.seen().may_have_begun() {
             return Some(Outcome::NotStarted { message });
         }
         let unknown = format!(
@@ -215,15 +223,20 @@ impl Follower<'_> {
         } else {
             "its Job and its pods are gone".to_owned()
         };
-        let message = match self.waits.to_string() {
-            words if words.is_empty() => fate,
-            words => format!("{fate}; before that: {words}"),
-        };
+        let message = self.after_waits(fate);
         let is_timeout = matches!(self.run.cancellation(), Some(Cancellation::AttemptTimeout { .. }));
         if is_timeout && is_gone && !self.tracker.seen().may_have_begun() {
             Outcome::NotStarted { message }
         } else {
             Outcome::cancelled(message)
+        }
+    }
+
+    /// Adds the obstacles that came before an end.
+    fn after_waits(&self, end: String) -> String {
+        match self.waits.to_string() {
+            words if words.is_empty() => end,
+            words => format!("{end}; before that: {words}"),
         }
     }
 
@@ -233,6 +246,12 @@ impl Follower<'_> {
             self.logs.note(&self.tracker.seen());
         }
     }
+}
+
+/// Returns false for the warning of an obstacle that has passed, such as a volume that came late.
+fn recurs(warning: &Warning) -> bool {
+    let last = warning.last_timestamp.parse::<prost_types::Timestamp>().ok();
+    last.is_none_or(|last| UnixMillis::from(last).after(RECURS_WITHIN) > UnixMillis::now())
 }
 
 /// The outcome of a Job that was over when its run was told to end. After a timeout only the message shows

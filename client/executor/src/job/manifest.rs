@@ -205,6 +205,7 @@ fn namespace(job: &Value, scope: &Scope, of: &str) -> Result<String, ManifestErr
 /// Removes the fields that tie a printed manifest to the Job from which it was printed.
 fn forget_origin(job: &mut Value) {
     let has_own_selector = job["spec"]["manualSelector"] == true;
+    let is_printed = !job["metadata"]["uid"].is_null();
     let mut remove = |pointer: &str, keys: &[&str]| {
         if let Some(Value::Object(object)) = job.pointer_mut(pointer) {
             object.retain(|key, _| !keys.contains(&key.as_str()));
@@ -214,6 +215,11 @@ fn forget_origin(job: &mut Value) {
     remove("/metadata", &SET_BY_THE_SERVER);
     remove("/metadata/labels", &[KEPT]);
     remove("/metadata/annotations", &[CLAIM, TTL]);
+    if is_printed {
+        // Kubernetes deletes a Job whose owner is gone.
+        remove("/metadata", &["ownerReferences", "finalizers"]);
+        remove("/metadata/annotations", &[crate::cronjob::ownership::CRON_JOB]);
+    }
     if !has_own_selector {
         remove("/spec", &["selector"]);
         remove("/metadata/labels", &SELECTING);

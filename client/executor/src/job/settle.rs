@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use belfry_kube::api::ApiError;
+use belfry_kube::metadata::Metadata;
 use belfry_kube::objects::Job;
 use belfry_kube::tries::Tries;
 use belfry_sdk::executor::{Cancellation, Outcome, RunContext};
@@ -68,6 +69,25 @@ pub(crate) async fn settle(site: &Site, job: &Job, ending: Ending) {
             return tracing::warn!(namespace, job, %error, "the Job is left for Kubernetes to remove");
         }
         tries.pause(error.retry_after()).await;
+    }
+}
+
+/// Deletes a kept Job, so that it does not hold the room that a quota has for a new one. It takes one of the same
+/// schedule first, and else the oldest.
+pub(super) async fn make_room(site: &Site, new: &Metadata) {
+    let kept = site.jobs.select(|job| job.metadata.labels.get(KEPT).is_some());
+    let is_making_room = kept.iter().any(|job| job.metadata.is_being_deleted());
+    let order = |job: &&Arc<Job>| {
+        (schedule_of(&job.metadata) != schedule_of(new), job.metadata.creation_timestamp.clone())
+    };
+    if let Some(job) = kept.iter().min_by_key(order).filter(|_| !is_making_room) {
+        let deleted = site.api.delete(&**job).await;
+        tracing::info!(
+            namespace = site.namespace,
+            job = job.metadata.name,
+            ?deleted,
+            "a kept Job gives way to a new one"
+        );
     }
 }
 

@@ -249,7 +249,7 @@ fn interference(pod: &Pod) -> Option<String> {
 /// The reason why a pod failed: an action on the pod, or else the exit of its container.
 fn why_failed(pod: &Pod) -> Option<String> {
     let status = &pod.status;
-    if let Some(why) = interference(pod) {
+    if let Some(why) = interference(pod).filter(|_| restarted(pod).is_none()) {
         return Some(why);
     }
     if !status.reason.is_empty() && status.reason != VANISHED {
@@ -264,10 +264,21 @@ fn why_failed(pod: &Pod) -> Option<String> {
 
 /// The container that failed first. Sidecars count last, because Kubernetes ends them after the others.
 fn failed_container(pod: &Pod) -> Option<(&Container, &Terminated)> {
+    if let Some(restarted) = restarted(pod) {
+        return Some(restarted);
+    }
     let failed = pod.containers().filter(|container| container.has_begun()).filter_map(|container| {
         Some((container, container.state.terminated.as_ref().filter(|ended| ended.exit_code != 0)?))
     });
     failed.min_by_key(|(container, ended)| (pod.is_sidecar(container), &ended.finished_at))
+}
+
+/// The container that kept failing under `restartPolicy: OnFailure`. Its Job deletes the pod at the limit.
+fn restarted(pod: &Pod) -> Option<(&Container, &Terminated)> {
+    let mut containers =
+        pod.containers().filter(|it| was_only_deleted(pod) && it.restart_count > 0 && !pod.is_sidecar(it));
+    containers
+        .find_map(|it| Some((it, it.last_state.terminated.as_deref().or(it.state.terminated.as_ref())?)))
 }
 
 fn disruption(condition: &Condition) -> String {
