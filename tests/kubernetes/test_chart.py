@@ -224,6 +224,16 @@ def test_a_smaller_replica_count_removes_the_members(witness: Witness) -> None:
 
 @pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
+def test_an_upgrade_does_not_replace_a_deleted_key() -> None:
+    install(f"{SECURE},replicaCount=1")
+    kubectl("-n", "belfry", "delete", "secret", "belfry-key")
+    refused = run("helm", "upgrade", *RELEASE, "--reuse-values", check=False)
+    assert "with the nodes' key is missing" in refused.stdout + refused.stderr
+    assert not get("secrets", "belfry", "belfry-key")
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("namespaces")
 def test_members_that_cannot_be_removed_keep_their_pods_and_forgotten_ones_are_found() -> None:
     belfry = install("replicaCount=5,executor.enabled=false")
     upgrade("replicaCount=3", "--no-hooks")
@@ -270,6 +280,9 @@ def test_a_backup_is_restored_after_the_loss_of_most_volumes(witness: Witness) -
     kubectl("-n", "belfry", "wait", "job/belfry-restore", "--for", "condition=Complete", WAIT[1])
     upgrade("backup.restore=")
     wait_for_members(Installation(), 3)
+    # The first revision is the restore.
+    refused = run("helm", "rollback", "belfry", "1", "-n", "belfry", check=False)
+    assert "backup.restore is set while the nodes run" in refused.stdout + refused.stderr
     ticks.check(gaps=1)
 
 

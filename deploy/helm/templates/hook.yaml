@@ -1,5 +1,6 @@
 {{- /*
 Runs before anything else changes: makes the cluster key if it is missing, and removes the members of pods that will go.
+It fails if a restore would stop nodes that run.
 An upgrade with --reuse-values may lack `removeMembers`, which then counts as true.
 */}}
 {{- $name := include "belfry.fullname" . }}
@@ -14,10 +15,14 @@ An upgrade with --reuse-values may lack `removeMembers`, which then counts as tr
 {{- $rules = append $rules (dict "apiGroups" (list "") "resources" (list "secrets") "verbs" (list "create")) }}
 {{- end }}
 {{- if ne (toString .Values.removeMembers) "false" }}
-{{- $args = concat $args (list (printf "--stateful-set=%s" $name) (printf "--replicas=%d" (int .Values.replicaCount))) }}
-{{- $rules = append $rules (dict "apiGroups" (list "apps") "resources" (list "statefulsets") "resourceNames" (list $name) "verbs" (list "get")) }}
+{{- $args = append $args (printf "--replicas=%d" (int .Values.replicaCount)) }}
+{{- end }}
+{{- if include "belfry.restore" . }}
+{{- $args = append $args "--restore" }}
 {{- end }}
 {{- if $args }}
+{{- $args = append $args (printf "--stateful-set=%s" $name) }}
+{{- $rules = append $rules (dict "apiGroups" (list "apps") "resources" (list "statefulsets") "resourceNames" (list $name) "verbs" (list "get")) }}
 {{- $hook := dict "helm.sh/hook" $events "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
 {{- $account := printf "%s-hook" $name }}
 {{- $pod := include "belfry.commandPod" (dict "root" . "component" "hook" "restart" "Never" "account" $account "keyIsOptional" true "args" (concat (list "kubernetes" "prepare") $args)) }}

@@ -19,7 +19,8 @@ spec:
   updateStrategy: {{- toYaml . | nindent 4 }}
   {{- end }}
   {{- with .Values.persistence.retentionPolicy }}
-  persistentVolumeClaimRetentionPolicy: {{- toYaml . | nindent 4 }}
+  {{- /* A restore scales to 0, and that must delete no volume. */}}
+  persistentVolumeClaimRetentionPolicy: {{- toYaml (merge (ternary (dict "whenScaled" "Retain") (dict) (not (empty (include "belfry.restore" $)))) .) | nindent 4 }}
   {{- end }}
   selector:
     matchLabels: {{- $selector | nindent 6 }}

@@ -1,18 +1,19 @@
 //! `belfry kubernetes prepare`: the chart's hook.
 //!
-//! - PREPARE-1: an existing key is never replaced.
+//! - PREPARE-1: a key that exists, or that the nodes use, is never replaced.
 //! - PREPARE-2: members are removed while their pods still run, so that each step has a quorum. If that fails, the
 //!   hook fails, and the StatefulSet keeps its pods.
 //! - PREPARE-3: an upgrade that takes no pod away does not need a working cluster, because it may be the repair.
+//! - PREPARE-4: a restore never stops nodes that run.
 
 use belfry_kube::metadata::{Metadata, Object};
 use belfry_sdk::pb;
 use belfry_trust::ClusterKeys;
 use clap::Args;
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::{Namespace, cannot};
+use super::{Namespace, Secret, cannot};
 use crate::commands::Context;
 use crate::exit::{Exit, Failure};
 use crate::output::{prose, warning};
@@ -26,27 +27,34 @@ pub(crate) struct PrepareArgs {
     #[arg(long, value_name = "NAME")]
     key_secret: Option<String>,
     /// StatefulSet of the nodes.
-    #[arg(long, value_name = "NAME", requires = "replicas")]
+    #[arg(long, value_name = "NAME")]
     stateful_set: Option<String>,
     /// Number of pods that the StatefulSet will have.
     #[arg(long, value_name = "N", requires = "stateful_set", value_parser = clap::value_parser!(u64).range(1..))]
     replicas: Option<u64>,
+    /// The release restores a snapshot: fail if its nodes run.
+    #[arg(long, requires = "stateful_set")]
+    restore: bool,
 }
 
 pub(super) async fn run(context: &Context, namespace: &Namespace, args: &PrepareArgs) -> Result<(), Failure> {
-    if let Some(secret) = &args.key_secret {
-        let is_new =
-            namespace.create_secret(secret, "cluster.key", &ClusterKeys::generate().to_pem()).await?;
-        prose(&format!(
-            "the Secret {secret} {}",
-            if is_new { "has a new cluster key" } else { "exists already" }
-        ));
-    }
-    let (Some(name), Some(replicas)) = (&args.stateful_set, args.replicas) else { return Ok(()) };
-    let set = namespace.api.get::<StatefulSet>(&namespace.name, name).await;
-    let Some(set) = set.map_err(|error| cannot(format_args!("read the StatefulSet {name}"), &error))? else {
-        return Ok(());
+    let set = match &args.stateful_set {
+        Some(name) => {
+            let set = namespace.api.get::<StatefulSet>(&namespace.name, name).await;
+            set.map_err(|error| cannot(format_args!("read the StatefulSet {name}"), &error))?
+        }
+        None => None,
     };
+    if args.restore && set.as_ref().is_some_and(|set| set.spec["replicas"] != 0) {
+        let why =
+            "backup.restore is set while the nodes run: remove the value, or uninstall the release first";
+        return Err(Failure::new(Exit::Failed, why));
+    }
+    if let Some(secret) = &args.key_secret {
+        provide_key(namespace, secret, set.as_ref()).await?;
+    }
+    let (Some(set), Some(replicas)) = (set, args.replicas) else { return Ok(()) };
+    let name = &set.metadata.name;
     let pods = Pods { name, service: set.spec["serviceName"].as_str().unwrap_or_default(), replicas };
     let present = set.spec["replicas"].as_u64().unwrap_or_default();
     if replicas < present {
@@ -59,6 +67,27 @@ pub(super) async fn run(context: &Context, namespace: &Namespace, args: &Prepare
     {
         warning(&format!("the members were not checked: {failure}"));
     }
+    Ok(())
+}
+
+async fn provide_key(namespace: &Namespace, secret: &str, set: Option<&StatefulSet>) -> Result<(), Failure> {
+    let running = set.filter(|set| set.spec["replicas"] != 0);
+    let volumes = running.and_then(|set| set.spec["template"]["spec"]["volumes"].as_array());
+    if volumes.is_some_and(|volumes| volumes.iter().any(|volume| volume["secret"]["secretName"] == secret)) {
+        // The hook may create Secrets, and read none.
+        let probe = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": secret}});
+        if namespace.api.check::<Secret>(&namespace.name, &probe).await.is_ok() {
+            let why = format!(
+                "the Secret {secret} with the nodes' key is missing: create it again from your copy, or from `belfry key new`, which ends all tokens"
+            );
+            return Err(Failure::new(Exit::Failed, why));
+        }
+    }
+    let is_new = namespace.create_secret(secret, "cluster.key", &ClusterKeys::generate().to_pem()).await?;
+    prose(&format!(
+        "the Secret {secret} {}",
+        if is_new { "has a new cluster key" } else { "exists already" }
+    ));
     Ok(())
 }
 
