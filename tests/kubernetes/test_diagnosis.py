@@ -16,10 +16,15 @@ def test_a_pod_that_cannot_start_is_trouble(belfry: Installation, name: str, wit
         assert (report.returncode, cause in " ".join(report.stdout.split())) == (1, True), report.stdout
         return True
 
+    def explained() -> bool:
+        # A new leader knows no progress until the executor has sent it again.
+        why = belfry("why", f"shop/{name}")
+        assert cause in why["run"].get("progress", ""), why
+        assert [concern["cause"] for concern in why["concerns"]] == ["CANNOT_START"]
+        return True
+
     wait_for("the report of the obstacle", reported)
-    why = belfry("why", f"shop/{name}")
-    assert cause in why["run"]["progress"]
-    assert [concern["cause"] for concern in why["concerns"]] == ["CANNOT_START"]
+    wait_for("the explanation", explained)
 
     api("POST", path("secrets", "shop"), {"metadata": {"name": name}})
     belfry.wait_for_run(f"shop/{name}", "SUCCEEDED")
