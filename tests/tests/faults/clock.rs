@@ -20,8 +20,15 @@ async fn check_wrong_clock(offset: i64) {
         .unwrap();
     cluster.start_executor("one", 32).unwrap();
     cluster.start_executor("two", 32).unwrap();
-    let now = cluster.status(1).await.unwrap().now.unwrap();
-    let out = now.seconds - now_ms() / 1000;
+    // A status call gives up after half a second, which a busy machine may take.
+    let mut status = None;
+    for _ in 0..60 {
+        status = cluster.status(1).await;
+        if status.is_some() {
+            break;
+        }
+    }
+    let out = status.unwrap().now.unwrap().seconds - now_ms() / 1000;
     println!("{what}: node 1 is {out} s out");
     assert!((out - offset).abs() <= 1, "the fault did not happen: {out}");
 
