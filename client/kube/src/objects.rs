@@ -5,6 +5,8 @@ use serde::de::IgnoredAny;
 
 use crate::metadata::{Metadata, Object, or_default};
 
+/// The `backoffLimit` that the API server gives a Job without one.
+pub const BACKOFF_LIMIT_DEFAULT: u64 = 6;
 /// The start of the keys of Belfry's labels and annotations. Slim Jobs and pods keep no others.
 const OURS: &str = "belfry/";
 /// The reasons of the warnings that explain why a Job has no pod, or why a pod does not start.

@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use belfry_kube::metadata::Object as _;
-use belfry_kube::objects::Job;
+use belfry_kube::objects::{BACKOFF_LIMIT_DEFAULT, Job};
 use belfry_sdk::executor::{Handler, Outcome, RunContext};
 use belfry_sdk::{Client, pb};
 use futures_util::future::select_all;
@@ -48,8 +48,6 @@ use plan::Planner;
 const FRESH_FOR: Duration = Duration::from_secs(1);
 /// Time for a cancel to come back from the cluster.
 const CANCELLED_WITHIN: Duration = Duration::from_secs(15);
-/// The default of the API server. The handler of Jobs would write 0.
-const BACKOFF_LIMIT_DEFAULT: u64 = 6;
 
 /// Adopts CronJobs, and runs their Jobs.
 #[derive(Clone, Debug)]
@@ -189,6 +187,7 @@ fn is_had(cron_job: &CronJob, run: &RunContext) -> bool {
 fn manifest(cron_job: &CronJob, run: &RunContext) -> Result<Manifest, Outcome> {
     let mut job = cron_job.value["spec"]["jobTemplate"].clone();
     (job["apiVersion"], job["kind"]) = ("batch/v1".into(), "Job".into());
+    // The handler of Jobs would write 0.
     if ["backoffLimit", "backoffLimitPerIndex"].iter().all(|limit| job["spec"][limit].is_null()) {
         job["spec"]["backoffLimit"] = BACKOFF_LIMIT_DEFAULT.into();
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use belfry_kube::objects::BACKOFF_LIMIT_DEFAULT;
 use belfry_sdk::pb;
 use serde_json::{Map, Value, json};
 
@@ -13,8 +14,6 @@ use crate::text;
 
 /// The longest attempt and start deadline that a node accepts: 30 days.
 pub(super) const LONGEST_SECONDS: u64 = 30 * 86_400;
-/// The default of the API server.
-const BACKOFF_LIMIT_DEFAULT: u64 = 6;
 /// The most attempts that a node accepts.
 const ATTEMPTS_MAX: u64 = 100;
 /// The back-off of Kubernetes: 10 s, doubled up to 6 min.
