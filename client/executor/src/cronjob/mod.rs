@@ -9,8 +9,8 @@
 //!
 //! - ADOPT-6: the Job of an instant has the name that Kubernetes would give it, so the two schedulers cannot both create
 //!   one. The status of the CronJob has the instant before Kubernetes may remove that Job.
-//! - ADOPT-7: a Job is created only just after the API server has said that the CronJob is adopted, and that no other
-//!   scheduler has had the instant.
+//! - ADOPT-7: a Job is created only within 30 seconds after the API server has said that the CronJob is adopted, and that
+//!   no other scheduler has had the instant.
 
 mod adoption;
 mod endings;
@@ -203,7 +203,8 @@ fn manifest(cron_job: &CronJob, run: &RunContext) -> Result<Manifest, Outcome> {
     Ok(manifest)
 }
 
-/// Applies the concurrency policy to Jobs that Kubernetes or a former schedule has started. The creation waits for those that the mirror has.
+/// Applies the concurrency policy to Jobs that Kubernetes or a former schedule has started. The creation waits for
+/// those that the mirror has.
 async fn meet_active_jobs(
     site: &Site,
     run: &RunContext,

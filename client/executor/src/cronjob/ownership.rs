@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep};
 
 use super::events::Event;
 use super::object::CronJob;
-use super::schedule_uid;
+use super::{is_of_timing, schedule_uid};
 use crate::job::manifest::{CLAIM, IDEMPOTENCY_KEY, TTL, schedule_of};
 use crate::job::site::Site;
 
@@ -109,7 +109,8 @@ async fn enlist_once(
         return Ok(());
     };
     // A remedy does the work of an instant, too. The repeat of a trigger has an empty window.
-    let instant = (!run.manual && run.window_start < run.nominal_time).then_some(run.nominal_time);
+    let is_remedy = !run.manual && run.window_start < run.nominal_time;
+    let instant = (is_of_timing(run) || is_remedy).then_some(run.nominal_time);
     if let Some(patch) = cron_job.enlisting(&job.metadata, instant, schedule_uid(run)) {
         api.patch_status::<CronJob>(namespace, &cron_job.metadata.name, &patch).await?;
     }
