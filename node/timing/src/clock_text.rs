@@ -3,7 +3,7 @@
 //! A civil time inside a gap means the first instant after it, and a time that comes twice means the first
 //! pass. Fixed schedules have this rule too (DST-1).
 
-use jiff::{Timestamp, tz::TimeZoneDatabase};
+use jiff::Timestamp;
 
 use crate::{
     civil::{DAY_SECONDS, day_of, format_wall, wall_of},
@@ -118,12 +118,10 @@ pub fn format_local(unix_millis: i64, zone: &TimeZone) -> String {
 
 /// Writes an instant as people read it off a clock and a calendar: `Mon 2026-11-23 03:00:00 CET`.
 pub fn format_clock(unix_millis: i64, zone: &TimeZone) -> String {
-    // Use the compiled-in data that fire times are computed with, never the data of the machine.
-    let shown = TimeZoneDatabase::bundled().get(zone.name()).ok().and_then(|zone| {
-        let instant = Timestamp::from_millisecond(unix_millis).ok()?;
-        Some(instant.to_zoned(zone).strftime("%a %Y-%m-%d %H:%M:%S %Z").to_string())
-    });
-    shown.unwrap_or_else(|| format_local(unix_millis, zone))
+    match Timestamp::from_millisecond(unix_millis) {
+        Ok(instant) => instant.to_zoned(zone.rules()).strftime("%a %Y-%m-%d %H:%M:%S %Z").to_string(),
+        Err(_) => format_local(unix_millis, zone),
+    }
 }
 
 fn format_with(unix_millis: i64, offset: i64, suffix: &str) -> String {
