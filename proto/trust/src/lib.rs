@@ -18,6 +18,7 @@ mod fingerprint;
 mod keys;
 #[cfg(feature = "node")]
 mod node;
+mod provider;
 mod statement;
 mod text;
 mod tls;

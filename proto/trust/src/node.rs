@@ -9,6 +9,7 @@ use rcgen::{
     PKCS_ECDSA_P256_SHA256, date_time_ymd,
 };
 use rustls::client::ResolvesClientCert;
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::server::danger::ClientCertVerifier;
@@ -21,7 +22,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use crate::keys::ClusterKey;
-use crate::tls::{HTTP_2, WRITTEN_BYTES_MAX, key_in, provider};
+use crate::tls::{HTTP_2, WRITTEN_BYTES_MAX, key_in};
 use crate::{Ahead, ClusterKeys, Fingerprint, TrustedNodes};
 
 /// Names of every node, for callers that check names.
@@ -122,7 +123,7 @@ impl NodeTls {
         for chain in &chains.of_keys {
             roots.add(chain.certified.cert[1].clone()).expect("the certificate was just made");
         }
-        let others = TrustedNodes::with(&keys.fingerprints(), |config| {
+        let others = TrustedNodes::with(&keys.fingerprints(), provider(), |config| {
             config.with_client_cert_resolver(chains.clone())
         });
         let roots = Arc::new(roots);
@@ -255,8 +256,13 @@ impl ResolvesClientCert for Chains {
     }
 }
 
+/// The cryptography of nodes: that of rustls itself, which can also sign.
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
 /// The certificate of a cluster key itself. It is equal on all nodes but for its signature.
-fn authority(key: &ClusterKey) -> (Issuer<'static, KeyPair>, CertificateDer<'static>) {
+pub(crate) fn authority(key: &ClusterKey) -> (Issuer<'static, KeyPair>, CertificateDer<'static>) {
     let der = PrivatePkcs8KeyDer::from(key.der.clone());
     let pair =
         KeyPair::from_pkcs8_der_and_sign_algo(&der, &PKCS_ECDSA_P256_SHA256).expect("it was read before");

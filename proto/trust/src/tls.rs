@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
-use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
+use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use crate::{Ahead, Fingerprint, text_of};
+use crate::{Ahead, Fingerprint, provider, text_of};
 
 /// Ends the name that a caller asks for. The fingerprint of a key stands before it.
 const DOMAIN: &str = ".belfry.internal";
@@ -71,14 +71,14 @@ pub fn trusted_keys(text: &str) -> Result<Vec<Fingerprint>, BadAuthority> {
 impl TrustedNodes {
     /// The nodes that hold one of these keys, newest first. There must be at least one.
     pub fn of(keys: &[Fingerprint]) -> Self {
-        Self::with(keys, |config| config.with_no_client_auth())
+        Self::with(keys, Arc::new(provider::of_callers()), |config| config.with_no_client_auth())
     }
 
     pub(crate) fn with(
         keys: &[Fingerprint],
+        provider: Arc<CryptoProvider>,
         prove: impl FnOnce(rustls::ConfigBuilder<ClientConfig, rustls::client::WantsClientCert>) -> ClientConfig,
     ) -> Self {
-        let provider = provider();
         let verifier = Verifier { trusted: keys.to_vec(), provider: provider.clone() };
         let config = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&TLS13])
@@ -117,10 +117,6 @@ fn explained(error: io::Error) -> HandshakeError {
         }
         Some(_) | None => HandshakeError::Broken(error),
     }
-}
-
-pub(crate) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
 }
 
 /// The name by which a caller asks for the certificate of a key.
