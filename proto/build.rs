@@ -22,6 +22,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .extern_path(".google.rpc", "::tonic_types::pb") // as error details have it
         .boxed(".belfry.v1.Completion.output_file") // most have none, and a storm moves many
         .boxed(".belfry.v1.ScheduleStatus.words") // only on request
+        .build_transport(false) // see `connect!` in src/lib.rs
         .codec_path("crate::Codec") // see src/codec.rs
         .compile_fds(compiler.file_descriptor_set())?;
     Ok(())
@@ -119,7 +120,7 @@ fn choice(rule: &DynamicMessage, field: &str) -> String {
     value.map_or_else(String::new, |value| value.name().to_owned())
 }
 
-const FILES: [&str; 11] = [
+const FILES: [&str; 8] = [
     "belfry/v1/schedules.proto",
     "belfry/v1/runs.proto",
     "belfry/v1/coverage.proto",
@@ -128,7 +129,4 @@ const FILES: [&str; 11] = [
     "belfry/v1/cluster.proto",
     "belfry/v1/accounts.proto",
     "belfry/v1/audit.proto",
-    "belfry/internal/v1/raft.proto",
-    "belfry/internal/v1/command.proto",
-    "belfry/internal/v1/state.proto",
 ];

@@ -1,11 +1,7 @@
-//! The contract: the messages that are sent and stored, as generated code, and the codec that
-//! reads and writes them.
+//! The public contract as generated code, and the codec that reads and writes its messages.
 //!
 //! - [`v1`] is the public API. It only grows.
 //! - [`methods`] has the right and the place that the contract declares for each method of the public API.
-//! - [`internal`] is the language between nodes, and the form in which they store their state. It only grows
-//!   too: an old log must keep its meaning for ever, and nodes of two releases work side by side during a
-//!   rolling deploy.
 
 mod codec;
 pub mod methods;
@@ -16,12 +12,36 @@ pub use codec::{Codec, RawCodec, decode};
 #[allow(missing_docs, clippy::all)]
 pub mod v1 {
     tonic::include_proto!("belfry.v1");
-}
 
-/// The messages between nodes, and of everything stored: `belfry.internal.v1`.
-#[allow(missing_docs, clippy::all)]
-pub mod internal {
-    tonic::include_proto!("belfry.internal.v1");
+    /// Gives clients the method `connect`. The generator writes it only with its feature `transport`, which would add the
+    /// method to the clients that a user's own build generates, too. There it collides with a call named `Connect`.
+    macro_rules! connect {
+        ($($client:ty),* $(,)?) => {$(
+            impl $client {
+                /// Connects to an endpoint.
+                pub async fn connect<D>(endpoint: D) -> Result<Self, tonic::transport::Error>
+                where
+                    D: TryInto<tonic::transport::Endpoint>,
+                    D::Error: Into<tonic::codegen::StdError>,
+                {
+                    Ok(Self::new(tonic::transport::Endpoint::new(endpoint)?.connect().await?))
+                }
+            }
+        )*};
+    }
+
+    connect!(
+        account_service_client::AccountServiceClient<tonic::transport::Channel>,
+        audit_service_client::AuditServiceClient<tonic::transport::Channel>,
+        backfill_service_client::BackfillServiceClient<tonic::transport::Channel>,
+        calendar_service_client::CalendarServiceClient<tonic::transport::Channel>,
+        cluster_service_client::ClusterServiceClient<tonic::transport::Channel>,
+        executor_service_client::ExecutorServiceClient<tonic::transport::Channel>,
+        namespace_service_client::NamespaceServiceClient<tonic::transport::Channel>,
+        pool_service_client::PoolServiceClient<tonic::transport::Channel>,
+        run_service_client::RunServiceClient<tonic::transport::Channel>,
+        schedule_service_client::ScheduleServiceClient<tonic::transport::Channel>,
+    );
 }
 
 /// The encoded `FileDescriptorSet` of all files, for gRPC server reflection.

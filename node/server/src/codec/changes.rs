@@ -3,7 +3,7 @@
 use arcstr::ArcStr;
 use belfry_core::change::{Change, Former, Note};
 use belfry_core::{Generation, Revision, ScheduleId, UnixMillis};
-use belfry_proto::internal as pb;
+use belfry_internal as pb;
 use prost::Message as _;
 
 use super::definition::{DefinitionDecoder, DefinitionEncoder, Stored};

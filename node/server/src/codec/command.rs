@@ -11,8 +11,8 @@ use belfry_core::zones::LastPart;
 use belfry_core::{
     BackfillId, FencingToken, Generation, Revision, RunId, ScheduleId, ScheduleKey, UnixMillis,
 };
-use belfry_proto::internal as pb;
-use belfry_proto::internal::command::Action as Wire;
+use belfry_internal as pb;
+use belfry_internal::command::Action as Wire;
 use bytes::Bytes;
 use prost::Message;
 

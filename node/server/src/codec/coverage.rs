@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use belfry_core::coverage::{Coverage, Kind, Stretch};
 use belfry_core::{RunId, UnixMillis};
-use belfry_proto::internal as pb;
+use belfry_internal as pb;
 
 use super::CodecError;
 

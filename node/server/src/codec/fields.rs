@@ -142,7 +142,7 @@ impl<'a> Field<'a> {
 
 #[cfg(test)]
 mod tests {
-    use belfry_proto::internal as pb;
+    use belfry_internal as pb;
     use proptest::prelude::*;
 
     use super::*;

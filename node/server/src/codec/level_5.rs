@@ -13,7 +13,8 @@ use std::time::Duration;
 
 use belfry_core::definition::{Declaration, Definition, FormerForm};
 use belfry_core::digest::Canonical;
-use belfry_proto::{internal as pb, v1};
+use belfry_internal as pb;
+use belfry_proto::v1;
 use belfry_schedule::{
     COMMAND, CONTAINER, HTTP, defaults, duration, handler_with_secrets, instant, span, timestamp,
 };

@@ -113,7 +113,8 @@ mod tests {
         AttemptNo, BackfillId, FencingToken, Generation, LogPosition, Revision, RunId, ScheduleId,
         ScheduleKey, State, UnixMillis,
     };
-    use belfry_proto::{internal as pb, v1};
+    use belfry_internal as pb;
+    use belfry_proto::v1;
     use bytes::Bytes;
     use prost::Message as _;
     use v1::rule::Rule;

@@ -8,7 +8,7 @@ use belfry_core::account::{Account, Login, Person, Right, Session, SessionKind, 
 use belfry_core::backfill::{Backfill, BackfillCounts, BackfillMode, BackfillScope, BackfillState};
 use belfry_core::object::{Calendar, Closed, Declared, Namespace, Object, ObjectKind, Pool, Rate};
 use belfry_core::{BackfillId, ObjectId, Revision, ScheduleId, ScheduleKey, UnixMillis};
-use belfry_proto::internal as pb;
+use belfry_internal as pb;
 use pb::object::Object as Wire;
 
 use super::records::{decode_reason, decode_verdict, encode_verdict};

@@ -15,7 +15,7 @@ use belfry_core::{
     AttemptNo, BackfillId, FencingToken, Generation, ObjectId, Revision, RunId, ScheduleId, ScheduleKey,
     UnixMillis,
 };
-use belfry_proto::internal as pb;
+use belfry_internal as pb;
 use bytes::Bytes;
 use lz4_flex::block::DecompressError;
 use prost::Message as _;

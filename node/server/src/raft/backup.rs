@@ -21,7 +21,7 @@ use std::sync::mpsc;
 
 use belfry_core::state::counter_after_restore;
 use belfry_core::{LogPosition, State, UnixMillis};
-use belfry_proto::internal as pb;
+use belfry_internal as pb;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use prost::Message as _;
 

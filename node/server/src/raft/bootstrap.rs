@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use belfry_proto::internal as pb;
+use belfry_internal as pb;
 use futures_util::future::join_all;
 
 use super::config::{Addresses, RaftConfig};

@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use belfry_core::digest::Digest;
 use belfry_core::state::{BlockId, Record, digest_of};
-use belfry_proto::internal as pb;
+use belfry_internal as pb;
 use bytes::Bytes;
 use prost::Message as _;
 use tokio::sync::{OwnedMutexGuard, watch};

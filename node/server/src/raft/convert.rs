@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use belfry_proto::internal as pb;
+use belfry_internal as pb;
 use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::raft::{

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use belfry_proto::internal as pb;
+use belfry_internal as pb;
 use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::{mpsc, oneshot, watch};

@@ -17,7 +17,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use belfry_proto::internal as pb;
+use belfry_internal as pb;
 use belfry_trust::Fingerprint;
 use futures_util::future::join_all;
 use openraft::ChangeMembers;

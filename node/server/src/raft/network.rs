@@ -16,8 +16,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use belfry_proto::internal as pb;
-use belfry_proto::internal::raft_service_client::RaftServiceClient;
+use belfry_internal as pb;
+use belfry_internal::raft_service_client::RaftServiceClient;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, future, stream};
 use openraft::base::{BoxFuture, BoxStream};

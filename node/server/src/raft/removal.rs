@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use belfry_proto::internal as pb;
+use belfry_internal as pb;
 use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::watch;

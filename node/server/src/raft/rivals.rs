@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use belfry_core::UnixMillis;
-use belfry_proto::internal as pb;
+use belfry_internal as pb;
 use tokio::sync::watch;
 
 use super::identity::Identity;

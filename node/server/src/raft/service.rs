@@ -6,8 +6,8 @@ use std::io::Write as _;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use belfry_proto::internal as pb;
-use belfry_proto::internal::raft_service_server::{RaftService, RaftServiceServer};
+use belfry_internal as pb;
+use belfry_internal::raft_service_server::{RaftService, RaftServiceServer};
 use futures_util::{Stream, StreamExt as _, stream};
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::{Semaphore, mpsc, oneshot};

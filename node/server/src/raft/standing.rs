@@ -6,8 +6,8 @@
 //! - STAND-2: the first heartbeat of a stream takes one round trip, as each later one does. openraft gives a heartbeat up
 //!   after the shortest election timeout, and the stream with it.
 
-use belfry_proto::internal as pb;
-use belfry_proto::internal::raft_service_client::RaftServiceClient;
+use belfry_internal as pb;
+use belfry_internal::raft_service_client::RaftServiceClient;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;

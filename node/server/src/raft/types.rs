@@ -3,7 +3,7 @@
 use std::fmt;
 
 use belfry_core::Applied;
-use belfry_proto::internal as pb;
+use belfry_internal as pb;
 use bytes::Bytes;
 use openraft::alias;
 use prost::Message as _;

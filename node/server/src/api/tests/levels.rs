@@ -4,8 +4,8 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use belfry_core::OLDEST_FEATURE_LEVEL;
-use belfry_proto::internal as wire;
-use belfry_proto::internal::raft_service_server::{RaftService, RaftServiceServer};
+use belfry_internal as wire;
+use belfry_internal::raft_service_server::{RaftService, RaftServiceServer};
 use futures_util::Stream;
 use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;

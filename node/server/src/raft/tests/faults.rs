@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use belfry_core::FEATURE_LEVEL;
 use belfry_core::state::{Record, Totals};
-use belfry_proto::internal as pb;
+use belfry_internal as pb;
 use bytes::Bytes;
 use prost::Message as _;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use belfry_core::state::BlockId;
 use belfry_core::{Action, State};
-use belfry_proto::internal as pb;
+use belfry_internal as pb;
 use bytes::Bytes;
 use prost::Message as _;
 

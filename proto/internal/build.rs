@@ -1,0 +1,13 @@
+//! Compiles the contract between nodes with protox, so that no protoc is needed.
+
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    println!("cargo:rerun-if-changed=proto");
+    let files = ["raft", "command", "state"].map(|name| format!("belfry/internal/v1/{name}.proto"));
+    let mut compiler = protox::Compiler::new(["proto"])?;
+    tonic_prost_build::configure()
+        .bytes(".") // payloads are shared, not copied
+        .btree_map(".") // deterministic encoding of everything that is stored
+        .codec_path("belfry_proto::Codec")
+        .compile_fds(compiler.open_files(files)?.file_descriptor_set())?;
+    Ok(())
+}
