@@ -3,7 +3,9 @@
 
 use std::cell::Cell;
 use std::hash::{BuildHasher as _, RandomState};
+use std::time::UNIX_EPOCH;
 
+use ring::rand::{SystemRandom, generate};
 use ulid::Ulid;
 
 thread_local! {
@@ -24,7 +26,11 @@ pub(crate) fn fraction() -> f64 {
 pub(crate) fn ulid() -> Ulid {
     match SEED.get() {
         Some(_) => Ulid(u128::from(number()) << 64 | u128::from(number())),
-        None => Ulid::generate(),
+        None => {
+            let random = generate(&SystemRandom::new()).expect("the system gives random numbers");
+            let millis = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+            Ulid::from_parts(millis, u128::from_le_bytes(random.expose()))
+        }
     }
 }
 
@@ -49,6 +55,14 @@ fn mixed(seed: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn ids_differ_and_begin_with_the_time() {
+        let ids: std::collections::BTreeSet<_> = (0..1000).map(|_| ulid()).collect();
+        assert_eq!(ids.len(), 1000);
+        let in_2025 = 1_750_000_000_000;
+        assert!(ids.iter().all(|id| (in_2025..2 * in_2025).contains(&id.timestamp_ms())));
+    }
 
     #[test]
     fn a_seeded_thread_repeats_itself() {
