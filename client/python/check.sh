@@ -29,7 +29,7 @@ tools=$work/bin
 rm -rf "$work/wheel" "$work/clean"
 "$tools/maturin" build --quiet --locked --profile dev --out "$work/wheel"
 python3 -m venv "$work/clean"
-"$work/clean/bin/pip" install -q --no-compile "$work"/wheel/belfry-*-abi3-*.whl "$(grep ^pytest== requirements.txt)"
+"$work/clean/bin/pip" install -q --no-compile "$work"/wheel/belfry_sdk-*-abi3-*.whl "$(grep ^pytest== requirements.txt)"
 
 # As users see it: the types come from the installed package, not from this folder.
 "$tools/mypy" --cache-dir "$work/mypy-users" --python-executable "$work/clean/bin/python" tests examples
