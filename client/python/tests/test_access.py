@@ -75,7 +75,7 @@ def test_tokens_open_what_their_accounts_may_do(secured: Secured, tmp_path: Path
     with pytest.raises(belfry.PermissionDenied):
         belfry.Client(secured.endpoint, token=token).ensure("work", handler="work")
     wrong = belfry.Executor(secured.endpoint, token_file=os.fspath(tmp_path / "shop.token"))
-    wrong.handler("work")(print)
+    wrong.handler("work")(lambda: None)
     with pytest.raises(belfry.PermissionDenied, match="refuses this executor"):
         wrong.run()
 
@@ -119,7 +119,7 @@ def test_a_hidden_value_reaches_neither_output_nor_message(secured: Secured) -> 
 def test_an_executor_says_that_its_token_is_refused(secured: Secured, caplog: pytest.LogCaptureFixture) -> None:
     secured("account", "set", "gone", "--execute", "default")
     executor = belfry.Executor(secured.endpoint, token=secured("account", "token", "gone"))
-    executor.handler("work")(print)
+    executor.handler("work")(lambda: None)
     assert not executor.is_connected()
     with serving(executor):
         while not executor.is_connected():

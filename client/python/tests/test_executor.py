@@ -344,8 +344,11 @@ def test_an_executor_whose_event_loop_is_gone_ends_and_says_why(node: Node, prog
     setup = """
 @executor.handler("loop-gone")
 async def work():
-    for task in asyncio.all_tasks() - {asyncio.current_task()}:
-        task.cancel()
+    import gc
+    # In Python 3.15 all_tasks() leaves out a task that another thread has made.
+    for task in gc.get_objects():
+        if isinstance(task, asyncio.Task) and task is not asyncio.current_task():
+            task.cancel()
 """
     started = program(stoppable(setup))
     result_of(node, "loop-gone")

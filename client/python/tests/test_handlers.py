@@ -175,15 +175,15 @@ def test_mistakes_are_named() -> None:
 
     with pytest.raises(TypeError, match="give c a default"):
         executor_with(three)
-    executor = executor_with(print)
+    executor = executor_with(lambda: None)
     with pytest.raises(ValueError, match="two handlers are named 'work'"):
-        executor.handler("work")(print)
+        executor.handler("work")(lambda: None)
     with pytest.raises(ValueError, match="the executor has work"):
         executor.trial("other")
     with pytest.raises(ValueError, match="no handler given"):
         belfry.Executor("127.0.0.1:7400").run()
     nowhere = belfry.Executor("nowhere")
-    nowhere.handler("work")(print)
+    nowhere.handler("work")(lambda: None)
     with pytest.raises(ValueError, match="it has no port"):
         nowhere.run()
     with pytest.raises(ValueError, match="payload: "):
