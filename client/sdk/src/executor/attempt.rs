@@ -12,9 +12,10 @@ use futures_util::{FutureExt as _, poll};
 use tokio::time::{Instant, timeout};
 use tracing::{Instrument as _, Span};
 
-use super::caught::message_of;
+use super::caught::{caught, message_of};
 use super::context::{RunContext, Told};
 use super::copy::OutputCopy;
+use super::ends;
 use super::handler::{Boxed, Outcome};
 use super::leases::{Lease, Offer};
 use super::observer::Observed;
@@ -41,6 +42,7 @@ const MESSAGE_BYTES_MAX: usize = 1024;
 pub(super) async fn carry_out(lease: Lease, abort_after: Duration, span: Span) {
     let (run_id, fencing_token) = (lease.offer.grant.run_id, lease.fencing_token);
     let lease_duration = Duration::from_millis(lease.offer.grant.lease_duration_ms);
+    let (run, attempt) = (lease.offer.run.clone(), lease.offer.grant.attempt);
     let told = Arc::clone(&lease.told);
     let output = told.output.clone();
     let observer = told.shared.observer.get();
@@ -74,6 +76,9 @@ pub(super) async fn carry_out(lease: Lease, abort_after: Duration, span: Span) {
     }
     let mut completion = completion(run_id, fencing_token, outcome, &output);
     completion.set_detail(detail(completion.result(), told.detail()));
+    if !told.is_left() {
+        caught(|| ends::log(&run, attempt, &completion));
+    }
     if completion.detail() == Detail::Blocked && !told.shared.knows_details.load(Ordering::Relaxed) {
         // Only a cancel or the end of the executor cuts the wait short.
         let _ = Box::pin(timeout(HAND_BACK_AFTER, told.stop.asked_to())).await;
@@ -411,6 +416,34 @@ mod tests {
         carry_out(lease, ABORT_AFTER, Span::none()).await;
         assert!(said(&told).message.ends_with("x[secret db]"));
         assert_eq!(told.note.text().unwrap(), "no login by [secret db]");
+    }
+
+    #[tokio::test]
+    async fn a_failure_is_logged_with_its_run_and_without_secrets() {
+        let lines = OutputTail::new();
+        let written = lines.clone();
+        let log = tracing_subscriber::fmt().with_ansi(false).with_max_level(tracing::Level::ERROR);
+        let _log = tracing::subscriber::set_default(log.with_writer(move || Lines(written.clone())).finish());
+        let (lease, _) = lease(|run: RunContext| async move {
+            run.output.hide([("db", "correct horse battery")]);
+            Outcome::failed("no login by correct horse battery")
+        });
+        carry_out(lease, ABORT_AFTER, Span::none()).await;
+        let line = "ERROR belfry_sdk::executor::ends: the attempt failed run=namespaces/n/schedules/s/runs/r \
+                    attempt=1 cause=\"no login by [secret db]\"\n";
+        assert!(lines.text().ends_with(line), "{}", lines.text());
+    }
+
+    struct Lines(OutputTail);
+
+    impl std::io::Write for Lines {
+        fn write(&mut self, text: &[u8]) -> std::io::Result<usize> {
+            self.0.write(text);
+            Ok(text.len())
+        }
+        fn flush(&mut self) -> std::io::Result<()> {
+            Ok(())
+        }
     }
 
     /// A log that panics when a span ends.

@@ -227,7 +227,8 @@ impl RunContext {
         }
     }
 
-    /// A context without a cluster, for a test of a handler that takes its input beside the context.
+    /// A context without a cluster, for a test of a handler that takes its input beside the context. Each has an
+    /// idempotency key of its own.
     ///
     /// ```
     /// # use belfry_sdk::RunContext;
@@ -245,7 +246,8 @@ impl RunContext {
     #[must_use]
     pub fn trial() -> Self {
         let name = "namespaces/default/schedules/trial/runs/trial".to_owned();
-        Self::for_trial(RunName(name), Bytes::new())
+        let idempotency_key = crate::random::ulid().to_string();
+        Self { idempotency_key, ..Self::for_trial(RunName(name), Bytes::new()) }
     }
 
     /// The payload, read as JSON. No payload stands for `null`. An input that cannot be read is an error that names the

@@ -27,6 +27,7 @@ mod claim;
 mod context;
 mod copy;
 mod deadline;
+mod ends;
 mod error;
 mod handler;
 mod held;
