@@ -1,8 +1,6 @@
 """Belfry for Python: an executor for your functions, and a client for schedules and runs."""
 
-import os
-
-from belfry import _belfry
+from belfry._command import CommandFailed
 from belfry.client import AsyncClient, Client, Triggered
 from belfry.errors import (
     AlreadyExists,
@@ -27,7 +25,8 @@ from belfry.errors import (
 )
 from belfry.executor import Executor, Summary, Trial
 from belfry.results import RunInfo, RunState, ScheduleInfo, ScheduleState
-from belfry.run import Run, current
+from belfry.run import Run
+from belfry.run import current as current
 from belfry.settings import ReminderSettings, Settings
 
 __all__ = [
@@ -36,6 +35,7 @@ __all__ = [
     "BelfryError",
     "Cancelled",
     "Client",
+    "CommandFailed",
     "Conflict",
     "Executor",
     "FailedPrecondition",
@@ -64,12 +64,3 @@ __all__ = [
     "Unauthenticated",
     "Unreachable",
 ]
-
-
-def _forked() -> None:
-    """Tells the package that this process has none of its parent's threads, and no run."""
-    _belfry.forked()
-    current.set(None)
-
-
-os.register_at_fork(after_in_child=_forked)

@@ -1,161 +1,139 @@
-"""Handlers: their arguments, and the result of a run from what their code did."""
+"""Handlers: what their signatures say, and the arguments of a call."""
 
 from __future__ import annotations
 
-import asyncio
+import contextlib
+import functools
 import inspect
-import traceback
+import json
+import logging
+import sys
+import types
 import typing
-from collections.abc import Callable, Coroutine
-from dataclasses import dataclass
+import weakref
+from collections.abc import Callable
 from typing import Any
 
-from belfry.errors import Cancelled, NoRetry, NotStarted, ResultUnknown, Unanswered
-from belfry.run import Run, current, decode
+from belfry import _payload
+from belfry.errors import NoRetry
+from belfry.run import Run
 
-Outcome = tuple[str, "int | None", str]
-"""The result, an exit code if there is one, and a message for people."""
+_log = logging.getLogger("belfry")
 
-SUCCEEDED: Outcome = ("succeeded", None, "")
+# The names under which functions are handlers, in any executor of the process.
+_names: weakref.WeakKeyDictionary[Callable[..., Any], set[str]] = weakref.WeakKeyDictionary()
 
-# The classes that JSON has. The value for a parameter annotated so is checked.
-_JSON: dict[object, tuple[type, ...]] = {
-    dict: (dict,),
-    list: (list,),
-    str: (str,),
-    bool: (bool,),
-    int: (int,),
-    float: (int, float),
-}
+# An annotation that names something that is not there, such as a class that only type checkers import.
+_UNRESOLVED = object()
 
 
-@dataclass(frozen=True, slots=True)
+def name_of(function: Callable[..., Any]) -> str | None:
+    """The name under which a function is a handler. ``None`` if it has none, or several."""
+    with contextlib.suppress(TypeError):  # Some callables cannot be hashed, or have no weak references.
+        if len(names := _names.get(function, set())) == 1:
+            return next(iter(names))
+    return None
+
+
 class Handler:
     """A function with what is known of its parameters."""
 
-    name: str
-    function: Callable[..., Any]
-    slots: int | None
-    is_coroutine: bool
-    takes_run: bool
-    input: inspect.Parameter | None
-    """The parameter for the payload, if it has one."""
-    annotation: object
-
-    @classmethod
-    def of(cls, name: str, function: Callable[..., Any], slots: int | None) -> Handler:
+    def __init__(self, name: str, function: Callable[..., Any], slots: int | None) -> None:
         """Reads the signature. An error names the handler."""
-        positional = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_OR_KEYWORD)
-        parameters = list(inspect.signature(function).parameters.values())
-        given = [parameter for parameter in parameters if parameter.kind in positional][:2]
-        missing = [
-            parameter.name
-            for parameter in parameters
-            if parameter not in given
-            and parameter.default is parameter.empty
-            and parameter.kind not in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD)
-        ]
-        if missing:
-            raise TypeError(f"the handler {name!r} takes the run and its input: give {', '.join(missing)} a default")
-        first = _annotation(function, given[0].name) if given else None
-        if first is bytes or first in _JSON:
+        self.name, self.function, self.slots = name, function, slots
+        # An object runs the code of its ``__call__``.
+        forms = (function, type(function).__call__)
+        self.is_coroutine = any(map(inspect.iscoroutinefunction, forms))
+        if any(inspect.isgeneratorfunction(form) or inspect.isasyncgenfunction(form) for form in forms):
+            raise TypeError(self.is_a_generator)
+        given = _positional(name, function)
+        self._takes_run = bool(given) and not _payload.is_input(_annotation(function, given[0]))
+        if not self._takes_run and len(given) > 1:
             raise TypeError(
                 f"the handler {name!r} takes the run first and then its input: put `run` before {given[0].name!r}"
             )
-        payload = given[1] if len(given) > 1 else None
-        is_coroutine = inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(
-            getattr(function, "__call__", None)  # noqa: B004 - an object whose call is a coroutine
-        )
-        annotation = _annotation(function, payload.name) if payload else None
-        return cls(name, function, slots, is_coroutine, bool(given), payload, annotation)
+        self._input = next(iter(given[self._takes_run :]), None)
+        with contextlib.suppress(TypeError):
+            _names.setdefault(function, set()).add(name)
+
+    @property
+    def is_a_generator(self) -> str:
+        """The error for a handler whose call runs none of its code."""
+        return f"the handler {self.name!r} is a generator, so its code would not run: use run.progress() for `yield`"
 
     def call(self, run: Run) -> Any:
         """Calls the function with the run and its input."""
-        if self.input is None:
-            return self.function(run) if self.takes_run else self.function()
-        payload = run.payload
-        if self.annotation is bytes:
-            return self.function(run, payload)
+        first = (run,) if self._takes_run else ()
+        if self._input is None:
+            return self.function(*first)
+        payload, read = run.payload, self._reader
+        if read is None:
+            return self.function(*first, payload)
         if not payload:
-            if self.input.default is self.input.empty:
-                raise NoRetry(f"the schedule has no payload, and {self._input} has no default")
-            return self.function(run)
-        return self.function(run, self._value(payload))
-
-    def _value(self, payload: bytes) -> Any:
+            if self._input.default is self._input.empty:
+                raise NoRetry(f"the schedule has no payload, and {self._parameter} has no default")
+            return self.function(*first)
         try:
-            value = decode(payload)
+            value = json.loads(payload)
         except ValueError as error:
             raise NoRetry(
-                f"the payload is no JSON ({error}): correct the schedule, or annotate {self._input} with bytes"
+                f"the payload is no JSON ({error}): correct the schedule, or annotate {self._parameter} with bytes"
             ) from None
-        expected = _JSON.get(self.annotation)
-        if expected and not isinstance(value, expected):
-            raise NoRetry(
-                f"the payload is of the type {type(value).__name__}, and {self._input} takes {expected[0].__name__}"
-            )
-        return value
+        try:
+            value = read(value)
+        except ValueError as error:
+            raise NoRetry(f"{error}: correct the schedule, or {self._parameter}") from None
+        return self.function(*first, value)
+
+    @functools.cached_property
+    def _reader(self) -> Callable[[Any], Any] | None:
+        """Makes the input of decoded JSON; ``None`` for bytes. It is found late: the class may follow the handler."""
+        assert self._input is not None
+        kind = _annotation(self.function, self._input)
+        if kind is bytes:
+            return None
+        if kind is _UNRESOLVED:
+            _log.warning("%s gets plain JSON: to have it converted, import its type at run time", self._parameter)
+        elif _payload.is_unsupported(kind):
+            _log.warning("%s gets plain JSON: to have it converted, use a dataclass or a model", self._parameter)
+        return _payload.reader(kind)
 
     @property
-    def _input(self) -> str:
-        assert self.input is not None
-        return f"the parameter {self.input.name!r} of the handler {self.name!r}"
+    def _parameter(self) -> str:
+        assert self._input is not None
+        return f"the parameter {self._input.name!r} of the handler {self.name!r}"
 
 
-def _annotation(function: Callable[..., Any], name: str) -> object:
-    """The class that a parameter is annotated with: ``dict`` for ``dict[str, int]``."""
+def _positional(name: str, function: Callable[..., Any]) -> list[inspect.Parameter]:
+    """The parameters that a call fills: at most two."""
+    if sys.version_info >= (3, 14):
+        import annotationlib
+
+        signature = inspect.signature(function, annotation_format=annotationlib.Format.FORWARDREF)
+    else:
+        signature = inspect.signature(function)
+    parameters = list(signature.parameters.values())
+    given = [one for one in parameters if one.kind in (one.POSITIONAL_ONLY, one.POSITIONAL_OR_KEYWORD)][:2]
+    missing = [
+        one.name
+        for one in parameters[len(given) :]
+        if one.default is one.empty and one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)
+    ]
+    if missing:
+        raise TypeError(f"the handler {name!r} takes the run and its input: give {', '.join(missing)} a default")
+    return given
+
+
+def _annotation(function: Callable[..., Any], parameter: inspect.Parameter) -> object:
+    """The type of one parameter. Those of the others need not exist at run time."""
+    if parameter.annotation is parameter.empty:
+        return Any
+    code = inspect.unwrap(function)
+    while isinstance(code, functools.partial):
+        code = inspect.unwrap(code.func)
+    names = getattr(code, "__globals__", None) or getattr(type(code).__call__, "__globals__", {})
+    alone = types.SimpleNamespace(__annotations__={"it": parameter.annotation})
     try:
-        hint = typing.get_type_hints(function).get(name)
-    except Exception:  # A name that only type checkers import.
-        annotations = getattr(function, "__annotations__", {})
-        return bytes if annotations.get(name) == "bytes" else None
-    return typing.get_origin(hint) or hint
-
-
-def carry_out(handler: Handler, run: Run) -> Outcome:
-    """Runs a function to its end. Call it in a context of its own."""
-    current.set(run)
-    try:
-        result = handler.call(run)
-        if inspect.iscoroutine(result):
-            result.close()
-            raise NoRetry(f"the handler {handler.name!r} returned a coroutine: declare it with async def")
-    except BaseException as error:
-        return _outcome(error, run)
-    return SUCCEEDED
-
-
-async def carry_out_async(handler: Handler, run: Run) -> Outcome:
-    """Runs a coroutine function to its end, in a task of its own."""
-    current.set(run)
-    try:
-        coroutine: Coroutine[Any, Any, Any] = handler.call(run)
-        await coroutine
-    except BaseException as error:
-        return _outcome(error, run)
-    return SUCCEEDED
-
-
-def _outcome(error: BaseException, run: Run) -> Outcome:
-    message = str(error)
-    if isinstance(error, (Cancelled, asyncio.CancelledError)):
-        # The cluster knows the reason. Only other words add something.
-        return ("cancelled", None, "" if message == run.cancellation else message)
-    if isinstance(error, NotStarted):
-        return ("not started", None, message)
-    if isinstance(error, SystemExit):
-        if error.code is None or error.code == 0:
-            return SUCCEEDED
-        code = error.code if isinstance(error.code, int) else 1
-        return ("failed", code, f"SystemExit: {error.code}")
-    trace = error.__traceback__
-    while trace is not None and trace.tb_frame.f_code.co_filename == __file__:
-        trace = trace.tb_next
-    lines = traceback.format_exception(type(error), error, trace)
-    run._attempt.write("".join(lines))
-    if isinstance(error, NoRetry):
-        return ("failed for good", None, message)
-    if isinstance(error, ResultUnknown):
-        return ("unanswered" if isinstance(error, Unanswered) else "unknown", None, message)
-    kind = type(error).__qualname__
-    return ("failed", None, f"{kind}: {message}" if message else kind)
+        return typing.get_type_hints(alone, names)["it"]
+    except Exception:
+        return _UNRESOLVED

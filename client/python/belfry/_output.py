@@ -97,6 +97,12 @@ def captured() -> Iterator[None]:
                 _restore.close()
 
 
+def forked() -> None:
+    """Replaces the lock, which a thread of the parent may have held."""
+    global _lock
+    _lock = threading.Lock()
+
+
 def _install() -> ExitStack:
     restore = ExitStack()
     for name in ("stdout", "stderr"):

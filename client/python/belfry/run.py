@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-import json
+import asyncio
+import threading
+import uuid
 from contextvars import ContextVar
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
+from belfry import _command
 from belfry._belfry import Attempt
+from belfry._payload import encode as encode
 from belfry.errors import Cancelled
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
@@ -17,6 +21,12 @@ def instant(millis: int) -> datetime:
     return _EPOCH + timedelta(milliseconds=millis)
 
 
+def _millis(field: str, moment: datetime) -> int:
+    if moment.utcoffset() is None:
+        raise ValueError(f"{field} has no time zone: give it a tzinfo")
+    return (moment - _EPOCH) // timedelta(milliseconds=1)
+
+
 class Run:
     """Facts about one attempt of a run, and ways to talk to the cluster.
 
@@ -24,16 +34,53 @@ class Run:
     All instants are aware datetimes in UTC.
     """
 
-    __slots__ = ("_attempt",)
+    __slots__ = ("_attempt", "_trial_payload")
 
     def __init__(self, attempt: Attempt) -> None:
         self._attempt = attempt
+        self._trial_payload = b""
 
     @classmethod
-    def trial(cls, payload: object = None, *, schedule: str = "trial") -> Run:
-        """A run without a cluster, for tests: attempt 1 of a run by hand that is due now and may take an hour."""
-        name = f"namespaces/default/schedules/{schedule}/runs/trial"
-        return cls(Attempt.trial(name, encode(payload)))
+    def trial(
+        cls,
+        payload: object = None,
+        *,
+        schedule: str = "trial",
+        namespace: str = "default",
+        nominal_time: datetime | None = None,
+        window_start: datetime | None = None,
+        merged_count: int = 0,
+        attempt: int = 1,
+        max_attempts: int | None = None,
+        idempotency_key: str | None = None,
+        fencing_token: int = 1,
+        manual: bool = True,
+        backfill: bool = False,
+    ) -> Run:
+        """A run without a cluster, for tests. It may take an hour.
+
+        Unless the keywords say otherwise, it is a run by hand that is due now, with an empty window and an idempotency
+        key of its own, in its last attempt.
+        """
+        nominal = _millis("nominal_time", nominal_time or datetime.now(timezone.utc))
+        start = nominal if window_start is None else _millis("window_start", window_start)
+        if start > nominal:
+            raise ValueError("window_start is after nominal_time: the window ends at the nominal time")
+        max_attempts = attempt if max_attempts is None else max_attempts
+        if not 1 <= attempt <= max_attempts:
+            raise ValueError(f"attempt is {attempt}: it must be at least 1 and at most max_attempts")
+        facts = {
+            "nominal_time": nominal,
+            "window_start": start,
+            "merged_count": merged_count,
+            "attempt": attempt,
+            "max_attempts": max_attempts,
+            "idempotency_key": idempotency_key or f"trial-{uuid.uuid4()}",
+            "fencing_token": fencing_token,
+            "manual": manual,
+            "backfill": backfill,
+        }
+        return cls(Attempt.trial(f"namespaces/{namespace}/schedules/{schedule}/runs/trial", encode(payload), facts))
 
     @property
     def name(self) -> str:
@@ -111,7 +158,7 @@ class Run:
     @property
     def payload(self) -> bytes:
         """The payload of the schedule as it was stored."""
-        return self._attempt.payload
+        return self._attempt.payload or self._trial_payload
 
     @property
     def output(self) -> str:
@@ -153,6 +200,29 @@ class Run:
         self._attempt.wait(seconds)
         self.check()
 
+    def command(self, arguments: _command.Arguments, *, check: bool = True, **options: Any) -> int:
+        """Runs a child process as part of the run, and returns its exit code. Not for coroutines.
+
+        Its output is the run's. If the run is to end, its process group gets SIGTERM, and SIGKILL 5 seconds later.
+        With ``check`` another exit code than 0 raises :class:`belfry.CommandFailed`. The ``options`` are those of
+        :class:`subprocess.Popen`, such as ``cwd``, ``env`` and ``shell``.
+        """
+        self.check()
+        return _command.command(self._attempt, arguments, check, options, threading.Event())
+
+    async def command_async(self, arguments: _command.Arguments, *, check: bool = True, **options: Any) -> int:
+        """:meth:`command` for coroutines. A cancel of the task ends the child, too."""
+        self.check()
+        stop = threading.Event()
+        child = asyncio.create_task(asyncio.to_thread(_command.command, self._attempt, arguments, check, options, stop))
+        try:
+            return await asyncio.shield(child)
+        except asyncio.CancelledError:
+            stop.set()
+            # The run is not over before the child is.
+            await asyncio.gather(child, return_exceptions=True)
+            raise
+
     def cancel_trial(self, reason: str = "by the test") -> None:
         """Tells a :meth:`trial` to end, as a cancel does with a run."""
         self._attempt.cancel_trial(reason)
@@ -163,20 +233,3 @@ class Run:
 
 current: ContextVar[Run | None] = ContextVar("belfry_run", default=None)
 """The run whose code is running."""
-
-
-def encode(payload: object, field: str = "payload") -> bytes:
-    """A payload as it is stored: bytes as they are, nothing for ``None``, and JSON for anything else."""
-    if payload is None:
-        return b""
-    if isinstance(payload, (bytes, bytearray, memoryview)):
-        return bytes(payload)
-    try:
-        return json.dumps(payload, ensure_ascii=False, separators=(",", ":")).encode()
-    except (TypeError, ValueError) as error:
-        raise ValueError(f"{field}: {error}: give bytes, or a value that JSON can express") from None
-
-
-def decode(payload: bytes) -> Any:
-    """The value of a payload in JSON."""
-    return json.loads(payload)

@@ -9,10 +9,11 @@ use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use belfry_sdk::UnixMillis;
 use belfry_sdk::executor::{AtWork, Cancellation, Outcome, RunContext, RunName};
 use pyo3::exceptions::PyValueError;
 use pyo3::types::{PyAnyMethods as _, PyBytes};
-use pyo3::{Bound, Py, PyAny, PyResult, Python, pyclass, pymethods};
+use pyo3::{Bound, FromPyObject, Py, PyAny, PyResult, Python, pyclass, pymethods};
 use tokio::sync::oneshot;
 
 use crate::pool::Place;
@@ -116,16 +117,41 @@ impl Attempt {
     }
 }
 
+/// The facts that a test chooses for a trial.
+#[derive(FromPyObject)]
+#[pyo3(from_item_all)]
+struct TrialFacts {
+    nominal_time: i64,
+    window_start: i64,
+    merged_count: u32,
+    attempt: u32,
+    max_attempts: u32,
+    idempotency_key: String,
+    fencing_token: u64,
+    manual: bool,
+    backfill: bool,
+}
+
 #[pymethods]
 impl Attempt {
     /// An attempt without a cluster.
     #[staticmethod]
-    fn trial(name: String, payload: Vec<u8>) -> PyResult<Self> {
+    fn trial(name: String, payload: Vec<u8>, facts: TrialFacts) -> PyResult<Self> {
         let name = RunName::parse(name).ok_or_else(|| {
             PyValueError::new_err("name: write namespaces/NAMESPACE/schedules/SCHEDULE/runs/RUN")
         })?;
         let (outcome, _) = oneshot::channel();
-        let run = RunContext::for_trial(name, payload);
+        let mut run = RunContext::for_trial(name, payload);
+        run.nominal_time = UnixMillis(facts.nominal_time);
+        run.scheduled_time = run.nominal_time;
+        run.window_start = UnixMillis(facts.window_start);
+        run.merged_count = facts.merged_count;
+        run.attempt = facts.attempt;
+        run.max_attempts = facts.max_attempts;
+        run.idempotency_key = facts.idempotency_key;
+        run.fencing_token = facts.fencing_token;
+        run.manual = facts.manual;
+        run.backfill = facts.backfill;
         let at_work = run.at_work();
         let work = Work {
             run,
@@ -238,6 +264,17 @@ impl Attempt {
         Ok(run.cancelled.is_cancelled().then(reason))
     }
 
+    /// True if a user or the overlap policy has cancelled the run.
+    #[getter]
+    fn cancel_requested(&self) -> PyResult<bool> {
+        self.run().map(|run| matches!(run.cancellation(), Some(Cancellation::Requested { .. })))
+    }
+
+    #[getter]
+    fn timed_out(&self) -> PyResult<bool> {
+        self.run().map(|run| matches!(run.cancellation(), Some(Cancellation::AttemptTimeout { .. })))
+    }
+
     fn progress(&self, note: &str) -> PyResult<()> {
         self.run()?.progress(note);
         Ok(())
@@ -256,6 +293,10 @@ impl Attempt {
     fn hide(&self, name: &str, value: &str) -> PyResult<()> {
         self.run()?.output.hide([(name, value)]);
         Ok(())
+    }
+
+    fn masked(&self, text: &str) -> PyResult<String> {
+        self.run().map(|run| run.output.masked(text).into_owned())
     }
 
     fn write(&self, text: &str) -> PyResult<()> {

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use crate::attempt::{Overdue, Stage, duration};
 use crate::errors;
 use crate::handlers::{Coroutine, Function, Message};
-use crate::log::{self, Entry, Log};
+use crate::log::{self, Content, Entry, Log};
 use crate::mailbox::Mailbox;
 use crate::options::Connection;
 use crate::pool::{Pool, Seat};
@@ -136,6 +136,11 @@ impl Engine {
         Ok(())
     }
 
+    /// Raises in a process that was forked from the engine's.
+    fn check_process(&self) -> PyResult<()> {
+        self.generation.check()
+    }
+
     /// Returns true while the leader may offer runs.
     fn is_connected(&self) -> bool {
         self.generation.check().is_ok() && self.probe.is_connected()
@@ -163,10 +168,10 @@ impl Engine {
         self.log.push(None);
     }
 
-    /// Adds a line to the log without waiting.
-    fn log(&self, level: u8, line: String) -> PyResult<()> {
+    /// Has the thread of the log call `write`, without waiting for it.
+    fn log(&self, level: u8, write: Py<PyAny>) -> PyResult<()> {
         self.generation.check()?;
-        self.log.push(Some((level, line)));
+        self.log.push(Some((level, Content::Call(write))));
         Ok(())
     }
 

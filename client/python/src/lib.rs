@@ -27,8 +27,8 @@ mod pool;
 mod process;
 mod schedule;
 
-/// The module `belfry._belfry`.
-#[pyo3::pymodule]
+/// The module `belfry._belfry`. Forks and interrupts rely on the interpreter lock.
+#[pyo3::pymodule(gil_used = true)]
 mod _belfry {
     #[pymodule_export]
     use crate::attempt::{Attempt, Overdue};

@@ -8,20 +8,35 @@ use std::os::fd::RawFd;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Once, PoisonError, Weak};
 
+use pyo3::{IntoPyObject, Py, PyAny};
 use tracing::level_filters::LevelFilter;
 use tracing::{Level, Metadata};
+use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::MakeWriter;
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::mailbox::Mailbox;
 
 /// Most lines that wait for Python. The oldest ones make room.
 const WAITING_MAX: usize = 1000;
+/// Python's level of warnings. Lines below it fill at most half of the queue, so that they do not push failures out.
+const WARNING: u8 = 30;
 
 static LISTENER: Mutex<Weak<Log>> = Mutex::new(Weak::new());
 static INSTALLED: Once = Once::new();
 
 /// A line with its level as Python counts them, or `None` for the end of the log.
-pub(crate) type Entry = Option<(u8, String)>;
+pub(crate) type Entry = Option<(u8, Content)>;
+
+/// The content of a line.
+#[derive(IntoPyObject)]
+pub(crate) enum Content {
+    /// From the SDK.
+    Text(String),
+    /// From Python, which logs it by calling it.
+    Call(Py<PyAny>),
+}
 
 /// The lines that wait for Python.
 pub(crate) struct Log {
@@ -41,7 +56,9 @@ impl Log {
     }
 
     pub(crate) fn push(&self, entry: Entry) {
-        if self.waiting.push_within(WAITING_MAX, entry) {
+        let is_minor = entry.as_ref().is_some_and(|(level, _)| *level < WARNING);
+        if (is_minor && self.waiting.len() >= WAITING_MAX / 2) || self.waiting.push_within(WAITING_MAX, entry)
+        {
             self.lost.fetch_add(1, Ordering::Relaxed);
         }
     }
@@ -49,7 +66,8 @@ impl Log {
     /// Takes all lines, behind a warning about those that were dropped.
     pub(crate) fn take(&self) -> Vec<Entry> {
         let lost = self.lost.swap(0, Ordering::Relaxed);
-        let warning = (lost > 0).then(|| Some((30, format!("log lines were lost lines={lost}"))));
+        let warning =
+            (lost > 0).then(|| Some((WARNING, Content::Text(format!("log lines were lost lines={lost}")))));
         warning.into_iter().chain(self.waiting.take(usize::MAX)).collect()
     }
 }
@@ -71,8 +89,11 @@ pub(crate) fn listen(log: &Arc<Log>, level: u8) {
             .with_target(false)
             .without_time()
             .with_writer(Lines);
+        // Python logs the ends of attempts itself, with their exceptions.
+        let targets =
+            Targets::new().with_default(filter).with_target("belfry_sdk::executor::ends", LevelFilter::OFF);
         // Other code of this module would have to install another one, and none does.
-        let _ = format.try_init();
+        let _ = format.finish().with(targets).try_init();
     });
 }
 
@@ -94,7 +115,7 @@ impl<'a> MakeWriter<'a> for Lines {
     fn make_writer_for(&'a self, metadata: &Metadata<'_>) -> Line {
         let level = match *metadata.level() {
             Level::ERROR => 40,
-            Level::WARN => 30,
+            Level::WARN => WARNING,
             Level::INFO => 20,
             Level::DEBUG | Level::TRACE => 10,
         };
@@ -118,7 +139,7 @@ impl Drop for Line {
         let listener = LISTENER.lock().unwrap_or_else(PoisonError::into_inner).upgrade();
         if let Some(log) = listener {
             let text = String::from_utf8_lossy(&self.text).trim_end().to_owned();
-            log.push(Some((self.level, text)));
+            log.push(Some((self.level, Content::Text(text))));
         }
     }
 }

@@ -41,6 +41,10 @@ impl<T> Mailbox<T> {
         items.len() > limit && items.pop_front().is_some()
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.lock().len()
+    }
+
     /// Takes the oldest items, at most `limit`.
     pub(crate) fn take(&self, limit: usize) -> Vec<T> {
         // Read first: a ring between this and the lock costs an empty look, and none is lost. There are few bytes.

@@ -52,6 +52,21 @@ class Node:
         self._log.close()
 
 
+def result_of(node: Node, name: str, *flags: str, payload: str = "") -> dict[str, Any]:
+    """Creates a schedule for the handler of this name, triggers it, and gives back its run."""
+    payload_flags = ["--payload", payload] if payload else []
+    node("schedule", "create", name, "--cron", "@yearly", "--handler", name, *payload_flags, *flags)
+    run = node.json("schedule", "trigger", name, "--wait")
+    result: dict[str, Any] = node.json("run", "get", run["name"])
+    return result
+
+
+def executor_with(function: object, name: str = "work", **settings: Any) -> belfry.Executor:
+    executor = belfry.Executor(**settings)
+    executor.handler(name)(function)  # type: ignore[type-var]
+    return executor
+
+
 @pytest.fixture(scope="session")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
     node = Node(tmp_path_factory.mktemp("node"))

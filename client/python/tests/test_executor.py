@@ -6,21 +6,11 @@ import asyncio
 import logging
 import signal
 import threading
-from typing import Any
 
 import pytest
-from conftest import Node, Start, serving
+from conftest import Node, Start, result_of, serving
 
 import belfry
-
-
-def result_of(node: Node, name: str, *flags: str, payload: str = "") -> dict[str, Any]:
-    """Creates a schedule for the handler of this name, triggers it, and gives back its run."""
-    payload_flags = ["--payload", payload] if payload else []
-    node("schedule", "create", name, "--cron", "@yearly", "--handler", name, *payload_flags, *flags)
-    run = node.json("schedule", "trigger", name, "--wait")
-    result: dict[str, Any] = node.json("run", "get", run["name"])
-    return result
 
 
 def test_functions_and_coroutines_run(node: Node) -> None:
@@ -200,6 +190,7 @@ def test_a_function_that_never_ends_does_not_keep_the_process(node: Node, progra
     code, rest = started.ends()
     assert code == 0, rest
     assert "failed=1" in rest
+    assert f"run {run['name']} was given up in attempt 1 of 1: its code did not end" in rest
     assert "the executor shut down" in node.json("run", "get", run["name"])["message"]
 
 
@@ -212,6 +203,7 @@ def test_a_second_signal_ends_at_once(node: Node, program: Start) -> None:
     started.terminate()
     started.says("draining")
     started.terminate()
+    started.says("was given up in attempt 1 of 1: the process ends without a drain, so the run becomes UNKNOWN")
     code, _ = started.ends()
     assert code == 128 + signal.SIGTERM
 
@@ -295,16 +287,18 @@ def test_lines_that_a_slow_log_has_lost_are_counted(node: Node, caplog: pytest.L
     with serving(executor):
         try:
             assert result_of(node, "slow-log")["state"] == "SUCCEEDED"
-            assert executor._engine is not None
-            executor._engine.log(logging.ERROR, "the first")
+            assert executor._serving is not None
+            executor._serving.log(logging.ERROR, "the first")
             is_held.wait()
             for number in range(1500):
-                executor._engine.log(logging.ERROR, f"line {number}")
+                executor._serving.log(logging.ERROR, f"line {number}")
+            for _ in range(100):
+                executor._serving.log(logging.INFO, "a success does not push a failure out")
         finally:
             goes_on.set()
         has_last.wait()
         log.removeHandler(slow)
-    at = caplog.messages.index("log lines were lost lines=500")
+    at = caplog.messages.index("log lines were lost lines=600")
     assert caplog.messages[at + 1] == "line 500"
 
 
@@ -357,5 +351,5 @@ async def work():
 
 @pytest.mark.parametrize("start", ["executor.run()", "asyncio.run(executor.serve())"])
 def test_a_failure_of_the_attending_thread_is_raised(program: Start, start: str) -> None:
-    breakage = "executor._attend = lambda engine: 1 / 0"
+    breakage = "belfry._serving.Serving.attend = lambda serving: 1 / 0"
     program(stoppable("executor.handler('unused')(lambda: None)", breakage, start)).says("raised ZeroDivisionError")

@@ -6,17 +6,15 @@ import asyncio
 import logging
 import os
 import threading
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager, suppress
 from datetime import datetime, timedelta, timezone
+from functools import partial
 
 import pytest
+from conftest import executor_with
 
 import belfry
-
-
-def executor_with(function: object, name: str = "work") -> belfry.Executor:
-    executor = belfry.Executor()
-    executor.handler(name)(function)  # type: ignore[type-var]
-    return executor
 
 
 def test_input_is_json_or_bytes() -> None:
@@ -45,14 +43,11 @@ def test_input_is_json_or_bytes() -> None:
     assert seen == [{"customer": 7}, b"\xff", 3, b"[1]", None]
 
 
-def test_an_input_in_the_place_of_the_run_is_a_mistake() -> None:
-    def takes_its_input_alone(order: dict[str, int]) -> None: ...
-
+def test_an_input_before_the_run_is_a_mistake() -> None:
     def takes_it_first(order: bytes, run: belfry.Run) -> None: ...
 
-    for function in (takes_its_input_alone, takes_it_first):
-        with pytest.raises(TypeError, match="put `run` before 'order'"):
-            executor_with(function)
+    with pytest.raises(TypeError, match="put `run` before 'order'"):
+        executor_with(takes_it_first)
 
 
 def test_bad_input_names_the_parameter_and_is_not_retried() -> None:
@@ -168,6 +163,106 @@ def test_a_coroutine_in_disguise_is_no_success() -> None:
     trial = executor_with(lambda: hidden()).trial("work")
     assert trial.result == "failed for good"
     assert "declare it with async def" in trial.message
+
+
+def test_a_generator_is_no_handler() -> None:
+    def steps() -> Iterator[int]:
+        yield 1
+
+    async def later_steps() -> AsyncIterator[int]:
+        yield 1
+
+    async def forgets_to_await() -> object:
+        return asyncio.sleep(0)
+
+    for generator in (steps, later_steps):
+        with pytest.raises(TypeError, match="is a generator, so its code would not run"):
+            executor_with(generator)
+        assert executor_with(partial(lambda make: make(), generator)).trial("work").result == "failed for good"
+    assert "await it" in executor_with(forgets_to_await).trial("work").message
+
+
+def test_a_trial_has_the_time_and_the_attempt_that_the_test_gives() -> None:
+    january, february = datetime(2027, 1, 1, tzinfo=timezone.utc), datetime(2027, 2, 1, tzinfo=timezone.utc)
+    run = belfry.Run.trial(nominal_time=february, window_start=january, attempt=3, max_attempts=4, backfill=True)
+    assert (run.window_start, run.nominal_time, run.scheduled_time) == (january, february, february)
+    assert (run.attempt, run.max_attempts, run.backfill) == (3, 4, True)
+    assert run.idempotency_key != belfry.Run.trial().idempotency_key
+    assert belfry.Run.trial(idempotency_key="again").idempotency_key == "again"
+    with pytest.raises(ValueError, match="nominal_time has no time zone"):
+        belfry.Run.trial(nominal_time=datetime(2027, 1, 1))
+    with pytest.raises(ValueError, match="window_start is after nominal_time"):
+        belfry.Run.trial(nominal_time=january, window_start=february)
+    with pytest.raises(ValueError, match="attempt is 3"):
+        belfry.Run.trial(attempt=3, max_attempts=2)
+
+
+def test_a_trial_takes_a_payload_beside_a_run() -> None:
+    executor = executor_with(lambda run, order: print(run.attempt, order, run.payload))
+    assert executor.trial("work", 7, run=belfry.Run.trial(attempt=2)).output == "2 7 b'7'\n"
+    assert executor.trial("work", 7, run=belfry.Run.trial(7)).output == "1 7 b'7'\n"
+    with pytest.raises(ValueError, match="the run has another payload"):
+        executor.trial("work", 7, run=belfry.Run.trial(8))
+
+
+def test_a_test_that_is_a_coroutine_awaits_its_trials() -> None:
+    async def test() -> None:
+        loop = asyncio.get_running_loop()
+
+        async def work() -> None:
+            print(asyncio.get_running_loop() is loop)
+
+        assert (await executor_with(work).trial_async("work")).output == "True\n"
+        assert (await executor_with(lambda: print("plain")).trial_async("work")).output == "plain\n"
+        with pytest.raises(RuntimeError, match=r"await executor.trial_async\('work'\)"):
+            executor_with(work).trial("work")
+
+    asyncio.run(test())
+
+
+def test_the_hook_goes_around_functions_and_coroutines() -> None:
+    @contextmanager
+    def hook(run: belfry.Run) -> Iterator[None]:
+        print("before", run.schedule)
+        try:
+            yield
+        except KeyError as error:
+            raise belfry.NoRetry("no such key") from error
+        print("after")
+
+    @asynccontextmanager
+    async def async_hook(run: belfry.Run) -> AsyncIterator[None]:
+        with hook(run):
+            yield
+
+    def function(_: belfry.Run, key: str) -> None:
+        print({"a": "work"}[key])
+
+    async def coroutine(run: belfry.Run, key: str) -> None:
+        function(run, key)
+
+    for work, around in [(function, hook), (coroutine, hook), (coroutine, async_hook)]:
+        executor = executor_with(work, around=around)
+        assert executor.trial("work", "a").output == "before trial\nwork\nafter\n"
+        assert executor.trial("work", "b").result == "failed for good"
+    with pytest.raises(TypeError, match="around is asynchronous, and the handler 'work' is not"):
+        executor_with(function, around=async_hook).start()
+    with pytest.raises(TypeError, match=r"add @contextlib\.contextmanager"):
+        executor_with(function, around=lambda _: (yield))
+
+
+def test_a_hook_cannot_hide_a_failure_and_can_cause_one() -> None:
+    @contextmanager
+    def commits(_: belfry.Run) -> Iterator[None]:
+        yield
+        raise ConnectionError("the commit failed")
+
+    async def fails() -> None:
+        raise ZeroDivisionError
+
+    for work in (lambda: 1 / 0, fails):
+        assert executor_with(work, around=lambda _: suppress(Exception)).trial("work").result == "failed"
+    assert executor_with(lambda: None, around=commits).trial("work").message == "ConnectionError: the commit failed"
 
 
 def test_mistakes_are_named() -> None:

@@ -1,0 +1,165 @@
+"""One attempt: the hook and the handler run, and what they did becomes a result and a line of the log."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import inspect
+import logging
+import traceback
+from collections.abc import Callable
+from contextvars import Context, copy_context
+from dataclasses import dataclass
+from typing import Literal
+
+from belfry import _handlers
+from belfry._handlers import Handler
+from belfry.errors import Cancelled, NoRetry, NotStarted, ResultUnknown, Unanswered
+from belfry.run import Run, current
+
+Result = Literal["succeeded", "failed", "failed for good", "cancelled", "not started", "unknown", "unanswered"]
+
+Around = Callable[[Run], contextlib.AbstractContextManager[object] | contextlib.AbstractAsyncContextManager[object]]
+"""A hook that gives the context manager around an attempt."""
+
+# The frames of these files are left out at the top of a traceback.
+_OWN_FILES = (__file__, _handlers.__file__, contextlib.__file__)
+
+
+@dataclass(slots=True)
+class End:
+    """The end of an attempt."""
+
+    result: Result = "succeeded"
+    message: str = ""
+    exit_code: int | None = None
+    error: BaseException | None = None
+    context: Context | None = None
+    """The context variables inside the hook, where error trackers and tracers keep what they know of the run."""
+
+
+def carry_out(handler: Handler, run: Run, around: Around | None) -> End:
+    """Runs a function to its end. Call it in a context of its own."""
+    current.set(run)
+    error: BaseException | None = None
+    context = None
+    try:
+        with _plain(around(run)) if around else contextlib.nullcontext():
+            try:
+                _check_returned(handler, handler.call(run))
+            except BaseException as raised:
+                # A hook that swallows the exception does not make the attempt a success.
+                error = raised
+                raise
+            finally:
+                context = copy_context()
+    except BaseException as raised:
+        error = raised
+    return end_of(run, error, context)
+
+
+async def carry_out_async(handler: Handler, run: Run, around: Around | None) -> End:
+    """Runs a coroutine function to its end, in a task of its own."""
+    current.set(run)
+    error: BaseException | None = None
+    context = None
+    try:
+        async with contextlib.AsyncExitStack() as hook:
+            manager = around(run) if around else contextlib.nullcontext()
+            if isinstance(manager, contextlib.AbstractAsyncContextManager):
+                await hook.enter_async_context(manager)
+            else:
+                hook.enter_context(manager)
+            try:
+                _check_returned(handler, await handler.call(run))
+            except BaseException as raised:
+                error = raised
+                raise
+            finally:
+                context = copy_context()
+    except BaseException as raised:
+        error = raised
+    return end_of(run, error, context)
+
+
+def _plain(manager: object) -> contextlib.AbstractContextManager[object]:
+    if not isinstance(manager, contextlib.AbstractContextManager):
+        raise TypeError(f"around gave a {type(manager).__name__}: a handler with `def` needs a plain context manager")
+    return manager
+
+
+def _check_returned(handler: Handler, value: object) -> None:
+    """Refuses a value that holds code which has not run, as a wrapper around a coroutine function returns it."""
+    if value is None:
+        return
+    if inspect.iscoroutine(value):
+        value.close()
+        fix = "await it" if handler.is_coroutine else "declare it with async def"
+        raise NoRetry(f"the handler {handler.name!r} returned a coroutine: {fix}")
+    if inspect.isgenerator(value) or inspect.isasyncgen(value):
+        raise NoRetry(handler.is_a_generator)
+
+
+def end_of(run: Run, error: BaseException | None, context: Context | None = None) -> End:
+    """Judges the exception of an attempt, and writes the traceback of a failure to the output of the run."""
+    if error is None or (isinstance(error, SystemExit) and error.code in (None, 0)):
+        return End(context=context)
+    while error.__traceback__ is not None and error.__traceback__.tb_frame.f_code.co_filename in _OWN_FILES:
+        error.__traceback__ = error.__traceback__.tb_next
+    end = End("failed", _text(error), None, error, context)
+    if isinstance(error, (Cancelled, asyncio.CancelledError)):
+        # The cluster knows the reason. Only other words add something.
+        end.result, end.message = "cancelled", "" if end.message == run.cancellation else end.message
+    elif isinstance(error, NotStarted):
+        end.result = "not started"
+    elif isinstance(error, SystemExit):
+        end.message, end.exit_code = f"SystemExit: {end.message}", error.code if isinstance(error.code, int) else 1
+    else:
+        run._attempt.write(_traceback(error))
+        if isinstance(error, NoRetry):
+            end.result = "failed for good"
+        elif isinstance(error, ResultUnknown):
+            end.result = "unanswered" if isinstance(error, Unanswered) else "unknown"
+        else:
+            end.message = ": ".join(filter(None, (type(error).__qualname__, end.message)))
+    return end
+
+
+def verdict(run: Run, end: End) -> tuple[int, str]:
+    """The level and the verb of the log line for an end."""
+    if run._attempt.timed_out:
+        return logging.ERROR, "timed out"
+    if end.result == "succeeded":
+        return logging.INFO, "succeeded"
+    if end.result in ("cancelled", "not started") and run._attempt.cancel_requested:
+        return logging.INFO, "was cancelled"
+    if end.result == "not started":
+        return logging.WARNING, "could not start"
+    return logging.ERROR, "has an unknown result" if end.result in ("unknown", "unanswered") else "failed"
+
+
+def cause(run: Run, end: End) -> tuple[str, BaseException | None]:
+    """The cause and the exception for the log line of a bad end. A traceback with a secret is given as masked text."""
+    words = ": ".join(filter(None, (run.cancellation, end.message))) or type(end.error).__qualname__
+    words = run._attempt.masked(words)
+    if end.error is None:
+        return words, None
+    plain = _traceback(end.error)
+    masked = run._attempt.masked(plain)
+    return (words, end.error) if masked == plain else (f"{words}\n{masked.rstrip()}", None)
+
+
+def _traceback(error: BaseException) -> str:
+    return _valid("".join(traceback.format_exception(error)))
+
+
+def _text(error: BaseException) -> str:
+    try:
+        return _valid(str(error))
+    except Exception:
+        return "its message cannot be printed"
+
+
+def _valid(text: str) -> str:
+    """The text as valid Unicode. A file name that is not UTF-8 has lone surrogates."""
+    return text.encode(errors="backslashreplace").decode()

@@ -1,0 +1,159 @@
+"""Payloads as the types that handlers name."""
+
+from __future__ import annotations
+
+import enum
+import sys
+from dataclasses import dataclass, field
+from datetime import date, datetime, timezone
+from decimal import Decimal
+from typing import TYPE_CHECKING, Any, Literal, TypedDict
+from uuid import UUID, uuid4
+
+import pydantic
+import pytest
+from conftest import Node, Start, executor_with
+
+import belfry
+
+if TYPE_CHECKING:
+    from collections import OrderedDict as OnlyForTypeCheckers
+
+
+class Currency(enum.Enum):
+    EUR = "eur"
+
+
+@dataclass(frozen=True)
+class Line:
+    sku: UUID
+    price: Decimal
+    count: int = 1
+
+
+@dataclass
+class Order:
+    lines: list[Line]
+    due: datetime
+    currency: Currency
+    kind: Literal["sale", "refund"] = "sale"
+    shipped: date | None = None
+    by_shelf: dict[int, tuple[Line, ...]] = field(default_factory=dict)
+
+
+class Invoice(pydantic.BaseModel):
+    model_config = pydantic.ConfigDict(strict=True)
+    customer_id: int = pydantic.Field(alias="customerId", gt=0)
+    due: datetime
+
+
+class Plain(TypedDict):
+    customer: int
+
+
+DUE = datetime(2027, 1, 31, 9, tzinfo=timezone.utc)
+LINE = Line(uuid4(), Decimal("19.90"))
+ORDER = Order([LINE], DUE, Currency.EUR, "refund", date(2027, 2, 1), {7: (LINE, LINE)})
+INVOICE = Invoice(customerId=7, due=DUE)
+
+
+def received(kind: object, payload: object) -> tuple[list[Any], belfry.Trial]:
+    seen: list[Any] = []
+
+    def work(_: belfry.Run, order: Any) -> None:
+        seen.append(order)
+
+    work.__annotations__["order"] = kind
+    return seen, executor_with(work).trial("work", payload)
+
+
+@pytest.mark.parametrize(
+    ("kind", "value"),
+    [
+        (Order, ORDER),
+        (Invoice, INVOICE),
+        (list[Invoice], [INVOICE]),
+        (Order | Invoice, INVOICE),
+        (dict[str, Line | None], {"a": LINE, "b": None}),
+        (UUID, LINE.sku),
+        (datetime, DUE),
+        (Plain, {"customer": 7}),
+        # Plain JSON is not looked into.
+        (dict[str, int], {"customer": "seven"}),
+    ],
+)
+def test_a_handler_gets_the_value_that_was_sent(kind: object, value: object) -> None:
+    seen, trial = received(kind, value)
+    assert seen == [value], trial.message
+
+
+def test_payloads_of_other_programs_are_read() -> None:
+    line = {"sku": str(LINE.sku), "price": 19.9, "of_newer_code": True}
+    seen, _ = received(Order, {"lines": [line], "due": "2027-01-31T09:00:00Z", "currency": "eur"})
+    assert seen == [Order([LINE], DUE, Currency.EUR)]
+
+
+@pytest.mark.parametrize(
+    ("kind", "payload", "words"),
+    [
+        (Line, {"price": "1"}, "the payload lacks the field 'sku'"),
+        (Line, [1], "the payload is of the type list, not dict"),
+        (list[Line], [{"sku": "7", "price": "1"}], "the payload[0].sku is not a valid UUID"),
+        (Line, {"sku": str(LINE.sku), "price": "1,5"}, "the payload.price is not a valid Decimal"),
+        (Line, {"sku": str(LINE.sku), "price": 1, "count": "2"}, "the payload.count is of the type str, not int"),
+        (Order, {"lines": [], "due": "2027-01-01", "currency": "eur", "kind": "x"}, "one of 'sale', 'refund'"),
+        (Invoice, {"customerId": 0, "due": "2027-01-31T09:00:00Z"}, "customerId: Input should be greater than 0"),
+    ],
+)
+def test_a_payload_that_does_not_fit_names_its_field(kind: object, payload: object, words: str) -> None:
+    seen, trial = received(kind, payload)
+    assert (seen, trial.result) == ([], "failed for good")
+    assert words in trial.message
+    assert "the parameter 'order' of the handler 'work'" in trial.message
+
+
+def test_a_handler_may_take_its_input_alone_and_a_client_sends_it(node: Node) -> None:
+    seen = []
+
+    def work(order: Order) -> None:
+        seen.append(order)
+
+    client = belfry.Client()
+    client.ensure("typed", handler="typed", payload=ORDER)
+    with executor_with(work, "typed"):
+        assert client.trigger("typed").wait(60).succeeded
+    assert seen == [ORDER]
+
+
+def test_an_annotation_that_cannot_be_converted_is_reported(caplog: pytest.LogCaptureFixture) -> None:
+    def unresolved(_: belfry.Run, order: OnlyForTypeCheckers[str, int]) -> None:
+        print(order)
+
+    def beside_unresolved(_: OnlyForTypeCheckers[str, int], order: Line) -> None:
+        print(order.price)
+
+    assert executor_with(beside_unresolved).trial("work", LINE).output == "19.90\n"
+    assert received(Plain, {"customer": 7})[0] == [{"customer": 7}]
+    assert not caplog.messages
+    assert executor_with(unresolved).trial("work", {"a": 1}).output.endswith("{'a': 1}\n")
+    assert received(Node, {"a": 1})[0] == [{"a": 1}]
+    fixes = [message.split("to have it converted, ")[1] for message in caplog.messages]
+    assert fixes == ["import its type at run time", "use a dataclass or a model"]
+
+
+@pytest.mark.skipif(sys.version_info < (3, 14), reason="annotations are evaluated late from 3.14 on")
+def test_annotations_that_are_evaluated_late(program: Start) -> None:
+    source = """
+import belfry, dataclasses
+executor = belfry.Executor()
+
+@executor.handler("work")
+def work(run: NotImported, order: Orders) -> None: print(order)
+
+@dataclasses.dataclass
+class Order: id: int
+type Orders = list[Order]
+
+print(executor.trial("work", [{"id": 7}]).result)
+"""
+    assert program(source).ends() == (0, "[Order(id=7)]\nsucceeded\n")
