@@ -41,14 +41,17 @@ cpython() {
 }
 
 # Runs the tests on CPython $1. They start elsewhere: their programs would import the package from this folder.
-tests() {
-    local bin=$pythons/tests-$1/bin status=0
+tests() (
+    bin=$pythons/tests-$1/bin status=0
     cd "$pythons"
+    # The tests start many programs, and each would compile its imports again.
+    unset PYTHONDONTWRITEBYTECODE
+    export PYTHONPYCACHEPREFIX=$pythons/bytecode
     # A test that hangs would keep the gate.
     timeout --kill-after 10 900 "$bin/pytest" -c "$here/pyproject.toml" --rootdir "$here" "$here/tests" "${@:2}" >"$1.log" 2>&1 || status=$?
     printf '%s\n%s\n' "$("$bin/python" -V)" "$(cat "$1.log")"
-    return "$status"
-}
+    exit "$status"
+)
 
 environment python3 "$work" requirements.txt
 tools=$work/bin
