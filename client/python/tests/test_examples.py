@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import runpy
 import sys
+from collections.abc import Iterator
+from datetime import datetime, timezone
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from conftest import Node, Start
@@ -23,6 +27,33 @@ def test_an_invoice_needs_a_customer() -> None:
     trial = shop.executor.trial("invoice", {"customer": 0})
     assert trial.result == "failed for good"
     assert trial.message == "there is no customer 0"
+
+
+def test_the_last_attempt_of_a_monthly_report() -> None:
+    january, february = (datetime(2027, month, 1, tzinfo=timezone.utc) for month in (1, 2))
+    run = belfry.Run.trial(nominal_time=february, window_start=january, attempt=3, max_attempts=3)
+    assert shop.executor.trial("report", run=run).output == f"report from {january} to {february}\n"
+
+
+# Stands for a scoped session of SQLAlchemy.
+Session = Mock()
+
+
+@contextlib.contextmanager
+def session_scope(run: belfry.Run) -> Iterator[None]:
+    try:
+        yield
+    finally:
+        Session.remove()
+
+
+executor = belfry.Executor(around=session_scope)
+
+
+def test_a_session_is_removed_after_a_failure() -> None:
+    executor.handler("fails")(lambda: sys.exit(1))
+    assert executor.trial("fails").result == "failed"
+    Session.remove.assert_called_once()
 
 
 def test_the_service_of_the_first_page_runs(node: Node, program: Start, capsys: pytest.CaptureFixture[str]) -> None:
@@ -43,8 +74,9 @@ def test_the_service_of_the_first_page_runs(node: Node, program: Start, capsys: 
     assert "no schedule" in printed
 
 
-def test_code_in_the_manual_stands_in_the_files_that_it_names() -> None:
-    page = (ROOT / "docs/python.md").read_text()
+@pytest.mark.parametrize("name", ["python.md", "services.md"])
+def test_code_in_the_manual_stands_in_the_files_that_it_names(name: str) -> None:
+    page = (ROOT / "docs" / name).read_text()
     blocks = page.split("```python\n")
     assert len(blocks) > 3
     for before, block in itertools.pairwise(blocks):
