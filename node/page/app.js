@@ -13,7 +13,8 @@ import { nowPage } from "./now.js";
 import { runPage } from "./run.js";
 import { schedulePage } from "./schedule.js";
 import { schedulesPage } from "./schedules.js";
-import { away, clock, coming, day, lasting, now, setClock, showZone, zoneName } from "./words.js";
+import { away, coming, lasting, now, setClock } from "./words.js";
+import { clock, day, offerZones, zoneName } from "./zone.js";
 
 /** @import { Cluster, Page, Shell } from "./types" */
 
@@ -134,7 +135,6 @@ function open() {
   };
   // The former page has no age any more, so it must not stay while this one loads.
   const slow = setTimeout(() => isOpen && !isLoaded && patch(main, [h("p.soft", {}, "Loading…")]), 1_000);
-  showZone(() => page.zone);
   for (const one of document.querySelectorAll("nav a")) {
     const isHere = one.getAttribute("href") === `#/${path.startsWith("namespaces") ? "schedules" : path}`;
     if (isHere) one.setAttribute("aria-current", "page");
@@ -199,7 +199,7 @@ function alarmInWords() {
 function tick() {
   const [time, name] = [clock(now()), zoneName()];
   patch(byId("clock"), [h("b", {}, time), h("span", {}, name.replaceAll("_", " "))]);
-  byId("clock").title = `${day(now())}. All times on this page are by the clocks of ${name}.`;
+  byId("clock").title = `${day(now())}. All times are in ${name}. Press to choose another zone.`;
   for (const one of document.querySelectorAll("time")) {
     const { lasting: lasts, coming: comes } = one.dataset;
     const inWords = lasts !== undefined ? lasting : comes !== undefined ? coming : away;
@@ -248,6 +248,7 @@ addEventListener("keydown", (event) => {
   find.select();
 });
 
+offerZones(byId("clock"), /** @type {HTMLDialogElement} */ (byId("dialog")), () => dispatchEvent(new Event(CHANGED)));
 byId("skip").onclick = () => main.focus();
 document.addEventListener("visibilitychange", pulse);
 addEventListener("hashchange", open);

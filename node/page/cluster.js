@@ -3,7 +3,8 @@
 import { isAdmin, read, viewable } from "./api.js";
 import { drain } from "./dialogs.js";
 import { h } from "./dom.js";
-import { away, clock, count, millis, span } from "./words.js";
+import { away, count, millis, span } from "./words.js";
+import { brief } from "./zone.js";
 
 /** @import { Child, Cluster, Executor, Forecast, Namespace, Node, Page, Pool, Shell } from "./types" */
 
@@ -132,7 +133,7 @@ function hour({ from_time: from, partial: isPartial, pools = [] }, chosen, choos
   return [
     h("svg.hour", {
       viewBox: `0 0 ${60 * pitch} ${height}`, preserveAspectRatio: "none", height, tabindex: 0, role: "slider", "aria-label": "Fires of each minute", "aria-valuemin": 0, "aria-valuemax": 59,
-      "aria-valuenow": found, "aria-valuetext": `${clock(at.toISOString())}, ${count(sums[found], "fire")}`,
+      "aria-valuenow": found, "aria-valuetext": `${brief(at.getTime())}, ${count(sums[found], "fire")}`,
       onpointermove: (/** @type {PointerEvent} */ event) => {
         const box = /** @type {Element} */ (event.currentTarget).getBoundingClientRect();
         jump(Math.floor(((event.clientX - box.left) / box.width) * 60));
@@ -149,6 +150,6 @@ function hour({ from_time: from, partial: isPartial, pools = [] }, chosen, choos
         const tall = fires ? Math.max(2, (fires / most) * height) : 0;
         return `M${minute * pitch + 1} ${height - tall}h${pitch - 2}v${tall}h${2 - pitch}z`;
       }).join("") })),
-    h("p.told", {}, h("b", {}, clock(at.toISOString()).slice(0, 5)), ` ${isPartial ? "at least " : ""}${count(sums[found], "fire")} `, h("span.soft", {}, away(at.toISOString()), largest.length > 0 && ` · ${largest.slice(0, 4).map(({ pool, fires }) => `${fires.toLocaleString("en")} in pool ${pool}`).join(", ")}`)),
+    h("p.told", {}, h("b", {}, brief(at.getTime())), ` ${isPartial ? "at least " : ""}${count(sums[found], "fire")} `, h("span.soft", {}, away(at.toISOString()), largest.length > 0 && ` · ${largest.slice(0, 4).map(({ pool, fires }) => `${fires.toLocaleString("en")} in pool ${pool}`).join(", ")}`)),
   ];
 }

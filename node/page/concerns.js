@@ -4,7 +4,8 @@ import { isAdmin, may } from "./api.js";
 import { about, cancel, dismiss, makeUp, repeat, resolve, resume, resumePool, trigger } from "./dialogs.js";
 import { h } from "./dom.js";
 import { strip } from "./strip.js";
-import { brief, count, lasting, link, scheduleOf, short } from "./words.js";
+import { count, lasting, link, scheduleOf, short } from "./words.js";
+import { brief, retimed } from "./zone.js";
 
 /** @import { Child, Concern, Schedule, Step } from "./types" */
 
@@ -16,7 +17,8 @@ import { brief, count, lasting, link, scheduleOf, short } from "./words.js";
  * @param {string} [here] - The schedule or run whose page this is. It gets no link, and a run no buttons.
  */
 export function card(concern, known, here = "") {
-  const { cause, subject = "", text = "", since, can_wait: canWait, schedules = [], schedule_count: many = 0 } = concern;
+  const { cause, subject = "", since, can_wait: canWait, schedules = [], schedule_count: many = 0 } = concern;
+  const text = retimed(concern.text ?? "", (concern.steps ?? []).map(({ time }) => time));
   // A leader of an older release sends no steps.
   const steps = (concern.steps ?? [{ text: concern.remedy }]).filter((step) => !isAtHand(step, here));
   const own = (/** @type {string} */ name) => steps.filter((step) => isButton(step) && scheduleOf(step.subject ?? "") === name);

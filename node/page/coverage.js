@@ -3,7 +3,8 @@
 import { buttons } from "./concerns.js";
 import { h } from "./dom.js";
 import { badge, stretch } from "./strip.js";
-import { brief, count, dayAndClock, plain } from "./words.js";
+import { count, plain } from "./words.js";
+import { brief, dayAndClock } from "./zone.js";
 
 /** @import { Coverage, Period, State, Step } from "./types" */
 

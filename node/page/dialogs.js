@@ -8,7 +8,8 @@
 
 import { Unanswered, accountName, change, readLatest, requestId } from "./api.js";
 import { h, patch } from "./dom.js";
-import { away, count, dayAndClock, link, now, plain, scheduleOf, short } from "./words.js";
+import { away, count, link, now, plain, scheduleOf, short } from "./words.js";
+import { dayAndClock } from "./zone.js";
 
 /** @import { Attention, Child, Executor, Pause, Period, Pool, Run, Schedule } from "./types" */
 /** @typedef {Record<string, string>} Values */

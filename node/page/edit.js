@@ -61,7 +61,6 @@ export function editPage({ path, query, redraw }) {
 
   return {
     title: isNew ? "New schedule" : `Change ${short(name)}`,
-    get zone() { return schedule?.timing.time_zone; },
     // A form that changes under the hand of its reader helps no one: the etag tells whether somebody else was faster.
     every: Infinity,
     async load() {

@@ -5,7 +5,8 @@ import { advice, doubts, isAtHand } from "./concerns.js";
 import { about, cancel, periodInWords, repeat, resolve } from "./dialogs.js";
 import { h } from "./dom.js";
 import { badge } from "./strip.js";
-import { STATES, away, clock, day, link, now, plain, scheduleOf, short, textIn } from "./words.js";
+import { STATES, away, link, now, plain, scheduleOf, short, textIn } from "./words.js";
+import { alsoIn, clock, day, moment, retimed } from "./zone.js";
 
 /** @import { Child, Explanation, Fact, Page, Run, Shell } from "./types" */
 
@@ -30,7 +31,6 @@ export function runPage({ path: name, redraw, reload }) {
 
   return {
     get title() { return `${short(schedule)} ${run ? plain(run.state) : ""}`; },
-    get zone() { return why?.time_zone || "UTC"; },
     every: 5_000,
     async load() {
       [run, why] = await Promise.all([readLatest(`v1/${name}`), readLatest(`v1/${name}:explain`)]);
@@ -38,7 +38,6 @@ export function runPage({ path: name, redraw, reload }) {
     stream: () => (run.state === "RUNNING" ? { path: `v1/${name}:tail`, receive: tail } : undefined),
     draw() {
       const { state, nominal_time: time } = run;
-      const zone = why.time_zone || "UTC";
       const isOpen = state === "DUE" || state === "RUNNING";
       const output = plainText(textIn(run, "output_tail") || live.text);
       const facts = (why.facts ?? []).filter((fact) => isTelling(fact, name));
@@ -46,20 +45,21 @@ export function runPage({ path: name, redraw, reload }) {
       return [
         h("div.head", {},
           h("div", {}, h("p.above", {}, h("a", { href: link(schedule) }, short(schedule))),
-            h("h1", {}, h("span.soft", {}, day(time, zone)), " ", clock(time, zone), " ", badge(state))),
+            h("h1", {}, h("span.soft", {}, day(time)), " ", clock(time), " ", badge(state)),
+            h("p.soft", {}, alsoIn(time, why.time_zone))),
           may("RUN", name) && h("div.do", {},
             state === "UNKNOWN" && h("button.main", { onclick: () => resolve(run) }, "Settle it…"),
             isOpen && h("button", { onclick: () => cancel(run) }, state === "RUNNING" ? "End it…" : "Cancel it…"),
             !isOpen && h("button", { onclick: () => about(name, repeat) }, "Run it again…"))),
-        (why.concerns ?? []).map(({ text }) => h("p.sentence", {}, text)),
+        (why.concerns ?? []).map(({ text = "" }) => h("p.sentence", {}, retimed(text, [time]))),
         run.period && h("p.sentence", {}, periodInWords(run.period)),
         doubts(why),
         h("div.steps", {}, advice((why.steps ?? []).filter((step) => !isAtHand(step, name)))),
         run.progress && h("p.notice", {}, run.progress),
         h("h2", {}, "What happened"),
-        h("ol.facts", {}, facts.filter((fact) => !isToCome(fact)).map((fact) => line(fact, zone, name)),
-          facts.some(isToCome) && h("li.present", {}, h("span", {}, clock(now(), zone)), h("span", {}, "now")),
-          facts.filter(isToCome).sort(byTime).map((fact) => line(fact, zone, name, "later"))),
+        h("ol.facts", {}, facts.filter((fact) => !isToCome(fact)).map((fact) => line(fact, name)),
+          facts.some(isToCome) && h("li.present", {}, h("span", {}, moment(now())), h("span", {}, "now")),
+          facts.filter(isToCome).sort(byTime).map((fact) => line(fact, name, "later"))),
         h("h2", {}, isOpen ? "Its output so far" : "The end of its output"),
         output ? h("pre.output", { tabindex: 0 }, output) : h("p.soft", {}, run.output_note ?? (state === "DUE" ? "It has not begun." : "None.")),
         h("dl.ids", {}, ids(run).map(([label, value]) => [h("dt", {}, label), h("dd", {}, value)])),
@@ -115,19 +115,19 @@ const plainText = (output) => output.replace(/\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x0
 /** The facts that answer the question "why?". */
 const KEY = new Set(["WAITS_FOR", "NEEDS_VERDICT", "HELD", "PAUSED", "ENDED", "ATTEMPT_ENDED", "MERGED"]);
 
-/** @param {Fact} fact @param {string} zone @param {string} name @param {string} [when] */
-function line(fact, zone, name, when = "") {
+/** @param {Fact} fact @param {string} name @param {string} [when] */
+function line(fact, name, when = "") {
   const tone = fact.state ? STATES[fact.state].tone : KEY.has(fact.kind) ? "wait" : "";
   return h(`li.${KEY.has(fact.kind) ? "key" : "fact"}.${tone || "well"}${when && `.${when}`}`, {},
     // That sentence has its time.
-    h("span.soft", {}, fact.time && fact.kind !== "STANDS_FOR" ? clock(fact.time, zone) : ""),
+    h("span.soft", {}, fact.time && fact.kind !== "STANDS_FOR" ? moment(fact.time) : ""),
     h("span", {}, linked(fact, name), when && [" ", h("time", { datetime: fact.time }, away(fact.time ?? 0))]));
 }
 
 /** The sentence of a fact, with a link where it names another run. @param {Fact} fact @param {string} name @returns {Child[]} */
-function linked({ kind, sentence = plain(kind), run = "" }, name) {
+function linked({ kind, time, sentence = plain(kind), run = "" }, name) {
   const named = run && run !== name && [short(run), run.split("/runs/")[1]].find((one) => sentence.includes(one));
-  if (!named) return [sentence];
+  if (!named) return [retimed(sentence, [time])];
   const at = sentence.indexOf(named);
   return [sentence.slice(0, at), h("a", { href: link(run) }, named), sentence.slice(at + named.length)];
 }

@@ -8,7 +8,8 @@ import { about, holdInWords, holdsOf, pause, resume, trigger } from "./dialogs.j
 import { h } from "./dom.js";
 import { instants, largeStrip, legend } from "./strip.js";
 import { difference, editable, fireLine, preview as previewOf, withRule } from "./timing.js";
-import { away, count, dayAndClock, link, now, short, textIn, zoneName } from "./words.js";
+import { away, count, link, now, short, textIn } from "./words.js";
+import { dayAndClock } from "./zone.js";
 
 /** @import { Attention, Backfill, Coverage, Fire, Page, Preview, Run, Schedule, Shell, Target } from "./types" */
 
@@ -72,20 +73,19 @@ export function schedulePage({ path: name, redraw }) {
     }, TYPED);
   };
 
-  /** @param {string} zone @param {Fire[]} fires */
-  const history = (zone, fires) => {
+  /** @param {Fire[]} fires */
+  const history = (fires) => {
     const all = instants(runs, fires);
     const choose = (/** @type {string} */ id) => {
       if (id === chosen) return;
       chosen = id;
       redraw();
     };
-    return h("section.history", {}, all.length ? largeStrip(all, chosen, zone, choose) : h("p.soft", {}, "It has not run yet."), legend());
+    return h("section.history", {}, all.length ? largeStrip(all, chosen, choose) : h("p.soft", {}, "It has not run yet."), legend());
   };
 
   return {
     title: short(name),
-    get zone() { return schedule?.timing.time_zone || "UTC"; },
     every: 8_000,
     async load() {
       const [[one], rows, open, judged] = await Promise.all([
@@ -109,7 +109,7 @@ export function schedulePage({ path: name, redraw }) {
     draw() {
       const [namespace, own] = short(name).split("/");
       const title = h("h1", {}, h("a.soft", { href: `#/schedules?filter=${namespace}/` }, namespace, "/"), own);
-      if (!schedule) return [title, h("p.notice", {}, h("b", {}, "Deleted. "), "The ledger keeps its runs for a while."), history("UTC", [])];
+      if (!schedule) return [title, h("p.notice", {}, h("b", {}, "Deleted. "), "The ledger keeps its runs for a while."), history([])];
 
       const { timing, status = {}, labels = {} } = schedule;
       const words = status.words ?? {};
@@ -127,10 +127,10 @@ export function schedulePage({ path: name, redraw }) {
         notices(schedule, backfills),
         doubts(attention),
         h("div.concerns", {}, attention.concerns?.map((concern) => card(concern, undefined, name))),
-        history(zone, fires),
+        history(fires),
         account(name, coverage),
         h("div.columns", {},
-          h("section", {}, h("h2", {}, "Fires next"), h("p.soft", {}, `in ${zoneName(zone)} time`),
+          h("section", {}, h("h2", {}, "Fires next"),
             warnings.map((text) => h("p.wait", {}, text)),
             h("ol.fires", {}, fires.filter(isToCome).slice(0, LISTED).map((fire) => fireLine(fire, zone, away(fire.time)))),
             !fires.length && !warnings.length && h("p", {}, schedule.state === "PAUSED" ? "Not while it is paused." : "Never.")),
@@ -165,11 +165,11 @@ const buttons = (schedule) => h("div.do", {},
 
 /** The reasons for which it does not fire, or fires more. @param {Schedule} schedule @param {Backfill[]} backfills */
 function notices(schedule, backfills) {
-  const { state, status = {}, timing } = schedule;
+  const { state, status = {} } = schedule;
   return [
     holdsOf(schedule).map((hold) => h("p.notice.wait", {}, holdInWords(hold))),
     state === "COMPLETED" && h("p.notice", {}, h("b", {}, "Completed. "), "No instant is left, so it runs only by hand."),
-    status.freeze && h("p.notice.wait", {}, h("b", {}, `Frozen by calendar ${status.freeze.calendar}`), status.freeze.end_time && ` until ${dayAndClock(status.freeze.end_time, timing.time_zone || "UTC")}`),
+    status.freeze && h("p.notice.wait", {}, h("b", {}, `Frozen by calendar ${status.freeze.calendar}`), status.freeze.end_time && ` until ${dayAndClock(status.freeze.end_time)}`),
     backfills.map((one) => h("p.notice", {}, h("b", {}, `Backfill ${one.name.split("/").at(-1)} ${one.state === "PAUSED" ? "is paused" : "runs"}: `), one.reason,
       h("span.soft", {}, ` · ${(one.created_count ?? 0) + (one.present_count ?? 0)} of ${one.instant_count ?? 0} instants`))),
   ];

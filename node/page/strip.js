@@ -4,7 +4,8 @@
 // read without seeing red or green, and from afar. One path holds all cells of a kind: a page of strips has few nodes.
 
 import { h } from "./dom.js";
-import { STATES, away, clock, day, dayAndClock, link, now, plain, span, why } from "./words.js";
+import { STATES, away, link, now, plain, span, why } from "./words.js";
+import { clock, day, dayAndClock } from "./zone.js";
 
 /** @import { Child, Fire, Run, State } from "./types" */
 
@@ -135,10 +136,9 @@ const isBad = ({ run, isMissing }) => isMissing || ["bad", "unknown"].includes(r
  *
  * @param {Instant[]} all - At least one.
  * @param {string | undefined} chosen - The id of an instant. Absent: the newest run.
- * @param {string | undefined} zone
  * @param {(id: string) => void} choose
  */
-export function largeStrip(all, chosen, zone, choose) {
+export function largeStrip(all, chosen, choose) {
   const [pitch, height, below] = [9, 44, 40];
   const coming = all.findIndex(({ fire, isMissing }) => fire && !isMissing);
   const come = coming < 0 ? all.length : coming;
@@ -182,7 +182,7 @@ export function largeStrip(all, chosen, zone, choose) {
   const graph = h("svg.strip.large", {
     viewBox: `0 0 ${width} ${height + below}`, width, height: height + below, preserveAspectRatio: "xMaxYMax slice",
     tabindex: 0, role: "slider", "aria-label": `Instants, ${summary(runs.map(({ state }) => state))}`,
-    "aria-valuemin": 0, "aria-valuemax": all.length - 1, "aria-valuenow": at, "aria-valuetext": inOneLine(all[at], zone),
+    "aria-valuemin": 0, "aria-valuemax": all.length - 1, "aria-valuenow": at, "aria-valuetext": inOneLine(all[at]),
     onkeydown, onclick, onpointermove: (/** @type {PointerEvent} */ event) => jump(under(event)),
   },
     h("rect.at", { x: x(at) - 1, y: 0, width: pitch, height: height + below }),
@@ -193,17 +193,17 @@ export function largeStrip(all, chosen, zone, choose) {
     h("path.late", { d: bars((run) => (lateness(run) >= LATE ? lateness(run) : 0), height + 4, 14) }),
     h("path.took", { d: bars(length, height + below, -18) }),
     h("path.now", { d: `M${come * pitch + 3.5} 0v${height + below}` }));
-  return [graph, h("div.told", {}, inWords(all[at], zone))];
+  return [graph, h("div.told", {}, inWords(all[at]))];
 }
 
-/** @param {Instant} instant @param {string | undefined} zone @returns {string} */
-function inOneLine({ run, fire, isMissing }, zone) {
-  if (run) return `${dayAndClock(run.nominal_time, zone)}, ${plain(run.state)}${run.message ? `, ${run.message}` : ""}`;
-  return `${fire?.local_time ?? dayAndClock(fire?.time ?? 0, zone)}, ${isMissing ? "has no row yet" : "to come"}`;
+/** @param {Instant} instant @returns {string} */
+function inOneLine({ run, fire, isMissing }) {
+  if (run) return `${dayAndClock(run.nominal_time)}, ${plain(run.state)}${run.message ? `, ${run.message}` : ""}`;
+  return `${dayAndClock(fire?.time ?? 0)}, ${isMissing ? "has no row yet" : "to come"}`;
 }
 
-/** @param {Instant} instant @param {string | undefined} zone @returns {Child[]} */
-function inWords({ run, fire, isMissing }, zone) {
+/** @param {Instant} instant @returns {Child[]} */
+function inWords({ run, fire, isMissing }) {
   if (run) {
     const times = [
       lateness(run) >= LATE && `began ${span(lateness(run))} late`,
@@ -212,13 +212,13 @@ function inWords({ run, fire, isMissing }, zone) {
       (run.attempt ?? 0) > 1 && `attempt ${run.attempt}`,
     ];
     return [
-      h("p", {}, h("a", { href: link(run.name) }, day(run.nominal_time, zone), " ", h("b", {}, clock(run.nominal_time, zone))),
+      h("p", {}, h("a", { href: link(run.name) }, day(run.nominal_time), " ", h("b", {}, clock(run.nominal_time))),
         badge(run.state), h("span", {}, why(run))),
       h("p.soft", {}, times.filter(Boolean).join(" · ") || "never began"),
     ];
   }
   if (!fire) return [];
-  const time = fire.local_time ?? dayAndClock(fire.time, zone);
+  const time = dayAndClock(fire.time);
   return [
     h("p", {}, h("b", {}, time), h("span", {}, isMissing ? "has come, and has no row yet" : away(fire.time))),
     h("p.soft", {}, fire.note || (isMissing ? "Its run will be late, and not lost." : "to come")),

@@ -2,7 +2,8 @@
 
 import { ask } from "./api.js";
 import { h } from "./dom.js";
-import { dayAndClock, millis } from "./words.js";
+import { millis } from "./words.js";
+import { alsoIn, dayAndClock } from "./zone.js";
 
 /** @import { Child, Fire, Preview, Rule, Timing } from "./types" */
 
@@ -20,9 +21,10 @@ export const preview = (name, timing) => {
 /** @param {Timing} timing @param {string} text @returns {Timing} */
 export const withRule = (timing, text) => ({ ...timing, include: [ruleFrom(text)] });
 
-/** @param {Fire} fire @param {string} zone @param {string} [more] @param {string} [kind] */
-export const fireLine = ({ time, local_time, note }, zone, more, kind = "fire") =>
-  h(`li.${kind}`, {}, h("span", {}, local_time ?? dayAndClock(time, zone)), more && h("time.soft", { datetime: time }, more), note && h("span.wait", {}, note));
+/** @param {Fire} fire @param {string} zone - That of the schedule. @param {string} [more] @param {string} [kind] */
+export const fireLine = ({ time, note }, zone, more, kind = "fire") =>
+  h(`li.${kind}`, {}, h("span", {}, dayAndClock(time)), alsoIn(time, zone) && h("span.soft", {}, alsoIn(time, zone)),
+    more && h("time.soft", { datetime: time }, more), note && h("span.wait", {}, note));
 
 /** @param {string} text - An interval such as `15m`, a cron expression, or `quartz` and an expression in that dialect. */
 function ruleFrom(text) {

@@ -263,8 +263,6 @@ export interface Caller {
 /** A page, from the moment at which its address is opened until another one is. */
 export interface Page {
   title: string;
-  /** The time zone whose clocks the page shows. Absent: that of the browser. */
-  zone?: string;
   /** Milliseconds between two loads. */
   every: number;
   /** Reads what the page shows. */

@@ -1,4 +1,4 @@
-// Times and states in words. One page shows the clocks of one zone, and names it.
+// States, names and lengths of time in words. zone.js has the times of day.
 
 /** @import { Run, State } from "./types" */
 
@@ -87,46 +87,3 @@ export const coming = (at) => away(Math.max(new Date(at).getTime(), now()));
 
 /** @param {string | number} at - In the past. */
 export const lasting = (at) => `for ${span(Math.max(0, Math.floor((now() - new Date(at).getTime()) / 1_000) * 1_000))}`;
-
-const DAYS = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"];
-/** @type {Map<string, Intl.DateTimeFormat>} */
-const formats = new Map();
-
-/** The zone of the page that is shown. Undefined: that of this machine. @type {() => string | undefined} */
-let shownZone = () => undefined;
-/** @param {() => string | undefined} zone */
-export const showZone = (zone) => { shownZone = zone; };
-
-/** @param {string | number} at @param {string} [zone] */
-function parts(at, zone = shownZone() ?? "") {
-  let format = formats.get(zone);
-  if (!format) {
-    format = new Intl.DateTimeFormat("en-GB", {
-      timeZone: zone || undefined, hourCycle: "h23", year: "numeric", month: "2-digit", day: "2-digit", hour: "2-digit",
-      minute: "2-digit", second: "2-digit", timeZoneName: "short",
-    });
-    formats.set(zone, format);
-  }
-  return Object.fromEntries(format.formatToParts(new Date(at)).map(({ type, value }) => [type, value]));
-}
-
-/** @param {string | number} at @param {string} [zone] @returns {string} `03:00:00` */
-export function clock(at, zone) {
-  const { hour, minute, second } = parts(at, zone);
-  return `${hour}:${minute}:${second}`;
-}
-
-/** @param {string | number} at @param {string} [zone] @returns {string} `Mon 2026-12-21` */
-export function day(at, zone) {
-  const { year, month, day } = parts(at, zone);
-  return `${DAYS[new Date(`${year}-${month}-${day}`).getUTCDay()]} ${year}-${month}-${day}`;
-}
-
-/** @param {string | number} at @param {string} [zone] */
-export const dayAndClock = (at, zone) => `${day(at, zone)} ${clock(at, zone)}`;
-
-/** @param {string | undefined} zone @returns {string} `Europe/Berlin` */
-export const zoneName = (zone = shownZone()) => zone || Intl.DateTimeFormat().resolvedOptions().timeZone;
-
-/** @param {string} at @returns {string} As short as a button needs it: `03:00` today, else `Mon 2026-12-21 03:00`. */
-export const brief = (at) => (day(at) === day(now()) ? clock(at) : dayAndClock(at)).replace(/:00$/, "");
