@@ -288,3 +288,33 @@ async fn programs_for_the_first_release_run_as_they_did() {
     assert!(last.starts_with("Summary {"), "{last}");
     assert!(executor.wait().await.unwrap().success() && long.wait().await.unwrap().success());
 }
+
+/// The programs are the examples of the release with feature level 6. All Rust of its manual is cut from them.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_examples_of_feature_level_6_run_as_they_did() {
+    let cluster = Cluster::start(1, "").await.unwrap();
+    let client = cluster.client().unwrap();
+    let programs = ["level_6_service", "level_6_orders", "level_6_long_executor"]
+        .map(|name| example(&cluster, name).unwrap().stdout(Stdio::null()).spawn().unwrap());
+    for handler in ["report", "charge", "copy"] {
+        offered(&client, handler).await;
+    }
+    let now = example(&cluster, "level_6_service").unwrap().arg("now").output().await.unwrap();
+    let printed = String::from_utf8(now.stdout).unwrap();
+    assert!(now.status.success() && printed.starts_with("the report of team sales for 20"), "{printed}");
+    let run = client.trigger("order-2000").wait(PATIENCE).await.unwrap();
+    assert_eq!(run.output(), "order 2000: paid 500 cents by order-2000\n", "{run}");
+
+    client.ensure(Schedule::by_hand().handler("copy", &())).await.unwrap();
+    let name = client.trigger("copy").await.unwrap().name().to_owned();
+    let get = pb::GetRunRequest { name: name.clone() };
+    while client.get_run(get.clone()).await.unwrap().state() != RunState::Running {}
+    let cancel =
+        pb::CancelRunRequest { name: name.clone(), reason: "enough".to_owned(), ..Default::default() };
+    client.cancel_run(cancel).await.unwrap();
+    assert_eq!(client.wait(&name, PATIENCE).await.unwrap().state(), RunState::Cancelled);
+    for mut program in programs {
+        kill(Pid::from_raw(program.id().unwrap() as i32), Signal::SIGTERM).unwrap();
+        assert!(program.wait().await.unwrap().success());
+    }
+}
