@@ -47,6 +47,7 @@ diff "$here/crates.txt" crates.txt || fail "the SDK brings other crates or featu
 # With the workspace's build folder and its .cargo/config.toml, cargo reuses the crates that have the same features there.
 (cd "$root" && cargo build --quiet --manifest-path "$work/Cargo.toml" --target-dir target)
 
+umask 077
 "$belfry" key new key 2>/dev/null
 "$belfry" node --data data --set security.key_file=key --set cluster.bootstrap=true --set listen.web= \
     --set listen.api=127.0.0.1:0 --set listen.peer=127.0.0.2:0 --set listen.admin=127.0.0.2:0 2>node.log &
