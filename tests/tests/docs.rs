@@ -286,7 +286,9 @@ fn is_installed(program: &str) -> bool {
 
 /// The names of metrics in a text.
 fn metrics_in(text: &str) -> impl Iterator<Item = &str> {
-    let words = text.split(|c: char| !(c.is_ascii_lowercase() || c == '_'));
+    // An attribute of Python, as in `record.belfry_run`, and a path of Rust are not metrics.
+    let code = text.split_whitespace().filter(|code| !code.starts_with("record.") && !code.contains("::"));
+    let words = code.flat_map(|code| code.split(|c: char| !(c.is_ascii_lowercase() || c == '_')));
     words.filter(|word| word.starts_with("belfry_") || word.starts_with("process_"))
 }
 
