@@ -20,7 +20,8 @@ pub enum SegmentError {
     },
     /// It has other characters.
     #[error(
-        "the {part} `{text}` may have letters, digits, `-`, `_` and `.` only, and neither be `-` nor begin with `.`"
+        "the {part} `{text}` may have letters, digits, `-`, `_` and `.` only, and neither be `-` nor begin with `.`{}",
+        suggestion(text)
     )]
     Characters {
         /// The part of a name.
@@ -38,11 +39,27 @@ pub fn check_segment(part: &'static str, text: &str, max: usize) -> Result<(), S
     if text.len() > max {
         return Err(SegmentError::TooLong { part, bytes: text.len(), max });
     }
-    let fits = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
-    if text.is_empty() || text == WILDCARD || text.starts_with('.') || !text.bytes().all(fits) {
+    if !is_name(text) {
         return Err(SegmentError::Characters { part, text: text.chars().take(80).collect() });
     }
     Ok(())
+}
+
+/// The end of a refusal, with the nearest valid name. Empty if replacing characters does not give one.
+fn suggestion(text: &str) -> String {
+    let name = text.replace(|letter| !fits(letter), "-");
+    match name != text && is_name(&name) {
+        true => format!(": replace the other characters, as in `{name}`"),
+        false => String::new(),
+    }
+}
+
+fn is_name(text: &str) -> bool {
+    !text.is_empty() && text != WILDCARD && !text.starts_with('.') && text.chars().all(fits)
+}
+
+fn fits(letter: char) -> bool {
+    letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_' | '.')
 }
 
 /// The last segment of a resource name.

@@ -7,7 +7,7 @@ use belfry_proto::v1 as pb;
 use belfry_timing::HashSeed;
 
 use crate::time::check_duration;
-use crate::{Violations, defaults, names};
+use crate::{Violations, defaults, is_one_off, names};
 
 /// The part of a cluster's configuration that declarations are checked against (`limits`).
 #[derive(Clone, Copy, Debug)]
@@ -27,6 +27,19 @@ pub struct Limits {
 }
 
 impl Limits {
+    /// Longest request id, in every cluster. A ULID has 26 bytes, a UUID 36.
+    pub const REQUEST_ID_BYTES_MAX: usize = 64;
+
+    /// The limits of a cluster whose configuration does not change them.
+    pub const DEFAULT: Self = Self {
+        payload_bytes_max: 256 * 1024,
+        name_bytes_max: 128,
+        labels_max: 64,
+        label_bytes_max: 256,
+        description_bytes_max: 4096,
+        lease_min: Duration::from_secs(2),
+    };
+
     /// For a reader that knows no cluster: only a cluster can say what is too large for it.
     pub const UNKNOWN: Self = Self {
         payload_bytes_max: usize::MAX,
@@ -128,6 +141,12 @@ impl Reader<'_> {
             }
         }
         schedule
+    }
+
+    /// Reads a schedule for a request with `allow_past`: the instant of a one-off may have passed.
+    pub fn schedule_allowing_past(&self, given: pb::Schedule, found: &mut Violations) -> pb::Schedule {
+        let may_have_passed = given.timing.as_ref().is_some_and(is_one_off);
+        Reader { now: self.now.filter(|_| !may_have_passed), ..*self }.schedule(given, found)
     }
 
     fn check_labels(&self, field: &str, labels: &BTreeMap<String, String>, found: &mut Violations) {

@@ -49,7 +49,7 @@ fn rule_in_short(rule: &pb::Rule) -> String {
 }
 
 /// The text that `--calendar-rule` takes.
-fn calendar_rule_in_short(rule: &pb::CalendarRule) -> String {
+pub fn calendar_rule_in_short(rule: &pb::CalendarRule) -> String {
     fn listed<T: ToString>(key: &str, values: &[T]) -> Option<String> {
         let values: Vec<String> = values.iter().map(ToString::to_string).collect();
         (!values.is_empty()).then(|| format!("{key}={}", values.join(",")))

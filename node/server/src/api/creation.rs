@@ -65,8 +65,10 @@ impl Past {
         given: pb::Schedule,
         found: &mut Violations,
     ) -> pb::Schedule {
-        let may_have_passed = self == Self::RunsAtOnce && given.timing.as_ref().is_some_and(is_one_off);
-        Reader { now: reader.now.filter(|_| !may_have_passed), ..reader }.schedule(given, found)
+        match self {
+            Self::RunsAtOnce => reader.schedule_allowing_past(given, found),
+            Self::Refused | Self::MissedAfter(_) => reader.schedule(given, found),
+        }
     }
 }
 

@@ -22,9 +22,6 @@ use crate::codec::definition::{self, TooNew};
 use crate::errors::ApiError;
 use crate::shares::pace;
 
-/// Longest request id; a ULID has 26 bytes, a UUID 36.
-const REQUEST_ID_BYTES_MAX: usize = 64;
-
 /// Takes the id out of a request, and returns its identity: the id and a fingerprint of the rest. `None`
 /// without an id.
 pub(super) fn request_key<M: Mutation>(
@@ -33,7 +30,7 @@ pub(super) fn request_key<M: Mutation>(
     found: &mut Violations,
 ) -> Option<RequestKey> {
     let id = std::mem::take(request.request_id());
-    found.limit("request_id", id.len(), REQUEST_ID_BYTES_MAX, "bytes");
+    found.limit("request_id", id.len(), belfry_schedule::Limits::REQUEST_ID_BYTES_MAX, "bytes");
     if id.is_empty() {
         return None;
     }

@@ -245,22 +245,22 @@ section! {
     /// message that names it.
     Limits {
         /// Payload of a schedule: its encoded target.
-        payload_bytes_max: usize = 256 * 1024,
+        payload_bytes_max: usize = belfry_schedule::Limits::DEFAULT.payload_bytes_max,
         /// Names of namespaces, schedules, pools, handlers and actors.
-        name_bytes_max: usize = 128,
+        name_bytes_max: usize = belfry_schedule::Limits::DEFAULT.name_bytes_max,
         /// Labels of a schedule.
-        labels_max: usize = 64,
+        labels_max: usize = belfry_schedule::Limits::DEFAULT.labels_max,
         /// The key of one label, and its value.
-        label_bytes_max: usize = 256,
+        label_bytes_max: usize = belfry_schedule::Limits::DEFAULT.label_bytes_max,
         /// Description of a schedule, reason of a pause.
-        description_bytes_max: usize = 4096,
+        description_bytes_max: usize = belfry_schedule::Limits::DEFAULT.description_bytes_max,
         /// Schedules, calendars, backfills and waiting runs of one namespace, in a cluster with a key. Beyond it only
         /// administrators can add to the namespace. See docs/sharing.md.
         namespace_bytes_max: u64 = 1024 * 1024 * 1024,
         /// Request ids that are remembered for one account that is no administrator, for `retention.answers_for`.
         request_ids_max: u64 = 2_000_000,
         /// Shortest lease that a schedule may ask for: at least two keep-alives, because one may be lost.
-        lease_min: Period = Period::from_secs(2),
+        lease_min: Period = Period(belfry_schedule::Limits::DEFAULT.lease_min),
         /// One gRPC message, in either direction.
         message_bytes_max: usize = 16 * 1024 * 1024,
         /// Items on a page of a list.
