@@ -153,7 +153,9 @@ impl ClientError {
     }
 
     /// The error for mistakes that were found without a cluster, as a node would report them.
-    pub(crate) fn invalid(found: Violations) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn invalid(found: Violations) -> Self {
         let fields = found.all().iter().map(|violation| FieldViolation {
             field: violation.field.clone(),
             description: violation.description.clone(),

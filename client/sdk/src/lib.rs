@@ -61,7 +61,7 @@ mod client;
 mod credentials;
 mod error;
 pub mod executor;
-mod names;
+pub mod names;
 pub mod random;
 mod run;
 mod schedule;
@@ -77,7 +77,9 @@ pub use belfry_proto::v1 as pb;
 pub use prost_types;
 
 pub use address::LOCAL_NODE;
-pub use client::{Call, Client, ClientOptions, ItemResult, SchedulePages, SnapshotParts, Trigger, Watch};
+pub use client::{
+    Call, Client, ClientOptions, ItemResult, Resolution, SchedulePages, SnapshotParts, Trigger, Watch,
+};
 pub use credentials::{Credentials, CredentialsError};
 pub use error::{ClientError, FieldViolation, Refusal};
 pub use executor::{Executor, NonRetryable, Outcome, RunContext};

@@ -13,17 +13,28 @@ pub(crate) fn resource_name(namespace: &str, schedule: &str) -> String {
     format!("namespaces/{namespace}/schedules/{schedule}")
 }
 
-/// Reads NAME, or the resource name of a schedule in this namespace.
-pub(crate) fn schedule(namespace: &str, text: &str) -> Result<String, ClientError> {
+/// Reads NAME, or the resource name of a schedule in this namespace. Returns the resource name.
+///
+/// # Errors
+/// [`ClientError::InvalidArgument`] for any other text.
+pub fn schedule(namespace: &str, text: &str) -> Result<String, ClientError> {
     let name = text.strip_prefix(&resource_name(namespace, "")).unwrap_or(text);
+    if !name.contains('/') {
+        let mut found = Violations::default();
+        found.take("name", check_segment("schedule", name, usize::MAX));
+        found.check().map_err(ClientError::invalid)?;
+    }
     if !are_segments(&[namespace, name]) {
         return Err(misnamed(namespace, text, "a schedule", "NAME"));
     }
     Ok(resource_name(namespace, name))
 }
 
-/// Reads SCHEDULE/RUN, or the resource name of a run in this namespace.
-pub(crate) fn run(namespace: &str, text: &str) -> Result<String, ClientError> {
+/// Reads SCHEDULE/RUN, or the resource name of a run in this namespace. Returns the resource name.
+///
+/// # Errors
+/// [`ClientError::InvalidArgument`] for any other text.
+pub fn run(namespace: &str, text: &str) -> Result<String, ClientError> {
     let parts = match text.strip_prefix(&resource_name(namespace, "")) {
         Some(rest) => rest.split_once("/runs/"),
         None => text.split_once('/'),
@@ -64,8 +75,17 @@ mod tests {
     }
 
     #[test]
+    fn a_name_with_other_characters_gets_a_valid_one_suggested() {
+        let error = |text| schedule("ops", text).unwrap_err().to_string();
+        assert!(error("appointment:7").ends_with("replace the other characters, as in `appointment-7`"));
+        for text in ["", "-", ":", ".a b"] {
+            assert!(error(text).ends_with("nor begin with `.`"), "{}", error(text));
+        }
+    }
+
+    #[test]
     fn no_name_leads_into_another_namespace() {
-        for text in ["", "-", "a b", "other/backup", "namespaces/other/schedules/backup"] {
+        for text in ["other/backup", "namespaces/other/schedules/backup"] {
             let error = schedule("ops", text).unwrap_err().to_string();
             assert!(error.contains("in the client's namespace, \"ops\": write NAME"), "{error}");
         }

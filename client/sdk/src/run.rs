@@ -63,6 +63,18 @@ impl Run {
         Some(self.0.reason()).filter(|reason| *reason != RunReason::Unspecified)
     }
 
+    /// [`Run::reason`] in words. Empty without a reason, and from nodes of older releases.
+    #[must_use]
+    pub fn reason_text(&self) -> &str {
+        &self.0.reason_text
+    }
+
+    /// The latest progress note of a running run. Empty if there is none.
+    #[must_use]
+    pub fn progress(&self) -> &str {
+        &self.0.progress
+    }
+
     /// One line that the handler, or the cluster, says about the end. It may be empty.
     #[must_use]
     pub fn message(&self) -> &str {

@@ -5,6 +5,7 @@
 mod batch;
 mod call;
 mod ensure;
+mod remedy;
 mod snapshot;
 mod trigger;
 mod unary;
@@ -19,6 +20,7 @@ use tokio::time::timeout;
 use tonic::{Code, Status};
 
 pub use self::batch::{ItemResult, SchedulePages};
+pub use self::remedy::Resolution;
 pub use self::snapshot::SnapshotParts;
 pub use self::trigger::Trigger;
 use self::unary::Method;

@@ -21,7 +21,13 @@ pub struct Trigger<'a> {
 }
 
 impl<'a> Trigger<'a> {
-    /// Changes the request: its actor, its request id, or its behaviour beside other runs.
+    /// Makes one run for all triggers with this id, such as the tries of one web request. The cluster remembers an id for
+    /// `retention.answers_for` (1 hour). An id has at most 64 bytes, and is refused for any other call of the account.
+    pub fn request_id(self, id: impl Into<String>) -> Self {
+        self.with(|request| request.request_id = id.into())
+    }
+
+    /// Changes the request: its actor, or its behaviour beside other runs.
     ///
     /// ```no_run
     /// # async fn example(client: belfry_sdk::Client) -> Result<(), belfry_sdk::ClientError> {
@@ -117,7 +123,7 @@ impl Client {
         })
     }
 
-    async fn read_run(&self, name: String) -> Result<Run, ClientError> {
+    pub(super) async fn read_run(&self, name: String) -> Result<Run, ClientError> {
         Ok(self.get_run(pb::GetRunRequest { name }).await?.into())
     }
 

@@ -9,6 +9,7 @@ mod policies;
 mod rule;
 mod target;
 mod timing;
+mod upkeep;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
@@ -24,6 +25,7 @@ pub use rule::Rule;
 use crate::error::ClientError;
 use crate::names::resource_name;
 use crate::pb;
+use crate::stored::StoredSchedule;
 
 /// A schedule as a program declares it: when, what, and the rules that differ from the defaults.
 ///
@@ -53,6 +55,7 @@ pub struct Schedule {
     /// Mistakes that the message does not show.
     found: Violations,
     allow_past: bool,
+    details: target::Details,
 }
 
 impl Schedule {
@@ -65,6 +68,7 @@ impl Schedule {
             paths: BTreeSet::new(),
             found: Violations::default(),
             allow_past: false,
+            details: target::Details::default(),
         };
         empty.and(rule)
     }
@@ -125,8 +129,7 @@ impl Schedule {
         self
     }
 
-    /// Changes the message of the contract, for fields that have no method here. The fields that it changes count as
-    /// named.
+    /// Changes the message of the contract. The fields that it changes count as named.
     ///
     /// ```
     /// # use belfry_sdk::{Schedule, pb};
@@ -162,7 +165,8 @@ impl Schedule {
     /// # Errors
     /// [`ClientError::InvalidArgument`] names all mistakes that can be found without a cluster.
     pub fn into_request(self, namespace: &str) -> Result<pb::UpdateScheduleRequest, ClientError> {
-        let Self { mut message, namespace: own, id, paths, mut found, allow_past } = self;
+        let Self { mut message, namespace: own, id, paths, mut found, allow_past, details } = self;
+        details.add_to(&mut message.target, &mut found);
         let namespace = own.as_deref().unwrap_or(namespace);
         let id = id.or_else(|| handler_of(&message)).unwrap_or_else(|| {
             found.add(
@@ -200,6 +204,24 @@ impl Schedule {
         set(&mut self.message);
         self.paths.insert(path.to_owned());
         self
+    }
+}
+
+/// Declares a schedule as it is stored, to change it or to copy it. The fields that it has set count as named. Its pause
+/// and its namespace are left out.
+impl From<StoredSchedule> for Schedule {
+    fn from(stored: StoredSchedule) -> Self {
+        let stored = pb::Schedule::from(stored);
+        let paths = changed::paths(&pb::Schedule::default(), &stored);
+        let mut schedule = Self::by_hand().named(names::last(&stored.name));
+        schedule.paths.extend(paths.into_iter().filter(|path| Mask::takes(path)));
+        if let Some(Kind::Container(container)) = stored.target.as_ref().and_then(|it| it.target.as_ref()) {
+            // Another command stays in the container, and does not run on the host.
+            schedule = schedule.image(&container.image);
+        }
+        // An etag would be a precondition of the update.
+        schedule.message = pb::Schedule { etag: String::new(), pause: None, status: None, ..stored };
+        schedule
     }
 }
 

@@ -80,11 +80,6 @@ impl Schedule {
         self.policy("window_policy", |policies| policies.set_window_policy(policy))
     }
 
-    /// The debts that need a person. Default: [`Owes::Latest`].
-    pub fn owes(self, debts: Owes) -> Self {
-        self.set("liveness.owes", |schedule| schedule.liveness.get_or_insert_default().set_owes(debts))
-    }
-
     /// Further attempts after a failed one. Default: 0.
     pub fn retries(self, count: u32) -> Self {
         self.retry("max_attempts", |retry| retry.max_attempts = count.saturating_add(1))
@@ -149,6 +144,11 @@ impl Schedule {
         self.set("completion_action", |schedule| {
             schedule.set_completion_action(pb::CompletionAction::Delete);
         })
+    }
+
+    /// Keeps the schedule when its timing has no instant left, which is the default.
+    pub fn then_keep(self) -> Self {
+        self.set("completion_action", |schedule| schedule.set_completion_action(pb::CompletionAction::Keep))
     }
 
     fn policy(self, field: &str, set: impl FnOnce(&mut pb::Policies)) -> Self {

@@ -90,6 +90,17 @@ impl Rule {
         }))
     }
 
+    /// Accepts a cron or Quartz expression that never fires. Other rules stay as they are.
+    #[must_use]
+    pub fn allow_never(mut self) -> Self {
+        if let Ok(Kind::Cron(pb::Cron { allow_never, .. }) | Kind::Quartz(pb::Quartz { allow_never, .. })) =
+            &mut self.0
+        {
+            *allow_never = true;
+        }
+        self
+    }
+
     fn of_cron(expression: String, allow_never: bool) -> Self {
         Self(Ok(Kind::Cron(pb::Cron { expression, allow_never, ..Default::default() })))
     }

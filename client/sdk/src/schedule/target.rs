@@ -1,7 +1,9 @@
 //! The target of a schedule.
 
+use belfry_schedule::Violations;
 use bytes::Bytes;
 use pb::target::Target as Kind;
+use prost::Message;
 use serde::Serialize;
 
 use super::Schedule;
@@ -46,21 +48,143 @@ impl Schedule {
         self.target(Kind::Http(target))
     }
 
-    /// Runs a target as the contract has it: a container, a command with its environment, a request with its headers.
+    /// Sends a request by [`Schedule::http_method`].
     ///
     /// ```
-    /// # use belfry_sdk::{Schedule, pb};
-    /// let ping = pb::HttpTarget {
-    ///     url: "https://shop.example/health".to_owned(),
-    ///     method: "GET".to_owned(),
-    ///     ..Default::default()
-    /// };
-    /// let schedule = Schedule::cron("*/5 * * * *").named("ping").target(pb::target::Target::Http(ping));
+    /// # use belfry_sdk::Schedule;
+    /// let schedule = Schedule::cron("*/5 * * * *").named("ping").url("https://shop.example/health").http_method("GET");
     /// # schedule.into_request("default").unwrap();
     /// ```
+    pub fn url(self, url: impl Into<String>) -> Self {
+        self.target(Kind::Http(pb::HttpTarget { url: url.into(), ..Default::default() }))
+    }
+
+    /// Runs the command in a container of this image. Without a command the container runs its own.
+    pub fn image(mut self, image: impl Into<String>) -> Self {
+        self.details.image = Some(image.into());
+        self.reset("target")
+    }
+
+    /// Adds a variable to the environment of the command.
+    pub fn env(self, name: impl Into<String>, value: impl Into<String>) -> Self {
+        self.of_command(|command| drop(command.environment.insert(name.into(), value.into())))
+    }
+
+    /// Adds a variable with the name of a secret, whose value the executor's host has.
+    pub fn secret(self, name: impl Into<String>, secret: impl Into<String>) -> Self {
+        self.of_command(|command| drop(command.secrets.insert(name.into(), secret.into())))
+    }
+
+    /// The folder that the command runs in.
+    pub fn workdir(self, folder: impl Into<String>) -> Self {
+        self.of_command(|command| command.working_directory = folder.into())
+    }
+
+    /// The Unix user that the command runs as. The executor must allow it.
+    pub fn user(self, user: impl Into<String>) -> Self {
+        self.of_command(|command| command.user = user.into())
+    }
+
+    /// The standard input of the command.
+    pub fn stdin(self, input: impl Into<Bytes>) -> Self {
+        self.of_command(|command| command.stdin = input.into())
+    }
+
+    /// The method of the request. Default: POST.
+    pub fn http_method(self, method: impl Into<String>) -> Self {
+        self.of_request(|request| request.method = method.into())
+    }
+
+    /// Adds a header to the request.
+    pub fn header(self, name: impl Into<String>, value: impl Into<String>) -> Self {
+        self.of_request(|request| drop(request.headers.insert(name.into(), value.into())))
+    }
+
+    /// Adds a header with the name of a secret, whose value the executor's host has.
+    pub fn secret_header(self, name: impl Into<String>, secret: impl Into<String>) -> Self {
+        self.of_request(|request| drop(request.secret_headers.insert(name.into(), secret.into())))
+    }
+
+    /// The body of the request, as it is.
+    pub fn body(self, body: impl Into<Bytes>) -> Self {
+        self.of_request(|request| request.body = body.into())
+    }
+
+    /// Adds a status code that counts as success. Default: 200 to 299.
+    pub fn success_code(self, code: u32) -> Self {
+        self.of_request(|request| request.success_codes.push(code))
+    }
+
+    /// Runs a target as the contract has it.
     pub fn target(self, target: Kind) -> Self {
         self.set("target", |schedule| schedule.target = Some(pb::Target { target: Some(target) }))
     }
+
+    fn of_command(mut self, set: impl FnOnce(&mut pb::CommandTarget)) -> Self {
+        set(self.details.command.get_or_insert_default());
+        self
+    }
+
+    fn of_request(mut self, set: impl FnOnce(&mut pb::HttpTarget)) -> Self {
+        set(self.details.request.get_or_insert_default());
+        self
+    }
+}
+
+/// Settings of the target. They are added last, so that the order of the methods does not matter.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Details {
+    image: Option<String>,
+    command: Option<pb::CommandTarget>,
+    request: Option<pb::HttpTarget>,
+}
+
+impl Details {
+    /// Adds the settings to a target, and notes those that belong to another kind.
+    pub(super) fn add_to(self, target: &mut Option<pb::Target>, found: &mut Violations) {
+        const FIELD: &str = "schedule.target";
+        let target = &mut target.get_or_insert_default().target;
+        let container = |image, command| Some(Kind::Container(pb::ContainerTarget { image, command }));
+        match (self.image, &mut *target) {
+            (None, _) => {}
+            (Some(image), None) => *target = container(image, None),
+            (Some(image), Some(Kind::Command(command))) => *target = container(image, Some(command.clone())),
+            (Some(image), Some(Kind::Container(container))) => container.image = image,
+            (Some(_), Some(Kind::Http(_) | Kind::Handler(_))) => {
+                found.add(FIELD, "only a command runs in a container: remove `.image(…)`");
+            }
+        }
+        match (self.command, &mut *target) {
+            (None, _) | (_, None) => {}
+            (Some(details), Some(Kind::Command(command))) => merge(command, &details),
+            (Some(details), Some(Kind::Container(container))) => {
+                merge(container.command.get_or_insert_default(), &details);
+            }
+            (Some(_), Some(Kind::Http(_) | Kind::Handler(_))) => {
+                found.add(
+                    FIELD,
+                    "only a command takes `env`, `secret`, `workdir`, `user` and `stdin`: remove them",
+                );
+            }
+        }
+        match (self.request, target) {
+            (None, _) | (_, None) => {}
+            (Some(details), Some(Kind::Http(request))) => {
+                // A header of the program replaces the content type of `http_post`, however it is spelt.
+                request.headers.retain(|name, _| !details.headers.keys().any(|own| own.eq_ignore_ascii_case(name)));
+                merge(request, &details);
+            }
+            (Some(_), Some(Kind::Command(_) | Kind::Container(_) | Kind::Handler(_))) => found.add(
+                FIELD,
+                "only an HTTP request takes `http_method`, `header`, `secret_header`, `body` and `success_code`: remove them",
+            ),
+        }
+    }
+}
+
+/// Replaces the values that `details` sets, and extends lists and maps.
+fn merge<M: Message>(message: &mut M, details: &M) {
+    message.merge(details.encode_to_vec().as_slice()).expect("it was just encoded");
 }
 
 /// JSON, or nothing for `null`: a handler reads no payload as `null`.

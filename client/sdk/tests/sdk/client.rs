@@ -313,3 +313,16 @@ async fn a_snapshot_may_take_longer_than_a_call() {
     assert!(client(&[&node.endpoint]).save_snapshot().await.unwrap().next().await.unwrap().is_none());
     assert_eq!(node.calls(), ["snapshot"]);
 }
+
+/// Nodes of feature level 6 ignore `unless_served`, and would do served work again.
+#[tokio::test]
+async fn an_older_cluster_gets_no_repeat_that_it_cannot_judge() {
+    let node = FakeNode::start([]).await;
+    let client = client(&[&node.endpoint]);
+    let repeat = client.repeat("backup/20261123T020000Z", "again").await.unwrap_err();
+    let dismissal = client.dismiss("backup", .., "not needed").await.unwrap_err();
+    for error in [repeat, dismissal] {
+        assert_eq!(error.reason(), Some("FEATURE_LEVEL"), "{error}");
+        assert!(error.to_string().contains("the cluster has 6: upgrade all nodes"), "{error}");
+    }
+}

@@ -274,7 +274,7 @@ impl ClusterService for Node {
     }
 
     async fn get_cluster_status(&self, _: Request<pb::GetClusterStatusRequest>) -> Answer<pb::ClusterStatus> {
-        unused()
+        self.play("status".to_owned(), pb::ClusterStatus { feature_level: 6, ..Default::default() }).await
     }
 
     async fn transfer_leadership(

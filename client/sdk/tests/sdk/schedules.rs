@@ -218,3 +218,46 @@ fn mistakes_are_found_without_a_cluster() {
     let error = Schedule::cron("@daily").named("x").into_request("ops").unwrap_err().to_string();
     assert!(error.starts_with("invalid request: schedule.target: is required"), "{error}");
 }
+
+#[test]
+fn settings_of_another_kind_of_target_are_refused() {
+    let handled = || Schedule::cron("@daily").handler("h", &());
+    for (schedule, words) in [
+        (handled().image("backup:3"), "only a command runs in a container"),
+        (handled().env("A", "b"), "only a command takes `env`"),
+        (handled().command("date").named("n").header("A", "b"), "only an HTTP request takes"),
+    ] {
+        assert!(refused(schedule)["schedule.target"].starts_with(words), "{words}");
+    }
+}
+
+#[test]
+fn a_header_replaces_the_content_type_of_a_post() {
+    let post = Schedule::cron("@daily").named("n").http_post("https://shop.example", &7);
+    let (schedule, _) = request(post.header("content-type", "text/plain"));
+    let Some(Target::Http(http)) = schedule.target.unwrap().target else { panic!("not a request") };
+    assert_eq!(http.headers, [("content-type".to_owned(), "text/plain".to_owned())].into());
+    assert_eq!(&http.body[..], b"7");
+}
+
+#[test]
+fn another_command_for_a_stored_container_stays_in_the_container() {
+    let (stored, _) = request(Schedule::cron("@daily").named("backup").image("backup:3"));
+    let (schedule, _) = request(Schedule::from(belfry_sdk::StoredSchedule::from(stored)).command("date"));
+    let Some(Target::Container(container)) = schedule.target.unwrap().target else {
+        panic!("not a container")
+    };
+    assert_eq!((container.image.as_str(), container.command.unwrap().shell.as_str()), ("backup:3", "date"));
+}
+
+#[test]
+fn a_stored_schedule_tells_its_timing_and_its_input() {
+    let stored = |schedule| belfry_sdk::StoredSchedule::from(request(schedule).0);
+    let invoice =
+        stored(Schedule::cron("0 8 * * *").tz("Europe/Berlin").handler("mail", &7).label("team", "shop"));
+    assert_eq!((invoice.timing().as_str(), invoice.tz()), ("0 8 * * *", "Europe/Berlin"));
+    assert_eq!((invoice.handler(), invoice.input::<u32>().unwrap()), (Some("mail"), 7));
+    assert_eq!(invoice.labels()["team"], "shop");
+    let backup = stored(Schedule::cron("@daily").named("backup").command("date"));
+    assert_eq!((backup.handler(), backup.input::<Option<u32>>().unwrap()), (None, None));
+}

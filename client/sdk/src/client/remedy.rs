@@ -1,0 +1,132 @@
+//! Remedies for work that was not done: settling an UNKNOWN run, repeating a run, and dismissing debts.
+
+use std::ops::{Bound, RangeBounds};
+
+/// The outcome of a run that was UNKNOWN: it did its work, it began and failed, or it did nothing at all.
+pub use pb::resolve_run_request::Outcome as Resolution;
+
+use super::{Call, Client};
+use crate::error::{ClientError, Refusal};
+use crate::run::{Run, RunState};
+use crate::time::UnixMillis;
+use crate::{names, pb};
+
+/// The feature level from which on a cluster knows which periods are served.
+const ACCOUNTS_LEVEL: u32 = 7;
+
+impl Client {
+    /// Records the outcome of an UNKNOWN run. `reason` is the evidence for it. Nothing runs: [`Client::repeat`] does that.
+    pub fn resolve(
+        &self,
+        run: impl AsRef<str>,
+        outcome: Resolution,
+        reason: impl Into<String>,
+    ) -> Call<'_, Run> {
+        let (name, reason) = (names::run(&self.namespace, run.as_ref()), reason.into());
+        Box::pin(async move {
+            let request =
+                pb::ResolveRunRequest { name: name?, outcome: outcome.into(), reason, ..Default::default() };
+            Ok(self.resolve_run(request).await?.into())
+        })
+    }
+
+    /// Makes a run again, for the same instant and with the same target, unless its work is done or may be. So it is safe
+    /// to call twice.
+    ///
+    /// # Errors
+    /// [`ClientError::FailedPrecondition`] with the reason NOT_OWED if the work is served or another run holds it,
+    /// RUN_UNKNOWN if the run must be [settled](Client::resolve) first, and FEATURE_LEVEL if the cluster is too old to tell.
+    pub fn repeat(&self, run: impl AsRef<str>, reason: impl Into<String>) -> Call<'_, Run> {
+        let request = self.repetition(run.as_ref(), reason.into());
+        Box::pin(async move {
+            let request = pb::RepeatRunRequest { unless_served: true, ..request? };
+            // Older nodes ignore `unless_served`.
+            self.needs_accounts("a repeat that leaves served work out", ", or force the repeat").await?;
+            // Nodes repeat an UNKNOWN run that is named. The command line asks its user, and a program has none to ask.
+            if self.read_run(request.name.clone()).await?.state() == RunState::Unknown {
+                let name = request.name;
+                let why = format!(
+                    "{name} is UNKNOWN, so its work may be done: resolve it first, or force the repeat"
+                );
+                return Err(refused("RUN_UNKNOWN", why));
+            }
+            Ok(self.repeat_run(request).await?.into())
+        })
+    }
+
+    /// Makes a run again, even if its work is then done twice.
+    pub fn force_repeat(&self, run: impl AsRef<str>, reason: impl Into<String>) -> Call<'_, Run> {
+        let request = self.repetition(run.as_ref(), reason.into());
+        Box::pin(async { Ok(self.repeat_run(request?).await?.into()) })
+    }
+
+    /// Ends the debts of a schedule without a run: those with a nominal time in `times`, or all for `..`. Returns the number
+    /// of periods that were dismissed. UNKNOWN periods stay until their runs are settled.
+    pub fn dismiss(
+        &self,
+        schedule: impl AsRef<str>,
+        times: impl RangeBounds<UnixMillis>,
+        reason: impl Into<String>,
+    ) -> Call<'_, u64> {
+        let (name, reason) = (names::schedule(&self.namespace, schedule.as_ref()), reason.into());
+        let [from_time, to_time] = half_open(&times).map(|time| time.map(Into::into));
+        Box::pin(async move {
+            let request =
+                pb::DismissDebtRequest { name: name?, from_time, to_time, reason, ..Default::default() };
+            self.needs_accounts("dismissing a debt", "").await?;
+            Ok(self.dismiss_debt(request).await?.dismissed_count)
+        })
+    }
+
+    fn repetition(&self, run: &str, reason: String) -> Result<pb::RepeatRunRequest, ClientError> {
+        Ok(pb::RepeatRunRequest { name: names::run(&self.namespace, run)?, reason, ..Default::default() })
+    }
+
+    async fn needs_accounts(&self, what: &str, or_else: &str) -> Result<(), ClientError> {
+        let level = self.get_cluster_status(pb::GetClusterStatusRequest::default()).await?.feature_level;
+        if level >= ACCOUNTS_LEVEL {
+            return Ok(());
+        }
+        let why = format!(
+            "{what} needs feature level {ACCOUNTS_LEVEL}, and the cluster has {level}: upgrade all nodes{or_else}"
+        );
+        Err(refused("FEATURE_LEVEL", why))
+    }
+}
+
+/// The first instant of a range, and the first one after it.
+fn half_open(times: &impl RangeBounds<UnixMillis>) -> [Option<UnixMillis>; 2] {
+    let next = |time: &UnixMillis| UnixMillis(time.0.saturating_add(1));
+    let from = match times.start_bound() {
+        Bound::Included(time) => Some(*time),
+        Bound::Excluded(time) => Some(next(time)),
+        Bound::Unbounded => None,
+    };
+    let to = match times.end_bound() {
+        Bound::Included(time) => Some(next(time)),
+        Bound::Excluded(time) => Some(*time),
+        Bound::Unbounded => None,
+    };
+    [from, to]
+}
+
+fn refused(reason: &str, message: String) -> ClientError {
+    ClientError::FailedPrecondition(Box::new(Refusal {
+        message,
+        reason: Some(reason.to_owned()),
+        ..Refusal::default()
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_of_one_instant_has_that_instant_alone() {
+        let (time, next) = (UnixMillis(7), UnixMillis(8));
+        assert_eq!(half_open(&(time..=time)), [Some(time), Some(next)]);
+        assert_eq!(half_open(&(Bound::Excluded(time), Bound::Excluded(next))), [Some(next), Some(next)]);
+        assert_eq!(half_open(&..), [None, None]);
+    }
+}
