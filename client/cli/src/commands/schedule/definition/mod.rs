@@ -3,6 +3,8 @@
 //! - DEF-1: a flag replaces its field completely and no other field: `--env` replaces all variables,
 //!   `--label` all labels.
 
+#[cfg(test)]
+mod every_field;
 mod placement;
 mod policies;
 mod target;
@@ -94,7 +96,7 @@ mod tests {
         definition: DefinitionArgs,
     }
 
-    fn args(words: &[&str]) -> DefinitionArgs {
+    pub(super) fn args(words: &[&str]) -> DefinitionArgs {
         try_args(words).unwrap()
     }
 
@@ -244,6 +246,23 @@ mod tests {
 
         args(&["--delay", "10m"]).apply(&mut schedule).unwrap();
         assert_eq!(schedule.timing.unwrap().include.len(), 1, "a rule replaces all rules");
+    }
+
+    #[test]
+    fn an_exclusion_replaces_those_of_its_kind() {
+        let mut schedule = nightly();
+        let mut excluded = |line: &str| {
+            args(&line.split(' ').collect::<Vec<_>>()).apply(&mut schedule)?;
+            Ok::<_, Failure>(belfry_schedule::words::timing::short(schedule.timing.as_ref().unwrap()))
+        };
+        excluded("--exclude-every 2d --exclude-at 2026-11-23T03:00 --exclude-at-local 2026-12-24T03:00")
+            .unwrap();
+        assert_eq!(
+            excluded("--exclude-at 2026-11-24T03:00 --exclude-every none").unwrap(),
+            "0 3 * * * − at 2026-12-24T03:00 − at 2026-11-24T02:00:00Z"
+        );
+        assert_eq!(excluded("--exclude-at none --exclude-at-local none").unwrap(), "0 3 * * *");
+        assert!(excluded("--exclude-every 2d --exclude-every 3d --exclude-phase 1h").is_err());
     }
 
     #[test]

@@ -53,6 +53,18 @@ pub(crate) struct TimingArgs {
     /// Leave out the instants of this calendar rule, or `none`; repeatable.
     #[arg(long, value_name = "RULE")]
     exclude_calendar_rule: Vec<Named>,
+    /// Leave out the instants of this interval, or `none`; repeatable.
+    #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
+    exclude_every: Vec<Limit>,
+    /// Shift of the interval that is left out.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "exclude_every")]
+    exclude_phase: Option<Duration>,
+    /// Leave out this instant, written as for --at, or `none`; repeatable.
+    #[arg(long, value_name = "TIME")]
+    exclude_at: Vec<Named>,
+    /// Leave out this instant in local time, written as for --at-local, or `none`; repeatable.
+    #[arg(long, value_name = "CIVIL")]
+    exclude_at_local: Vec<Named>,
     /// Only instants inside this calendar, or `none`; repeatable.
     #[arg(long, value_name = "NAME")]
     calendar: Vec<Named>,
@@ -93,7 +105,7 @@ impl TimingArgs {
         if !rules.is_empty() {
             changed.include = rules;
         }
-        self.exclude(&mut changed.exclude)?;
+        self.exclude(&mut changed.exclude, &changed.time_zone)?;
         self.calendars(&mut changed.calendars);
         for (flag, field) in [(&self.start, &mut changed.start_time), (&self.end, &mut changed.end_time)] {
             if let Some(time) = flag {
@@ -119,17 +131,7 @@ impl TimingArgs {
         if self.allow_never && rules.is_empty() {
             rules = self.allowed(current)?;
         }
-        if self.phase.is_some() && self.every.len() > 1 {
-            return Err(Failure::usage(
-                "--phase goes with one --every: which of them it shifts is not clear",
-            ));
-        }
-        let phase = self.phase.map(text::proto_duration);
-        rules.extend(
-            self.every.iter().map(|every| {
-                Rule::Interval(pb::Interval { every: Some(text::proto_duration(*every)), phase })
-            }),
-        );
+        rules.extend(intervals("", self.every.iter().copied().map(text::proto_duration), self.phase)?);
         for at in &self.at {
             rules.push(Rule::AtTime(instant(at, &current.time_zone)?));
         }
@@ -167,7 +169,7 @@ impl TimingArgs {
     }
 
     /// Replaces the excludes of each kind that a flag names (DEF-1).
-    fn exclude(&self, exclude: &mut Vec<pb::Rule>) -> Result<(), Failure> {
+    fn exclude(&self, exclude: &mut Vec<pb::Rule>, zone: &str) -> Result<(), Failure> {
         use pb::rule::Rule;
         let rule = |rule| pb::Rule { rule: Some(rule) };
         if !self.exclude_cron.is_empty() {
@@ -178,6 +180,22 @@ impl TimingArgs {
             exclude.retain(|rule| !matches!(rule.rule, Some(Rule::Quartz(_))));
             exclude
                 .extend(Named::all(&self.exclude_quartz).map(|expression| rule(quartz(expression, false))));
+        }
+        if !self.exclude_every.is_empty() {
+            exclude.retain(|rule| !matches!(rule.rule, Some(Rule::Interval(_))));
+            let every = self.exclude_every.iter().filter_map(|every| every.proto());
+            exclude.extend(intervals("exclude-", every, self.exclude_phase)?.into_iter().map(rule));
+        }
+        if !self.exclude_at.is_empty() {
+            exclude.retain(|rule| !matches!(rule.rule, Some(Rule::AtTime(_))));
+            for time in Named::all(&self.exclude_at) {
+                exclude.push(rule(Rule::AtTime(instant(time, zone)?)));
+            }
+        }
+        if !self.exclude_at_local.is_empty() {
+            exclude.retain(|rule| !matches!(rule.rule, Some(Rule::AtLocalTime(_))));
+            exclude
+                .extend(Named::all(&self.exclude_at_local).map(|at| rule(Rule::AtLocalTime(at.to_owned()))));
         }
         if !self.exclude_calendar_rule.is_empty() {
             exclude.retain(|rule| !matches!(rule.rule, Some(Rule::Calendar(_))));
@@ -215,6 +233,23 @@ fn cron(expression: &str, allow_never: bool) -> pb::rule::Rule {
 
 fn quartz(expression: &str, allow_never: bool) -> pb::rule::Rule {
     pb::rule::Rule::Quartz(pb::Quartz { expression: expression.to_owned(), allow_never })
+}
+
+/// The rules of `--every` and `--phase`, or of these flags with a prefix.
+fn intervals(
+    prefix: &str,
+    every: impl Iterator<Item = prost_types::Duration>,
+    phase: Option<Duration>,
+) -> Result<Vec<pb::rule::Rule>, Failure> {
+    let phase = phase.map(text::proto_duration);
+    let rules: Vec<_> =
+        every.map(|every| pb::rule::Rule::Interval(pb::Interval { every: Some(every), phase })).collect();
+    if phase.is_some() && rules.len() != 1 {
+        return Err(Failure::usage(format!(
+            "--{prefix}phase goes with one --{prefix}every: which of them it shifts is not clear"
+        )));
+    }
+    Ok(rules)
 }
 
 /// Parses an instant with an offset, or in the local time of a zone.
