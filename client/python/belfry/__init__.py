@@ -24,7 +24,7 @@ from belfry.errors import (
     Unreachable,
 )
 from belfry.executor import Executor, Summary, Trial
-from belfry.results import RunInfo, RunState, ScheduleInfo, ScheduleState
+from belfry.results import Resolution, RunInfo, RunState, ScheduleInfo, ScheduleState
 from belfry.run import Run
 from belfry.run import current as current
 from belfry.settings import ReminderSettings, Settings
@@ -49,6 +49,7 @@ __all__ = [
     "OutcomeUnknown",
     "PermissionDenied",
     "ReminderSettings",
+    "Resolution",
     "ResourceExhausted",
     "ResultUnknown",
     "Run",

@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import select
+import selectors
 import weakref
-from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field, fields
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
 from datetime import datetime
+from types import BuiltinFunctionType
 from typing import TYPE_CHECKING, Any, cast
 
 from belfry import _belfry
 from belfry.errors import BelfryError, NotEnded
-from belfry.results import RunInfo, RunState, ScheduleInfo, run_of, schedule_of
+from belfry.results import Resolution, RunInfo, RunState, ScheduleInfo, result_of, run_of, schedule_of
 from belfry.settings import ReminderSettings, Settings, for_rust
 
 if TYPE_CHECKING:
@@ -36,7 +39,10 @@ class _Base:
             "token_file": token_file,
             "ca": ca,
         }
-        self._client = _belfry.Client(connection, namespace, timeout)
+        self._client = self._open(connection, namespace, timeout)
+
+    def _open(self, connection: dict[str, Any], namespace: str | None, timeout: float) -> _belfry.Client:
+        return _belfry.Client(connection, namespace, timeout)
 
 
 class Client(_Base):
@@ -49,78 +55,101 @@ class Client(_Base):
 
     def ensure(self, name: str, **settings: Unpack[Settings]) -> ScheduleInfo:
         """Creates a schedule, or changes it to these settings. It keeps pauses and what is not named."""
-        return schedule_of(self._client.ensure(name, for_rust(settings)).wait())
+        return schedule_of(_wait(self._client.ensure(name, for_rust(settings))))
 
     def ensure_all(self, schedules: Iterable[tuple[str, Settings]]) -> list[ScheduleInfo | BelfryError]:
         """Ensures many schedules, in batches. Gives back a result or an error for each, in their order."""
-        return _items(self._client.ensure_all(_all(schedules)).wait())
+        return _items(_wait(self._client.ensure_all(_all(schedules))))
 
     def remind(
-        self, key: str, at: datetime, handler: str, payload: object = None, **settings: Unpack[ReminderSettings]
+        self,
+        key: str,
+        at: datetime,
+        handler: str | Callable[..., object],
+        payload: object = None,
+        **settings: Unpack[ReminderSettings],
     ) -> ScheduleInfo:
         """Runs a handler once, at once if ``at`` has passed. A second call with its key moves the reminder."""
         return self.ensure(key, **_reminder(at, handler, payload, settings))
 
     def forget(self, name: str) -> None:
         """Deletes a reminder or another schedule, if there is one."""
-        self._client.forget(name).wait()
+        _wait(self._client.forget(name))
 
     def forget_all(self, names: Iterable[str]) -> list[BelfryError | None]:
         """Deletes many schedules, in batches. Gives back an error or None for each, in their order."""
-        return list(self._client.forget_all(list(names)).wait())
+        return list(_wait(self._client.forget_all(list(names))))
 
-    def trigger(self, name: str) -> Triggered:
-        """Runs a schedule once, now. The answer can be waited for."""
-        run = run_of(self._client.trigger(name).wait())
-        return Triggered(**{one.name: getattr(run, one.name) for one in fields(run)}, client=self)
+    def trigger(self, name: str, *, request_id: str | None = None) -> Triggered:
+        """Runs a schedule once, now. The answer can be waited for.
+
+        Triggers with the same ``request_id`` make one run, for as long as the cluster remembers the id (1 hour).
+        """
+        return result_of(Triggered, _wait(self._client.trigger(name, request_id or "")) | {"client": self})
 
     def wait(self, run: str, timeout: float | None = None) -> RunInfo:
         """Waits until a run has ended, by its name. After ``timeout`` seconds it raises :class:`belfry.NotEnded`."""
-        return run_of(self._client.wait(run, timeout).wait())
+        return run_of(_wait(self._client.wait(run, timeout)))
 
     def find_schedule(self, name: str) -> ScheduleInfo | None:
-        found = self._client.find_schedule(name).wait()
+        found = _wait(self._client.find_schedule(name))
         return None if found is None else schedule_of(found)
 
     def find_run(self, name: str) -> RunInfo | None:
         """Reads a run with its output, by its resource name or as SCHEDULE/RUN."""
-        found = self._client.find_run(name).wait()
+        found = _wait(self._client.find_run(name))
         return None if found is None else run_of(found)
 
     def schedules(self, filter: str = "") -> Iterator[ScheduleInfo]:
         """The schedules of the namespace, or those that fit: ``backup``, ``team=shop``, ``state:failing``."""
         pages = self._client.schedules(filter)
-        while (page := pages.next().wait()) is not None:
+        while (page := _wait(pages.next())) is not None:
             yield from map(schedule_of, page)
 
     def runs(self, schedule: str = "-", *, states: Sequence[RunState] = (), limit: int = 100) -> list[RunInfo]:
         """The newest runs of a schedule, or of all, at most 1000."""
-        return [run_of(run) for run in self._client.runs(schedule, list(states), limit).wait()]
+        return [run_of(run) for run in _wait(self._client.runs(schedule, list(states), limit))]
 
     def watch(self, schedule: str = "-", *, states: Sequence[RunState] = ()) -> Iterator[RunInfo]:
         """The runs of a schedule, or of all, whenever they change. It ends only by an exception."""
         pages = self._client.watch(schedule, list(states))
-        while (page := pages.next().wait()) is not None:
+        while (page := _wait(pages.next())) is not None:
             yield from map(run_of, page)
 
     def pause(self, name: str, reason: str) -> ScheduleInfo:
-        return schedule_of(self._client.pause(name, reason).wait())
+        return schedule_of(_wait(self._client.pause(name, reason)))
 
     def resume(self, name: str) -> ScheduleInfo:
-        return schedule_of(self._client.resume(name).wait())
+        return schedule_of(_wait(self._client.resume(name)))
 
     def cancel(self, run: str, reason: str) -> RunInfo:
         """Ends a run, by its resource name or as SCHEDULE/RUN."""
-        return run_of(self._client.cancel(run, reason).wait())
+        return run_of(_wait(self._client.cancel(run, reason)))
+
+    def resolve(self, run: str, outcome: Resolution, reason: str) -> RunInfo:
+        """Records the outcome of an UNKNOWN run, with the evidence for it. Nothing runs: :meth:`repeat` does that."""
+        return run_of(_wait(self._client.resolve(run, outcome, reason)))
+
+    def repeat(self, run: str, reason: str, *, force: bool = False) -> Triggered:
+        """Makes a run again, for the same instant and with the same target. The answer can be waited for.
+
+        Without ``force`` it raises :class:`belfry.FailedPrecondition` if the work is done or may be: with the reason
+        NOT_OWED if it is served or another run holds it, and with RUN_UNKNOWN until the run is resolved.
+        """
+        return result_of(Triggered, _wait(self._client.repeat(run, reason, force)) | {"client": self})
+
+    def dismiss(self, name: str, reason: str, *, start: datetime | None = None, end: datetime | None = None) -> int:
+        """Ends the debts of a schedule without a run, from ``start`` on and before ``end``. Gives back their number."""
+        return int(_wait(self._client.dismiss(name, reason, start, end)))
 
     def is_connected(self) -> bool:
         """True if a node answers and knows a leader: for a readiness probe."""
-        return bool(self._client.is_connected().wait())
+        return bool(_wait(self._client.is_connected()))
 
 
 @dataclass(frozen=True, slots=True)
 class Triggered(RunInfo):
-    """A run that was triggered."""
+    """A run that was triggered or repeated."""
 
     client: Client = field(repr=False, compare=False)
 
@@ -149,7 +178,12 @@ class AsyncClient(_Base):
         return _items(await _answer(self._client.ensure_all(_all(schedules))))
 
     async def remind(
-        self, key: str, at: datetime, handler: str, payload: object = None, **settings: Unpack[ReminderSettings]
+        self,
+        key: str,
+        at: datetime,
+        handler: str | Callable[..., object],
+        payload: object = None,
+        **settings: Unpack[ReminderSettings],
     ) -> ScheduleInfo:
         """Runs a handler once, at once if ``at`` has passed. A second call with its key moves the reminder."""
         return await self.ensure(key, **_reminder(at, handler, payload, settings))
@@ -162,9 +196,9 @@ class AsyncClient(_Base):
         """Deletes many schedules, in batches. Gives back an error or None for each, in their order."""
         return list(await _answer(self._client.forget_all(list(names))))
 
-    async def trigger(self, name: str) -> RunInfo:
-        """Runs a schedule once, now. :meth:`wait` waits for its end."""
-        return run_of(await _answer(self._client.trigger(name)))
+    async def trigger(self, name: str, *, request_id: str | None = None) -> RunInfo:
+        """Runs a schedule once, now, and once for each ``request_id``. :meth:`wait` waits for its end."""
+        return run_of(await _answer(self._client.trigger(name, request_id or "")))
 
     async def wait(self, run: str, timeout: float | None = None) -> RunInfo:
         """Waits until a run has ended, by its name. After ``timeout`` seconds it raises :class:`belfry.NotEnded`."""
@@ -207,9 +241,42 @@ class AsyncClient(_Base):
         """Ends a run, by its resource name or as SCHEDULE/RUN."""
         return run_of(await _answer(self._client.cancel(run, reason)))
 
+    async def resolve(self, run: str, outcome: Resolution, reason: str) -> RunInfo:
+        """Records the outcome of an UNKNOWN run, with the evidence for it. Nothing runs: :meth:`repeat` does that."""
+        return run_of(await _answer(self._client.resolve(run, outcome, reason)))
+
+    async def repeat(self, run: str, reason: str, *, force: bool = False) -> RunInfo:
+        """Makes a run again, unless its work is done or may be: see :meth:`Client.repeat`."""
+        return run_of(await _answer(self._client.repeat(run, reason, force)))
+
+    async def dismiss(
+        self, name: str, reason: str, *, start: datetime | None = None, end: datetime | None = None
+    ) -> int:
+        """Ends the debts of a schedule without a run, from ``start`` on and before ``end``. Gives back their number."""
+        return int(await _answer(self._client.dismiss(name, reason, start, end)))
+
     async def is_connected(self) -> bool:
         """True if a node answers and knows a leader: for a readiness probe."""
         return bool(await _answer(self._client.is_connected()))
+
+
+def _wait(call: _belfry.Call) -> Any:
+    """Makes a call and waits for it. Where gevent has patched ``select``, the other greenlets go on meanwhile."""
+    if isinstance(select.select, BuiltinFunctionType):
+        return call.wait()
+    inbox = _belfry.Inbox()
+    with selectors.DefaultSelector() as selector:
+        selector.register(inbox.fileno(), selectors.EVENT_READ)
+        try:
+            call.start(inbox, 0)
+            while not (answers := inbox.answers()):
+                selector.select()
+        finally:
+            call.abort()
+    _, answer, error = answers[0]
+    if error is not None:
+        raise error
+    return answer
 
 
 async def _answer(call: _belfry.Call) -> Any:
@@ -258,7 +325,7 @@ class _Answers:
 _answers: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, _Answers] = weakref.WeakKeyDictionary()
 
 
-def _reminder(at: datetime, handler: str, payload: object, settings: ReminderSettings) -> Settings:
+def _reminder(at: datetime, handler: object, payload: object, settings: ReminderSettings) -> Settings:
     reminder = {"then_delete": True, "allow_past": True, **settings, "at": at, "handler": handler, "payload": payload}
     return cast(Settings, reminder)
 

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Callable
+from dataclasses import dataclass, fields
 from datetime import datetime
-from typing import Any, Literal
+from typing import Any, Literal, TypeVar
 
 from belfry.run import instant
+from belfry.settings import Settings, from_rust, payload_value
 
 RunState = Literal[
     "DUE",
@@ -25,9 +27,28 @@ RunState = Literal[
 
 ScheduleState = Literal["ACTIVE", "PAUSED", "COMPLETED", "STATE_UNSPECIFIED"]
 
+Resolution = Literal["did-run", "failed", "did-not-run"]
+"""The outcome of a run that was UNKNOWN: it did its work, it began and failed, or it did nothing at all."""
+
+
+class _Result:
+    """Keeps the values of properties beside the fields of a dataclass.
+
+    The fields stay as they were released, because programs build, compare and unpack results by them.
+    """
+
+    __slots__ = ("_more",)
+    _more: dict[str, Any]
+
+    def _get(self, name: str, default: Any) -> Any:
+        return getattr(self, "_more", {}).get(name, default)
+
+    def __reduce__(self) -> tuple[Callable[..., Any], tuple[Any, ...]]:
+        return _made, (type(self), _all_of(self))
+
 
 @dataclass(frozen=True, slots=True)
-class RunInfo:
+class RunInfo(_Result):
     """A row of the ledger. Instants are aware datetimes in UTC."""
 
     name: str
@@ -53,6 +74,16 @@ class RunInfo:
         return self.name.split("/")[3]
 
     @property
+    def reason_text(self) -> str:
+        """:attr:`reason` in words. Empty without a reason, and from nodes of older releases."""
+        return str(self._get("reason_text", ""))
+
+    @property
+    def progress(self) -> str:
+        """The latest progress note of a running run. Empty if there is none."""
+        return str(self._get("progress", ""))
+
+    @property
     def succeeded(self) -> bool:
         return self.state == "SUCCEEDED"
 
@@ -63,7 +94,7 @@ class RunInfo:
 
 
 @dataclass(frozen=True, slots=True)
-class ScheduleInfo:
+class ScheduleInfo(_Result):
     """A schedule, with the changes that people made. Instants are aware datetimes in UTC."""
 
     name: str
@@ -77,18 +108,53 @@ class ScheduleInfo:
     warnings: tuple[str, ...]
     """Surprises in its timing, such as an hour that the clocks jump over."""
 
+    @property
+    def settings(self) -> Settings:
+        """The keywords of :meth:`belfry.Client.ensure` that declare it, with the defaults that the cluster filled in.
 
-def _values(fields: dict[str, Any]) -> dict[str, Any]:
-    """The fields from Rust, with datetimes in place of milliseconds."""
-    of = {name: instant(value) for name, value in fields.items() if name.endswith("_time") and value is not None}
-    return fields | of
+        Settings that are unset or empty are left out. Each read gives a new dict.
+        """
+        return from_rust(self._get("settings", {}))
+
+    @property
+    def tz(self) -> str:
+        """The zone of its timing, such as ``Europe/Berlin`` or ``UTC``."""
+        return str(self._get("settings", {}).get("tz", "UTC"))
+
+    @property
+    def labels(self) -> dict[str, str]:
+        return dict(self._get("settings", {}).get("labels", {}))
+
+    @property
+    def payload(self) -> Any:
+        """The input of its handler: the value of its JSON, or else its bytes. None if it has none."""
+        return payload_value(self._get("settings", {}).get("payload", b""))
 
 
-def run_of(fields: dict[str, Any]) -> RunInfo:
-    return RunInfo(**_values(fields))
+_R = TypeVar("_R", bound=_Result)
 
 
-def schedule_of(fields: dict[str, Any]) -> ScheduleInfo:
-    values = _values(fields)
-    values["warnings"] = tuple(fields["warnings"])
-    return ScheduleInfo(**values)
+def _made(cls: type[_R], values: dict[str, Any]) -> _R:
+    """A result with these values. Those that are not fields are for its properties."""
+    more = dict(values)
+    result = cls(**{one.name: more.pop(one.name) for one in fields(cls)})  # type: ignore[arg-type]
+    object.__setattr__(result, "_more", more)
+    return result
+
+
+def _all_of(result: Any) -> dict[str, Any]:
+    return {one.name: getattr(result, one.name) for one in fields(result)} | getattr(result, "_more", {})
+
+
+def result_of(cls: type[_R], values: dict[str, Any]) -> _R:
+    """A result from the values of Rust, with datetimes in place of milliseconds."""
+    times = {name: instant(value) for name, value in values.items() if name.endswith("_time") and value is not None}
+    return _made(cls, values | times)
+
+
+def run_of(values: dict[str, Any]) -> RunInfo:
+    return result_of(RunInfo, values)
+
+
+def schedule_of(values: dict[str, Any]) -> ScheduleInfo:
+    return result_of(ScheduleInfo, values | {"warnings": tuple(values["warnings"])})

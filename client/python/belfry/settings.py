@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from datetime import datetime, timedelta
-from typing import Any, Literal, TypedDict
+import copy
+import json
+from collections.abc import Callable, Mapping
+from datetime import datetime, timedelta, timezone, tzinfo
+from typing import Any, Literal, TypedDict, cast
 
-from belfry.run import encode
+from belfry._handlers import name_of
+from belfry._payload import encode
+from belfry.run import instant
 
 Span = timedelta | float
 """A span of time: a timedelta, or seconds."""
@@ -15,7 +19,8 @@ Span = timedelta | float
 class ReminderSettings(TypedDict, total=False):
     """Keywords of :meth:`belfry.Client.remind`: all :class:`Settings` but those for the instants and the target."""
 
-    tz: str
+    tz: str | tzinfo
+    """An IANA name such as ``Europe/Berlin``, or its ``ZoneInfo``."""
     start: datetime
     end: datetime
     spread: Span
@@ -36,11 +41,25 @@ class ReminderSettings(TypedDict, total=False):
     """Further attempts after a failed one."""
     retry_backoff: Span
     retry_max_backoff: Span
+    no_retry_codes: list[int]
+    """Exit codes or HTTP status codes after which a retry is useless."""
     attempt_timeout: Span
     start_deadline: Span
     lease: Span
     cancel_grace: Span
     pause_after_failures: int
+    keep_for: Span
+    """The time for which the ledger keeps ended runs."""
+    keep_count: int
+    """The number of ended runs that the ledger keeps."""
+    start_grace: Span
+    """The delay after which a run that has not begun is overdue."""
+    success_within: Span
+    """The longest time between two successes."""
+    warn_after: Span
+    """Raises an alert when an attempt takes longer."""
+    no_liveness: bool
+    """Raises no alert about missed, late or slow runs."""
     pool: str
     labels: Mapping[str, str]
     executor_labels: Mapping[str, str]
@@ -65,8 +84,12 @@ class Settings(ReminderSettings, total=False):
     cron: str | list[str]
     quartz: str | list[str]
     """An expression in the dialect of Quartz: seconds first, Sunday as 1, an optional year."""
-    every: Span
+    allow_never: bool
+    """Accepts a ``cron`` or ``quartz`` that never fires."""
+    every: Span | list[Span]
     """A fixed interval, from 1 s to 366 days."""
+    phase: Span | list[Span]
+    """The shift of each interval: an hour with a phase of 5 minutes fires at 5 past."""
     at: datetime | list[datetime]
     """Single instants, with a time zone."""
     at_local: str | list[str]
@@ -79,8 +102,14 @@ class Settings(ReminderSettings, total=False):
     """A cron expression whose instants are left out."""
     exclude_quartz: str | list[str]
     """A Quartz expression whose instants are left out."""
+    exclude_every: Span | list[Span]
+    exclude_phase: Span | list[Span]
+    exclude_at: datetime | list[datetime]
+    exclude_at_local: str | list[str]
+    exclude_calendar_rule: str | list[str]
 
-    handler: str
+    handler: str | Callable[..., object]
+    """The name of a handler, or the function that :meth:`belfry.Executor.handler` has decorated."""
     payload: object
     """The input of the handler: bytes as they are, anything else as JSON."""
 
@@ -115,6 +144,10 @@ def for_rust(settings: Mapping[str, Any]) -> dict[str, Any]:
     for key in ("env", "secrets", "headers", "secret_headers", "labels", "executor_labels"):
         if isinstance(given.get(key), Mapping):
             given[key] = dict(given[key])
+    if isinstance(given.get("tz"), tzinfo):
+        given["tz"] = _zone_name(given["tz"])
+    if callable(given.get("handler")):
+        given["handler"] = _handler_name(given["handler"])
     if "payload" in given:
         given["payload"] = encode(given["payload"])
     for key in ("stdin", "body"):
@@ -128,3 +161,46 @@ def for_rust(settings: Mapping[str, Any]) -> dict[str, Any]:
         if not any(name.lower() == "content-type" for name in headers):
             given["headers"] = {"Content-Type": "application/json", **headers}
     return given
+
+
+def from_rust(stored: dict[str, Any]) -> Settings:
+    """The settings of a stored schedule, with datetimes in place of milliseconds, and the value of its payload."""
+    settings = copy.deepcopy(stored)
+    for key in settings.keys() & {"at", "exclude_at", "start", "end"}:
+        millis = settings[key]
+        settings[key] = [instant(one) for one in millis] if isinstance(millis, list) else instant(millis)
+    if "payload" in settings:
+        value = payload_value(settings["payload"])
+        # Other JSON stays bytes, so that `ensure` does not change it.
+        if encode(value) == settings["payload"]:
+            settings["payload"] = value
+    return cast(Settings, settings)
+
+
+def payload_value(payload: bytes) -> Any:
+    """The value of a payload in JSON, None for an empty one, and else its bytes."""
+    try:
+        value = json.loads(payload) if payload else None
+        encode(value)  # JSON can escape half of a character, which UTF-8 cannot express.
+    except (ValueError, RecursionError):
+        return payload
+    return value
+
+
+def _zone_name(zone: tzinfo) -> str:
+    # ZoneInfo has `key`, and the zones of pytz have `zone`.
+    name = "UTC" if zone == timezone.utc else getattr(zone, "key", None) or getattr(zone, "zone", None)
+    if not isinstance(name, str):
+        raise ValueError(f'tz: {zone!r} has no IANA name: give one, or a zone such as ZoneInfo("Europe/Berlin")')
+    return name
+
+
+def _handler_name(function: Callable[..., object]) -> str:
+    name = name_of(function)
+    if name is None:
+        shown = getattr(function, "__qualname__", function)
+        raise ValueError(
+            f"handler: {shown} is not a handler, or has several names: give the name as text, or a function with one "
+            '@executor.handler("…")'
+        )
+    return name

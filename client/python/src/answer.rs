@@ -9,6 +9,7 @@ use crate::errors;
 pub(crate) enum Answer {
     Nothing,
     Flag(bool),
+    Count(u64),
     Run(Box<Run>),
     Schedule(Box<StoredSchedule>),
     Runs(Vec<Run>),
@@ -23,6 +24,7 @@ impl Answer {
         match self {
             Self::Nothing => Ok(py.None()),
             Self::Flag(flag) => flag.into_py_any(py),
+            Self::Count(count) => count.into_py_any(py),
             Self::Run(run) => run_fields(py, run)?.into_py_any(py),
             Self::Schedule(schedule) => schedule_fields(py, schedule)?.into_py_any(py),
             Self::Runs(runs) => {
@@ -62,6 +64,8 @@ fn run_fields<'py>(py: Python<'py>, run: &Run) -> PyResult<Bound<'py, PyDict>> {
     fields.set("end_time", millis(run.end_time()))?;
     fields.set("attempt", run.attempt())?;
     fields.set("executor_name", run.executor_name())?;
+    fields.set("progress", run.progress())?;
+    fields.set("reason_text", run.reason_text())?;
     Ok(fields.0)
 }
 
@@ -74,6 +78,7 @@ fn schedule_fields<'py>(py: Python<'py>, schedule: &StoredSchedule) -> PyResult<
     fields.set("last_success_time", millis(schedule.last_success_time()))?;
     fields.set("last_failure_time", millis(schedule.last_failure_time()))?;
     fields.set("warnings", schedule.warnings())?;
+    fields.set("settings", crate::schedule::keywords(py, schedule.clone().into())?)?;
     Ok(fields.0)
 }
 

@@ -1,20 +1,23 @@
 //! The client of the Rust SDK.
 
+use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use belfry_sdk::{Client as SdkClient, ClientError, ClientOptions, Run, StoredSchedule, Watch, pb};
+use belfry_sdk::{
+    Client as SdkClient, ClientError, ClientOptions, Resolution, Run, StoredSchedule, UnixMillis, Watch, pb,
+};
 use pyo3::exceptions::PyValueError;
 use pyo3::types::PyDict;
-use pyo3::{Bound, PyResult, Python, pyclass, pymethods};
+use pyo3::{Bound, PyAny, PyResult, Python, pyclass, pymethods};
 
 use crate::answer::Answer;
 use crate::attempt::duration;
-use crate::call::Call;
+use crate::call::{Answered, Call};
 use crate::errors;
 use crate::options::Connection;
 use crate::process::Generation;
-use crate::schedule::schedule;
+use crate::schedule::{instant, schedule};
 
 /// A client. A forked process connects anew (FORK-1).
 #[pyclass(frozen)]
@@ -75,9 +78,7 @@ impl Client {
         }
         // Finds a wrong endpoint now. The first call connects.
         SdkClient::connect(options.clone()).map_err(|error| PyValueError::new_err(error.to_string()))?;
-        let of_environment = || std::env::var("BELFRY_NAMESPACE").ok().filter(|name| !name.is_empty());
-        let namespace = namespace.or_else(of_environment).unwrap_or_else(|| "default".to_owned());
-        Ok(Self { options, namespace, connected: Mutex::default() })
+        Ok(Self { options, namespace: namespace_or_default(namespace), connected: Mutex::default() })
     }
 
     fn is_connected(&self, py: Python<'_>) -> PyResult<Call> {
@@ -134,9 +135,49 @@ impl Client {
         Ok(Call::new(async move { client.resume_schedule(request).await.map(of_schedule) }))
     }
 
-    fn trigger(&self, py: Python<'_>, schedule: String) -> PyResult<Call> {
+    fn trigger(&self, py: Python<'_>, schedule: String, request_id: String) -> PyResult<Call> {
         let client = self.client(py)?;
-        Ok(Call::new(async move { client.trigger(schedule).await.map(of_run) }))
+        Ok(Call::new(async move { client.trigger(schedule).request_id(request_id).await.map(of_run) }))
+    }
+
+    fn resolve(&self, py: Python<'_>, run: String, outcome: &str, reason: String) -> PyResult<Call> {
+        let outcome = match outcome {
+            "did-run" => Resolution::Succeeded,
+            "failed" => Resolution::Failed,
+            "did-not-run" => Resolution::DidNotRun,
+            other => {
+                let why = format!("outcome: unknown value {other:?}: write did-run, failed or did-not-run");
+                return Err(PyValueError::new_err(why));
+            }
+        };
+        let client = self.client(py)?;
+        Ok(Call::new(async move { client.resolve(run, outcome, reason).await.map(of_run) }))
+    }
+
+    fn repeat(&self, py: Python<'_>, run: String, reason: String, force: bool) -> PyResult<Call> {
+        let client = self.client(py)?;
+        Ok(Call::new(async move {
+            let repeat = if force { client.force_repeat(run, reason) } else { client.repeat(run, reason) };
+            repeat.await.map(of_run)
+        }))
+    }
+
+    fn dismiss(
+        &self,
+        py: Python<'_>,
+        schedule: String,
+        reason: String,
+        start: Option<Bound<'_, PyAny>>,
+        end: Option<Bound<'_, PyAny>>,
+    ) -> PyResult<Call> {
+        let read =
+            |key, time: Option<_>| time.map(|time| instant(key, &time).map(UnixMillis::from)).transpose();
+        let times = (
+            read("start", start)?.map_or(Unbounded, Included),
+            read("end", end)?.map_or(Unbounded, Excluded),
+        );
+        let client = self.client(py)?;
+        Ok(Call::new(async move { client.dismiss(schedule, times, reason).await.map(Answer::Count) }))
     }
 
     /// Waits for the end of a run.
@@ -178,11 +219,17 @@ impl Client {
     }
 }
 
-fn of_run(run: impl Into<Run>) -> Answer {
+/// The given namespace, or else that of the environment.
+pub(crate) fn namespace_or_default(namespace: Option<String>) -> String {
+    let of_environment = || std::env::var("BELFRY_NAMESPACE").ok().filter(|name| !name.is_empty());
+    namespace.or_else(of_environment).unwrap_or_else(|| "default".to_owned())
+}
+
+pub(crate) fn of_run(run: impl Into<Run>) -> Answer {
     Answer::Run(Box::new(run.into()))
 }
 
-fn of_schedule(schedule: impl Into<StoredSchedule>) -> Answer {
+pub(crate) fn of_schedule(schedule: impl Into<StoredSchedule>) -> Answer {
     Answer::Schedule(Box::new(schedule.into()))
 }
 
@@ -190,7 +237,7 @@ fn items<T>(all: Vec<Result<T, ClientError>>, of: fn(T) -> Answer) -> Answer {
     Answer::Items(all.into_iter().map(|item| item.map(of)).collect())
 }
 
-fn states_of(names: &[String]) -> PyResult<Vec<i32>> {
+pub(crate) fn states_of(names: &[String]) -> PyResult<Vec<i32>> {
     let of = |name: &String| {
         pb::run::State::from_str_name(name).map(i32::from).ok_or_else(|| {
             let states = (1..).map_while(|number| pb::run::State::try_from(number).ok());
@@ -205,6 +252,8 @@ fn states_of(names: &[String]) -> PyResult<Vec<i32>> {
 enum Source {
     Runs(Watch<pb::WatchRunsResponse>),
     Schedules(belfry_sdk::SchedulePages),
+    /// One page that is known already, until it is read.
+    Ready(Option<Answered>),
 }
 
 /// A stream of answers, read one by one.
@@ -212,6 +261,10 @@ enum Source {
 pub(crate) struct Pages(std::sync::Arc<tokio::sync::Mutex<Source>>);
 
 impl Pages {
+    pub(crate) fn ready(page: Answered) -> Self {
+        Self::new(Source::Ready(Some(page)))
+    }
+
     fn new(source: Source) -> Self {
         Self(std::sync::Arc::new(tokio::sync::Mutex::new(source)))
     }
@@ -225,6 +278,7 @@ impl Pages {
         let source = std::sync::Arc::clone(&self.0);
         Call::new(async move {
             Ok(match &mut *source.lock().await {
+                Source::Ready(page) => page.take().unwrap_or(Ok(Answer::Nothing))?,
                 Source::Runs(changes) => match changes.next().await.transpose()? {
                     Some(page) => Answer::Runs(page.runs.into_iter().map(Run::from).collect()),
                     None => Answer::Nothing,

@@ -22,6 +22,7 @@ mod errors;
 mod handlers;
 mod log;
 mod mailbox;
+mod memory;
 mod options;
 mod pool;
 mod process;
@@ -38,6 +39,8 @@ mod _belfry {
     use crate::client::{Client, Pages};
     #[pymodule_export]
     use crate::engine::Engine;
+    #[pymodule_export]
+    use crate::memory::Memory;
     #[pymodule_export]
     use crate::pool::Seat;
     #[pymodule_export]

@@ -62,47 +62,6 @@ def test_an_update_keeps_what_it_does_not_name(client: belfry.Client, node: Node
     assert client.find_schedule("kept") is None
 
 
-def test_every_setting_is_taken(client: belfry.Client) -> None:
-    client.ensure(
-        "all",
-        cron=["0 9 * * *", "0 17 * * *"],
-        at=soon(),
-        at_local="2100-12-24T18:00",
-        calendar_rule="days=-1 times=09:00",
-        exclude_cron="* * 24 12 *",
-        tz="Europe/Berlin",
-        start=datetime.now(timezone.utc),
-        end=soon() + timedelta(days=3650),
-        spread=timedelta(minutes=1),
-        handler="all",
-        payload=b"\xff",
-        overlap="buffer-all",
-        overlap_limit=3,
-        misfire="fire-all",
-        misfire_limit=4,
-        misfire_window=3600,
-        on_unknown="retry",
-        window="since-success",
-        retries=2,
-        retry_backoff=1,
-        retry_max_backoff=timedelta(minutes=1),
-        attempt_timeout=60,
-        start_deadline=600,
-        lease=30,
-        cancel_grace=5,
-        pause_after_failures=3,
-        pool="py",
-        labels={"team": "shop"},
-        executor_labels={"zone": "eu-1"},
-        description="all settings",
-        priority=7,
-        max_runs=100,
-        then_delete=True,
-    )
-    client.ensure("later", delay=60, handler="all", tz=None)  # type: ignore[arg-type]
-    assert [found.name.split("/")[-1] for found in client.schedules("team=shop")] == ["all"]
-
-
 def test_a_quartz_expression_counts_sunday_as_1(client: belfry.Client) -> None:
     made = client.ensure("quartz", quartz="0 0 9 ? 1 2-6 2099", exclude_quartz="* * * ? * 5", handler="x")
     # 1 January 2099 is a Thursday.
@@ -312,3 +271,26 @@ def test_a_forked_process_connects_anew(client: belfry.Client) -> None:
         os._exit(0 if client.is_connected() else 1)
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 0
     assert client.is_connected()
+
+
+def test_under_gevent_a_call_lets_other_greenlets_run(program: Start) -> None:
+    # The wait ends only if the main greenlet runs meanwhile.
+    started = program("""
+from gevent import monkey
+monkey.patch_all()
+import belfry, gevent
+
+client = belfry.Client()
+client.ensure("green", handler="nobody-has-it")
+run = client.trigger("green")
+waiters = [gevent.spawn(run.wait, 30) for _ in range(3)]
+gevent.sleep(0)
+waiters.pop().kill()
+client.cancel(run.name, "by the test")
+print([waiter.get().state for waiter in waiters])
+try:
+    client.trigger("none")
+except belfry.NotFound as error:
+    print(error.reason)
+""")
+    assert started.ends() == (0, "['CANCELLED', 'CANCELLED']\nSCHEDULE_NOT_FOUND\n")

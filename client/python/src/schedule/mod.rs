@@ -1,5 +1,6 @@
-//! Schedules from the keywords of `Client.ensure`.
+//! Schedules from the keywords of `Client.ensure`, and back.
 
+mod stored;
 mod target;
 
 use std::collections::BTreeMap;
@@ -10,36 +11,59 @@ use pyo3::exceptions::{PyTypeError, PyValueError};
 use pyo3::types::{PyAnyMethods as _, PyDict, PyDictMethods as _};
 use pyo3::{Bound, FromPyObject, PyAny, PyErr, PyResult};
 
-/// Keywords that name instants. Several add up.
+pub(crate) use self::stored::keywords;
+
+/// Keywords that name instants. Several add up. With [`EXCLUDE`] before them they leave instants out.
 const RULES: [&str; 7] = ["cron", "quartz", "every", "at", "at_local", "calendar_rule", "delay"];
+const EXCLUDE: &str = "exclude_";
 
 /// Reads a schedule. Its payload, body and standard input are bytes already.
 pub(crate) fn schedule(name: &str, settings: &Bound<'_, PyDict>) -> PyResult<Schedule> {
-    let mut schedule: Option<Schedule> = None;
-    for key in RULES {
-        for value in several(settings, key)? {
-            let rule = rule(key, &value)?;
-            schedule = Some(match schedule {
-                Some(schedule) => schedule.and(rule),
-                None => Schedule::on(rule),
-            });
-        }
-    }
-    let mut schedule = schedule.unwrap_or_else(Schedule::by_hand).named(name);
+    let allow_never =
+        settings.get_item("allow_never")?.map_or(Ok(false), |value| read("allow_never", &value))?;
+    let mut included =
+        rules(settings, "")?.into_iter().map(|rule| if allow_never { rule.allow_never() } else { rule });
+    let first = included.next().map_or_else(Schedule::by_hand, Schedule::on).named(name);
+    let mut schedule =
+        rules(settings, EXCLUDE)?.into_iter().fold(included.fold(first, Schedule::and), Schedule::exclude);
     if let Some(target) = target::target(settings)? {
         schedule = schedule.target(target);
     }
     for (key, value) in settings {
         let key: String = key.extract()?;
-        if !RULES.contains(&key.as_str()) && !target::has(&key) {
+        let bare = key.strip_prefix(EXCLUDE).unwrap_or(&key);
+        if !RULES.contains(&bare) && bare != "phase" && key != "allow_never" && !target::has(&key) {
             schedule = set(schedule, &key, &value)?;
         }
     }
     Ok(schedule)
 }
 
-fn rule(key: &str, value: &Bound<'_, PyAny>) -> PyResult<Rule> {
-    Ok(match key {
+/// Reads the rules whose keywords have this prefix.
+fn rules(settings: &Bound<'_, PyDict>, prefix: &str) -> PyResult<Vec<Rule>> {
+    let phase_key = format!("{prefix}phase");
+    let phases = several(settings, &phase_key)?;
+    if !phases.is_empty() && phases.len() != several(settings, &format!("{prefix}every"))?.len() {
+        return Err(PyTypeError::new_err(format!(
+            "{phase_key}: give one for each interval of {prefix}every"
+        )));
+    }
+    let mut rules = Vec::new();
+    for kind in RULES {
+        let key = format!("{prefix}{kind}");
+        for (index, value) in several(settings, &key)?.iter().enumerate() {
+            let rule = rule(kind, &key, value)?;
+            rules.push(match phases.get(index).filter(|_| kind == "every") {
+                Some(phase) => rule.phase(span(&phase_key, phase)?),
+                None => rule,
+            });
+        }
+    }
+    Ok(rules)
+}
+
+fn rule(kind: &str, key: &str, value: &Bound<'_, PyAny>) -> PyResult<Rule> {
+    Ok(match kind {
         "cron" => Rule::cron(read::<String>(key, value)?),
         "quartz" => Rule::quartz(read::<String>(key, value)?),
         "every" => Rule::every(span(key, value)?),
@@ -53,12 +77,6 @@ fn rule(key: &str, value: &Bound<'_, PyAny>) -> PyResult<Rule> {
 fn set(schedule: Schedule, key: &str, value: &Bound<'_, PyAny>) -> PyResult<Schedule> {
     Ok(match key {
         "reset" => texts(key, value)?.iter().fold(schedule, |schedule, field| schedule.reset(field)),
-        "exclude_cron" => {
-            texts(key, value)?.into_iter().fold(schedule, |schedule, cron| schedule.exclude(Rule::cron(cron)))
-        }
-        "exclude_quartz" => {
-            texts(key, value)?.into_iter().map(Rule::quartz).fold(schedule, Schedule::exclude)
-        }
         "tz" => schedule.tz(read::<String>(key, value)?),
         "start" => schedule.start(instant(key, value)?),
         "end" => schedule.end(instant(key, value)?),
@@ -66,19 +84,27 @@ fn set(schedule: Schedule, key: &str, value: &Bound<'_, PyAny>) -> PyResult<Sche
         "calendar" => texts(key, value)?.into_iter().fold(schedule, Schedule::calendar),
         "exclude_calendar" => texts(key, value)?.into_iter().fold(schedule, Schedule::exclude_calendar),
         "freeze_calendar" => texts(key, value)?.into_iter().fold(schedule, Schedule::freeze_calendar),
-        "overlap" => schedule.overlap(named(key, value, "OVERLAP_POLICY_", Overlap::as_str_name)?),
+        "overlap" => schedule.overlap(named(key, value, Overlap::as_str_name)?),
         "overlap_limit" => schedule.overlap_limit(read(key, value)?),
-        "misfire" => schedule.misfire(named(key, value, "MISFIRE_POLICY_", Misfire::as_str_name)?),
+        "misfire" => schedule.misfire(named(key, value, Misfire::as_str_name)?),
         "misfire_limit" => schedule.misfire_limit(read(key, value)?),
         "misfire_window" => schedule.misfire_window(span(key, value)?),
-        "on_unknown" => {
-            schedule.on_unknown(named(key, value, "UNKNOWN_OUTCOME_POLICY_", OnUnknown::as_str_name)?)
-        }
-        "window" => schedule.window(named(key, value, "WINDOW_POLICY_", Window::as_str_name)?),
-        "owes" => schedule.owes(named(key, value, "OWES_", Owes::as_str_name)?),
+        "on_unknown" => schedule.on_unknown(named(key, value, OnUnknown::as_str_name)?),
+        "window" => schedule.window(named(key, value, Window::as_str_name)?),
+        "owes" => schedule.owes(named(key, value, Owes::as_str_name)?),
         "retries" => schedule.retries(read(key, value)?),
         "retry_backoff" => schedule.retry_backoff(span(key, value)?),
         "retry_max_backoff" => schedule.retry_max_backoff(span(key, value)?),
+        "no_retry_codes" => read::<Vec<i32>>(key, value)?
+            .into_iter()
+            .fold(schedule.reset("policies.retry.non_retryable_codes"), Schedule::no_retry_code),
+        "keep_for" => schedule.keep_for(span(key, value)?),
+        "keep_count" => schedule.keep_count(read(key, value)?),
+        "start_grace" => schedule.start_grace(span(key, value)?),
+        "success_within" => schedule.success_within(span(key, value)?),
+        "warn_after" => schedule.warn_after(span(key, value)?),
+        "no_liveness" if read::<bool>(key, value)? => schedule.no_liveness(),
+        "no_liveness" => schedule.liveness(),
         "attempt_timeout" => schedule.attempt_timeout(span(key, value)?),
         "start_deadline" => schedule.start_deadline(span(key, value)?),
         "lease" => schedule.lease(span(key, value)?),
@@ -96,9 +122,13 @@ fn set(schedule: Schedule, key: &str, value: &Bound<'_, PyAny>) -> PyResult<Sche
         "priority" => schedule.priority(read(key, value)?),
         "max_runs" => schedule.max_runs(read(key, value)?),
         "then_delete" if read::<bool>(key, value)? => schedule.then_delete(),
-        "then_delete" => schedule.reset("completion_action"),
+        "then_delete" => schedule.then_keep(),
         "allow_past" if read::<bool>(key, value)? => schedule.allow_past(),
         "allow_past" => schedule,
+        stored::UNKNOWN_RULE => {
+            let why = "the schedule has a kind of rule that this SDK does not know: upgrade the SDK";
+            return Err(PyValueError::new_err(format!("{key}: {why}")));
+        }
         _ => return Err(PyTypeError::new_err(format!("{key}: a schedule has no such setting"))),
     })
 }
@@ -106,7 +136,8 @@ fn set(schedule: Schedule, key: &str, value: &Bound<'_, PyAny>) -> PyResult<Sche
 /// The values of a setting that may be one or a list.
 fn several<'py>(settings: &Bound<'py, PyDict>, key: &str) -> PyResult<Vec<Bound<'py, PyAny>>> {
     let Some(value) = settings.get_item(key)? else { return Ok(Vec::new()) };
-    if value.is_instance_of::<pyo3::types::PyList>() { value.extract() } else { Ok(vec![value]) }
+    // A text is not extracted as a list.
+    Ok(value.extract().unwrap_or_else(|_| vec![value]))
 }
 
 fn texts(key: &str, value: &Bound<'_, PyAny>) -> PyResult<Vec<String>> {
@@ -133,7 +164,7 @@ fn span(key: &str, value: &Bound<'_, PyAny>) -> PyResult<Duration> {
     value.extract::<Duration>().map_err(wrong)
 }
 
-fn instant(key: &str, value: &Bound<'_, PyAny>) -> PyResult<SystemTime> {
+pub(crate) fn instant(key: &str, value: &Bound<'_, PyAny>) -> PyResult<SystemTime> {
     let wrong = |_| {
         PyTypeError::new_err(format!(
             "{key}: give a datetime with a time zone, such as datetime.now(timezone.utc)"
@@ -143,18 +174,20 @@ fn instant(key: &str, value: &Bound<'_, PyAny>) -> PyResult<SystemTime> {
 }
 
 /// Reads a policy in the words of the command line, such as `hold-one`.
-fn named<T>(key: &str, value: &Bound<'_, PyAny>, prefix: &str, name: fn(&T) -> &'static str) -> PyResult<T>
-where
-    T: TryFrom<i32>,
-{
+fn named<T: TryFrom<i32>>(key: &str, value: &Bound<'_, PyAny>, name: fn(&T) -> &'static str) -> PyResult<T> {
     let word: String = read(key, value)?;
-    let wanted = word.replace('-', "_").to_uppercase();
-    // 0 stands for the default.
-    let policies = (1..).map_while(|number| T::try_from(number).ok());
-    let word_of = |policy: &T| name(policy).trim_start_matches(prefix);
-    policies.clone().find(|policy| word_of(policy) == wanted).ok_or_else(|| {
-        let words: Vec<_> =
-            policies.map(|policy| word_of(&policy).replace('_', "-").to_lowercase()).collect();
+    let wanted = word.replace('_', "-").to_lowercase();
+    let words: Vec<_> = (1..).map_while(|number| word_of(number, name)).collect();
+    let found = (1..).zip(&words).find(|(_, known)| **known == wanted);
+    found.and_then(|(number, _)| T::try_from(number).ok()).ok_or_else(|| {
         PyValueError::new_err(format!("{key}: there is no policy {word:?}: write {}", words.join(", ")))
     })
+}
+
+/// A policy in the words of the command line. `None` for 0, which stands for the default, and for unknown numbers.
+fn word_of<T: TryFrom<i32>>(number: i32, name: fn(&T) -> &'static str) -> Option<String> {
+    let name_of = |number| T::try_from(number).ok().map(|policy| name(&policy));
+    let prefix = name_of(0)?.strip_suffix("UNSPECIFIED")?;
+    let word = name_of(number).filter(|_| number != 0)?.strip_prefix(prefix)?;
+    Some(word.replace('_', "-").to_lowercase())
 }

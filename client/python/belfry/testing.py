@@ -1,0 +1,45 @@
+"""Stand-ins for the clients, for unit tests of code that ensures, reminds or triggers.
+
+They need no node and never wait. Settings and names are checked by the code of a node, with its default limits. Each
+stand-in has its own schedules and runs, which ``find_schedule``, ``schedules``, ``runs`` and ``find_run`` read back.
+
+Nothing runs: a triggered run stays DUE, and an instant makes no run. Calendars, pools and rights do not exist, and a
+schedule is ACTIVE or PAUSED and has no warnings. ``wait``, ``watch``, ``cancel``, ``resolve``, ``repeat`` and
+``dismiss`` raise :class:`NotImplementedError`.
+"""
+
+from __future__ import annotations
+
+from typing import Any, cast
+
+from belfry import _belfry
+from belfry.client import AsyncClient, Client, _Base
+
+__all__ = ["FakeAsyncClient", "FakeClient"]
+
+
+class _Calls:
+    """The calls of ``_belfry.Client``, as far as they can be answered from memory."""
+
+    def __init__(self, namespace: str | None) -> None:
+        self._memory = _belfry.Memory(namespace)
+
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("_"):
+            raise AttributeError(name)
+        if not hasattr(self._memory, name):
+            raise NotImplementedError(f"a stand-in runs nothing, so it has no `{name}`: test that against `belfry dev`")
+        return getattr(self._memory, name)
+
+
+class _Fake(_Base):
+    def _open(self, connection: dict[str, Any], namespace: str | None, timeout: float) -> _belfry.Client:
+        return cast(_belfry.Client, _Calls(namespace))
+
+
+class FakeClient(_Fake, Client):
+    """A :class:`belfry.Client` without a cluster. It takes the same arguments, and heeds only ``namespace``."""
+
+
+class FakeAsyncClient(_Fake, AsyncClient):
+    """A :class:`belfry.AsyncClient` without a cluster. It takes the same arguments, and heeds only ``namespace``."""

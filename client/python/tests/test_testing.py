@@ -1,0 +1,206 @@
+"""The stand-in and a real node, by the same tests."""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+import dataclasses
+import itertools
+import pickle
+from datetime import datetime, timedelta, timezone
+from typing import Any
+from zoneinfo import ZoneInfo
+
+import pytest
+
+import belfry
+from belfry.testing import FakeAsyncClient, FakeClient
+
+BERLIN = ZoneInfo("Europe/Berlin")
+EIGHT = datetime(2099, 7, 1, 8, tzinfo=BERLIN)
+NAMESPACES = (f"both-{number}" for number in itertools.count())
+
+
+@pytest.fixture(params=["stand-in", "node"])
+def endpoint(request: pytest.FixtureRequest) -> str | None:
+    return str(request.getfixturevalue("node").endpoint) if request.param == "node" else None
+
+
+@pytest.fixture
+def client(endpoint: str | None) -> belfry.Client:
+    return (belfry.Client if endpoint else FakeClient)(endpoint, namespace=next(NAMESPACES))
+
+
+def found(client: belfry.Client, name: str) -> belfry.ScheduleInfo:
+    schedule = client.find_schedule(name)
+    assert schedule is not None
+    return schedule
+
+
+def test_a_reminder_is_read_back_moved_and_forgotten(client: belfry.Client) -> None:
+    @belfry.Executor().handler("send-reminder")
+    def send(_: belfry.Run, order: dict[str, int]) -> None: ...
+
+    client.remind("appointment-7", EIGHT, send, {"id": 7}, tz=BERLIN, labels={"clinic": "north"}, retries=3)
+    reminder = found(client, "appointment-7")
+    assert (reminder.state, reminder.next_time, reminder.tz) == ("ACTIVE", EIGHT, "Europe/Berlin")
+    assert (reminder.payload, reminder.labels) == ({"id": 7}, {"clinic": "north"})
+    assert belfry.Settings(at=EIGHT, handler="send-reminder", retries=3).items() <= reminder.settings.items()
+
+    moved: belfry.Settings = {**reminder.settings, "at": EIGHT + timedelta(days=1)}
+    assert client.ensure("appointment-7", **moved).settings == moved
+    client.forget("appointment-7")
+    client.forget("appointment-7")
+    assert client.find_schedule("appointment-7") is None
+
+
+def test_an_update_keeps_the_pause_and_what_it_does_not_name(client: belfry.Client) -> None:
+    client.ensure("kept", cron="0 9 1 1 *", exclude_cron="* * 24 12 *", handler="h", priority=7, no_retry_codes=[3])
+    with pytest.raises(belfry.InvalidArgument, match="reason: is required"):
+        client.pause("kept", "")
+    paused = client.pause("kept", "holidays")
+    assert (paused.state, paused.pause_reason) == ("PAUSED", "holidays")
+    kept = client.ensure("kept", at=EIGHT, handler="h", no_retry_codes=[], tz=timezone.utc)
+    assert (kept.state, kept.settings["priority"], kept.tz, kept.next_time) == ("PAUSED", 7, "UTC", EIGHT)
+    assert not kept.settings.keys() & {"cron", "exclude_cron", "no_retry_codes"}
+    assert client.resume("kept").state == "ACTIVE"
+    assert client.ensure("kept", handler="h", reset="priority").settings["priority"] == 5
+    # Only the stored policy makes this a mistake.
+    client.ensure("kept", handler="h", overlap="allow")
+    with pytest.raises(belfry.InvalidArgument, match="SINCE_SUCCESS needs"):
+        client.ensure("kept", handler="h", window="since-success")
+
+
+def test_lists_of_rules_are_read_back(client: belfry.Client) -> None:
+    hour, day = timedelta(hours=1), timedelta(days=1)
+    rules = belfry.Settings(every=[hour, day], phase=[timedelta(0), hour / 2], at=[EIGHT, EIGHT + day, EIGHT + 2 * day])
+    assert rules.items() <= client.ensure("lists", **rules | belfry.Settings(handler="h")).settings.items()
+
+
+@pytest.mark.parametrize(
+    ("payload", "value", "setting"),
+    [
+        (None, None, None),
+        (0, 0, 0),
+        ("ä", "ä", "ä"),
+        (b'{"a": 1}', {"a": 1}, b'{"a": 1}'),
+        (b"null", None, b"null"),
+        (b"\xff", b"\xff", b"\xff"),
+        (b'"\\ud800"', b'"\\ud800"', b'"\\ud800"'),
+    ],
+)
+def test_a_payload_is_read_back_so_that_ensure_keeps_its_bytes(
+    client: belfry.Client, payload: object, value: object, setting: object
+) -> None:
+    stored = client.ensure("payload", handler="h", payload=payload)
+    assert (stored.payload, stored.settings.get("payload")) == (value, setting)
+
+
+@pytest.mark.parametrize(
+    ("name", "settings", "error", "words"),
+    [
+        ("appointment:7", {}, belfry.InvalidArgument, "replace the other characters, as in `appointment-7`"),
+        ("x" * 129, {}, belfry.InvalidArgument, "129 bytes: at most 128"),
+        ("wrong", {"cron": "every day"}, belfry.InvalidArgument, r"timing.include\[0\]"),
+        ("wrong", {"at": datetime(2020, 1, 1, tzinfo=BERLIN)}, belfry.InvalidArgument, "must lie in the future"),
+        ("wrong", {"payload": bytes(300_000)}, belfry.InvalidArgument, "limits.payload_bytes_max"),
+        ("wrong", {"lease": 1}, belfry.InvalidArgument, "lease_duration"),
+        ("wrong", {"tz": "Berlin"}, belfry.InvalidArgument, "Europe/Berlin"),
+        ("wrong", {"tz": timezone(timedelta(hours=2))}, ValueError, "tz: .* has no IANA name"),
+        ("wrong", {"handler": found}, ValueError, "handler: found is not a handler"),
+        ("wrong", {"every": [60, 90], "phase": 5}, TypeError, "phase: give one for each interval"),
+        ("wrong", {"retrys": 3}, TypeError, "retrys: a schedule has no such setting"),
+    ],
+)
+def test_mistakes_are_refused(
+    client: belfry.Client, name: str, settings: dict[str, Any], error: type[Exception], words: str
+) -> None:
+    given: dict[str, Any] = {"handler": "h", **settings}
+    with pytest.raises(error, match=words):
+        client.ensure(name, **given)
+    assert list(client.schedules()) == []
+
+
+def test_every_call_names_the_fix_for_a_key(client: belfry.Client) -> None:
+    for call in (client.forget, client.find_schedule, client.trigger):
+        with pytest.raises(belfry.InvalidArgument, match="as in `appointment-7`"):
+            call("appointment:7")
+
+
+def test_a_reminder_may_be_late(client: belfry.Client) -> None:
+    past = datetime(2020, 1, 1, tzinfo=BERLIN)
+    assert client.remind("late", past, "h").settings["at"] == past
+
+
+def test_batches_answer_for_each_and_lists_are_filtered(client: belfry.Client) -> None:
+    shop = belfry.Settings(handler="h", labels={"team": "shop"})
+    answers = client.ensure_all([("b", shop), ("a b", shop), ("a", shop), ("c", belfry.Settings(handler="h"))])
+    assert [isinstance(answer, belfry.InvalidArgument) for answer in answers] == [False, True, False, False]
+    assert list(client.schedules("team=shop")) == [answers[2], answers[0]]
+    assert client.forget_all(["a", "b", "none"]) == [None] * 3
+    assert list(client.schedules()) == [answers[3]]
+
+
+def test_triggers_with_one_request_id_make_one_run(client: belfry.Client) -> None:
+    client.ensure_all((name, belfry.Settings(handler="nobody-has-it")) for name in ("export", "other"))
+    first, again = (client.trigger("export", request_id="click-7") for _ in range(2))
+    second = client.trigger("export")
+    assert first.name == again.name != second.name
+    assert [(run.name, run.state) for run in client.runs("export")] == [(second.name, "DUE"), (first.name, "DUE")]
+    assert client.runs("other") == client.runs(states=["FAILED"]) == []
+    with pytest.raises(belfry.InvalidArgument) as reused:
+        client.trigger("other", request_id="click-7")
+    with pytest.raises(belfry.NotFound) as missing:
+        client.trigger("none")
+    assert (reused.value.reason, missing.value.reason) == ("REQUEST_ID_REUSED", "SCHEDULE_NOT_FOUND")
+    with pytest.raises(belfry.InvalidArgument, match="request_id: has 65 bytes"):
+        client.trigger("export", request_id="x" * 65)
+
+    client.forget("export")
+    cancelled = client.find_run(first.name)
+    assert cancelled is not None
+    assert (cancelled.schedule, cancelled.state, cancelled.reason) == ("export", "CANCELLED", "SCHEDULE_DELETED")
+
+
+def test_coroutines_have_the_same_calls(endpoint: str | None) -> None:
+    async def main(client: belfry.AsyncClient) -> None:
+        await client.remind("order-7", EIGHT, "nobody-has-it", 7)
+        assert [schedule.payload async for schedule in client.schedules()] == [7]
+        runs = await asyncio.gather(*(client.trigger("order-7", request_id="click-8") for _ in range(3)))
+        assert {run.name for run in runs} == {run.name for run in await client.runs()}
+        assert len(await client.runs()) == 1
+        assert await client.is_connected()
+
+    asyncio.run(main((belfry.AsyncClient if endpoint else FakeAsyncClient)(endpoint, namespace=next(NAMESPACES))))
+
+
+def test_the_stand_in_says_what_it_does_not_do() -> None:
+    client = FakeClient()
+    client.ensure("export", handler="export")
+    with pytest.raises(NotImplementedError, match="a stand-in runs nothing, so it has no `wait`"):
+        client.trigger("export").wait()
+    assert FakeClient().find_schedule("export") is None
+
+
+def test_results_are_built_unpacked_and_copied_by_their_released_fields() -> None:
+    client = FakeClient()
+    schedule, run = client.ensure("export", handler="export", payload=7), client.trigger("export")
+    name, state, _, _, _, _, warnings = dataclasses.astuple(schedule)
+    built = belfry.ScheduleInfo(name, state, None, None, None, None, warnings)
+    assert (built, hash(built), built.settings) == (schedule, hash(schedule), {})
+    assert pickle.loads(pickle.dumps(schedule)).payload == copy.deepcopy(schedule).payload == 7
+    by_place = belfry.Triggered(
+        run.name, "DUE", None, "", None, "", run.nominal_time, run.scheduled_time, None, None, 0, "", client
+    )
+    assert (by_place, by_place.progress) == (run, "")
+
+
+def book(client: belfry.Client, appointment: int, at: datetime) -> None:
+    client.remind(f"appointment-{appointment}", at - timedelta(days=1), "remind", appointment)
+
+
+def test_a_booking_sets_a_reminder() -> None:
+    client = FakeClient()
+    book(client, 7, datetime(2099, 7, 2, 8, tzinfo=BERLIN))
+    [reminder] = client.schedules()
+    assert (reminder.next_time, reminder.payload) == (datetime(2099, 7, 1, 8, tzinfo=BERLIN), 7)
