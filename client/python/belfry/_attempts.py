@@ -22,6 +22,13 @@ Result = Literal["succeeded", "failed", "failed for good", "cancelled", "not sta
 Around = Callable[[Run], contextlib.AbstractContextManager[object] | contextlib.AbstractAsyncContextManager[object]]
 """A hook that gives the context manager around an attempt."""
 
+# The exceptions that choose a result, from the most cautious one on.
+_FINAL: list[tuple[type, Result]] = [
+    (ResultUnknown, "unknown"),
+    (Unanswered, "unanswered"),
+    (NoRetry, "failed for good"),
+]
+
 # The frames of these files are left out at the top of a traceback.
 _OWN_FILES = (__file__, _handlers.__file__, contextlib.__file__)
 
@@ -41,7 +48,7 @@ class End:
 def carry_out(handler: Handler, run: Run, around: Around | None) -> End:
     """Runs a function to its end. Call it in a context of its own."""
     current.set(run)
-    error: BaseException | None = None
+    own: BaseException | None = None
     context = None
     try:
         with _plain(around(run)) if around else contextlib.nullcontext():
@@ -49,19 +56,19 @@ def carry_out(handler: Handler, run: Run, around: Around | None) -> End:
                 _check_returned(handler, handler.call(run))
             except BaseException as raised:
                 # A hook that swallows the exception does not make the attempt a success.
-                error = raised
+                own = raised
                 raise
             finally:
                 context = copy_context()
     except BaseException as raised:
-        error = raised
-    return end_of(run, error, context)
+        return end_of(run, raised, context, own)
+    return end_of(run, own, context)
 
 
 async def carry_out_async(handler: Handler, run: Run, around: Around | None) -> End:
     """Runs a coroutine function to its end, in a task of its own."""
     current.set(run)
-    error: BaseException | None = None
+    own: BaseException | None = None
     context = None
     try:
         async with contextlib.AsyncExitStack() as hook:
@@ -73,13 +80,13 @@ async def carry_out_async(handler: Handler, run: Run, around: Around | None) -> 
             try:
                 _check_returned(handler, await handler.call(run))
             except BaseException as raised:
-                error = raised
+                own = raised
                 raise
             finally:
                 context = copy_context()
     except BaseException as raised:
-        error = raised
-    return end_of(run, error, context)
+        return end_of(run, raised, context, own)
+    return end_of(run, own, context)
 
 
 def _plain(manager: object) -> contextlib.AbstractContextManager[object]:
@@ -100,14 +107,25 @@ def _check_returned(handler: Handler, value: object) -> None:
         raise NoRetry(handler.is_a_generator)
 
 
-def end_of(run: Run, error: BaseException | None, context: Context | None = None) -> End:
-    """Judges the exception of an attempt, and writes the traceback of a failure to the output of the run."""
+def end_of(
+    run: Run, error: BaseException | None, context: Context | None = None, own: BaseException | None = None
+) -> End:
+    """Judges the exception of an attempt, and writes the traceback of a failure to the output of the run.
+
+    ``own`` is the exception of the handler, in whose place the hook may have raised another one.
+    """
     if error is None or (isinstance(error, SystemExit) and error.code in (None, 0)):
         return End(context=context)
     while error.__traceback__ is not None and error.__traceback__.tb_frame.f_code.co_filename in _OWN_FILES:
         error.__traceback__ = error.__traceback__.tb_next
     end = End("failed", _text(error), None, error, context)
-    if isinstance(error, (Cancelled, asyncio.CancelledError)):
+    causes = [*_leaves(error), *_leaves(own)]
+    # An exception that forbids a retry counts also in a group, or behind a failure of the hook.
+    final = min(causes, key=_rank)
+    if _rank(final) < len(_FINAL):
+        run._attempt.write(_traceback(error))
+        end.result, end.message = _FINAL[_rank(final)][1], _text(final)
+    elif isinstance(error, (Cancelled, asyncio.CancelledError)):
         # The cluster knows the reason. Only other words add something.
         end.result, end.message = "cancelled", "" if end.message == run.cancellation else end.message
     elif isinstance(error, NotStarted):
@@ -116,13 +134,21 @@ def end_of(run: Run, error: BaseException | None, context: Context | None = None
         end.message, end.exit_code = f"SystemExit: {end.message}", error.code if isinstance(error.code, int) else 1
     else:
         run._attempt.write(_traceback(error))
-        if isinstance(error, NoRetry):
-            end.result = "failed for good"
-        elif isinstance(error, ResultUnknown):
-            end.result = "unanswered" if isinstance(error, Unanswered) else "unknown"
-        else:
-            end.message = ": ".join(filter(None, (type(error).__qualname__, end.message)))
+        end.message = ": ".join(filter(None, (type(error).__qualname__, end.message)))
     return end
+
+
+def _leaves(error: BaseException | None) -> list[BaseException]:
+    """The exception, or the members of a group such as ``asyncio.TaskGroup`` raises."""
+    if any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__):
+        return [leaf for member in error.exceptions for leaf in _leaves(member)]  # type: ignore[union-attr]
+    return [] if error is None else [error]
+
+
+def _rank(error: BaseException) -> int:
+    """The place in ``_FINAL`` of the nearest class, or the place behind all."""
+    kinds = [kind for kind, _ in _FINAL]
+    return next((kinds.index(kind) for kind in type(error).__mro__ if kind in kinds), len(kinds))
 
 
 def verdict(run: Run, end: End) -> tuple[int, str]:
@@ -139,14 +165,12 @@ def verdict(run: Run, end: End) -> tuple[int, str]:
 
 
 def cause(run: Run, end: End) -> tuple[str, BaseException | None]:
-    """The cause and the exception for the log line of a bad end. A traceback with a secret is given as masked text."""
+    """The cause and the exception for the log line of a bad end."""
     words = ": ".join(filter(None, (run.cancellation, end.message))) or type(end.error).__qualname__
-    words = run._attempt.masked(words)
-    if end.error is None:
-        return words, None
-    plain = _traceback(end.error)
-    masked = run._attempt.masked(plain)
-    return (words, end.error) if masked == plain else (f"{words}\n{masked.rstrip()}", None)
+    if end.error is None or not run._has_secrets:
+        return run._attempt.masked(words), end.error
+    # Error trackers read the variables of an exception's frames, so they get only its text.
+    return run._attempt.masked(f"{words}\n{_traceback(end.error).rstrip()}"), None
 
 
 def _traceback(error: BaseException) -> str:

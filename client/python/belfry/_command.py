@@ -65,6 +65,8 @@ def command(attempt: Attempt, arguments: Arguments, check: bool, options: dict[s
     pipes = [name for name in ("stdin", "stdout", "stderr") if options[name] == subprocess.PIPE]
     if pipes not in (["stdout"], ["stderr"]):
         raise ValueError("run.command() reads the output itself: give a file for stdin, and for stdout or stderr")
+    if attempt.cancellation is not None or stop.is_set():
+        raise Cancelled(attempt.cancellation)
     with subprocess.Popen(arguments, start_new_session=True, **options) as child:
         output = _Output(attempt, getattr(child, pipes[0]).fileno())
         try:

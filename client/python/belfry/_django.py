@@ -6,6 +6,7 @@ not heeded: a kept connection would cost a run after each restart of the databas
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import importlib
 import logging
@@ -36,5 +37,8 @@ async def own_thread() -> AsyncIterator[None]:
         try:
             yield
         finally:
-            # This also waits for a query whose caller was cancelled.
-            await sync.sync_to_async(close_connections)()
+            # This also waits for a query whose caller was cancelled. A further cancel cannot end that query.
+            closing = asyncio.ensure_future(sync.sync_to_async(close_connections)())
+            while not closing.done():
+                with contextlib.suppress(asyncio.CancelledError):
+                    await asyncio.shield(closing)

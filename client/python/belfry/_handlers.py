@@ -46,13 +46,11 @@ class Handler:
         self.is_coroutine = any(map(inspect.iscoroutinefunction, forms))
         if any(inspect.isgeneratorfunction(form) or inspect.isasyncgenfunction(form) for form in forms):
             raise TypeError(self.is_a_generator)
-        given = _positional(name, function)
-        self._takes_run = bool(given) and not _payload.is_input(_annotation(function, given[0]))
-        if not self._takes_run and len(given) > 1:
+        self._given = given = _positional(name, function)
+        if len(given) > 1 and _payload.is_input(_annotation(function, given[0])):
             raise TypeError(
                 f"the handler {name!r} takes the run first and then its input: put `run` before {given[0].name!r}"
             )
-        self._input = next(iter(given[self._takes_run :]), None)
         with contextlib.suppress(TypeError):
             _names.setdefault(function, set()).add(name)
 
@@ -63,7 +61,7 @@ class Handler:
 
     def call(self, run: Run) -> Any:
         """Calls the function with the run and its input."""
-        first = (run,) if self._takes_run else ()
+        first = (run,) if len(self._given) > (self._input is not None) else ()
         if self._input is None:
             return self.function(*first)
         payload, read = run.payload, self._reader
@@ -74,20 +72,29 @@ class Handler:
                 raise NoRetry(f"the schedule has no payload, and {self._parameter} has no default")
             return self.function(*first)
         try:
-            value = json.loads(payload)
-        except ValueError as error:
+            value = read(payload)
+        except (json.JSONDecodeError, UnicodeDecodeError) as error:
             raise NoRetry(
                 f"the payload is no JSON ({error}): correct the schedule, or annotate {self._parameter} with bytes"
             ) from None
-        try:
-            value = read(value)
         except ValueError as error:
             raise NoRetry(f"{error}: correct the schedule, or {self._parameter}") from None
         return self.function(*first, value)
 
     @functools.cached_property
-    def _reader(self) -> Callable[[Any], Any] | None:
-        """Makes the input of decoded JSON; ``None`` for bytes. It is found late: the class may follow the handler."""
+    def _input(self) -> inspect.Parameter | None:
+        """The parameter for the payload. It is found at the first call, because its class may follow the handler."""
+        if len(self._given) != 1:
+            return self._given[1] if self._given else None
+        only = self._given[0]
+        kind = _annotation(self.function, only)
+        if kind is _UNRESOLVED and "Run" not in str(only.annotation):
+            _log.warning("the handler %r gets the run: to get its input, import that type at run time", self.name)
+        return only if _payload.is_input(kind) else None
+
+    @functools.cached_property
+    def _reader(self) -> Callable[[bytes], Any] | None:
+        """Makes the input of the payload. ``None`` for bytes."""
         assert self._input is not None
         kind = _annotation(self.function, self._input)
         if kind is bytes:

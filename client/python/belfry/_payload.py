@@ -36,6 +36,14 @@ _TEXTS: dict[object, Callable[[str], object]] = {
 }
 
 _UNIONS = (typing.Union, types.UnionType)
+_COLLECTIONS = (abc.Mapping, abc.MutableMapping, abc.Sequence, abc.MutableSequence, abc.Iterable, abc.Collection)
+
+
+class _Number(float):
+    """A number of JSON with its text, from which a Decimal gets all digits."""
+
+    def __init__(self, text: str) -> None:
+        self.text = text
 
 
 def encode(payload: object, field: str = "payload") -> bytes:
@@ -53,7 +61,7 @@ def encode(payload: object, field: str = "payload") -> bytes:
 def _plain(value: Any) -> object:
     """A value that JSON lacks, as one that it has."""
     if _is_model(type(value)):
-        return value.model_dump(mode="json", by_alias=True, round_trip=True)
+        return _dumped(value)
     if dataclasses.is_dataclass(type(value)):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value) if field.init}
     if isinstance(value, enum.Enum):
@@ -65,25 +73,38 @@ def _plain(value: Any) -> object:
     raise TypeError(f"a {type(value).__name__} cannot be written as JSON")
 
 
+def _dumped(model: Any) -> object:
+    """The JSON of a model, if the handler will get the same values from it."""
+    dumped = model.model_dump(mode="json", by_alias=True, round_trip=True)
+    sent, received = model.model_dump(), type(model).model_validate_json(json.dumps(dumped)).model_dump()
+    if changed := [name for name in sent if sent[name] != received.get(name)]:
+        raise ValueError(f"{type(model).__name__}.{changed[0]} changes on its way through JSON, as a SecretStr does")
+    return dumped
+
+
 def is_input(kind: object) -> bool:
     """True for an annotation that only a payload can fit."""
-    return kind is bytes or _class(kind) in _JSON or _is_converted(kind)
+    found = _class(kind)
+    if found in _UNIONS:
+        return all(one is type(None) or is_input(one) for one in typing.get_args(_bare(kind)))
+    return found in (*_JSON, bytes, typing.Literal, *_COLLECTIONS) or typing.is_typeddict(found) or _is_converted(kind)
 
 
 def is_unsupported(kind: object) -> bool:
     """True for a class that no payload is or becomes."""
     found = _class(kind)
-    if not isinstance(found, type) or found in (Any, object) or is_input(kind) or typing.is_typeddict(found):
+    if not isinstance(found, type) or found in (Any, object) or is_input(kind):
         return False
     return found not in _UNIONS and not inspect.isabstract(found) and not getattr(found, "_is_protocol", False)
 
 
-def reader(kind: object) -> Callable[[Any], Any]:
-    """A function that makes this type of decoded JSON, or raises a ValueError that names the field."""
+def reader(kind: object) -> Callable[[bytes], Any]:
+    """A function that makes this type of a payload, or raises a ValueError that names the field."""
     if _is_converted(kind):
-        return lambda value: _convert(kind, value, "the payload")
+        return lambda payload: _convert(kind, json.loads(payload, parse_float=_Number), "the payload")
     # Plain JSON is passed on as it is, after a look at its outermost type.
-    return lambda value: _checked(_class(kind), value, "the payload")
+    outermost = _class(kind)
+    return lambda payload: _checked(outermost, json.loads(payload), "the payload")
 
 
 def _is_converted(kind: object, depth: int = 0) -> bool:
@@ -112,41 +133,70 @@ def _convert(kind: object, value: Any, path: str) -> Any:
         # The model reads JSON itself: in strict mode it takes a time as text only there.
         return _made(path, found, typing.cast(Any, found).model_validate_json, json.dumps(value))
     if dataclasses.is_dataclass(found):
-        return _dataclass(found, _checked(dict, value, path), path)
+        return _dataclass(found, inner, _checked(dict, value, path), path)
     if issubclass(found, enum.Enum):
         return _made(path, found, found, value)
     if found in _TEXTS:
-        return _made(path, found, _TEXTS[found], str(value))
+        return _made(path, found, _TEXTS[found], getattr(value, "text", str(value)))
     if found in (dict, abc.Mapping) and inner:
         items = _checked(dict, value, path).items()
         return {_key(inner[0], key, path): _convert(inner[1], item, f"{path}[{key!r}]") for key, item in items}
     if found in (list, tuple, set, frozenset, abc.Sequence):
         return _items(found, inner, _checked(list, value, path), path)
-    return _checked(found, value, path)
+    return _checked(found, float(value) if isinstance(value, _Number) else value, path)
 
 
 def _one_of(kinds: tuple[object, ...], value: Any, path: str) -> Any:
     if value is None and type(None) in kinds:
         return None
-    mistakes = []
+    mistakes, fits = [], []
     for kind in kinds:
         try:
             if kind is not type(None):
-                return _convert(kind, value, path)
+                fits.append(_convert(kind, value, path))
         except ValueError as error:
             mistakes.append(str(error))
-    raise ValueError("; ".join(mistakes))
+    if not fits:
+        raise ValueError("; ".join(mistakes))
+    # Unknown fields are ignored, so a refund can fit the class of a charge. The class with the same fields is meant.
+    records = sorted(((_misfit(one, value), one) for one in fits if _field_names(one)), key=lambda pair: pair[0])
+    if len(records) > 1 and records[0][0] == records[1][0]:
+        names = " and ".join(type(one).__name__ for _, one in records[:2])
+        raise ValueError(f"{path} fits {names} alike (a Literal field would tell them apart)")
+    return records[0][1] if records else fits[0]
 
 
-def _dataclass(kind: type, value: dict[str, Any], path: str) -> object:
+def _misfit(record: object, value: Any) -> tuple[int, int]:
+    """The numbers of fields that a record has ignored, and that it has filled with defaults."""
+    names, given = _field_names(record), set(value) if isinstance(value, dict) else set()
+    return len(given - names), len(names - given)
+
+
+def _field_names(record: Any) -> set[str]:
+    if _is_model(type(record)):
+        return {field.alias or name for name, field in type(record).model_fields.items()}
+    fields = dataclasses.fields(record) if dataclasses.is_dataclass(record) else ()
+    return {field.name for field in fields if field.init}
+
+
+def _dataclass(kind: type, inner: tuple[object, ...], value: dict[str, Any], path: str) -> object:
     """Unknown fields are left out: during a deploy, new code writes payloads that old code reads."""
+    variables = dict(zip(getattr(kind, "__parameters__", ()), inner, strict=False))
     given = {}
     for field, hint in _fields(kind):
         if field.name in value:
-            given[field.name] = _convert(hint, value[field.name], f"{path}.{field.name}")
+            given[field.name] = _convert(_filled(hint, variables), value[field.name], f"{path}.{field.name}")
         elif field.default is dataclasses.MISSING and field.default_factory is dataclasses.MISSING:
             raise ValueError(f"{path} lacks the field {field.name!r}")
     return _made(path, kind, lambda fields: kind(**fields), given)
+
+
+def _filled(hint: Any, variables: dict[object, object]) -> object:
+    """The type of a field of a generic class, with the types for which its variables stand."""
+    if isinstance(hint, typing.TypeVar):
+        return variables.get(hint, Any)
+    inside = getattr(hint, "__parameters__", ()) if variables and typing.get_origin(hint) else ()
+    return hint[tuple(variables.get(one, Any) for one in inside)] if inside else hint
 
 
 @functools.lru_cache(maxsize=1024)

@@ -91,9 +91,15 @@ def drain_at_sigterm() -> None:
         signal.signal(signal.SIGTERM, _terminated)
 
 
+def is_under_uvicorn() -> bool:
+    """True if uvicorn handles SIGTERM. After its shutdown it lets the signal kill the process, so no exit hook runs."""
+    return str(getattr(signal.getsignal(signal.SIGTERM), "__module__", "")).startswith("uvicorn")
+
+
 def _terminated(number: int, _: FrameType | None) -> None:
     def die() -> None:
-        _drain()
+        for serving in draining:
+            serving.ended.wait()
         for stream in (sys.stdout, sys.stderr):
             with contextlib.suppress(Exception):
                 stream.flush()
@@ -102,7 +108,8 @@ def _terminated(number: int, _: FrameType | None) -> None:
         os._exit(128 + number)
 
     signal.signal(number, signal.SIG_DFL)
-    _stop_background()
+    for serving in (draining := list(_running)):
+        serving.engine.stop()
     # The main thread goes on, because it may hold a lock that a run needs. If it exits, the exit drains.
     with contextlib.suppress(RuntimeError):
         threading.Thread(target=die, name="belfry-drain", daemon=True).start()

@@ -9,12 +9,14 @@ import asyncio
 import contextlib
 import ctypes
 import logging
+import os
 import select
 import threading
 import time
+from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextvars import Context, copy_context
-from functools import partial
+from dataclasses import dataclass, field
 from typing import TypeVar, cast
 
 from belfry import _attempts, _django
@@ -38,6 +40,26 @@ _interrupt = ctypes.pythonapi.PyThreadState_SetAsyncExc
 _interrupt.argtypes = (ctypes.c_ulong, ctypes.py_object)
 
 
+@dataclass(slots=True)
+class _Line:
+    """A line that waits for the thread of the log, which calls it."""
+
+    level: int
+    template: str
+    arguments: tuple[object, ...]
+    error: BaseException | None = None
+    extra: dict[str, object] | None = None
+    context: Context = field(default_factory=Context)
+
+    def __call__(self) -> None:
+        # The line is no output of the run, which has the traceback already.
+        self.context.run(current.set, None)
+        self.context.run(_log.log, self.level, self.template, *self.arguments, exc_info=self.error, extra=self.extra)
+
+    def __str__(self) -> str:
+        return self.template % self.arguments
+
+
 class Serving:
     """Carries out the attempts of one engine, from :meth:`begin` to :meth:`end`."""
 
@@ -50,6 +72,7 @@ class Serving:
         self._threads: set[threading.Thread] = set()
         self._tasks: dict[int, asyncio.Task[None]] = {}
         self._log = threading.Thread(target=self._pass_log_on, name="belfry-log", daemon=True)
+        self._lines: deque[tuple[int, str | Callable[[], object]] | None] = deque()
         self._capture = contextlib.ExitStack()
         self._ending = threading.Lock()
 
@@ -82,13 +105,15 @@ class Serving:
                 thread.join(max(0.0, until - time.monotonic()))
             if self._log.is_alive():
                 self._log.join(_LAST_LINES)
+            if self._log.is_alive():
+                self._print_the_rest()
         finally:
             self._capture.close()
             self.ended.set()
 
     def attend(self) -> None:
         """Serves the events of the engine until it ends."""
-        for event in _arriving(self.engine.events_fileno(), self.engine.events):
+        for event in _arriving(self.engine.events_fileno(), self.engine.events, deque()):
             if isinstance(event, Seat):
                 self._add_thread(event)
             elif event.interrupt(_interrupt, Cancelled):
@@ -104,7 +129,7 @@ class Serving:
 
     def log(self, level: int, line: str) -> None:
         """Logs without waiting."""
-        self.engine.log(level, partial(_log.log, level, line))
+        self.engine.log(level, _Line(level, "%s", (line,)))
 
     def _add_thread(self, seat: Seat) -> None:
         thread = threading.Thread(target=self._work, args=(seat,), name="belfry-run", daemon=True)
@@ -168,17 +193,27 @@ class Serving:
     ) -> None:
         line = f"run %s {verb} in attempt %d of %d{': %s' if why else '%s'}"
         extra = {"belfry_run": run.name, "belfry_schedule": run.schedule, "belfry_attempt": run.attempt}
-        write = partial(
-            _log.log, level, line, run.name, run.attempt, run.max_attempts, why, exc_info=error, extra=extra
-        )
-        context = context or Context()
-        # The line is no output of the run, which has the traceback already.
-        context.run(current.set, None)
-        self.engine.log(level, partial(context.run, write))
+        arguments = (run.name, run.attempt, run.max_attempts, why)
+        self.engine.log(level, _Line(level, line, arguments, error, extra, context or Context()))
+
+    def _print_the_rest(self) -> None:
+        """Writes the lines for which a slow log has no time left to standard error, which may be stuck, too."""
+        rest = [f"{entry[1]}\n" for entry in [*self._lines.copy(), *self.engine.lines()] if entry is not None]
+        self._lines.clear()
+        self.engine.close()
+
+        def write() -> None:
+            with contextlib.suppress(OSError):
+                for line in rest:
+                    os.write(2, line.encode(errors="backslashreplace"))
+
+        with contextlib.suppress(RuntimeError):
+            (writer := threading.Thread(target=write, name="belfry-log", daemon=True)).start()
+            writer.join(_LAST_WORDS)
 
     def _pass_log_on(self) -> None:
         """Gives the lines of the engine to ``logging`` until the log ends."""
-        for level, line in _arriving(self.engine.lines_fileno(), self.engine.lines):
+        for level, line in _arriving(self.engine.lines_fileno(), self.engine.lines, self._lines):
             # A handler or a filter of the log that fails costs this line only.
             with contextlib.suppress(BaseException):
                 _log.log(level, line) if isinstance(line, str) else line()
@@ -217,6 +252,13 @@ class Serving:
             # The task may have been cancelled before its first step, or after the end of the handler.
             error = asyncio.CancelledError() if task.cancelled() else task.exception()
             self._finish(run, end or _attempts.end_of(run, error))
+            if (
+                end
+                and isinstance(end.error, KeyboardInterrupt)
+                and threading.current_thread() is threading.main_thread()
+            ):
+                # Ctrl-C has hit the handler, and was meant for the program.
+                raise end.error
 
         self._runs[attempt.key] = run
         # The loop itself forgets tasks that nothing else refers to.
@@ -268,14 +310,14 @@ class Serving:
             raise BelfryError(f"the event loop of the coroutines has ended: {why}") from cause
 
 
-def _arriving(descriptor: int, take: Callable[[], Sequence[Item | None]]) -> Iterator[Item]:
-    """The items of a mailbox of the engine, until it has ``None``. It keeps none that it has given out."""
+def _arriving(descriptor: int, take: Callable[[], Sequence[Item | None]], items: deque[Item | None]) -> Iterator[Item]:
+    """The items of a mailbox of the engine, until it has ``None``. ``items`` holds those that still wait."""
     poll = select.poll()
     poll.register(descriptor, select.POLLIN)
     while True:
         poll.poll()
-        items = list(reversed(take()))
-        while items:
-            if items[-1] is None:
-                return
-            yield cast(Item, items.pop())
+        items.extend(take())
+        with contextlib.suppress(IndexError):
+            while items[0] is not None:
+                yield cast(Item, items.popleft())
+            return

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import inspect
+import logging
 import threading
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextvars import copy_context
@@ -134,6 +135,12 @@ class Executor:
         _process.begin(serving, drains_at_exit=True)
         threading.Thread(target=_attend, args=(serving, serving.own_loop()), name="belfry", daemon=True).start()
         _process.drain_at_sigterm()
+        if _process.is_under_uvicorn():
+            serving.log(
+                logging.WARNING,
+                "uvicorn exits without waiting for an executor that start() has started, so runs can become UNKNOWN: "
+                "use `async with executor:` in the lifespan, or give the executor a process of its own",
+            )
 
     def join(self) -> Summary:
         """Waits until the executor has ended. Raises the error that ended it, if there was one."""
@@ -161,6 +168,7 @@ class Executor:
     async def __aenter__(self) -> Executor:
         """Takes runs, with coroutines in this event loop. The end of the block waits for them, within the grace."""
         self._task = asyncio.create_task(_serve(self._make()), name="belfry")
+        _process.drain_at_sigterm()
         # The task takes its first step.
         await asyncio.sleep(0)
         return self

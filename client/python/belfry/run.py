@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import concurrent.futures
 import threading
 import uuid
 from contextvars import ContextVar
@@ -34,10 +35,11 @@ class Run:
     All instants are aware datetimes in UTC.
     """
 
-    __slots__ = ("_attempt", "_trial_payload")
+    __slots__ = ("_attempt", "_has_secrets", "_trial_payload")
 
     def __init__(self, attempt: Attempt) -> None:
         self._attempt = attempt
+        self._has_secrets = False
         self._trial_payload = b""
 
     @classmethod
@@ -188,6 +190,7 @@ class Run:
 
     def hide(self, name: str, value: str) -> None:
         """Shows ``[secret NAME]`` instead of a value of 8 bytes or more in the output, notes and message of the run."""
+        self._has_secrets = True
         self._attempt.hide(name, value)
 
     def extend(self) -> datetime:
@@ -207,14 +210,14 @@ class Run:
         With ``check`` another exit code than 0 raises :class:`belfry.CommandFailed`. The ``options`` are those of
         :class:`subprocess.Popen`, such as ``cwd``, ``env`` and ``shell``.
         """
-        self.check()
         return _command.command(self._attempt, arguments, check, options, threading.Event())
 
     async def command_async(self, arguments: _command.Arguments, *, check: bool = True, **options: Any) -> int:
         """:meth:`command` for coroutines. A cancel of the task ends the child, too."""
-        self.check()
-        stop = threading.Event()
-        child = asyncio.create_task(asyncio.to_thread(_command.command, self._attempt, arguments, check, options, stop))
+        # A thread of its own: in the loop's pool it would wait for other commands, and hold up the service.
+        stop, thread = threading.Event(), concurrent.futures.ThreadPoolExecutor(1)
+        child = asyncio.wrap_future(thread.submit(_command.command, self._attempt, arguments, check, options, stop))
+        thread.shutdown(wait=False)
         try:
             return await asyncio.shield(child)
         except asyncio.CancelledError:

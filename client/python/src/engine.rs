@@ -165,7 +165,7 @@ impl Engine {
     /// Lets threads end that have no run, and the thread of the log after its last line.
     fn close(&self) {
         self.pool.close();
-        self.log.push(None);
+        log::close(&self.log);
     }
 
     /// Has the thread of the log call `write`, without waiting for it.

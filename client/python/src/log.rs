@@ -1,12 +1,12 @@
 //! The log of the SDK, for Python's `logging`.
 //!
-//! One executor at a time passes it on: the last one that was started. The log has a queue and a thread of Python to
+//! One executor at a time passes it on: the last one that was started and has not ended. The log has a queue and a thread of Python to
 //! itself, because `logging` may wait for a pipe for ever.
 
 use std::io;
 use std::os::fd::RawFd;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, Once, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError, Weak};
 
 use pyo3::{IntoPyObject, Py, PyAny};
 use tracing::level_filters::LevelFilter;
@@ -23,7 +23,7 @@ const WAITING_MAX: usize = 1000;
 /// Python's level of warnings. Lines below it fill at most half of the queue, so that they do not push failures out.
 const WARNING: u8 = 30;
 
-static LISTENER: Mutex<Weak<Log>> = Mutex::new(Weak::new());
+static LISTENERS: Mutex<Vec<Weak<Log>>> = Mutex::new(Vec::new());
 static INSTALLED: Once = Once::new();
 
 /// A line with its level as Python counts them, or `None` for the end of the log.
@@ -74,7 +74,7 @@ impl Log {
 
 /// Passes the log on to this queue. The first call sets the lowest level, as Python counts them.
 pub(crate) fn listen(log: &Arc<Log>, level: u8) {
-    *LISTENER.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(log);
+    listeners().push(Arc::downgrade(log));
     INSTALLED.call_once(|| {
         let filter = match level {
             0..=10 => LevelFilter::DEBUG,
@@ -95,6 +95,16 @@ pub(crate) fn listen(log: &Arc<Log>, level: u8) {
         // Other code of this module would have to install another one, and none does.
         let _ = format.finish().with(targets).try_init();
     });
+}
+
+/// Ends this log after its last line. The executor that was started before takes over.
+pub(crate) fn close(log: &Arc<Log>) {
+    listeners().retain(|listener| listener.as_ptr() != Arc::as_ptr(log));
+    log.push(None);
+}
+
+fn listeners() -> MutexGuard<'static, Vec<Weak<Log>>> {
+    LISTENERS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 struct Lines;
@@ -136,7 +146,7 @@ impl io::Write for Line {
 
 impl Drop for Line {
     fn drop(&mut self) {
-        let listener = LISTENER.lock().unwrap_or_else(PoisonError::into_inner).upgrade();
+        let listener = listeners().iter().rev().find_map(Weak::upgrade);
         if let Some(log) = listener {
             let text = String::from_utf8_lossy(&self.text).trim_end().to_owned();
             log.push(Some((self.level, Content::Text(text))));

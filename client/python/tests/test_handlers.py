@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import builtins
 import logging
 import os
 import threading
@@ -263,6 +264,26 @@ def test_a_hook_cannot_hide_a_failure_and_can_cause_one() -> None:
     for work in (lambda: 1 / 0, fails):
         assert executor_with(work, around=lambda _: suppress(Exception)).trial("work").result == "failed"
     assert executor_with(lambda: None, around=commits).trial("work").message == "ConnectionError: the commit failed"
+
+
+def test_an_exception_that_forbids_a_retry_is_not_hidden_by_another() -> None:
+    @contextmanager
+    def cleans_up(_: belfry.Run) -> Iterator[None]:
+        try:
+            yield
+        finally:
+            raise ConnectionError("the network is away")
+
+    def raises(error: BaseException) -> None:
+        raise error
+
+    for error, result in [(belfry.ResultUnknown("paid?"), "unknown"), (belfry.NoRetry("paid?"), "failed for good")]:
+        trial = executor_with(partial(raises, error), around=cleans_up).trial("work")
+        assert (trial.result, trial.message) == (result, "paid?")
+        assert "the network is away" in trial.output
+    if group := getattr(builtins, "ExceptionGroup", None):
+        errors = group("tasks", [belfry.Unanswered(), KeyError(), group("inner", [belfry.ResultUnknown()])])
+        assert executor_with(partial(raises, errors)).trial("work").result == "unknown"
 
 
 def test_mistakes_are_named() -> None:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import enum
 import sys
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime, timezone
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any, Literal, TypedDict
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypedDict, TypeVar
 from uuid import UUID, uuid4
 
 import pydantic
@@ -51,6 +52,24 @@ class Plain(TypedDict):
     customer: int
 
 
+@dataclass(frozen=True)
+class Refund(Line):
+    reason: str = ""
+
+
+@dataclass(frozen=True)
+class SameAsLine(Line): ...
+
+
+Item = TypeVar("Item")
+
+
+@dataclass
+class Envelope(Generic[Item]):
+    first: Item
+    others: list[Item]
+
+
 DUE = datetime(2027, 1, 31, 9, tzinfo=timezone.utc)
 LINE = Line(uuid4(), Decimal("19.90"))
 ORDER = Order([LINE], DUE, Currency.EUR, "refund", date(2027, 2, 1), {7: (LINE, LINE)})
@@ -75,6 +94,9 @@ def received(kind: object, payload: object) -> tuple[list[Any], belfry.Trial]:
         (list[Invoice], [INVOICE]),
         (Order | Invoice, INVOICE),
         (dict[str, Line | None], {"a": LINE, "b": None}),
+        (Line | Refund, Refund(LINE.sku, LINE.price)),
+        (Refund | Line, LINE),
+        (Envelope[Line], Envelope(LINE, [LINE])),
         (UUID, LINE.sku),
         (datetime, DUE),
         (Plain, {"customer": 7}),
@@ -91,12 +113,38 @@ def test_payloads_of_other_programs_are_read() -> None:
     line = {"sku": str(LINE.sku), "price": 19.9, "of_newer_code": True}
     seen, _ = received(Order, {"lines": [line], "due": "2027-01-31T09:00:00Z", "currency": "eur"})
     assert seen == [Order([LINE], DUE, Currency.EUR)]
+    assert received(Decimal, b"1234567890123456.78")[0] == [Decimal("1234567890123456.78")]
+
+
+def test_a_model_that_would_arrive_changed_is_not_sent() -> None:
+    class Login(pydantic.BaseModel):
+        password: pydantic.SecretStr
+
+    with pytest.raises(ValueError, match=r"payload: Login\.password changes on its way through JSON"):
+        belfry.Run.trial(Login(password=pydantic.SecretStr("correct horse")))
+
+
+@pytest.mark.parametrize(
+    ("kind", "is_input"),
+    [(Plain, True), (dict[str, int] | None, True), (Mapping[str, int], True), (belfry.Run | Line, False), (Any, False)],
+)
+def test_the_annotation_of_a_single_parameter_says_what_it_gets(
+    kind: object, is_input: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def work(it: Any) -> None:
+        print(type(it).__name__)
+
+    work.__annotations__["it"] = "DefinedBelowTheHandler"
+    executor = executor_with(work)
+    monkeypatch.setitem(globals(), "DefinedBelowTheHandler", kind)
+    assert executor.trial("work", {"customer": 7}).output == ("dict\n" if is_input else "Run\n")
 
 
 @pytest.mark.parametrize(
     ("kind", "payload", "words"),
     [
         (Line, {"price": "1"}, "the payload lacks the field 'sku'"),
+        (Line | SameAsLine, LINE, "the payload fits Line and SameAsLine alike"),
         (Line, [1], "the payload is of the type list, not dict"),
         (list[Line], [{"sku": "7", "price": "1"}], "the payload[0].sku is not a valid UUID"),
         (Line, {"sku": str(LINE.sku), "price": "1,5"}, "the payload.price is not a valid Decimal"),

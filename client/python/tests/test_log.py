@@ -79,6 +79,36 @@ def test_a_hidden_secret_stays_out_of_the_log(node: Node, caplog: pytest.LogCapt
         result_of(node, "logged-secret")
     assert "ValueError: wrong password [secret db]" in caplog.text
     assert secret not in caplog.text
+    assert not any(record.exc_info for record in caplog.records), "a tracker would read the variables of its frames"
+
+
+def test_lines_that_a_stuck_log_has_not_taken_are_printed_at_the_end(node: Node, program: Start) -> None:
+    source = """
+import belfry, logging, sys, threading
+logging.getLogger("belfry").addFilter(lambda _: threading.Event().wait())
+executor = belfry.Executor()
+executor.handler("logged-late")(lambda: 1 / 0)
+with executor:
+    sys.stdin.read()
+"""
+    started = program(source)
+    result_of(node, "logged-late")
+    second = belfry.Client().trigger("logged-late").wait(60)
+    started.close_input()
+    assert f"run {second.name} failed in attempt 1 of 1: ZeroDivisionError" in started.ends()[1]
+
+
+def test_an_executor_keeps_its_log_when_a_later_one_has_ended(node: Node, program: Start) -> None:
+    source = """
+import belfry, logging
+logging.basicConfig(level="INFO")
+first, second = belfry.Executor(grace=1), belfry.Executor(grace=2)
+for executor in (first, second):
+    executor.handler("logged-twice")(lambda: None)
+with first, second:
+    pass
+"""
+    assert "shutdown: draining held=0 grace=1s" in program(source).ends()[1]
 
 
 def test_the_line_has_the_context_of_the_hook(node: Node, caplog: pytest.LogCaptureFixture) -> None:

@@ -7,6 +7,7 @@ import os
 import signal
 import sys
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -31,6 +32,14 @@ def work():
 sys.stdin.read()
 """
 
+_ASYNC = """
+import asyncio
+async def main():
+    async with executor:
+        await asyncio.Event().wait()
+asyncio.run(main())
+"""
+
 _ENDS = {
     "exit": ("executor.start()", None, 0),
     "sigterm": ("executor.start()", signal.SIGTERM, -signal.SIGTERM),
@@ -38,6 +47,7 @@ _ENDS = {
     "own-handler": ("signal.signal(signal.SIGTERM, lambda *_: sys.exit(3)); executor.start()", signal.SIGTERM, 3),
     "daemon": ("threading.Thread(target=executor.run, daemon=True).start()", None, 0),
     "idle-pool": ("(p := concurrent.futures.ThreadPoolExecutor()).submit(int); executor.start()", None, 0),
+    "async": (_ASYNC, signal.SIGTERM, -signal.SIGTERM),
     "block": ("with executor: sys.stdin.read()", None, 0),
 }
 
@@ -181,6 +191,21 @@ executor.start()
     assert "run the executor in a process of its own" in said
 
 
+def test_start_under_uvicorn_is_warned_of(node: Node, program: Start) -> None:
+    source = """
+import belfry, uvicorn
+executor = belfry.Executor()
+executor.handler("uvicorn")(lambda: None)
+
+def application():
+    executor.start()
+    return lambda *_: None
+
+uvicorn.run(application, factory=True, port=0, lifespan="off")
+"""
+    program(source).says("use `async with executor:` in the lifespan")
+
+
 def test_django_has_no_connection_left_after_an_attempt(node: Node, program: Start, tmp_path: Path) -> None:
     source = f"""
 import belfry, django, django.conf
@@ -215,6 +240,22 @@ def test_a_command_writes_to_its_run_and_fails_with_its_last_line() -> None:
     assert trial.output.startswith("looking\npermission denied\nTraceback")
     assert trial.message.endswith("exit status 2. Its last line: permission denied")
     assert belfry.Run.trial().command(script, shell=True, check=False) == 2
+
+
+def test_commands_do_not_wait_for_the_pool_of_the_loop_nor_start_after_a_cancel(tmp_path: Path) -> None:
+    async def test() -> None:
+        loop, goes_on, run = asyncio.get_running_loop(), threading.Event(), belfry.Run.trial()
+        loop.set_default_executor(ThreadPoolExecutor(1))
+        busy = loop.run_in_executor(None, goes_on.wait, 60)
+        assert await run.command_async(["true"]) == 0
+        assert not busy.done()
+        goes_on.set()
+        run.cancel_trial()
+        with pytest.raises(belfry.Cancelled):
+            await run.command_async(["touch", tmp_path / "started"])
+
+    asyncio.run(test())
+    assert not (tmp_path / "started").exists()
 
 
 def test_a_command_can_write_its_data_to_a_file(tmp_path: Path) -> None:
