@@ -23,6 +23,9 @@ export class Refused extends Error {
   }
 }
 
+/** True if a change was refused because it names an older version. @param {unknown} error */
+export const isConflict = (error) => error instanceof Refused && error.reason === "ETAG_MISMATCH";
+
 /** A call without an answer of the node: the node, the network or a proxy between them failed. */
 export class Unanswered extends Error {}
 
@@ -102,9 +105,12 @@ export async function readSchedules(names, more) {
  * @returns {Promise<any>}
  */
 export async function change(method, path, body) {
-  const answer = await call(method, path, body);
-  changedAt = performance.now();
-  return answer;
+  try {
+    return await call(method, path, body);
+  } finally {
+    // After a conflict its author needs the change of the other person.
+    changedAt = performance.now();
+  }
 }
 
 /** @param {string} method @param {string} path @param {object} [body] @param {Record<string, string>} [headers] */

@@ -3,7 +3,7 @@
 // - PAGE-1: content older than 15 s is greyed, says its age, and has no verdict. The cause of the delay does not matter.
 // - PAGE-2: a hidden page asks for nothing.
 
-import { Refused, Unanswered, follow, identify, read } from "./api.js";
+import { Refused, Unanswered, follow, identify, read, requestId } from "./api.js";
 import { clusterPage } from "./cluster.js";
 import { CHANGED } from "./dialogs.js";
 import { h, patch } from "./dom.js";
@@ -24,8 +24,6 @@ const find = /** @type {HTMLInputElement} */ (byId("find"));
 
 /** Milliseconds between two looks at the cluster. */
 const PULSE = 5_000;
-/** Pixels above the end of an output at which a reader still counts as there: a line. */
-const LINE = 20;
 /** A page asks at most this part of the time: a slow answer is a costly one. */
 const SHARE = 0.05;
 /** Age at which content is greyed, in milliseconds: three missed loads. */
@@ -41,6 +39,9 @@ let isPulsing = false;
 let age = () => {};
 /** Ends what the page before has begun. */
 let leave = () => {};
+/** The scroll position at which each entry of the history was left. The browser's own restoration comes before the content. @type {Map<string, number>} */
+const places = new Map();
+history.scrollRestoration = "manual";
 
 /** Addresses and their pages. Names have no other characters, so an address leads to no other place of this host. */
 const ROUTES = /** @type {[RegExp, (shell: Shell) => Page][]} */ ([
@@ -63,6 +64,8 @@ function pageFor(shell) {
 function open() {
   leave();
   /** @type {HTMLDialogElement} */ (byId("dialog")).close();
+  if (!history.state) history.replaceState(requestId(), "");
+  const entry = history.state;
   const [path, query] = location.hash.replace(/^#\/?/, "").split("?");
   /** @type {Shell} */
   const shell = { path, query: new URLSearchParams(query), get cluster() { return isLost ? undefined : cluster; }, isOld: false, redraw, reload };
@@ -79,11 +82,8 @@ function open() {
     shell.isOld = isOld();
     showAge(shell.isOld ? now() - (Date.now() - loadedAt) : undefined, trouble);
     if (!isDrawn) main.replaceChildren();
-    const isReadAbove = (/** @type {Element} */ one) => one.scrollHeight - one.scrollTop - one.clientHeight > LINE;
-    const left = new Set([...main.querySelectorAll(".output")].filter(isReadAbove));
     patch(main, page.draw());
-    // The end of an output is what counts, and readers there are taken along.
-    for (const one of main.querySelectorAll(".output")) if (!left.has(one)) one.scrollTop = one.scrollHeight;
+    if (!isDrawn) scrollTo(0, places.get(entry) ?? 0);
     // The link that led here is gone, and the focus with it.
     if (!isDrawn && history.length > 1 && document.activeElement === document.body) main.focus({ preventScroll: true });
     isDrawn = true;
@@ -126,6 +126,7 @@ function open() {
   document.addEventListener("visibilitychange", again);
   addEventListener(CHANGED, again);
   leave = () => {
+    if (isOpen && isDrawn) places.set(entry, scrollY);
     isOpen = false;
     showAge(undefined, "");
     clearTimeout(timer);
@@ -238,7 +239,7 @@ find.addEventListener("input", () => {
 find.addEventListener("keydown", (event) => {
   // The first one found. The address has the filter that the list belongs to.
   const isFound = new URLSearchParams(location.hash.split("?")[1]).get("filter") === find.value.trim();
-  const first = /** @type {HTMLElement | null} */ (document.querySelector("td.name a"));
+  const first = /** @type {HTMLElement | null} */ (document.querySelector("td.name a, a.found"));
   if (event.key === "Enter" && isFound) first?.click();
 });
 addEventListener("keydown", (event) => {

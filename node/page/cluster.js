@@ -1,7 +1,7 @@
 // Cluster: its nodes, its executors by pool, the limits of pools and namespaces, and the load of the coming hour.
 
 import { isAdmin, read, viewable } from "./api.js";
-import { drain } from "./dialogs.js";
+import { aboutPool, drain, pausePool, resumePool } from "./dialogs.js";
 import { h } from "./dom.js";
 import { away, count, millis, span } from "./words.js";
 import { brief } from "./zone.js";
@@ -104,9 +104,10 @@ function byPool(executors, pools, forecast) {
     const limits = pools.find((pool) => pool.name === `pools/${name}`);
     const [running, slots] = [members.reduce((sum, { running = 0 }) => sum + running, 0), members.reduce((sum, { slots = 0 }) => sum + slots, 0)];
     return h("section.pool", { "data-key": name },
-      h("h3", {}, name, h("span.soft", {}, slots ? ` ${running} of ${count(slots, "slot")} in use` : "",
+      h("div.affected", {}, h("h3", {}, name, h("span.soft", {}, slots ? ` ${running} of ${count(slots, "slot")} in use` : "",
         limits?.slots ? ` · at most ${limits.slots} at once` : "", limits?.rate ? ` · at most ${limits.rate.count} starts in ${span(millis(limits.rate.per))}` : "")),
-      limits?.pause && h("p.notice.wait", {}, h("b", {}, `Paused${limits.pause.actor ? ` by ${limits.pause.actor}` : ""}: `), limits.pause.reason),
+        isAdmin() && h("div.do", {}, h("button", { onclick: () => aboutPool(name, limits?.pause ? resumePool : pausePool) }, limits?.pause ? "Resume the pool…" : "Pause the pool…"))),
+      limits?.pause && h("p.notice.wait", {}, h("b", {}, `Paused${limits.pause.actor ? ` by ${limits.pause.actor}` : ""}: `), h("bdi", {}, limits.pause.reason)),
       members.length ? h("ul.executors", {}, members.map((one) => executorLine(one, members))) : h("p.wait", {}, "No executor is connected: its runs wait. ", h("code", {}, `belfry executor --pool ${name}`), " starts one."));
   });
 }

@@ -1,7 +1,8 @@
 // The node's judgement as cards: each cause with its schedules, and its steps as buttons. The node has the words.
 
 import { isAdmin, may } from "./api.js";
-import { about, cancel, dismiss, makeUp, repeat, resolve, resume, resumePool, trigger } from "./dialogs.js";
+import { backfill } from "./backfills.js";
+import { about, aboutPool, cancel, dismiss, limitPool, makeUp, repeat, resolve, resume, resumePool, trigger } from "./dialogs.js";
 import { h } from "./dom.js";
 import { strip } from "./strip.js";
 import { count, lasting, link, scheduleOf, short } from "./words.js";
@@ -40,7 +41,10 @@ export function card(concern, known, here = "") {
 
 /** Steps as buttons where the page can do them, and else as sentences with their commands. @param {Step[]} steps @returns {Child[]} */
 export const advice = (steps) => [
-  steps.filter((step) => step.text && !isButton(step)).map(({ text, command }) => h("p.remedy", {}, text, command && [": ", h("code", {}, command)])),
+  steps.filter((step) => step.text && !isButton(step)).map((step) => {
+    const [label, onclick] = forCommand(step) ?? [];
+    return h("p.remedy", {}, step.text, step.command && [": ", label ? h("button", { onclick }, label) : h("code", {}, step.command)]);
+  }),
   buttons(steps.filter(isButton)),
 ];
 
@@ -56,8 +60,17 @@ const ACTIONS = {
   CANCEL_RUN: ({ subject, time }) => [`End ${brief(time)}…`, () => about(subject, cancel)],
   RESUME: ({ subject }) => ["Resume…", () => about(subject, (schedule) => resume([schedule]))],
   TRIGGER: ({ subject }) => ["Run now…", () => about(subject, trigger)],
-  RESUME_POOL: ({ subject }) => [`Resume pool ${subject}…`, () => about(`pools/${subject}`, resumePool)],
+  RESUME_POOL: ({ subject }) => [`Resume pool ${subject}…`, () => aboutPool(subject, resumePool)],
 };
+
+/** The label and the dialog for advice that has a command and no action, if the reader may do it. @param {Step} step @returns {[string, () => void] | undefined} */
+function forCommand({ action, command = "" }) {
+  const [, namespace, id, from, to, scope] = /^belfry backfill create ([\w.-]+)\/([\w.-]+) --from (\S+) --to (\S+)(?: --(failed|reprocess))? --reason/.exec(command) ?? [];
+  const name = `namespaces/${namespace}/schedules/${id}`;
+  if (!action && id && may("RUN", name)) return [`Backfill ${id} from ${brief(from)}…`, () => backfill(name, from, to, scope)];
+  const [, pool] = /^belfry pool set ([\w.-]+) --slots/.exec(command) ?? [];
+  return pool && isAdmin() ? [`Set the slots of ${pool}…`, () => aboutPool(pool, limitPool)] : undefined;
+}
 
 /** A reader who may not do a step reads it as a sentence. @param {Step} step */
 const isButton = ({ action = "", subject }) =>

@@ -1,13 +1,14 @@
 // The changes that people make, and the question before each.
 //
 // - ACT-1: a dialog has one request id. So a double click, or a second try after a lost answer, is carried out once.
-// - ACT-2: a change names the version (etag) that its author has seen. After a change by another person it is refused.
+// - ACT-2: a change names the version (etag) that its author has seen. After a change by another person it is refused, and
+//   the dialog shows the present state for a new decision.
 // - ACT-3: the dialog names its schedule, because a list may have moved under the finger.
 // - ACT-4: only a red button does work twice, and its dialog says who did the work before.
 // - ACT-5: a pause adds a hold, and a resume lifts the holds of one reason. Other holds stay as they are.
 
-import { Unanswered, accountName, change, readLatest, requestId } from "./api.js";
-import { h, patch } from "./dom.js";
+import { Refused, Unanswered, accountName, change, isConflict, readLatest, readSchedules, requestId } from "./api.js";
+import { h, once, patch } from "./dom.js";
 import { away, count, link, now, plain, scheduleOf, short } from "./words.js";
 import { dayAndClock } from "./zone.js";
 
@@ -19,6 +20,8 @@ import { dayAndClock } from "./zone.js";
  * @property {string} name
  * @property {string} label
  * @property {string} [hint]
+ * @property {string} [value]
+ * @property {Record<string, any>} [attributes]
  * @property {[value: string, text: string][]} [choices]
  * @property {boolean} [isOpen] - None of the choices is chosen at first.
  */
@@ -27,10 +30,13 @@ import { dayAndClock } from "./zone.js";
  * @typedef {object} Question
  * @property {string} title
  * @property {string} button - What it does, not "OK".
- * @property {boolean} [isGrave] - Work may be done twice, or is ended.
+ * @property {boolean | ((values: Values) => boolean)} [isGrave] - Work may be done twice, or is ended.
  * @property {boolean} [isBarred] - It cannot be done now, and `about` says why.
  * @property {boolean} [isUnsigned] - The call takes no name of its author.
  * @property {(values: Values) => Child[]} [about] - What will happen, for the values so far.
+ * @property {boolean} [isRepeated] - The call takes no request id, so a second try is carried out again.
+ * @property {(values: Values) => Promise<Child[]>} [look] - Asks the node what will happen. The button waits for its answer.
+ * @property {() => Promise<unknown>} [again] - Asks the question anew after a conflict.
  * @property {Field[]} [fields]
  * @property {(values: Values, id: string, progress: (text: string) => void) => Promise<Child[]>} send - Gives what is said when it is done.
  */
@@ -43,31 +49,54 @@ const byId = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.
 /** The time at which the present dialog was opened. */
 let askedAt = 0;
 
+/** Pause in typing after which the node is asked, in milliseconds. */
+const TYPED = 250;
+
 /** @param {Question} question */
-function ask({ title, button, isGrave, isBarred, isUnsigned, about = () => [], fields = [], send }) {
+export function ask({ title, button, isGrave, isBarred, isUnsigned, isRepeated, about = () => [], look, again, fields = [], send }) {
   const id = requestId();
   askedAt = now();
   const dialog = /** @type {HTMLDialogElement} */ (byId("dialog"));
-  const what = h("div.about", {}, about({}));
+  const [what, found] = [h("div.about", {}, about({})), h("div.about", { role: "status" })];
   const wrong = h("p.wrong", { role: "alert" });
-  const go = h(`button.${isGrave ? "grave" : "main"}`, {}, button);
+  const go = h("button", { onclick: once }, button);
   const values = () => /** @type {Values} */ (Object.fromEntries(new FormData(form)));
-  const form = h("form", { method: "dialog", oninput: () => patch(what, about(values())) },
-    h("h2", {}, title), what, !isBarred && [fields.map(control), !accountName() && !isUnsigned && control(ACTOR)], wrong,
+  let looked = "";
+  const oninput = () => {
+    const given = values();
+    patch(what, about(given));
+    go.className = (typeof isGrave === "function" ? isGrave(given) : isGrave) ? "grave" : "main";
+    const key = JSON.stringify({ ...given, reason: "", actor: "" });
+    if (!look || key === looked) return;
+    [looked, go.disabled] = [key, true];
+    setTimeout(async () => {
+      const answer = key === looked && await look(given).catch((error) => error);
+      if (key !== looked) return;
+      go.disabled = answer instanceof Error;
+      patch(found, go.disabled ? [h("p.wrong", {}, inWords(answer, true))] : answer);
+      // The next key tries again.
+      if (answer instanceof Unanswered) looked = "";
+    }, TYPED);
+  };
+  const form = h("form", { method: "dialog", oninput },
+    h("h2", {}, title), what, !isBarred && [fields.map(control), !accountName() && !isUnsigned && control(ACTOR)], found, wrong,
     h("div.do", {}, h("button", { type: "button", onclick: () => dialog.close() }, "Leave it as it is"), !isBarred && go));
   form.onsubmit = async (/** @type {Event} */ event) => {
     event.preventDefault();
+    if (go.disabled) return;
     const given = values();
     if (given.actor !== undefined) localStorage.setItem("actor", given.actor);
     go.disabled = true;
     wrong.textContent = "";
     try {
       const done = await send({ ...given, actor: given.actor || "dashboard" }, id, (text) => { wrong.textContent = text; });
-      dialog.close();
+      if (form.isConnected) dialog.close();
       say(done);
     } catch (error) {
-      wrong.textContent = inWords(error);
+      if (isConflict(error) && dialog.open && form.isConnected) await again?.();
       go.disabled = false;
+      if (form.isConnected || !isConflict(error)) wrong.textContent = inWords(error, isRepeated);
+      else carryOver(dialog, given);
     }
     dispatchEvent(new Event(CHANGED));
   };
@@ -75,34 +104,43 @@ function ask({ title, button, isGrave, isBarred, isUnsigned, about = () => [], f
   dialog.append(form);
   dialog.close();
   dialog.showModal();
-  patch(what, about(values()));
+  oninput();
 }
 
-/** @param {any} error */
-function inWords(error) {
-  if (error.code === 409) return `${error.message}. Another person was faster: look at the page behind this, and decide again.`;
-  return error instanceof Unanswered ? "There is no answer. Press again: it is carried out once, even if the first try has arrived." : error.message;
+/** ACT-2: the dialog that was opened anew keeps what its reader typed. @param {HTMLDialogElement} dialog @param {Values} given */
+function carryOver(dialog, given) {
+  for (const one of dialog.querySelectorAll("label:not(.choice) > [name]")) {
+    const name = one.getAttribute("name") ?? "";
+    if (name in given) Object.assign(one, { value: given[name] }).dispatchEvent(new Event("input", { bubbles: true }));
+  }
+  dialog.querySelector("[role=alert]")?.append("Another person was faster. This is the present state: decide again.");
+}
+
+/** @param {any} error @param {boolean} [isRepeated] @returns {string} */
+function inWords(error, isRepeated) {
+  if (error.fields?.length) return error.fields.map((/** @type {{ field: string, message: string }} */ { field, message }) => `${plain(field.split(".").at(-1) ?? "")}: ${message}`).join(". ");
+  return error instanceof Unanswered && !isRepeated ? "There is no answer. Press again: it is carried out once, even if the first try has arrived." : error.message;
 }
 
 /** @param {Field} field */
-function control({ name, label, hint, choices, isOpen }) {
+function control({ name, label, hint, value: initial, attributes, choices, isOpen }) {
   if (isOpen && choices) {
     return h("fieldset", {}, h("legend", {}, label), choices.map(([value, text], index) =>
       h("label.choice", {}, h("input", { type: "radio", name, value, required: true, autofocus: !index }), text)));
   }
   const isActor = name === ACTOR.name;
   return h("label", {}, label, choices
-    ? h("select", { name }, choices.map(([value, text]) => h("option", { value }, text)))
+    ? h("select", { name }, choices.map(([value, text]) => h("option", { value, selected: value === initial }, text)))
     : h("input", {
       name, placeholder: hint, required: !isActor, autofocus: !isActor, maxlength: 500, autocomplete: "off",
-      value: isActor && localStorage.getItem(name),
+      dir: "auto", value: isActor ? localStorage.getItem(name) : initial, ...attributes,
     }));
 }
 
 /** @type {Field} */
 const ACTOR = { name: "actor", label: "Your name", hint: "so that others can ask you" };
 /** @param {string} hint @returns {Field} */
-const reason = (hint) => ({ name: "reason", label: "Why?", hint });
+export const reason = (hint) => ({ name: "reason", label: "Why?", hint });
 
 let saidUntil = 0;
 /** Shows a short text at the edge of the page. @param {Child[]} text */
@@ -127,7 +165,7 @@ export const holdsOf = ({ status, pause }) => status?.holds ?? (pause ? [pause] 
 
 /** @param {Pause} hold @returns {Child[]} */
 export const holdInWords = ({ actor, reason, pause_time: since, until }) => [
-  h("b", {}, `Paused${actor ? ` by ${actor}` : ""}${since ? ` ${away(since)}` : ""}: `), reason,
+  h("b", {}, `Paused${actor ? ` by ${actor}` : ""}${since ? ` ${away(since)}` : ""}: `), h("bdi", {}, reason),
   h("span.soft", {}, ` · ${until ? `ends ${away(until)}` : "until a person resumes it"}`),
 ];
 
@@ -154,7 +192,7 @@ async function mayAddHolds(schedules) {
   throw new Error("Until all nodes are upgraded, a second pause would replace the first. Leave out the schedules that are paused.");
 }
 
-/** @param {Schedule} schedule */
+/** @param {Schedule} schedule @returns {void} */
 export const pause = (schedule) => ask({
   title: `Pause ${short(schedule.name)}`,
   button: "Pause",
@@ -170,6 +208,7 @@ export const pause = (schedule) => ask({
       staying([schedule]),
     ];
   },
+  again: () => about(schedule.name, pause),
   async send({ reason, actor, hours }, request_id) {
     await mayAddHolds([schedule]);
     await change("POST", `v1/${schedule.name}:pause`, { reason, actor, until: end(hours), etag: schedule.etag, request_id });
@@ -183,12 +222,13 @@ const MISSED = {
   choices: [["MISSED_SKIP", "stays skipped"], ["MISSED_COALESCE", "gets one run for all of it"], ["MISSED_FIRE_ALL", "gets a run each, one after the other"]],
 };
 
-/** @param {Schedule[]} schedules - At least one. */
+/** @param {Schedule[]} schedules - At least one. @returns {void} */
 export const pauseMany = (schedules) => ask({
   title: `Pause ${count(schedules.length, "schedule")}`,
   button: `Pause ${schedules.length === 1 ? "it" : schedules.length}`,
   fields: [reason("storage is being moved"), HOW_LONG],
   about: () => [listed(schedules.map(({ name }) => short(name))), staying(schedules)],
+  again: () => aboutAll(schedules, pauseMany),
   async send({ reason, actor, hours }, id, progress) {
     await mayAddHolds(schedules);
     await changeEach("pause", schedules, () => ({ reason, actor, until: end(hours) }), id, progress);
@@ -221,6 +261,7 @@ export function resume(schedules) {
       hold !== undefined && staying(schedules, hold),
       missed !== "MISSED_SKIP" && reasons.length > 1 && h("p", {}, "A schedule that stays paused makes up for nothing yet."),
     ],
+    again: () => aboutAll(schedules, resume),
     async send({ hold = only, missed, actor }, id, progress) {
       const held = schedules.filter((schedule) => holdsOf(schedule).some(({ reason = "" }) => reason === hold));
       const stays = (/** @type {Schedule} */ schedule) => holdsOf(schedule).some(({ reason = "" }) => reason !== hold);
@@ -247,16 +288,18 @@ const SIDE_BY_SIDE = 4;
 async function changeEach(verb, schedules, bodyOf, id, progress) {
   /** @type {string[]} */
   const refused = [];
+  let conflict;
   const queue = [...schedules.entries()];
   const work = async () => {
     for (let next = queue.shift(); next; next = queue.shift()) {
       const [index, schedule] = next;
       if (schedules.length > 1) progress(`${schedules.length - queue.length} of ${schedules.length}`);
       await change("POST", `v1/${schedule.name}:${verb}`, { ...bodyOf(schedule), etag: schedule.etag, request_id: `${id}-${index}` })
-        .catch((error) => (schedules.length > 1 ? refused.push(`${short(schedule.name)}: ${error.message}`) : Promise.reject(error)));
+        .catch((error) => (schedules.length === 1 ? Promise.reject(error) : isConflict(error) ? conflict = error : refused.push(`${short(schedule.name)}: ${error.message}`)));
     }
   };
   await Promise.all(Array.from({ length: SIDE_BY_SIDE }, work));
+  if (conflict) throw conflict;
   if (refused.length) throw new Error(`${refused.length} of ${schedules.length} were refused. ${refused.slice(0, NAMED).join(". ")}`);
 }
 
@@ -297,6 +340,10 @@ export const about = async (name, question) => {
   }
 };
 
+/** {@link about} for many schedules. @param {Schedule[]} schedules @param {(schedules: Schedule[]) => void} question */
+const aboutAll = (schedules, question) => readSchedules(schedules.map(({ name }) => name), {})
+  .then((present) => present.length && question(present), (error) => say([error.message]));
+
 // ---- owed periods
 
 /** The node refuses a period that is not owed, so this does nothing twice. @param {string} name @param {string} time */
@@ -329,6 +376,9 @@ export const dismiss = (name, first, last) => ask({
 /** @param {Run} run */
 const title = ({ name, nominal_time: time }) => `${short(scheduleOf(name))} of ${dayAndClock(time)}`;
 
+/** The verdict DID_NOT_RUN, followed by a repeat. */
+const RUN_IT = "RUN_IT";
+
 /** @param {Run} run */
 export const resolve = (run) => ask({
   title: `What became of ${title(run)}?`,
@@ -338,12 +388,16 @@ export const resolve = (run) => ask({
     h("p", {}, h("code", {}, run.idempotency_key)),
   ],
   fields: [
-    { name: "outcome", label: "The run", isOpen: true, choices: [["SUCCEEDED", "did its work"], ["FAILED", "began, and did not do its work"], ["DID_NOT_RUN", "did nothing at all"]] },
+    { name: "outcome", label: "The run", isOpen: true, choices: [
+      ["SUCCEEDED", "did its work"], ["FAILED", "began, and did not do its work"], ["DID_NOT_RUN", "did nothing at all"], [RUN_IT, "did nothing at all, so run it now"],
+    ] },
     { ...reason("the bank has the transfer"), label: "How do you know?" },
   ],
   async send({ outcome, reason, actor }, request_id) {
-    await change("POST", `v1/${run.name}:resolve`, { outcome, reason, actor, request_id });
-    return ["It is on record"];
+    await change("POST", `v1/${run.name}:resolve`, { outcome: outcome === RUN_IT ? "DID_NOT_RUN" : outcome, reason, actor, request_id });
+    if (outcome !== RUN_IT) return ["It is on record"];
+    return change("POST", `v1/${run.name}:repeat`, { reason, actor, request_id: `${request_id}-run`, unless_served: true })
+      .then(started, (error) => (error instanceof Refused && error.code < 500 ? [`It is on record, but was not run: ${error.message}`] : Promise.reject(error)));
   },
 });
 
@@ -426,14 +480,50 @@ export function drain(executor, members) {
   });
 }
 
+/** {@link about} for a pool. One that is not declared has no limits. @param {string} id @param {(pool: Pool) => void} question */
+export const aboutPool = (id, question) => readLatest(`v1/pools/${id}`)
+  .then(question, (error) => (error.reason === "POOL_NOT_FOUND" ? question({ name: `pools/${id}` }) : say([error.message])));
+
+/**
+ * Asks before a change of a pool. The call replaces the whole pool.
+ *
+ * @param {Pool} pool
+ * @param {(pool: Pool) => void} asker
+ * @param {Omit<Question, "send">} question - Its title gets the name of the pool.
+ * @param {(values: Values) => Partial<Pool>} edit
+ * @param {string} done
+ */
+function changePool(pool, asker, question, edit, done) {
+  const id = pool.name.replace("pools/", "");
+  ask({
+    ...question,
+    title: `${question.title} pool ${id}`,
+    again: () => aboutPool(id, asker),
+    async send(values, request_id) {
+      await change("PUT", `v1/${pool.name}?request_id=${request_id}`, { ...pool, ...edit(values) });
+      return [`Pool ${id} ${done}`];
+    },
+  });
+}
+
 /** @param {Pool} pool */
-export const resumePool = ({ name, etag, description, slots, rate, pause = {} }) => ask({
-  title: `Resume pool ${name.replace("pools/", "")}`,
-  button: "Resume",
-  isUnsigned: true,
-  about: () => [h("p", {}, holdInWords({ ...pause, pause_time: pause.time })), h("p", {}, "The runs that wait for it begin.")],
-  async send(_, id) {
-    await change("PUT", `v1/${name}?request_id=${id}`, { etag, description, slots, rate });
-    return ["The pool is resumed"];
-  },
-});
+const poolsHold = ({ pause }) => pause && h("p", {}, holdInWords({ ...pause, pause_time: pause.time }));
+
+/** A pool has one pause, so a second one would replace it. @param {Pool} pool @returns {void} */
+export const pausePool = (pool) => changePool(pool, pausePool, {
+  title: "Pause", button: "Pause the pool", isBarred: Boolean(pool.pause), fields: [reason("the database is being moved")],
+  about: () => [poolsHold(pool) || h("p", {}, "No run of any namespace begins in it until a person resumes it. Running runs go on. Due runs wait, up to their start deadlines.")],
+}, ({ reason, actor }) => ({ pause: { reason, actor } }), "is paused");
+
+/** @param {Pool} pool @returns {void} */
+export const resumePool = (pool) => changePool(pool, resumePool, {
+  title: "Resume", button: "Resume", isUnsigned: true, isBarred: !pool.pause,
+  about: () => [poolsHold(pool), h("p", {}, pool.pause ? "The runs that wait for it begin." : "It is not paused.")],
+}, () => ({ pause: undefined }), "is resumed");
+
+/** @param {Pool} pool @returns {void} */
+export const limitPool = (pool) => changePool(pool, limitPool, {
+  title: "Set the slots of", button: "Set the slots", isUnsigned: true,
+  about: () => [h("p", {}, pool.slots ? `It has ${count(pool.slots, "slot")} now. ` : "It has no limit now. ", h("bdi", {}, pool.description))],
+  fields: [{ name: "slots", label: "Most runs at once (0: no limit)", value: String(pool.slots ?? 0), attributes: { type: "number", min: 0 } }],
+}, ({ slots }) => ({ slots: Number(slots) }), "has its new limit");

@@ -4,7 +4,7 @@
 
 /** @import { Child } from "./types" */
 
-const DRAWN = new Set(["svg", "path", "rect", "line"]);
+const DRAWN = new Set(["svg", "path", "rect", "line", "g", "circle", "text"]);
 const SVG = "http://www.w3.org/2000/svg";
 /** Properties of nodes, beside the attributes. {@link patch} takes them over. */
 const PROPERTIES = /** @type {const} */ ([
@@ -29,6 +29,15 @@ export function h(tag, attributes = {}, ...children) {
   }
   node.append(...flat(children));
   return node;
+}
+
+/** A text of a user, with its addresses of http and https as links. @param {string} text @returns {Child[]} */
+export const withLinks = (text) => text.split(/\b(https?:\/\/[^\s\p{C}<>"]*[^\s\p{C}<>".,;:!?)\]'])/u)
+  .map((part, index) => (index % 2 ? h("a", { href: part, rel: "noopener noreferrer", dir: "ltr" }, part) : part));
+
+/** Ignores the second click of a double click, which may hit a button that means something else by then. @param {MouseEvent} event */
+export function once(event) {
+  if (event.detail > 1) event.preventDefault();
 }
 
 /** @param {Child[]} children @returns {(Node | string)[]} */
@@ -80,6 +89,7 @@ export function patch(parent, children) {
 
 /** @param {any} old @param {any} fresh */
 function update(old, fresh) {
+  if (old === fresh) return;
   if (!(old instanceof Element)) {
     if (old.data !== fresh.data) old.data = fresh.data;
     return;
@@ -93,5 +103,8 @@ function update(old, fresh) {
     const [now, then] = [/** @type {any} */ (old)[name], fresh[name]];
     if (now !== then) Object.assign(old, { [name]: then });
   }
+  // A control with `data-bound` shows the value of its page, except while its reader types in it.
+  const value = fresh.hasAttribute("data-bound") && old !== document.activeElement ? fresh.value : undefined;
   patch(old, [...fresh.childNodes]);
+  if (value !== undefined && /** @type {any} */ (old).value !== value) Object.assign(old, { value });
 }

@@ -4,14 +4,12 @@ import { may, readLatest } from "./api.js";
 import { advice, doubts, isAtHand } from "./concerns.js";
 import { about, cancel, periodInWords, repeat, resolve } from "./dialogs.js";
 import { h } from "./dom.js";
+import { afterGap, outputBox } from "./output.js";
 import { badge } from "./strip.js";
 import { STATES, away, link, now, plain, scheduleOf, short, textIn } from "./words.js";
 import { alsoIn, clock, day, moment, retimed } from "./zone.js";
 
 /** @import { Child, Explanation, Fact, Page, Run, Shell } from "./types" */
-
-/** Characters of output that the page keeps. */
-const OUTPUT = 256 * 1024;
 
 /** @param {Shell} shell @returns {Page} */
 export function runPage({ path: name, redraw, reload }) {
@@ -20,13 +18,20 @@ export function runPage({ path: name, redraw, reload }) {
   let run;
   /** @type {Explanation} */
   let why;
-  /** What a running run has written so far. */
-  let live = { text: "", attempt: 0, end: 0 };
+  const output = outputBox();
+  /** The stored output that the box shows. */
+  let stored = "";
 
-  const tail = (/** @type {Output} */ message) => {
-    live = heard(live, message);
+  const tail = (/** @type {import("./output.js").Output} */ message) => {
+    const wasEmpty = output.isEmpty();
+    output.hear(message);
     if (message.state) reload();
-    else redraw();
+    else if (wasEmpty !== output.isEmpty()) redraw();
+  };
+  const download = (/** @type {Event} */ event) => {
+    const anchor = /** @type {HTMLAnchorElement} */ (event.currentTarget);
+    URL.revokeObjectURL(anchor.href);
+    anchor.href = URL.createObjectURL(new Blob([output.text()], { type: "text/plain" }));
   };
 
   return {
@@ -34,15 +39,18 @@ export function runPage({ path: name, redraw, reload }) {
     every: 5_000,
     async load() {
       [run, why] = await Promise.all([readLatest(`v1/${name}`), readLatest(`v1/${name}:explain`)]);
+      const text = run.state === "RUNNING" ? "" : textIn(run, "output_tail");
+      if (text && text !== stored) output.show(isCut(run) ? afterGap(text) : text);
+      stored = text;
     },
     stream: () => (run.state === "RUNNING" ? { path: `v1/${name}:tail`, receive: tail } : undefined),
     draw() {
       const { state, nominal_time: time } = run;
       const isOpen = state === "DUE" || state === "RUNNING";
-      const output = plainText(textIn(run, "output_tail") || live.text);
       const facts = (why.facts ?? []).filter((fact) => isTelling(fact, name));
       const isToCome = (/** @type {Fact} */ fact) => fact.time && Date.parse(fact.time) > now();
-      return [
+      // One node above the output, so that the output is never moved and keeps its place.
+      return [h("div.story", {},
         h("div.head", {},
           h("div", {}, h("p.above", {}, h("a", { href: link(schedule) }, short(schedule))),
             h("h1", {}, h("span.soft", {}, day(time)), " ", clock(time), " ", badge(state)),
@@ -55,13 +63,16 @@ export function runPage({ path: name, redraw, reload }) {
         run.period && h("p.sentence", {}, periodInWords(run.period)),
         doubts(why),
         h("div.steps", {}, advice((why.steps ?? []).filter((step) => !isAtHand(step, name)))),
-        run.progress && h("p.notice", {}, run.progress),
+        run.progress && h("p.notice", { dir: "auto" }, run.progress),
         h("h2", {}, "What happened"),
         h("ol.facts", {}, facts.filter((fact) => !isToCome(fact)).map((fact) => line(fact, name)),
           facts.some(isToCome) && h("li.present", {}, h("span", {}, moment(now())), h("span", {}, "now")),
           facts.filter(isToCome).sort(byTime).map((fact) => line(fact, name, "later"))),
-        h("h2", {}, isOpen ? "Its output so far" : "The end of its output"),
-        output ? h("pre.output", { tabindex: 0 }, output) : h("p.soft", {}, run.output_note ?? (state === "DUE" ? "It has not begun." : "None.")),
+        h("h2", {}, isOpen ? "Its output so far" : "The end of its output",
+          !output.isEmpty() && h("a.aside", { href: link(name), download: `${short(name).replaceAll("/", "_")}.txt`, onclick: download }, "Download")),
+        isCut(run) && h("p.soft", {}, `It wrote ${run.output_bytes?.toLocaleString("en")} bytes. The ledger keeps only their end.`),
+        output.isEmpty() && h("p.soft", {}, run.output_note ?? (state === "DUE" ? "It has not begun." : "None."))),
+        !output.isEmpty() && output.node,
         h("dl.ids", {}, ids(run).map(([label, value]) => [h("dt", {}, label), h("dd", {}, value)])),
       ];
     },
@@ -77,19 +88,10 @@ function isTelling({ kind, duration, run }, name) {
   return kind === "RECORDED" ? Boolean(duration) : !(isOfOther && (kind === "NOMINAL" || kind === "STANDS_FOR"));
 }
 
-/** @typedef {{ data?: string, data_base64?: string, gap?: boolean, state?: string, attempt?: number, position?: number }} Output */
-
-/**
- * Adds a message of a stream to the output so far. A new stream begins with all of it again, and each attempt has its own.
- *
- * @param {{ text: string, attempt: number, end: number }} live - `end`: the position behind the last byte.
- * @param {Output} message
- */
-export function heard(live, message) {
-  const { data = "", data_base64: bytes = "", gap, attempt = 0, position = 0 } = message;
-  const before = attempt === live.attempt && position >= live.end ? live.text : "";
-  const end = position + (bytes ? atob(bytes).length : new TextEncoder().encode(data).length);
-  return { text: (before + (gap ? "\n[…]\n" : "") + textIn(message, "data")).slice(-OUTPUT), attempt, end };
+/** True if the stored output is only the end of the whole. @param {Run} run */
+function isCut(run) {
+  const kept = run.output_tail ? new TextEncoder().encode(run.output_tail).length : atob(run.output_tail_base64 ?? "").length;
+  return kept > 0 && (run.output_bytes ?? 0) > kept;
 }
 
 /** @param {Run} run @returns {[string, Child][]} */
@@ -107,10 +109,6 @@ function ids({ output_file: file, idempotency_key: key, fencing_token: token, re
   ];
   return all.filter(([, value]) => value);
 }
-
-/** Leaves out the colours and movements of a terminal. @param {string} output */
-// eslint-disable-next-line no-control-regex
-const plainText = (output) => output.replace(/\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)|[@-_])/g, "");
 
 /** The facts that answer the question "why?". */
 const KEY = new Set(["WAITS_FOR", "NEEDS_VERDICT", "HELD", "PAUSED", "ENDED", "ATTEMPT_ENDED", "MERGED"]);

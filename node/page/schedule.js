@@ -1,23 +1,29 @@
-// A schedule: its troubles, its account, how its last hundred runs went, when it fires next, and what happens if it fired
-// otherwise.
+// A schedule: its troubles and its last failure, its account, its last hundred runs, its next instants, and its changes.
 
 import { Refused, may, read, readLatest, readSchedules, withQuery } from "./api.js";
+import { backfill, backfillNotice } from "./backfills.js";
+import { changesOf } from "./changes.js";
 import { card, doubts } from "./concerns.js";
 import { account } from "./coverage.js";
 import { about, holdInWords, holdsOf, pause, resume, trigger } from "./dialogs.js";
-import { h } from "./dom.js";
-import { instants, largeStrip, legend } from "./strip.js";
-import { difference, editable, fireLine, preview as previewOf, withRule } from "./timing.js";
-import { away, count, link, now, short, textIn } from "./words.js";
-import { dayAndClock } from "./zone.js";
+import { h, withLinks } from "./dom.js";
+import { durations } from "./durations.js";
+import { plainText } from "./output.js";
+import { badge, instants, largeStrip, legend } from "./strip.js";
+import { fireLine, preview as previewOf } from "./timing.js";
+import { away, count, link, now, short, textIn, why } from "./words.js";
+import { dayAndClock, moment } from "./zone.js";
 
 /** @import { Attention, Backfill, Coverage, Fire, Page, Preview, Run, Schedule, Shell, Target } from "./types" */
 
 const RUNS = 100;
 /** Instants to come that the list has. */
 const LISTED = 8;
-/** Pause in typing after which a preview is asked for, in milliseconds. */
-const TYPED = 250;
+/** Lines of the last failure's output. */
+const LINES = 6;
+/** Milliseconds for which changed rows are gathered. A backfill changes dozens in a second. */
+const GATHERED = 200;
+const FAILURES = ["FAILED", "TIMED_OUT", "UNKNOWN"];
 
 /** @param {Shell} shell @returns {Page} */
 export function schedulePage({ path: name, redraw }) {
@@ -34,12 +40,13 @@ export function schedulePage({ path: name, redraw }) {
   /** @type {Preview} */
   let preview = {};
   let previewed = "";
-  let revision = 0;
+  let [revision, drawing] = [0, 0];
   /** @type {string | undefined} */
   let chosen;
-  /** @type {import("./timing.js").Other} */
-  let other = { text: "" };
-  let typing = 0;
+  /** The newest run that did not succeed, with its output. @type {Run | undefined} */
+  let failure;
+  let failureOf = "";
+  const changes = changesOf(name, redraw);
 
   /** The timing in words, and its next instants by its own clocks. An older node cannot say them. */
   const describe = async (/** @type {Schedule} */ schedule) => {
@@ -54,23 +61,19 @@ export function schedulePage({ path: name, redraw }) {
     if (!changed.length) return;
     const all = new Map([...runs, ...changed].map((run) => [run.name, run]));
     runs = [...all.values()].sort((one, two) => Date.parse(two.nominal_time) - Date.parse(one.nominal_time)).slice(0, RUNS);
-    redraw();
+    drawing ||= setTimeout(() => {
+      drawing = 0;
+      redraw();
+    }, GATHERED);
   };
 
-  const type = (/** @type {Event} */ event) => {
-    const text = /** @type {HTMLInputElement} */ (event.target).value.trim();
-    clearTimeout(typing);
-    typing = setTimeout(async () => {
-      other = { text };
-      if (text) {
-        try {
-          other.answer = await previewOf(name, withRule(schedule?.timing ?? {}, text));
-        } catch (error) {
-          other.wrong = /** @type {Error} */ (error).message;
-        }
-      }
-      redraw();
-    }, TYPED);
+  /** Reads the last failure if there is a new one, or a verdict on one. @param {Schedule} schedule */
+  const findFailure = async ({ status: { last_failure_time: time, unsuccessful_count: many } = {} }) => {
+    const key = `${time} ${many} ${failure?.state === "UNKNOWN" && now()}`;
+    if (key === failureOf || !(many || failure)) return;
+    const { runs: [newest] = [] } = await read(`v1/${name}/runs`, { states: FAILURES, page_size: 1 });
+    failure = newest && await read(`v1/${newest.name}`).catch(() => newest);
+    failureOf = key;
   };
 
   /** @param {Fire[]} fires */
@@ -81,7 +84,12 @@ export function schedulePage({ path: name, redraw }) {
       chosen = id;
       redraw();
     };
-    return h("section.history", {}, all.length ? largeStrip(all, chosen, choose) : h("p.soft", {}, "It has not run yet."), legend());
+    return [
+      h("section.history", {},
+        h("h2", {}, "Its last runs", h("a.aside", { href: runsOf(name) }, "All runs"), Boolean(schedule?.status?.unsuccessful_count) && h("a.aside", { href: runsOf(name, FAILURES) }, "All failures")),
+        all.length ? largeStrip(all, chosen, choose) : h("p.soft", {}, "It has not run yet."), legend()),
+      durations(runs, schedule, chosen, choose),
+    ];
   };
 
   return {
@@ -103,13 +111,13 @@ export function schedulePage({ path: name, redraw }) {
       [schedule, runs, attention] = [one, rows.runs ?? [], judged];
       revision ||= rows.revision ?? 0;
       backfills = (open.backfills ?? []).filter((/** @type {Backfill} */ { state }) => state === "RUNNING" || state === "PAUSED");
-      if (schedule) await describe(schedule);
+      await Promise.all([changes.load(one), one && describe(one), one && findFailure(one)]);
     },
     stream: () => ({ path: `v1/${name}/runs:watch`, revision, receive }),
     draw() {
       const [namespace, own] = short(name).split("/");
       const title = h("h1", {}, h("a.soft", { href: `#/schedules?filter=${namespace}/` }, namespace, "/"), own);
-      if (!schedule) return [title, h("p.notice", {}, h("b", {}, "Deleted. "), "The ledger keeps its runs for a while."), history([])];
+      if (!schedule) return [title, h("p.notice", {}, h("b", {}, "Deleted. "), "The ledger keeps its runs for a while."), history([]), h("div.columns", {}, changes.draw(undefined))];
 
       const { timing, status = {}, labels = {} } = schedule;
       const words = status.words ?? {};
@@ -121,32 +129,40 @@ export function schedulePage({ path: name, redraw }) {
       const warnings = [...new Set(preview.warnings ?? status.warnings)];
       return [
         h("div.head", {}, title, may("RUN", name) && buttons(schedule)),
-        schedule.description && h("p.sentence", {}, schedule.description),
+        schedule.description && h("p.sentence", { dir: "auto" }, withLinks(schedule.description)),
         h("p.sentence", {}, preview.description ?? words.timing),
         h("p.labels.soft", {}, Object.entries(labels).map(([key, value]) => h("span", {}, `${key}=${value}`))),
         notices(schedule, backfills),
         doubts(attention),
         h("div.concerns", {}, attention.concerns?.map((concern) => card(concern, undefined, name))),
+        failure && lastFailure(failure, attention),
+        account(name, coverage, runs, preview.fires ?? []),
         history(fires),
-        account(name, coverage),
         h("div.columns", {},
           h("section", {}, h("h2", {}, "Fires next"),
             warnings.map((text) => h("p.wait", {}, text)),
             h("ol.fires", {}, fires.filter(isToCome).slice(0, LISTED).map((fire) => fireLine(fire, zone, away(fire.time)))),
             !fires.length && !warnings.length && h("p", {}, schedule.state === "PAUSED" ? "Not while it is paused." : "Never.")),
-          h("section", {}, h("h2", {}, "If it fired otherwise"), h("p.soft", {}, "This changes nothing."),
-            h("input.try", {
-              value: editable(timing.include), placeholder: "0 9 * * MON-FRI, or 15m", "aria-label": "Another timing",
-              spellcheck: "false", autocomplete: "off", maxlength: 200, oninput: type,
-            }),
-            h("div", { role: "status" }, difference(other, zone)),
-            other.answer && may("EDIT", name) && h("p", {}, h("a", { href: withQuery(`${link(name)}/edit`, { when: other.text }) }, "Change it to this"))),
-          h("section", {}, h("h2", {}, "What it does"), h("pre", {}, words.target), h("p", {}, words.circumstances?.join(", ")), values(schedule.target),
+          changes.draw(schedule),
+          h("section", {}, h("h2", {}, "What it does"), h("pre", { tabindex: 0 }, words.target), h("p", {}, words.circumstances?.join(", ")), values(schedule.target),
             h("p.soft", {}, outcomes(status))),
           h("section", {}, h("h2", {}, "Settings"), h("dl", {}, words.settings?.map(({ label, text }) => [h("dt", {}, label), h("dd", {}, text)])))),
       ];
     },
   };
+}
+
+/** The address of a schedule's runs. @param {string} name @param {string[]} [states] */
+const runsOf = (name, states) => withQuery("#/runs", { schedule: short(name), state: states?.join().toLowerCase() });
+
+/** Open while the node names this run in a cause, and else folded away. @param {Run} run @param {Attention} attention */
+function lastFailure(run, { concerns = [] }) {
+  const lines = plainText(textIn(run, "output_tail")).trimEnd().split("\n").slice(-LINES).map((line) => (line.length > 300 ? `${line.slice(0, 300)} […]` : line)).join("\n");
+  const isOpen = concerns.some(({ runs = [], cause }) => runs.includes(run.name) || cause === "FAILING" || cause === "PAUSED_BY_FAILURES");
+  return h("details.fold.failure", { open: isOpen, "data-key": `failure ${isOpen}` },
+    h("summary", {}, h("b", {}, "Last failure"), h("span", {}, moment(run.nominal_time)), badge(run.state), h("bdi.soft", {}, why(run))),
+    lines ? h("pre", { tabindex: 0 }, lines) : h("p.soft", {}, run.output_note ?? "It printed nothing."),
+    h("p", {}, h("a", { href: link(run.name) }, "Open this run")));
 }
 
 /** @param {Refused} error */
@@ -160,6 +176,7 @@ const outcomes = ({ succeeded_count: well = 0, unsuccessful_count: others = 0 })
 const buttons = (schedule) => h("div.do", {},
   may("EDIT", schedule.name) && h("a.button", { href: `${link(schedule.name)}/edit` }, "Change"),
   h("button", { onclick: () => about(schedule.name, trigger) }, "Run now…"),
+  h("button", { onclick: () => backfill(schedule.name) }, "Backfill…"),
   h("button", { onclick: () => pause(schedule) }, "Pause…"),
   schedule.state === "PAUSED" && h("button", { onclick: () => resume([schedule]) }, "Resume…"));
 
@@ -170,8 +187,7 @@ function notices(schedule, backfills) {
     holdsOf(schedule).map((hold) => h("p.notice.wait", {}, holdInWords(hold))),
     state === "COMPLETED" && h("p.notice", {}, h("b", {}, "Completed. "), "No instant is left, so it runs only by hand."),
     status.freeze && h("p.notice.wait", {}, h("b", {}, `Frozen by calendar ${status.freeze.calendar}`), status.freeze.end_time && ` until ${dayAndClock(status.freeze.end_time)}`),
-    backfills.map((one) => h("p.notice", {}, h("b", {}, `Backfill ${one.name.split("/").at(-1)} ${one.state === "PAUSED" ? "is paused" : "runs"}: `), one.reason,
-      h("span.soft", {}, ` · ${(one.created_count ?? 0) + (one.present_count ?? 0)} of ${one.instant_count ?? 0} instants`))),
+    backfills.map(backfillNotice),
   ];
 }
 
@@ -184,5 +200,5 @@ function values({ command, http, container, handler }) {
     ["payload", textIn(handler, "payload")],
   ];
   const given = rows.filter(([, value]) => value);
-  return given.length > 0 && h("dl", {}, given.map(([key, value]) => [h("dt", {}, key), h("dd", {}, value)]));
+  return given.length > 0 && h("dl", {}, given.map(([key, value]) => [h("dt", {}, key), h("dd", { dir: "auto" }, value)]));
 }

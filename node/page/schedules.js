@@ -1,6 +1,6 @@
 // Schedules: finds some of up to a million, and shows how all of them do. The node filters, sorts and pages.
 
-import { may, read, viewable, withQuery } from "./api.js";
+import { Refused, may, read, viewable, withQuery } from "./api.js";
 import { holdsOf, pauseMany, resume, say } from "./dialogs.js";
 import { h } from "./dom.js";
 import { legend, strip } from "./strip.js";
@@ -22,6 +22,8 @@ export function schedulesPage({ query, redraw }) {
   /** @type {Schedule[]} */
   let schedules = [];
   let next = "";
+  /** The reason why the node does not take the filter. */
+  let wrong = "";
   /** @type {Map<string, Schedule>} */
   const chosen = new Map();
 
@@ -62,7 +64,10 @@ export function schedulesPage({ query, redraw }) {
       let token = query.get("from") ?? "";
       // The node looks at so many schedules for a page, and few of them may fit.
       for (let pages = 0; pages < PAGES && found.length < ROWS && (token || !pages); pages++) {
-        const page = await list({ filter, page_size: ROWS - found.length, recent_count: 60, with_words: true }, token);
+        const page = await list({ filter, page_size: ROWS - found.length, recent_count: 60, with_words: true }, token).catch((error) => {
+          wrong = (error instanceof Refused && error.fields.find(({ field }) => field === "filter")?.message) || "";
+          return wrong ? { schedules: [], next: "" } : Promise.reject(error);
+        });
         found.push(...(page.schedules));
         token = page.next;
       }
@@ -78,8 +83,7 @@ export function schedulesPage({ query, redraw }) {
             h("th.pick", {}, choosable().length > 0 && h("input", { type: "checkbox", "aria-label": "Choose all on this page", checked: choosable().every(({ name }) => chosen.has(name)), onchange: toggleAll })),
             ["Schedule", "Fires", "Next"].map((head) => h("th", {}, head)), h("th.cells", {}, "Last 60 instants"))),
           h("tbody", {}, schedules.map((schedule) => row(schedule, chosen.has(schedule.name), () => toggle(schedule)))))
-        : h("p.calm", {}, filter ? "No schedule matches. " : "There is no schedule yet. ",
-          h("span.soft", {}, "The filter takes parts of names, labels (", h("code", {}, "team=billing"), ") and states (", h("code", {}, "state:paused"), ").")),
+        : nothing(filter, wrong),
       h("div.pages", {},
         query.get("from") && h("a.button", { href: address({ filter }) }, "First page"),
         next && h("a.button", { href: address({ filter, from: next }) }, schedules.length < ROWS ? "Look further" : "Next page")),
@@ -110,6 +114,16 @@ async function list(query, place) {
   return { schedules, next: more ? `${namespace}/${more}` : following ? `${following}/` : "" };
 }
 
+/** The place of an empty list. A pasted name leads to its page. @param {string} filter @param {string} wrong */
+function nothing(filter, wrong) {
+  const [, namespace, id, run] = /^namespaces\/([\w.-]+)\/schedules\/([\w.-]+)(?:\/runs\/([\w.-]+))?$/.exec(filter) ?? /^([\w.-]+)\/([\w.-]+)\/(\d{8}T[\w.-]+)$/.exec(filter) ?? [];
+  const name = `namespaces/${namespace}/schedules/${id}${run ? `/runs/${run}` : ""}`;
+  if (id) return h("p.calm", {}, "Open ", h("a.found", { href: link(name) }, short(name)));
+  return h("p.calm", {}, filter ? "No schedule matches. " : "There is no schedule yet. ", h("span.soft", {}, wrong
+    ? wrong.split("`").map((part, index) => (index % 2 ? h("code", {}, part) : part))
+    : ["The filter takes parts of names, labels (", h("code", {}, "team=billing"), ") and states (", h("code", {}, "state:paused"), ")."]));
+}
+
 /** @param {Record<string, string>} query */
 const address = (query) => withQuery("#/schedules", query);
 
@@ -138,6 +152,7 @@ function nextInWords(schedule) {
   const { state, status = {} } = schedule;
   const next = status.next_times?.[0];
   if (state === "PAUSED") return h("span.wait", { title: holdsOf(schedule).map(({ reason }) => reason).join("; ") }, "paused");
+  if (status.freeze) return h("span.wait", { title: `by calendar ${status.freeze.calendar}` }, "frozen");
   if (state === "COMPLETED" || !next) return h("span.soft", {}, state === "COMPLETED" ? "completed" : "never");
   const isLate = Date.parse(next) < now() - 3_000;
   if (isLate) return h("span.bad", {}, "due ", h("time", { datetime: next }, away(next)));

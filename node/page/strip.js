@@ -97,7 +97,7 @@ export const legend = () =>
   h("details.legend", {}, h("summary", {}, "What the bars mean"),
     h("ul", {}, Object.entries(STATES).map(([state, { means }]) =>
       h("li", {}, badge(/** @type {State} */ (state)), h("span", {}, means)))),
-    h("p", {}, "The page of a schedule has two more rows: how late each run began, and how long it took. Both are logarithmic."));
+    h("p", {}, "On the page of a schedule, a mark below a bar says that the run began more than a second late."));
 
 // ---- the large strip of one schedule
 
@@ -122,24 +122,23 @@ const LATE = 1_000;
 
 /** @param {string} from @param {string} [to] */
 const between = (from, to) => (to ? Math.max(0, Date.parse(to) - Date.parse(from)) : 0);
+/** Backfills, repeats and retries begin after their instant on purpose. @param {Run} run */
+export const lateness = ({ trigger = "", attempt = 0, scheduled_time: due, begin_time: begun }) =>
+  (["TIMER", "CATCH_UP_TIMER", "MANUAL"].includes(trigger) && attempt <= 1 ? between(due, begun) : 0);
 /** @param {Run} run */
-const lateness = (run) => between(run.scheduled_time, run.begin_time);
-/** @param {Run} run */
-const length = (run) => (run.begin_time ? between(run.begin_time, run.end_time ?? new Date(now()).toISOString()) : 0);
-/** Time for which a bar has its full height, unless another run of the schedule takes longer. */
-const TALL = 10_000;
+export const length = (run) => (run.begin_time ? between(run.begin_time, run.end_time ?? new Date(now()).toISOString()) : 0);
 /** @param {Instant} instant */
 const isBad = ({ run, isMissing }) => isMissing || ["bad", "unknown"].includes(run ? STATES[run.state].tone : "");
 
 /**
- * The result of each instant, how late it began, how long it took, and what comes. Below it the chosen one in words.
+ * The result of each instant, whether it began late, and what comes. Below it the chosen one in words.
  *
  * @param {Instant[]} all - At least one.
  * @param {string | undefined} chosen - The id of an instant. Absent: the newest run.
  * @param {(id: string) => void} choose
  */
 export function largeStrip(all, chosen, choose) {
-  const [pitch, height, below] = [9, 44, 40];
+  const [pitch, height, below] = [9, 36, 9];
   const coming = all.findIndex(({ fire, isMissing }) => fire && !isMissing);
   const come = coming < 0 ? all.length : coming;
   const found = all.findIndex(({ id }) => id === chosen);
@@ -150,12 +149,6 @@ export function largeStrip(all, chosen, choose) {
   const x = (/** @type {number} */ index) => (index < come ? index : index + 1) * pitch;
   const each = (/** @type {(instant: Instant, x: number) => string | false | undefined} */ draw) =>
     all.map((instant, index) => draw(instant, x(index)) || "").join("");
-  /** Logarithmic bars that stand on a line, or hang from it. @param {(run: Run) => number} ms @param {number} line @param {number} most */
-  const bars = (ms, line, most) => {
-    const longest = Math.log10(Math.max(TALL, ...runs.map(ms)) / 10);
-    const part = (/** @type {number} */ length) => Math.max(0.08, Math.log10(Math.max(1, length / 10)) / longest);
-    return each(({ run }, x) => run && ms(run) > 0 && box(x, line, pitch - 2, part(ms(run)) * most));
-  };
 
   const jump = (/** @type {number} */ to) => choose(all[Math.max(0, Math.min(all.length - 1, to))].id);
   const under = (/** @type {PointerEvent} */ event) => {
@@ -190,8 +183,7 @@ export function largeStrip(all, chosen, choose) {
     h("path.missing", { d: each(({ isMissing }, x) => isMissing && box(x + 0.75, 0.75, pitch - 3.5, height - 1.5)) }),
     h("path.tick", { d: each(({ fire, isMissing }, x) => fire && !isMissing && box(x + 3, height * 0.64, 1.5, height * 0.36)) }),
     h("path.note", { d: each(({ fire }, x) => fire?.note && `M${x} 8h7l-3.5 7z`) }),
-    h("path.late", { d: bars((run) => (lateness(run) >= LATE ? lateness(run) : 0), height + 4, 14) }),
-    h("path.took", { d: bars(length, height + below, -18) }),
+    h("path.late", { d: each(({ run }, x) => run && lateness(run) >= LATE && box(x, height + 3, pitch - 2, 4)) }),
     h("path.now", { d: `M${come * pitch + 3.5} 0v${height + below}` }));
   return [graph, h("div.told", {}, inWords(all[at]))];
 }
@@ -206,6 +198,7 @@ function inOneLine({ run, fire, isMissing }) {
 function inWords({ run, fire, isMissing }) {
   if (run) {
     const times = [
+      run.trigger === "BACKFILL" && "part of a backfill",
       lateness(run) >= LATE && `began ${span(lateness(run))} late`,
       run.begin_time && `${run.end_time ? "took" : "runs for"} ${span(length(run))}`,
       run.executor_name && `on ${run.executor_name}`,

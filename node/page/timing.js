@@ -2,58 +2,52 @@
 
 import { ask } from "./api.js";
 import { h } from "./dom.js";
-import { millis } from "./words.js";
+import { exact } from "./words.js";
 import { alsoIn, dayAndClock } from "./zone.js";
 
 /** @import { Child, Fire, Preview, Rule, Timing } from "./types" */
 
-/** Another timing as it was typed, with the answer of the node. @typedef {{ text: string, answer?: Preview, wrong?: string }} Other */
-
 /** Instants that a preview has. */
 const FIRES = 20;
 
-/** Asks when a timing fires, compared with the schedule of this name. @param {string} name @param {Timing} timing @returns {Promise<Preview>} */
+/** Asks when a timing fires, compared with the schedule of this name. `H` follows from the name. @param {string} name @param {Timing} timing @returns {Promise<Preview>} */
 export const preview = (name, timing) => {
   const [parent, id] = name.split("/schedules/");
   return ask(`v1/${parent}:previewTiming`, { timing, schedule_id: id, count: FIRES });
 };
-
-/** @param {Timing} timing @param {string} text @returns {Timing} */
-export const withRule = (timing, text) => ({ ...timing, include: [ruleFrom(text)] });
 
 /** @param {Fire} fire @param {string} zone - That of the schedule. @param {string} [more] @param {string} [kind] */
 export const fireLine = ({ time, note }, zone, more, kind = "fire") =>
   h(`li.${kind}`, {}, h("span", {}, dayAndClock(time)), alsoIn(time, zone) && h("span.soft", {}, alsoIn(time, zone)),
     more && h("time.soft", { datetime: time }, more), note && h("span.wait", {}, note));
 
-/** @param {string} text - An interval such as `15m`, a cron expression, or `quartz` and an expression in that dialect. */
-function ruleFrom(text) {
-  const [, quartz] = /^(?:--)?quartz\s+(.*)$/i.exec(text) ?? [];
-  if (quartz) return { quartz: { expression: quartz } };
-  const [, number, unit] = /^(?:every\s+)?(\d+)\s*(s|m|min|h|d)$/.exec(text) ?? [];
-  const seconds = { s: 1, m: 60, min: 60, h: 3_600, d: 86_400 }[unit];
-  return seconds ? { interval: { every: `${Number(number) * seconds}s` } } : { cron: { expression: text } };
+/**
+ * @param {string} text - An interval such as `1h30m`, a cron expression, or `quartz` and an expression in that dialect.
+ * @param {Rule} [former] - The rule that it replaces. One of the same kind passes its other fields on.
+ * @returns {Rule}
+ */
+export function ruleFrom(text, former = {}) {
+  const [, quartz] = /^(?:--)?quartz\s+(.*)$/i.exec(text.trim()) ?? [];
+  if (quartz) return { quartz: { ...former.quartz, expression: quartz } };
+  const [, every] = /^(?:every)?((?:\d+(?:ms|[smhdw]))+)$/.exec(text.replace(/\s/g, "").replace("min", "m")) ?? [];
+  return every ? { interval: { ...former.interval, every } } : { cron: { allow_never: former.cron?.allow_never, expression: text.trim() } };
 }
 
-/** The rule as {@link ruleFrom} reads it. Empty if it takes more than a line. @param {Rule[]} [rules] */
-export function editable([rule, ...others] = []) {
-  if (others.length) return "";
-  if (rule?.quartz) return `quartz ${rule.quartz.expression}`;
-  return rule?.cron?.expression ?? (rule?.interval && !millis(rule.interval.phase) ? `${millis(rule.interval.every) / 1_000}s` : "");
-}
+/** The rule as {@link ruleFrom} reads it. @param {Rule} rule */
+export const ruleInLine = ({ cron, quartz, interval }) => (quartz ? `quartz ${quartz.expression}` : interval ? exact(interval.every) : cron?.expression ?? "");
 
-/** What another timing would change. @param {Other} other @param {string} zone @returns {Child[]} */
-export function difference({ text, answer, wrong }, zone) {
-  if (wrong) return [h("p.wrong", {}, wrong)];
-  if (!text || !answer) return [];
-  const { added = [], removed = [] } = answer;
+/** Instants that a list has. */
+const LISTED = 6;
+
+/** The times that a timing adds and removes, or else its next ones. @param {Preview} answer @param {string} [zone] @returns {Child[]} */
+export function consequences({ description, warnings = [], fires = [], added = [], removed = [] }, zone = "UTC") {
   const changes = [...added.map((fire) => ({ fire, kind: "added" })), ...removed.map((fire) => ({ fire, kind: "removed" }))];
   changes.sort((one, two) => Date.parse(one.fire.time) - Date.parse(two.fire.time));
   return [
-    h("p", {}, answer.description),
-    (answer.warnings ?? []).map((warning) => h("p.wait", {}, warning)),
-    h("p.soft", {}, changes.length ? `Within its next ${FIRES} instants, ${added.length} are new and ${removed.length} are gone:` : "It fires at the same times as now."),
-    h("ol.fires", {}, changes.slice(0, 12).map(({ fire, kind }) => fireLine(fire, zone, "", kind))),
-    changes.length > 12 && h("p.soft", {}, `and ${changes.length - 12} more`),
+    h("p", {}, description),
+    warnings.map((warning) => h("p.wait", {}, warning)),
+    changes.length > 0 && h("p.soft", {}, `Within its next ${FIRES} instants, ${added.length} are new and ${removed.length} are gone:`),
+    h("ol.fires", {}, (changes.length ? changes : fires.map((fire) => ({ fire, kind: "fire" }))).slice(0, LISTED).map(({ fire, kind }) => fireLine(fire, zone, "", kind))),
+    changes.length > LISTED && h("p.soft", {}, `and ${changes.length - LISTED} more`),
   ];
 }

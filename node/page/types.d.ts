@@ -24,6 +24,8 @@ export interface Run {
   exit_code?: number;
   message?: string;
   output_tail?: string;
+  output_tail_base64?: string;
+  output_bytes?: number;
   output_note?: string;
   output_file?: { host: string; path: string };
   idempotency_key?: string;
@@ -98,6 +100,7 @@ export interface Status {
   succeeded_count?: number;
   unsuccessful_count?: number;
   not_started_count?: number;
+  last_failure_time?: string;
   warnings?: string[];
   consecutive_failures?: number;
   freeze?: { calendar: string; end_time?: string };
@@ -118,12 +121,27 @@ export interface Schedule {
   timing: Timing;
   target: Target;
   pool?: string;
+  policies?: { attempt_timeout?: string };
+  liveness?: { warn_after?: string };
   priority?: number;
   max_runs?: number;
   executor_labels?: Record<string, string>;
   state: "ACTIVE" | "PAUSED" | "COMPLETED";
   pause?: Pause;
   status?: Status;
+}
+
+export interface Change {
+  id: number;
+  change_time: string;
+  method: string;
+  resource: string;
+  caller?: string;
+  person?: string;
+  actor?: string;
+  address?: string;
+  reason?: string;
+  former?: Schedule;
 }
 
 export interface Step { text?: string; action?: string; subject?: string; time?: string; first_time?: string; command?: string }
@@ -189,6 +207,10 @@ export interface Backfill {
   instant_count?: number;
   created_count?: number;
   present_count?: number;
+  unsuccessful_count?: number;
+  changed_by?: string;
+  change_reason?: string;
+  left_out?: Period[];
 }
 
 export interface Node {

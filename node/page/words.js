@@ -75,6 +75,15 @@ export function span(ms) {
 /** @param {string | undefined} duration - As in `3600s`. @returns {number} Milliseconds. */
 export const millis = (duration) => Number.parseFloat(duration ?? "0") * 1000;
 
+/** @param {string} duration - As in `5400s`. @returns {string} `1h30m`. Any other text stays as it is. */
+export function exact(duration) {
+  if (!/^\d+(\.\d{1,3})?s$/.test(duration)) return duration;
+  const ms = Math.round(millis(duration));
+  const parts = /** @type {const} */ ([["d", 86_400_000, Infinity], ["h", 3_600_000, 24], ["m", 60_000, 60], ["s", 1_000, 60], ["ms", 1, 1_000]])
+    .map(([unit, size, next]) => `${Math.floor(ms / size) % next}${unit}`);
+  return parts.filter((part) => !part.startsWith("0")).join("") || "0s";
+}
+
 /** @param {string | number} at */
 export function away(at) {
   const distance = new Date(at).getTime() - now();

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { editable, withRule } from "./timing.js";
-import { away, millis, now, span } from "./words.js";
+import { ruleFrom, ruleInLine } from "./timing.js";
+import { away, exact, millis, now, span } from "./words.js";
 
 test("lengths of time are as exact as people need them", () => {
   const lengths = [0, 7, 999, 1_000, 4_260, 9_990, 95_000, 119_000, 1_380_000, 7_199_000, 7_200_000, 172_800_000];
@@ -17,9 +17,13 @@ test("distances count whole seconds", () => {
   assert.deepEqual([-500, 90_500, -90_500].map((distance) => away(from + distance)), ["now", "in 91 s", "90 s ago"]);
 });
 
-test("a quartz rule keeps its dialect through an edit", () => {
-  const include = [{ quartz: { expression: "0 0 9 ? * 2-6" } }];
-  const edited = withRule({ include }, editable(include).replace("9", "10"));
-  assert.deepEqual(edited.include, [{ quartz: { expression: "0 0 10 ? * 2-6" } }]);
-  assert.deepEqual(withRule({ include }, "0 9 * * 1-5").include, [{ cron: { expression: "0 9 * * 1-5" } }]);
+test("a duration is written exactly, as the node reads it", () => {
+  assert.deepEqual(["5400s", "90061.500s", "0s", "0.020s", "1h", "soon"].map(exact), ["1h30m", "1d1h1m1s500ms", "0s", "20ms", "1h", "soon"]);
+});
+
+test("a rule keeps its dialect and its other fields through an edit", () => {
+  const edited = (rule, from, to) => JSON.parse(JSON.stringify(ruleFrom(ruleInLine(rule).replace(from, to), rule)));
+  assert.deepEqual(edited({ quartz: { expression: "0 0 9 ? * 2-6" } }, "9", "10"), { quartz: { expression: "0 0 10 ? * 2-6" } });
+  assert.deepEqual(edited({ cron: { expression: "0 0 30 2 *", allow_never: true } }, "30", "31"), { cron: { expression: "0 0 31 2 *", allow_never: true } });
+  assert.deepEqual(edited({ interval: { every: "3600s", phase: "60s" } }, "1h", "1h 30min"), { interval: { every: "1h30m", phase: "60s" } });
 });

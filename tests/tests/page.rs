@@ -6,6 +6,8 @@
 
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 
+mod edits;
+
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use belfry_tests::browser::{self, Browser};
@@ -307,8 +309,11 @@ async fn people_change_schedules_with_a_reason_and_not_over_each_other() {
     site.run(pause).await;
     site.see("Another person was faster").await;
     assert_eq!(site.get("a").await["pause"]["reason"], "ben was first");
-    site.press("Leave it as it is").await;
-    site.see("ben was first").await;
+    // ACT-2: the dialog has the present state, so a second try can succeed.
+    site.browser.wait("document.querySelector('dialog').innerText.includes('ben was first')").await.unwrap();
+    site.run(pause).await;
+    site.see("1 schedule resumed").await;
+    site.cli(&["schedule", "pause", "a", "--reason", "again"]).await.ok().unwrap();
 
     site.open(1, "#/schedules").await;
     site.run("document.querySelector('th input').click()").await;
@@ -417,38 +422,15 @@ async fn people_find_schedules_and_executors() {
     site.run(find).await;
     site.browser.wait("document.querySelectorAll('tbody tr').length === 1").await.unwrap();
     assert_eq!(site.run("return location.hash").await, "#/schedules?filter=team%3Dops");
+    site.run(&find.replace("team=ops", "state:fai")).await;
+    site.see("No schedule matches. state:fai").await;
+    site.run(&find.replace("team=ops", &site.run_in("mail", "failed").await)).await;
+    site.browser.wait("document.querySelector('a.found')?.hash.includes('/mail/runs/')").await.unwrap();
 
     site.open(1, "#/cluster").await;
     site.press("Drain…").await;
     site.see("It is the last executor of pool default").await;
     assert!(site.is_dialog_red().await);
-    site.has_no_complaints().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_form_changes_schedules_and_makes_new_ones() {
-    let Some(site) = Site::start("the dashboard's form", 1).await else { return };
-    site.schedule("backup", &["--cron", "30 2 * * *", "--command", "true", "--description", "kept"]).await;
-    let enter = async |name: &str, text: &str| {
-        site.browser.enter(&format!("main [name={name}]"), text).await.unwrap();
-    };
-    site.open(1, "#/namespaces/default/schedules/backup/edit").await;
-    enter("when", "45 2 * * *").await;
-    // The times that the change adds.
-    site.see("02:45:00").await;
-    site.press("Save").await;
-    site.see("default/backup is saved").await;
-    let saved = site.get("backup").await;
-    assert_eq!(saved["timing"]["include"][0]["cron"]["expression"], "45 2 * * *");
-    assert_eq!(saved["description"], "kept");
-
-    site.open(1, "#/new").await;
-    for (name, text) in [("name", "report"), ("when", "15m"), ("command", "echo done")] {
-        enter(name, text).await;
-    }
-    site.press("Create").await;
-    site.see("default/report is saved").await;
-    assert_eq!(site.get("report").await["target"]["command"]["shell"], "echo done");
     site.has_no_complaints().await;
 }
 
@@ -517,7 +499,7 @@ async fn lost_work_keeps_the_all_clear_away_until_it_is_done_or_dismissed() {
     site.open(1, "#/namespaces/default/schedules/backup").await;
     site.hurry().await;
     site.browser
-        .wait("document.querySelector('.account svg')?.ariaLabel.endsWith('is served')")
+        .wait("document.querySelector('.account .labels')?.innerText.trim() === 'served'")
         .await
         .unwrap();
     assert_eq!((site.periods_done("backup"), site.periods_done("payout")), (1, 1));
@@ -534,6 +516,7 @@ async fn a_follower_shows_that_a_pool_has_no_executor() {
     site.see("belfry executor --pool empty").await;
     assert!(!site.shows(ALL_CLEAR).await && !site.shows("The leader did not answer").await);
     site.open(follower, "#/namespaces/default/schedules/export").await;
+    site.browser.wait("document.querySelector('.account svg')?.ariaLabel.endsWith('is open')").await.unwrap();
     site.see("belfry executor --pool empty").await;
     site.has_no_complaints().await;
 }
@@ -672,11 +655,14 @@ async fn people_log_in_and_see_what_they_may_do() {
     site.see("You are ben").await;
     site.see("03:00:00").await;
     assert_eq!(site.buttons().await, json!([]));
+    site.run("location.hash += '/edit'").await;
+    site.see("Your account may not do this").await;
+    site.press("Go back").await;
     site.press("Log out").await;
     site.log_in(&operator).await;
     site.see("You are anna").await;
     site.see("03:00:00").await;
-    assert_eq!(site.buttons().await, json!(["Run now…", "Pause…"]));
+    assert_eq!(site.buttons().await, json!(["Run now…", "Backfill…", "Pause…"]));
 
     // A token that has expired is refused like one that was revoked.
     let account = site.cli(&["account", "get", "anna", "-o", "json"]).await.ok().unwrap();

@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     /// Bytes of the whole dashboard on their way to a browser: a second over a poor connection.
-    const SENT_MAX: usize = 60 * 1024;
+    const SENT_MAX: usize = 96 * 1024;
 
     #[test]
     fn the_dashboard_stays_small() {

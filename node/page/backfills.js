@@ -1,0 +1,89 @@
+// Backfills: the dialog that counts and creates one, and the notice that steers an open one.
+
+import { change, may, withQuery } from "./api.js";
+import { ask, reason } from "./dialogs.js";
+import { h } from "./dom.js";
+import { TYPES } from "./fields.js";
+import { count, now, short } from "./words.js";
+import { DAY, brief, wall, zoneName } from "./zone.js";
+
+/** @import { Backfill } from "./types" */
+
+/** The periods that a backfill takes, by the flag of `belfry backfill create`. @type {Record<string, [string, object]>} */
+const SCOPES = {
+  missing: ["that never began", {}],
+  failed: ["that never began or that failed", { include_failed: true }],
+  partial: ["that never began, with parts of windows", { include_partial: true }],
+  reprocess: ["all, also those that ran", { mode: "REPROCESS" }],
+};
+
+/**
+ * @param {string} name - The schedule.
+ * @param {string | number} [from]
+ * @param {string | number} [to] - Not included.
+ * @param {string} [scope] - A key of {@link SCOPES}.
+ */
+export function backfill(name, from = now() - DAY, to = now(), scope = "missing") {
+  /** @param {Record<string, string>} values @param {object} query @returns {Promise<Backfill>} */
+  const create = (values, query) => {
+    // The fields show whole seconds, and an hour may come twice. So a time that was not edited is sent as it was given.
+    const [start_time, end_time] = [[values.from, from], [values.to, to]].map(([text, given]) =>
+      (wall(given).startsWith(String(text)) && wall(given).slice(String(text).length) <= ":00" ? new Date(given).toISOString() : TYPES.time.read(String(text))));
+    return change("POST", withQuery(`v1/${name}/backfills`, query), { start_time, end_time, ...SCOPES[values.scope][1], reason: values.reason, actor: values.actor });
+  };
+  ask({
+    title: `Backfill ${short(name)}`,
+    button: "Start the backfill",
+    isGrave: (values) => values.scope === "reprocess",
+    about: () => [h("p", {}, `This runs past instants one at a time, with the present target. Times are in ${zoneName()}.`)],
+    fields: [
+      { name: "from", label: "From", value: wall(from), attributes: TYPES.time.attributes },
+      { name: "to", label: "Until", value: wall(to), attributes: TYPES.time.attributes },
+      { name: "scope", label: "Run the periods", value: scope, choices: Object.entries(SCOPES).map(([key, [text]]) => [key, text]) },
+      reason("the warehouse was rebuilt"),
+    ],
+    async look(values) {
+      const { instant_count: many = 0, left_out: rests = [] } = await create({ ...values, reason: "count" }, { validate_only: true });
+      return [
+        h("p", {}, h("b", {}, `The range has ${count(many, "instant")}. `),
+          values.scope === "reprocess" ? h("span.grave", {}, "All of them run, so work that is done is done twice.") : `It runs the periods ${SCOPES[values.scope][0]}.`),
+        rests.map(({ start_time: start = "", end_time: end }) => h("p.soft", {}, `${brief(start)} to ${brief(end)} is only a part of a window, and is left out.`)),
+      ];
+    },
+    async send(values, request_id) {
+      const { instant_count: many = 0 } = await create(values, { request_id });
+      return [`A backfill of ${count(many, "instant")} has begun`];
+    },
+  });
+}
+
+/** The consequence of each verb. @type {Record<string, string>} */
+const VERBS = {
+  Pause: "It makes no further runs until it is resumed.",
+  Resume: "It goes on with its next instant.",
+  Cancel: "It ends for good. Its waiting run is cancelled, and a running one goes on to its end.",
+};
+
+/** @param {string} name - The backfill. @param {string} verb */
+const steer = (name, verb) => ask({
+  title: `${verb} the backfill of ${short(name.split("/backfills/")[0])}`,
+  button: `${verb} the backfill`,
+  isGrave: verb === "Cancel",
+  about: () => [h("p", {}, VERBS[verb])],
+  fields: verb === "Resume" ? [] : [reason("it slows the database down")],
+  async send({ reason, actor }, request_id) {
+    const { state = "" } = await change("POST", `v1/${name}:${verb.toLowerCase()}`, { reason, actor, request_id });
+    return [`The backfill is ${state.toLowerCase()}`];
+  },
+});
+
+/** @param {Backfill} backfill - Running or paused. */
+export function backfillNotice({ name, state, reason, actor, instant_count: all = 0, created_count: made = 0, present_count: present = 0, unsuccessful_count: failed, changed_by: by, change_reason: why }) {
+  const isPaused = state === "PAUSED";
+  return h(`div.notice.affected${isPaused ? ".wait" : ""}`, { "data-key": name },
+    h("p", {}, h("b", {}, `A backfill${actor ? ` by ${actor}` : ""} ${isPaused ? "is paused" : "runs"}: `), h("bdi", {}, reason),
+      isPaused && h("span.soft", {}, ` · paused${by ? ` by ${by}` : ""}: `, h("bdi", {}, why))),
+    h("meter", { min: 0, max: all || 1, value: made + present, "aria-label": "Instants handled" }),
+    h("span", {}, `${made + present} of ${count(all, "instant")}`, failed && h("span.bad", {}, `, ${failed} failed`)),
+    may("RUN", name) && h("div.do", {}, [isPaused ? "Resume" : "Pause", "Cancel"].map((verb) => h("button", { onclick: () => steer(name, verb) }, `${verb} the backfill…`))));
+}

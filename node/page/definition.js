@@ -1,0 +1,143 @@
+// The fields of a schedule, for its form and for the differences of its versions. A new field of the contract is one line.
+// Defaults are not repeated here: the form shows those of the node's answer.
+
+import { TYPES } from "./fields.js";
+import { ruleFrom, ruleInLine } from "./timing.js";
+
+/** @import { Field } from "./fields.js" */
+
+const { duration, flag, lines, number, numbers, pairs, script, time, words } = TYPES;
+const required = (placeholder = "") => ({ required: true, placeholder });
+
+/** Bytes that are not UTF-8 come under another name. @param {string} at @param {string} label @returns {Field[]} */
+const bytes = (at, label) => [
+  { at, label, type: script, when: (around) => !around[`${at}_base64`] },
+  { at: `${at}_base64`, label: `${label}, as base64`, type: script, when: (around) => around[`${at}_base64`] },
+];
+
+/** @type {import("./fields.js").Type} */
+const weekdays = {
+  show: (list) => list.map((/** @type {{ day: string, nth?: number }} */ { day, nth }) => (nth ? `${day}#${nth}` : day)).join(", "),
+  read: (text) => words.read(text).map((word) => word.split("#")).map(([day, nth = ""]) => ({ day, nth: numbers.read(nth)[0] })),
+};
+
+/** @param {string} dialect @returns {Field} */
+const byHand = (dialect) => ({
+  at: `${dialect}.allow_never`, label: "It is meant to run only by hand", type: flag,
+  when: (rule, errors) => rule[dialect] && (rule[dialect].allow_never || errors.includes("never fires")),
+});
+
+/** @param {string} label @returns {Field[]} */
+const rule = (label) => [{
+  label: "Kind of rule",
+  kinds: {
+    "cron interval quartz": ["Cron or interval", [
+      { label, type: { show: ruleInLine, read: ruleFrom }, attributes: required("0 9 * * MON-FRI, or 1h30m") },
+      { at: "interval.phase", label: "Shifted by", type: duration, when: (one) => one.interval },
+      byHand("cron"), byHand("quartz"),
+    ]],
+    calendar: ["Days and times", [
+      { at: "calendar.times", label: "Times", type: words, attributes: required("09:00, 17:30") },
+      { at: "calendar.weekdays", label: "Weekdays", type: weekdays, hint: "MON, or FRI#2 for the second Friday" },
+      { at: "calendar.month_days", label: "Days of the month", type: numbers, hint: "-1 is the last day" },
+      { at: "calendar.months", label: "Months", type: numbers },
+      { at: "calendar.years", label: "Years", type: numbers },
+    ]],
+    at_local_time: ["Once, in the schedule's zone", [{ at: "at_local_time", label: "At", attributes: { ...required(), ...time.attributes } }], ""],
+    at_time: ["Once, in your zone", [{ at: "at_time", label: "At", type: time, attributes: required() }], ""],
+    fixed_delay: ["A delay after each run", [{ at: "fixed_delay.delay", label: "Delay", type: duration, attributes: required("10m") }]],
+  },
+}];
+
+/** @param {string} at @returns {Field[]} */
+const command = (at) => [
+  { at: `${at}.shell`, label: "Command", type: script, isMain: true, attributes: { placeholder: "pg_dump shop > /backup/shop.sql" } },
+  { at, label: "More about the command", hint: "arguments, variables, folder, user", when: (one) => one.argv, fold: [
+    { at: "argv", label: "Program and arguments", type: lines, hint: "One in each line. They run without a shell, in place of the command" },
+    { at: "environment", label: "Variables", type: pairs },
+    { at: "secrets", label: "Variables from secrets", type: pairs, hint: "Each value names a secret on the executor's host" },
+    { at: "working_directory", label: "Folder" },
+    { at: "user", label: "User" },
+    ...bytes("stdin", "Input"),
+  ] },
+];
+
+/** The fields that only some policies have. @param {string} at @param {RegExp} policies */
+const under = (at, policies) => (/** @type {any} */ around) => policies.test(around[at]);
+
+/** @type {Field[]} */
+export const SCHEDULE = [
+  { at: "timing.include", label: "Fires", item: [rule("Fires"), { cron: {} }, "Another rule"], attributes: required() },
+  { at: "timing.time_zone", label: "In the time zone", attributes: { list: "zones", placeholder: "UTC" } },
+  { at: "pool", label: "Pool", attributes: { list: "pools" } },
+  { at: "target", label: "Runs", kinds: {
+    command: ["A command", command("command")],
+    container: ["A container", [{ at: "container.image", label: "Image", attributes: required("registry.example/backup:3") }, ...command("container.command")]],
+    http: ["An HTTP request", [
+      { at: "http.url", label: "URL", attributes: required("https://example.org/hook") },
+      { at: "http", label: "More about the request", hint: "method, headers, body", fold: [
+        { at: "method", label: "Method" },
+        { at: "success_codes", label: "Status codes of a success", type: numbers },
+        { at: "headers", label: "Headers", type: pairs },
+        { at: "secret_headers", label: "Headers from secrets", type: pairs, hint: "Each value names a secret on the executor's host" },
+        ...bytes("body", "Body"),
+      ] },
+    ]],
+    handler: ["A handler of an SDK", [{ at: "handler.handler", label: "Handler", attributes: required("send-invoices") }, { at: "handler", label: "More about the handler", hint: "payload", fold: bytes("payload", "Payload") }]],
+  } },
+  { at: "description", label: "Description", attributes: { class: "wide", placeholder: "Its purpose, and a link to its runbook" } },
+  { at: "labels", label: "Labels", type: pairs },
+  { at: "timing", label: "Exceptions", hint: "calendars, start and end, spread", when: (timing) => timing.exclude || timing.calendars, fold: [
+    { at: "exclude", label: "Does not fire", item: [rule("Does not fire"), { cron: {} }, "A rule for times to leave out"] },
+    { at: "calendars", label: "Calendars", item: [[
+      { at: "calendar", label: "Calendar", attributes: required("holidays") },
+      { at: "mode", label: "Its days", choices: { EXCLUDE: "are left out", INCLUDE: "are the only ones", FREEZE: "are a freeze" } },
+    ], { mode: "EXCLUDE" }, "A calendar"] },
+    { at: "start_time", label: "Not before", type: time, hint: "In your zone" },
+    { at: "end_time", label: "Only before", type: time, hint: "In your zone" },
+    { at: "spread", label: "Spread", type: duration, hint: "Runs begin up to this much later" },
+  ] },
+  { at: "policies", label: "Failures", hint: "timeout, retries, lost executors", fold: [
+    { at: "attempt_timeout", label: "Timeout", type: duration, hint: "Of each attempt, as in 1h30m" },
+    { at: "retry.max_attempts", label: "Attempts", type: number },
+    { at: "retry.initial_backoff", label: "First wait for a retry", type: duration },
+    { at: "retry.max_backoff", label: "Longest wait for a retry", type: duration },
+    { at: "retry.non_retryable_codes", label: "No retry after the codes", type: numbers },
+    { at: "pause_after_failures", label: "Pause after failures in a row", type: number },
+    { at: "unknown_outcome_policy", label: "If the result is unknown", choices: {
+      UNKNOWN_OUTCOME_POLICY_HOLD: "wait for a verdict", UNKNOWN_OUTCOME_POLICY_PAUSE: "also pause the schedule",
+      UNKNOWN_OUTCOME_POLICY_FAIL: "count it as failed", UNKNOWN_OUTCOME_POLICY_RETRY: "retry, even if that doubles work",
+    } },
+    { at: "lease_duration", label: "Lease", type: duration, hint: "The longest silence of an executor" },
+    { at: "cancel_grace", label: "Time between cancel and kill", type: duration },
+  ] },
+  { at: "policies", label: "Late runs", hint: "overlap, missed instants, deadline, window", fold: [
+    { at: "overlap_policy", label: "While a run is running", clears: ["overlap_limit"], choices: {
+      OVERLAP_POLICY_HOLD_ONE: "the newest instant waits", OVERLAP_POLICY_SKIP: "instants are skipped", OVERLAP_POLICY_BUFFER_ALL: "all instants wait",
+      OVERLAP_POLICY_ALLOW: "others run beside it", OVERLAP_POLICY_CANCEL_RUNNING: "a new instant cancels it",
+    } },
+    { at: "overlap_limit", label: "Most overlapping runs", type: number, when: under("overlap_policy", /_ALL/) },
+    { at: "misfire_policy", label: "Missed instants", clears: ["misfire_window", "misfire_limit"], choices: {
+      MISFIRE_POLICY_COALESCE: "get one run for all", MISFIRE_POLICY_SKIP: "are skipped", MISFIRE_POLICY_FIRE_ALL: "get a run each",
+    } },
+    { at: "misfire_window", label: "Skip instants older than", type: duration, when: under("misfire_policy", /SKIP|_ALL/) },
+    { at: "misfire_limit", label: "Most missed instants that run", type: number, when: under("misfire_policy", /_ALL/) },
+    { at: "start_deadline", label: "Start deadline", type: duration, hint: "A run that has not begun by then expires" },
+    { at: "window_policy", label: "A run covers the time since", choices: { WINDOW_POLICY_SINCE_INSTANT: "the instant before", WINDOW_POLICY_SINCE_SUCCESS: "the last success" } },
+  ] },
+  { at: "liveness", label: "Alerts", hint: "overdue, slow, owed", fold: [
+    { at: "start_grace", label: "A run is overdue after", type: duration },
+    { at: "warn_after", label: "A run is slow after", type: duration },
+    { at: "success_within", label: "A success is expected within", type: duration },
+    { at: "owes", label: "A lost period needs attention", choices: { OWES_LATEST: "until a later run succeeds", OWES_EACH: "until it is served or dismissed" } },
+    { at: "disabled", label: "Turn these alerts off", type: flag },
+  ] },
+  { label: "Executors and lifetime", hint: "labels, priority, number of runs, history", fold: [
+    { at: "executor_labels", label: "Labels of its executors", type: pairs },
+    { at: "priority", label: "Priority", type: number, hint: "1 to 9, and 9 goes first" },
+    { at: "max_runs", label: "Most runs in all", type: number },
+    { at: "completion_action", label: "After its last run it is", choices: { COMPLETION_ACTION_KEEP: "kept", COMPLETION_ACTION_DELETE: "deleted" } },
+    { at: "history.keep_for", label: "Keep runs for", type: duration },
+    { at: "history.keep_count", label: "Most runs to keep", type: number },
+  ] },
+];

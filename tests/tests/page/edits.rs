@@ -1,0 +1,226 @@
+//! The form, the way back from an edit, and the buttons for pools and backfills.
+
+use super::*;
+
+impl Site {
+    /// Types into the field of the form that has this path.
+    async fn write(&self, path: &str, text: &str) {
+        self.browser.enter(&format!("main [name='{path}']"), text).await.unwrap();
+    }
+
+    async fn choose(&self, path: &str, value: &str) {
+        let field = format!("document.querySelector(\"main [name='{path}']\")");
+        self.run(&format!("{field}.value = '{value}'; {field}.dispatchEvent(new Event('change'))")).await;
+    }
+
+    /// Waits until the first element that a selector names has a text.
+    async fn see_in(&self, selector: &str, text: &str) {
+        let has = format!("document.querySelector({})?.innerText.includes({})", json!(selector), json!(text));
+        self.browser.wait(&has).await.unwrap();
+    }
+
+    /// The definition of a schedule, without the fields that only the cluster writes.
+    async fn definition(&self, name: &str) -> Value {
+        let mut schedule = self.get(name).await;
+        for field in ["etag", "generation", "update_time", "status"] {
+            schedule[field].take();
+        }
+        schedule
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_edit_keeps_the_rest_outlasts_a_conflict_and_is_taken_back() {
+    let Some(site) = Site::start("the dashboard's form", 1).await else { return };
+    let description = "see https://wiki.example/a?b=1, not javascript:alert(1)";
+    let rules = ["--cron", "30 2 * * *", "--cron", "0 9 * * *", "--description", description];
+    site.schedule("backup", &[&rules[..], &["--env", "A= x\ny", "--command", "true"]].concat()).await;
+    site.open(1, "#/namespaces/default/schedules/backup/edit").await;
+    site.write("timing.include[0]", "45 2 * * *").await;
+    site.write("policies.attempt_timeout", "1h30m").await;
+    site.see_in(".diff", "30 2 * * *").await;
+    // The times that the change adds.
+    site.see("02:45:00").await;
+    site.write("policies.retry.max_attempts", "1000").await;
+    site.see_in("label:has([name$=max_attempts])", "1000 is more than 100").await;
+    site.write("policies.retry.max_attempts", "1").await;
+
+    // FORM-3
+    site.cli(&["schedule", "set", "backup", "--priority", "7"]).await.ok().unwrap();
+    let before = site.definition("backup").await;
+    site.press("Save").await;
+    site.see_in("[role=alert] .diff", "Priority").await;
+    assert_eq!(site.definition("backup").await, before);
+    site.press("Save").await;
+    site.see("default/backup is saved").await;
+    // FORM-1
+    let mut expected = before.clone();
+    for field in ["expression", "resolved_expression"] {
+        expected["timing"]["include"][0]["cron"][field] = json!("45 2 * * *");
+    }
+    expected["policies"]["attempt_timeout"] = json!("1h30m");
+    assert_eq!(site.definition("backup").await, expected);
+
+    site.see_in(".changes li", "1h30m").await;
+    let links = site.run("return [...document.querySelectorAll('.sentence a')].map(one => one.href)").await;
+    assert_eq!(links, json!(["https://wiki.example/a?b=1"]));
+    site.press("Take it back…").await;
+    site.see_in("dialog[open] .diff", "45 2 * * *").await;
+    site.cli(&["schedule", "set", "backup", "--max-runs", "900"]).await.ok().unwrap();
+    site.submit().await;
+    site.see_in("dialog[open] .diff", "Most runs in all").await;
+    assert_eq!(site.get("backup").await["max_runs"], 900, "ACT-2");
+    site.submit().await;
+    site.see("default/backup is as it was").await;
+    assert_eq!(site.definition("backup").await, before);
+    site.has_no_complaints().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_schedule_fires_as_its_preview_says_and_the_form_has_every_field() {
+    let Some(site) = Site::start("the dashboard's new schedules", 1).await else { return };
+    site.open(1, "#/new").await;
+    site.write("name", "shop/report").await;
+    site.write("timing.include[0]", "H H * * *").await;
+    site.write("pool", "defualt").await;
+    site.see("Pool defualt has no executor").await;
+    site.choose("target.kind", "handler").await;
+    site.write("target.handler.handler", "report").await;
+    site.see("every day in UTC").await;
+    let previewed = site.run("return document.querySelector('.fires span').innerText.slice(-8)").await;
+
+    // FORM-4: the request arrives, and its answer is lost.
+    site.run("window.real = fetch; window.fetch = (path, more) => real(path, more).then((answer) => (path.includes('request_id') ? Promise.reject() : answer))").await;
+    site.press("Create").await;
+    site.see("The node does not answer").await;
+    site.run("window.fetch = real").await;
+    site.press("Create").await;
+    site.see("shop/report is saved").await;
+    site.see("Fires next").await;
+    site.see_in(".fires", previewed.as_str().unwrap()).await;
+    assert_eq!(site.get("shop/report").await["target"]["handler"]["handler"], "report");
+
+    let missing = "return Promise.all([import('./definition.js'), fetch('openapi.json').then(one => one.json())])
+        .then(([{ SCHEDULE }, { components: { schemas } }]) => {
+            const join = (path, at) => [path, at].filter(Boolean).join('.');
+            const ofForm = (fields, path) => fields.flatMap(({ at, fold, item, kinds, choices = {} }) =>
+                (fold || item || kinds ? ofForm(fold ?? item?.[0] ?? Object.values(kinds).flatMap(kind => kind[1]), join(path, at))
+                    : [join(path, at), ...Object.keys(choices).map(value => `${join(path, at)}=${value}`)]));
+            const ofContract = (schema, path) => {
+                const { properties, enum: values } = schemas[(schema.items ?? schema).$ref?.split('/').at(-1)] ?? {};
+                return properties ? Object.entries(properties).flatMap(([at, one]) => ofContract(one, join(path, at)))
+                    : values?.slice(1).map(value => `${path}=${value}`) ?? [path];
+            };
+            const fixed = /^(name|uid|etag|generation|state|pause|create_time|update_time|status)\\b/;
+            const inOneLine = /\\.(expression|resolved_expression|interval\\.every|weekdays\\.\\w+)$/;
+            const has = ofForm(SCHEDULE, '');
+            return ofContract({ $ref: 'Schedule' }, '').filter(path => !has.includes(path) && !fixed.test(path) && !inOneLine.test(path));
+        })";
+    assert_eq!(site.run(missing).await, json!([]), "node/page/definition.js lacks fields of the contract");
+    site.has_no_complaints().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backfill_is_counted_and_steered_and_waits_for_its_paused_pool() {
+    let Some(site) = Site::start("the dashboard's pools and backfills", 1).await else { return };
+    site.cli(&["pool", "set", "default", "--slots", "3"]).await.ok().unwrap();
+    site.schedule("dump", &["--cron", "0 3 1 1 *", "--command", &site.witnessed("dumps")]).await;
+    site.open(1, "#/cluster").await;
+    site.press("Pause the pool…").await;
+    site.confirm("the database is being moved").await;
+
+    site.open(1, "#/namespaces/default/schedules/dump").await;
+    site.hurry().await;
+    site.press("Backfill…").await;
+    site.fill("from", "2020-06-01T00:00").await;
+    site.fill("to", "2023-06-01T00:00").await;
+    site.see("The range has 3 instants").await;
+    site.confirm("the archive was lost").await;
+    site.press("Pause the backfill…").await;
+    site.confirm("not yet").await;
+    site.press("Resume the backfill…").await;
+    site.submit().await;
+    site.press("Resume pool default…").await;
+    site.see_in("dialog[open]", "the database is being moved").await;
+    site.submit().await;
+
+    // All three fail. The card has a backfill for them.
+    site.see("3 periods are owed").await;
+    site.see_in(".failure", "exit code 1").await;
+    site.mend();
+    site.cli(&["schedule", "set", "dump", "--owes", "each"]).await.ok().unwrap();
+    site.see("Or run all 3 periods").await;
+    site.run("document.querySelector('.remedy button').click()").await;
+    site.see("The range has 3 instants. It runs the periods that never began or that failed").await;
+    site.confirm("the disk has space again").await;
+    site.browser.wait("document.querySelectorAll('.durations .SUCCEEDED').length === 3").await.unwrap();
+    site.see("usually").await;
+    assert_eq!(site.periods_done("dumps"), 3);
+    assert_eq!(site.run("return document.querySelector('.strip .late').getAttribute('d')").await, "");
+    let pool = site.cli(&["pool", "get", "default", "-o", "json"]).await.ok().unwrap();
+    assert_eq!(serde_json::from_str::<Value>(&pool).unwrap()["slots"], 3);
+    site.has_no_complaints().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_run_that_did_nothing_is_run_with_its_verdict() {
+    let Some(mut site) = Site::start("the dashboard's verdict", 1).await else { return };
+    let command = format!("{} || sleep 600", site.witnessed("paid"));
+    site.daily("payout", &["--lease", "2s", "--command", &command], "running").await;
+    site.cluster.kill_executor("worker-1").await.unwrap();
+    site.mend();
+    site.cluster.start_executor("worker-2", 4).unwrap();
+    site.open(1, "#/namespaces/default/schedules/payout").await;
+    site.hurry().await;
+    site.browser.wait("Boolean(document.querySelector('.month a.UNKNOWN'))").await.unwrap();
+    site.press_on_card("payout", "Settle").await;
+    site.see("It used this key").await;
+    site.run("document.querySelector('dialog [value=RUN_IT]').click()").await;
+    site.confirm("the bank has no transfer").await;
+    site.browser.wait("Boolean(document.querySelector('.month a.SERVED'))").await.unwrap();
+    assert_eq!(site.periods_done("paid"), 1);
+    site.has_no_complaints().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cut_output_says_so_and_back_keeps_the_place() {
+    let Some(site) = Site::start("the dashboard's long output", 1).await else { return };
+    site.ran("talk", "seq -f 'line %g' 20000; exit 1").await;
+    site.open(1, "#/namespaces/default/schedules/talk").await;
+    site.see_in(".failure pre", "line 19999\nline 20000").await;
+    site.run("scrollTo(0, 150)").await;
+    site.press("Open this run").await;
+    site.see("The ledger keeps only their end").await;
+    // OUTPUT-2
+    site.see_in(".output", "left out here …]\nline ").await;
+    site.see_in(".output", "line 20000").await;
+    site.press("Run it again…").await;
+    site.browser.wait("document.querySelector('dialog').open").await.unwrap();
+    site.run("history.back()").await;
+    site.see("Fires next").await;
+    assert_eq!(
+        site.run("return [scrollY, document.querySelector('dialog').open]").await,
+        json!([150, false])
+    );
+
+    // OUTPUT-1: new text leaves the blocks before it alone, and old blocks go.
+    let flood = "return import('./output.js').then(async ({ outputBox }) => {
+        const box = outputBox();
+        document.body.append(box.node);
+        let position = 0;
+        const write = async (lines) => {
+            const data = 'x'.repeat(63).concat('\\n').repeat(lines) + `end ${position}\\n`;
+            box.hear({ attempt: 1, position, data });
+            while (!box.node.textContent.endsWith(`end ${position}\\n`)) await new Promise(requestAnimationFrame);
+            position += data.length;
+        };
+        await write(200);
+        const first = box.node.firstChild.firstChild;
+        await write(200);
+        const isKept = first.isConnected;
+        for (const lines of [3000, 3000, 50000]) await write(lines);
+        return [isKept, box.node.textContent.length <= 256 * 1024, box.text().startsWith('[…')];
+    })";
+    assert_eq!(site.run(flood).await, json!([true, true, true]));
+    site.has_no_complaints().await;
+}
