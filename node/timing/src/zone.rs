@@ -367,6 +367,14 @@ mod tests {
     }
 
     #[test]
+    fn abbreviations_that_are_iana_names_are_zones() {
+        let in_july = 1_814_400_000;
+        for (name, hours) in [("CET", 2), ("EET", 3), ("WET", 1), ("EST", -5), ("MST", -7), ("HST", -10)] {
+            assert_eq!(TimeZone::parse(name).unwrap().offset_at(in_july), hours * 3600, "{name}");
+        }
+    }
+
+    #[test]
     fn abbreviations_are_not_guessed_by_their_spelling() {
         for name in [
             "JST", "PST", "IST", "CEST", "AEST", "pdt", "ACWST", "UTC2", "EST5", "PST8", "WEST", "ACT",
