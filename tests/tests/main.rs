@@ -17,6 +17,7 @@ mod membership;
 mod page;
 mod recovery;
 mod requests;
+mod rest;
 mod service;
 mod slow_link;
 mod strangers;

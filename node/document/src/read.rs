@@ -12,8 +12,9 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
-use belfry_timing::{TimeZone, parse_duration, parse_time};
+use belfry_timing::{TimeError, TimeZone, parse_duration, parse_time};
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MapKey, Value as Dynamic};
+use serde::{Deserialize as _, Deserializer};
 use serde_yaml_ng::{Mapping, Value};
 
 use crate::shape::{Documented, Field, Form, Shape};
@@ -35,6 +36,8 @@ const PATHS_MAX: usize = 1 << 17;
 /// | no member of a oneof | an error | left to the API |
 /// | an unknown field that is null | an error | ignored |
 /// | bytes as text and as base64 | an error | the last one counts |
+///
+/// Both have the names of the contract. The web listener renames camelCase before it calls the reader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dialect {
     /// The documents of `belfry apply`.
@@ -324,7 +327,12 @@ impl Reader {
         let Value::String(text) = value else {
             return self.must_be("a time such as 2026-11-23T02:00:00Z", value);
         };
-        let at = self.take(parse_time(text, zone))?;
+        let at = match parse_time(text, zone) {
+            Err(TimeError::Malformed { text }) if !self.is_file() => self.refuse(format_args!(
+                "`{text}` is not a time: write `2026-11-23T02:00:00Z` or `2026-11-23T03:00:00+01:00`; a time without a zone is UTC"
+            )),
+            parsed => self.take(parsed),
+        }?;
         if !text.ends_with(['Z', 'z']) {
             self.local_times.push((self.path.clone(), text.clone()));
         }
@@ -342,24 +350,12 @@ impl Reader {
         self.take(fraction.map_or_else(|| parse_duration(text), Ok)).map(belfry_schedule::duration)
     }
 
-    /// Reads `timing,pool`, or a list of paths.
     fn mask(&mut self, value: &Value) -> Option<prost_types::FieldMask> {
-        let paths: Option<Vec<&str>> = match value {
-            Value::String(text) => Some(
-                text.split(',').map(str::trim).filter(|path| !path.is_empty()).take(PATHS_MAX + 1).collect(),
-            ),
-            Value::Sequence(paths) => {
-                paths.iter().map(Value::as_str).filter(|path| *path != Some("")).collect()
-            }
-            _other => None,
-        };
-        match paths {
+        match mask_paths(value) {
             Some(paths) if paths.len() > PATHS_MAX => {
                 self.refuse(format_args!("has more than {PATHS_MAX} items"))
             }
-            Some(paths) => {
-                Some(prost_types::FieldMask { paths: paths.into_iter().map(str::to_owned).collect() })
-            }
+            Some(paths) => Some(prost_types::FieldMask { paths }),
             None => self.refuse("must be a string such as \"timing,pool\""),
         }
     }
@@ -412,6 +408,29 @@ impl Reader {
     fn mapping_word(&self) -> &'static str {
         if self.is_file() { "a mapping" } else { "an object" }
     }
+}
+
+/// The paths of a mask, `timing,pool` or a list, with camelCase turned into the names of the contract. It stops
+/// behind the first path beyond the limit.
+pub fn mask_paths<'a>(mask: impl Deserializer<'a>) -> Option<Vec<String>> {
+    let own_name = |path: &str| {
+        let mut name = String::with_capacity(path.len());
+        for letter in path.chars() {
+            if letter.is_ascii_uppercase() && name.ends_with(|last: char| last.is_ascii_lowercase()) {
+                name.extend(['_', letter.to_ascii_lowercase()]);
+            } else {
+                name.push(letter);
+            }
+        }
+        name
+    };
+    let mask = Value::deserialize(mask).ok()?;
+    let paths: Box<dyn Iterator<Item = Option<&str>>> = match &mask {
+        Value::String(text) => Box::new(text.split(',').map(|path| Some(path.trim()))),
+        Value::Sequence(paths) => Box::new(paths.iter().map(Value::as_str)),
+        _other => return None,
+    };
+    paths.filter(|path| *path != Some("")).take(PATHS_MAX + 1).map(|path| path.map(own_name)).collect()
 }
 
 /// A message of a known type as a dynamic value.

@@ -6,6 +6,8 @@ use std::sync::{LazyLock, OnceLock};
 use belfry_proto::v1 as pb;
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
+use crate::marks;
+
 /// The suffix of a field of bytes that are given as base64.
 pub const BASE64: &str = "_base64";
 
@@ -13,7 +15,7 @@ pub const BASE64: &str = "_base64";
 ///
 /// The fields named here come first, in this order. A sign behind a name changes the field:
 /// - `?` leaves it out while it is empty.
-/// - `-` marks a field that only nodes set. It is written and never read.
+/// - `-` marks a field that is written and never read, like those that the contract marks `output_only`.
 /// - `*` puts the fields of the message in its place.
 ///
 /// Names that the contract does not have are values that the command line computes. REST uses nothing of this
@@ -21,11 +23,11 @@ pub const BASE64: &str = "_base64";
 const SHAPES: [(&str, &str); 26] = [
     (
         "Schedule",
-        "name uid- etag- generation- labels description? timing target policies pool priority \
-         executor_labels max_runs completion_action history liveness state- pause create_time- update_time- \
-         status-",
+        "name uid etag- generation labels description? timing target policies pool priority \
+         executor_labels max_runs completion_action history liveness state pause create_time update_time \
+         status",
     ),
-    ("Pause", "reason actor pause_time- until skipped_count-"),
+    ("Pause", "reason actor pause_time until skipped_count"),
     (
         "ScheduleStatus",
         "next_times ledger_complete_time due_count running_count succeeded_count unsuccessful_count \
@@ -33,7 +35,7 @@ const SHAPES: [(&str, &str); 26] = [
          freeze words?",
     ),
     ("Timing", "include time_zone exclude? calendars?"),
-    ("Cron", "expression allow_never resolved_expression?-"),
+    ("Cron", "expression allow_never resolved_expression?"),
     ("CalendarRule", "years? months? month_days? weekdays? times"),
     ("Target", "command http container handler"),
     ("CommandTarget", "argv? shell? environment secrets? working_directory? user?"),
@@ -46,19 +48,19 @@ const SHAPES: [(&str, &str); 26] = [
          window_policy",
     ),
     ("Retry", "max_attempts initial_backoff max_backoff non_retryable_codes?"),
-    ("Calendar", "name etag- description? time_zone days periods update_time- next-"),
-    ("Pool", "name etag- description slots rate pause running_count- update_time-"),
+    ("Calendar", "name etag- description? time_zone days periods update_time next-"),
+    ("Pool", "name etag- description slots rate pause running_count update_time"),
     (
         "Namespace",
-        "name etag- description running_max schedules_max weight spread running_count- schedule_count- \
-         update_time- pools?",
+        "name etag- description running_max schedules_max weight spread running_count schedule_count \
+         update_time pools?",
     ),
-    ("Account", "name etag- description admin namespaces pools login? update_time- tokens-"),
+    ("Account", "name etag- description admin namespaces pools login? update_time tokens"),
     (
         "Change",
         "id change_time caller subject? person? token_id? address? method resource request_id? former?",
     ),
-    ("Verdict", "actor reason time-"),
+    ("Verdict", "actor reason time"),
     (
         "Run",
         "name schedule_uid schedule_generation state reason? trigger nominal_time scheduled_time \
@@ -219,7 +221,7 @@ impl Field {
             is_list: field.is_some_and(FieldDescriptor::is_list),
             has_presence: field.is_none_or(FieldDescriptor::supports_presence),
             is_left_out_empty: signs.contains('?'),
-            is_set_by_nodes: signs.contains('-'),
+            is_set_by_nodes: signs.contains('-') || field.is_some_and(|field| marks(field).output_only),
             is_inlined: signs.contains('*'),
             descriptor,
         }

@@ -52,9 +52,18 @@ pub fn rest_json(shape: &Shape, bytes: &[u8], error: WriteError) -> serde_json::
 
 /// The unsigned number in a field of an encoded message, or 0 if it has none of this name.
 pub fn number_in(shape: &Shape, bytes: &[u8], name: &str) -> u64 {
+    raw_in(shape, bytes, name).number()
+}
+
+/// The string in a field of an encoded message. It is empty if the message has none of this name.
+pub fn text_in<'a>(shape: &Shape, bytes: &'a [u8], name: &str) -> &'a str {
+    std::str::from_utf8(raw_in(shape, bytes, name).bytes()).unwrap_or_default()
+}
+
+fn raw_in<'a>(shape: &Shape, bytes: &'a [u8], name: &str) -> Raw<'a> {
     let field = shape.fields.iter().find(|field| field.name == name);
     let record = field.and_then(|field| Records(bytes).find(|(number, _)| *number == field.number));
-    record.map_or(0, |(_, raw)| raw.number())
+    record.map_or(Raw::Unset, |(_, raw)| raw)
 }
 
 impl Written {

@@ -115,7 +115,14 @@ impl Api {
         let mut found = Violations::default();
         let max = self.name_max();
         let namespace = found.take("parent", names::parse_namespace(&request.parent, max));
-        found.take("schedule_id", check_segment("schedule", &request.schedule_id, max));
+        if request.schedule_id.is_empty() {
+            found.add(
+                "schedule_id",
+                "is required: it names the new schedule, and the field `name` is ignored",
+            );
+        } else {
+            found.take("schedule_id", check_segment("schedule", &request.schedule_id, max));
+        }
         let key = ScheduleKey::new(namespace.unwrap_or_default(), request.schedule_id.as_str());
         let mut past = Past::take(&mut request.allow_past);
         if let Some(after) = &request.after_time {

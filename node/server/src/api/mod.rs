@@ -103,6 +103,7 @@ const QUESTIONS_MAX: u32 = 3_000_000;
 
 pub(crate) use self::allowance::Allowance;
 pub(crate) use self::edge::EdgeService;
+pub(crate) use self::propose::ANY_ETAG;
 pub(crate) use self::serve::{Runtimes, Server};
 
 /// The parts that the API needs.

@@ -22,6 +22,9 @@ use crate::codec::definition::{self, TooNew};
 use crate::errors::ApiError;
 use crate::shares::pace;
 
+/// The etag that matches every revision of a resource that exists. A change with it creates nothing.
+pub(crate) const ANY_ETAG: &str = "*";
+
 /// Takes the id out of a request, and returns its identity: the id and a fingerprint of the rest. `None`
 /// without an id.
 pub(super) fn request_key<M: Mutation>(
@@ -40,9 +43,9 @@ pub(super) fn request_key<M: Mutation>(
     Some(RequestKey { id: caller.own_id(id).into(), fingerprint: xxh3_64(&bytes) })
 }
 
-/// Reads the revision of an etag. An empty etag is `None`, and matches every revision.
+/// Reads the revision of an etag. An empty etag and [`ANY_ETAG`] are `None`, and match every revision.
 pub(super) fn revision(field: &str, etag: &str, found: &mut Violations) -> Option<Revision> {
-    if etag.is_empty() {
+    if etag.is_empty() || etag == ANY_ETAG {
         return None;
     }
     let revision = etag.parse().ok().filter(|revision: &u64| revision.to_string() == etag);

@@ -12,7 +12,7 @@ use belfry_schedule::{CRON_JOB, Mask, Violations};
 use super::batch::Single;
 use super::creation::{Creation, Past, only_too_late};
 use super::encode::{self, NEXT_TIMES, ScheduleView};
-use super::propose::{Patience, check_revision, is_not_caught_up, request_key, revision};
+use super::propose::{ANY_ETAG, Patience, check_revision, is_not_caught_up, request_key, revision};
 use super::{Api, Freshness};
 use crate::access::{Caller, Permit};
 use crate::codec::definition::declared;
@@ -152,6 +152,7 @@ impl Api {
         let key = found.take("schedule.name", names::parse_schedule(&given.name, self.name_max()));
         let etag = revision("schedule.etag", &given.etag, &mut found);
         let key = found.or(key)?;
+        let allow_missing = request.allow_missing && given.etag != ANY_ETAG;
         Ok(Update {
             permit: caller.may(Right::Edit, &key.namespace)?,
             key,
@@ -159,7 +160,7 @@ impl Api {
             given,
             etag,
             request: request_key,
-            allow_missing: request.allow_missing,
+            allow_missing,
             validate_only: request.validate_only,
             assumed,
             past,

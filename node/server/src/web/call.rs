@@ -2,20 +2,23 @@
 
 use std::time::Duration;
 
-use belfry_document::{Shape, number_in, rest_json};
+use belfry_document::{Shape, number_in, rest_json, text_in};
 use belfry_proto::RawCodec;
+use belfry_schedule::Violations;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
-use http::{HeaderMap, Method, Request, Response, StatusCode, header};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
+use serde_json::Value;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::client::Grpc;
 
 use super::errors::{Refused, Unread, failed, item_error};
+use super::headers::Conditions;
 use super::rules::{BodyOf, Captured, NoRule, Rule, decoded};
 use super::streams::{self, Form, Message};
-use super::zones::LocalTimes;
-use super::{Web, body, line, patch, read, response_of};
+use super::warnings::{self, Warnings};
+use super::{Web, body, line, patch, read, response_of, spelling};
 
 /// Time limit of a call that asks for none. A person waits for the answer.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
@@ -45,46 +48,48 @@ impl Web {
             }
             Err(refusal) => return *refusal,
         };
-        let (message, local_times) = match message {
+        let (message, conditions, warnings) = match message {
             Ok(read) => read,
             Err(refusal) => return refusal.response(),
         };
-        let mut call = tonic::Request::new(message);
-        let headers: &mut HeaderMap = call.metadata_mut().as_mut();
-        for name in PASSED_ON {
-            if let Some(value) = parts.headers.get(name) {
-                headers.insert(name, value.clone());
-            }
-        }
-        let is_timed = headers.contains_key("grpc-timeout");
-        if !is_timed && !rule.method.is_server_streaming() {
-            call.set_timeout(TIMEOUT);
-        }
-        *call.extensions_mut() = parts.extensions;
-        let mut api = Grpc::new(self.api.clone()).max_decoding_message_size(usize::MAX);
-        let (path, output) = (rule.grpc.clone(), rule.method.output());
+        let api = || Grpc::new(self.api.clone()).max_decoding_message_size(usize::MAX);
+        let output = rule.method.output();
         let shape = Shape::of(&output);
         let json = move |answer: &[u8]| {
             rest_json(shape, answer, item_error).map_err(|error| Status::internal(error.to_string()))
         };
         if !rule.method.is_server_streaming() {
-            let answer = async {
-                let answer = api.unary(call, path, RawCodec).await?.into_inner();
-                let json = allowance.pace(answer.len(), async { json(&local_times.warn(answer, &output)) });
-                allowance.hold(line(json.await?))
+            let call = |message| {
+                let (mut api, request) = (api(), request_of(rule, &parts, message));
+                async move { Ok(api.unary(request, rule.grpc.clone(), RawCodec).await?.into_inner()) }
             };
-            return answer
-                .await
-                .map_or_else(|status| failed(&status), |json| response_of(StatusCode::OK, json));
+            let answer = async {
+                let answer = conditions.call(message, call).await?;
+                let write = async {
+                    let mut json = json(&answer)?;
+                    let warned = warnings.add_to(&mut json, &output);
+                    Ok::<_, Status>((json, warned))
+                };
+                let (json, warned) = allowance.pace(answer.len(), write).await?;
+                let mut response = response_of(StatusCode::OK, allowance.hold(line(json))?);
+                let etag = Some(text_in(shape, &answer, "etag")).filter(|etag| !etag.is_empty());
+                let etag = etag.and_then(|etag| HeaderValue::try_from(format!("\"{etag}\"")).ok());
+                response.headers_mut().extend(etag.map(|etag| (header::ETAG, etag)));
+                warnings::put(&[&conditions.warnings[..], &warned].concat(), response.headers_mut());
+                Ok(response)
+            };
+            return answer.await.unwrap_or_else(|status| conditions.failed(&status));
         }
         let form = Form::of(&parts.headers);
-        match api.server_streaming(call, path, RawCodec).await {
+        match api().server_streaming(request_of(rule, &parts, message), rule.grpc.clone(), RawCodec).await {
             Ok(answer) => {
                 let messages = answer.into_inner().map(move |answer| {
                     let answer = answer?;
                     Ok(Message { revision: number_in(shape, &answer, "revision"), json: json(&answer)? })
                 });
-                streams::answer(messages, form).map(|stream| allowance.pace_stream(stream))
+                let mut response = streams::answer(messages, form);
+                warnings::put(&conditions.warnings, response.headers_mut());
+                response.map(|stream| allowance.pace_stream(stream))
             }
             Err(status) if form == Form::Events => streams::failed(status),
             Err(status) => failed(&status),
@@ -92,26 +97,61 @@ impl Web {
     }
 }
 
-/// Reads the message of a request from its body, its query and its path, and encodes it.
+/// The call of the API for a request.
+fn request_of(rule: &Rule, parts: &http::request::Parts, message: Bytes) -> tonic::Request<Bytes> {
+    let mut call = tonic::Request::new(message);
+    let headers: &mut HeaderMap = call.metadata_mut().as_mut();
+    for name in PASSED_ON {
+        if let Some(value) = parts.headers.get(name) {
+            headers.insert(name, value.clone());
+        }
+    }
+    let is_timed = headers.contains_key("grpc-timeout");
+    if !is_timed && !rule.method.is_server_streaming() {
+        call.set_timeout(TIMEOUT);
+    }
+    *call.extensions_mut() = parts.extensions.clone();
+    call
+}
+
+/// Reads the message of a request from its body, its query, its path and its headers, and encodes it.
 fn message(
     rule: &Rule,
     captured: Vec<Captured>,
     parts: &http::request::Parts,
     json: Vec<u8>,
-) -> Result<(Bytes, LocalTimes), Unread> {
+) -> Result<(Bytes, Conditions, Warnings), Unread> {
     let input = rule.method.input();
     let mut object = body::fields(rule, json)?;
     let query = parts.uri.query().unwrap_or_default();
     let no_text = || Refused::new(StatusCode::BAD_REQUEST, "INVALID_QUERY", "the query is no UTF-8");
-    let pairs = pairs(query).ok_or_else(no_text)?;
-    for (field, text) in pairs.iter().chain(&captured) {
+    let (mut pairs, mut found) = (pairs(query).ok_or_else(no_text)?, Violations::default());
+    spelling::of_body(&mut object, &input, "", &mut found);
+    spelling::of_query(&mut pairs, &input, &mut found);
+    found.check()?;
+    for (field, text) in &pairs {
+        read::put(&mut object, &input, field, text)?;
+    }
+    let mut warnings = Warnings::of(rule, &object);
+    for (field, text) in &captured {
+        // The path names the resource. Another name in its body gets a warning.
+        if let Some((resource, name)) = field.split_once('.')
+            && let Some(Value::Object(resource)) = object.get_mut(resource)
+        {
+            resource.shift_remove(name);
+        }
         read::put(&mut object, &input, field, text)?;
     }
     if let BodyOf::Field(field) = &rule.body
         && rule.verb == Method::PATCH
     {
-        patch::add_mask(&mut object, field, &input)?;
+        patch::add_mask(&mut object, field, &input).map_err(|mut found| {
+            // A body such as `{"state": "PAUSED"}` needs the advice of its warning.
+            warnings.of_item(0, &Value::Null).iter().for_each(|warning| found.add(field, warning));
+            found
+        })?;
     }
+    let conditions = Conditions::read(rule, &parts.headers, &mut object)?;
     // STREAM-1
     let last = parts.headers.get("last-event-id").and_then(|id| id.to_str().ok());
     if let Some(last) = last.filter(|last| !last.is_empty())
@@ -119,7 +159,9 @@ fn message(
     {
         object.insert("start_revision".to_owned(), last.into());
     }
-    Ok(read::message(object, &input)?)
+    let (message, times) = read::message(object, &input)?;
+    warnings.times = times;
+    Ok((message, conditions, warnings))
 }
 
 fn no_rule(none: &NoRule) -> Response<Body> {

@@ -63,8 +63,14 @@ impl Unread {
 
 /// The answer for an error of the API.
 pub(super) fn failed(status: &Status) -> Response<Body> {
-    let body = json!({ "error": error_object(status) });
-    let mut response = json_response(http_status(status.code()), body.to_string().into_bytes());
+    failed_as(http_status(status.code()), status)
+}
+
+/// The answer for an error of the API, with this status of HTTP.
+pub(super) fn failed_as(http: StatusCode, status: &Status) -> Response<Body> {
+    let mut body = json!({ "error": error_object(status) });
+    body["error"]["code"] = http.as_u16().into();
+    let mut response = json_response(http, body.to_string().into_bytes());
     if let Some(after) = retry_after(status) {
         let seconds = u64::try_from(after.as_millis().div_ceil(1000)).unwrap_or(u64::MAX).max(1);
         response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));

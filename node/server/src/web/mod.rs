@@ -16,15 +16,19 @@ mod cookies;
 mod errors;
 mod files;
 mod guard;
+mod headers;
+mod ignored;
 mod login;
 mod openapi;
 mod patch;
 mod read;
 mod rules;
 mod sending;
+mod spelling;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod warnings;
 mod zones;
 
 use std::pin::pin;

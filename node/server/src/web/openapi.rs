@@ -1,14 +1,18 @@
 //! The description of the API for programs: OpenAPI 3.1, made from the contract with its comments.
 //!
 //! - OPENAPI-1: every path that is answered is in it, and every reference leads to a schema.
+//! - OPENAPI-2: `required` follows from the marks of the contract, and holds wherever a schema is used. So a message
+//!   has up to three schemas: `Schedule` in answers, `ScheduleInput` in requests, and `SchedulePartial`.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use belfry_document::BASE64;
+use belfry_document::{BASE64, marks};
+use belfry_proto::v1 as pb;
 use prost_reflect::{EnumDescriptor, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
 use serde_json::{Map, Value, json};
 
 use super::rules::{BodyOf, Rule, Rules, Segment};
+use super::spelling::message_in;
 
 /// The document for all paths.
 pub(super) fn document(rules: &Rules) -> Value {
@@ -32,6 +36,7 @@ pub(super) fn document(rules: &Rules) -> Value {
             "title": "Belfry",
             "version": env!("CARGO_PKG_VERSION"),
             "summary": "A distributed cron.",
+            "description": "Requests may also have their field names in camelCase. Answers leave out fields without a value.",
             "license": { "name": "Apache-2.0", "identifier": "Apache-2.0" },
         },
         // Relative to this document, so that it is right behind a proxy, too.
@@ -40,6 +45,8 @@ pub(super) fn document(rules: &Rules) -> Value {
         "paths": paths,
         "components": {
             "schemas": schemas.named,
+            "parameters": request_headers(),
+            "headers": answer_headers(),
             "securitySchemes": { "token": { "type": "http", "scheme": "bearer" } },
         },
     })
@@ -50,7 +57,56 @@ struct Schemas {
     comments: HashMap<(String, Vec<i32>), String>,
     named: BTreeMap<String, Value>,
     /// Messages that are referred to and not described yet.
-    wanted: Vec<MessageDescriptor>,
+    wanted: Vec<(MessageDescriptor, Use)>,
+}
+
+/// The place of a message, which decides the fields that it must have.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Use {
+    Answer,
+    Input,
+    /// In a PATCH, or in a shortened answer.
+    Partial,
+}
+
+impl Use {
+    fn needs(self, field: &FieldDescriptor) -> bool {
+        let marks = marks(field);
+        match self {
+            Self::Answer => marks.required || marks.always_set,
+            Self::Input => marks.required,
+            Self::Partial => false,
+        }
+    }
+
+    /// The use of the message in a field.
+    fn within(self, field: &FieldDescriptor) -> Self {
+        match self {
+            _ if marks(field).partial => Self::Partial,
+            // Lists and members of a oneof are replaced whole.
+            Self::Partial if field.is_list() || field.containing_oneof().is_some() => Self::Input,
+            same => same,
+        }
+    }
+
+    /// Returns true if a message has the same schema in both uses.
+    fn is_like(self, other: Self, message: &MessageDescriptor) -> bool {
+        message.fields().all(|field| {
+            let inner = message_in(&field);
+            self.needs(&field) == other.needs(&field)
+                && inner.is_none_or(|inner| self.within(&field).is_like(other.within(&field), &inner))
+        })
+    }
+
+    /// The name of a message's schema in this use.
+    fn name(self, message: &MessageDescriptor) -> String {
+        let suffix = match self {
+            _ if self.is_like(Self::Answer, message) => "",
+            Self::Partial if !self.is_like(Self::Input, message) => "Partial",
+            Self::Answer | Self::Input | Self::Partial => "Input",
+        };
+        schema_name(message.full_name()) + suffix
+    }
 }
 
 impl Schemas {
@@ -67,31 +123,45 @@ impl Schemas {
         });
         match &rule.body {
             BodyOf::Request => {
-                let schema = self.object(&rest);
-                operation["requestBody"] = json!({ "content": { "application/json": { "schema": schema } } });
+                let is_required = rest.iter().any(|field| Use::Input.needs(field));
+                operation["requestBody"] = request_body(rule, self.object(&rest, Use::Input), is_required);
             }
             BodyOf::Field(body) => {
                 let (body, query): (Vec<_>, Vec<_>) =
                     rest.into_iter().partition(|field| field.name() == body);
-                let schema = self.field(&body[0]);
-                operation["requestBody"] =
-                    json!({ "required": true, "content": { "application/json": { "schema": schema } } });
+                operation["requestBody"] = request_body(rule, self.field(&body[0], Use::Input), true);
                 parameters.extend(query.iter().filter_map(|field| self.parameter(field)));
             }
             BodyOf::Nothing => parameters.extend(rest.iter().filter_map(|field| self.parameter(field))),
         }
-        operation["parameters"] = parameters.into();
-        let answer = self.message(&rule.method.output());
+        let answer = self.message(&rule.method.output(), Use::Answer);
         let content = if rule.method.is_server_streaming() {
             json!({ "application/x-ndjson": { "schema": answer }, "text/event-stream": { "schema": { "type": "string" } } })
         } else {
             json!({ "application/json": { "schema": answer } })
         };
-        let failed = json!({ "$ref": "#/components/schemas/Error" });
-        operation["responses"] = json!({
-            "200": { "description": "The answer.", "content": content },
-            "default": { "description": "An error.", "content": { "application/json": { "schema": failed } } },
-        });
+        let failed = |description: &str| {
+            let schema = json!({ "$ref": "#/components/schemas/Error" });
+            json!({ "description": description, "content": { "application/json": { "schema": schema } } })
+        };
+        let mut headers = json!({ "Belfry-Warning": { "$ref": "#/components/headers/Belfry-Warning" } });
+        if rule.method.output().get_field_by_name("etag").is_some() {
+            headers["ETag"] = json!({ "$ref": "#/components/headers/ETag" });
+        }
+        let mut responses =
+            json!({ "200": { "description": "The answer.", "headers": headers, "content": content } });
+        for (is_taken, header, status, description) in [
+            (rule.etag_field().is_some(), "If-Match", "412", "If-Match does not name the current version."),
+            (rule.takes_key(), "Idempotency-Key", "422", "The Idempotency-Key was used for another request."),
+        ] {
+            if is_taken {
+                parameters.push(json!({ "$ref": format!("#/components/parameters/{header}") }));
+                responses[status] = failed(description);
+            }
+        }
+        responses["default"] = failed("An error.");
+        operation["parameters"] = parameters.into();
+        operation["responses"] = responses;
         (path, operation)
     }
 
@@ -102,9 +172,12 @@ impl Schemas {
             _other => true,
         };
         is_plain.then(|| {
-            let mut schema = self.field(field);
+            let mut schema = self.field(field, Use::Input);
             let description = schema.as_object_mut().and_then(|schema| schema.remove("description"));
             let mut parameter = json!({ "name": field.name(), "in": "query", "schema": schema });
+            if Use::Input.needs(field) {
+                parameter["required"] = true.into();
+            }
             if let Some(description) = description {
                 parameter["description"] = description;
             }
@@ -113,23 +186,27 @@ impl Schemas {
     }
 
     /// The schema of a field, with its comment.
-    fn field(&mut self, field: &FieldDescriptor) -> Value {
+    fn field(&mut self, field: &FieldDescriptor, used: Use) -> Value {
+        let used = used.within(field);
         let mut schema = if field.is_map() {
             let Kind::Message(entry) = field.kind() else { unreachable!("the entries of maps are messages") };
-            json!({ "type": "object", "additionalProperties": self.kind(&entry.map_entry_value_field().kind()) })
+            json!({ "type": "object", "additionalProperties": self.kind(&entry.map_entry_value_field().kind(), used) })
         } else if field.is_list() {
-            json!({ "type": "array", "items": self.kind(&field.kind()) })
+            json!({ "type": "array", "items": self.kind(&field.kind(), used) })
         } else {
-            self.kind(&field.kind())
+            self.kind(&field.kind(), used)
         };
         let comment = self.comment(&field.parent_message().parent_file(), field.path());
         if !comment.is_empty() {
             schema["description"] = comment.into();
         }
+        if marks(field).output_only {
+            schema["readOnly"] = true.into();
+        }
         schema
     }
 
-    fn kind(&mut self, kind: &Kind) -> Value {
+    fn kind(&mut self, kind: &Kind, used: Use) -> Value {
         match kind {
             Kind::Bool => json!({ "type": "boolean" }),
             Kind::String | Kind::Bytes => json!({ "type": "string" }),
@@ -141,22 +218,22 @@ impl Schemas {
                 json!({ "type": "integer" })
             }
             Kind::Enum(values) => self.choice(values),
-            Kind::Message(message) => self.message(message),
+            Kind::Message(message) => self.message(message, used),
         }
     }
 
     /// A reference to a message, or the text that it is in JSON.
-    fn message(&mut self, message: &MessageDescriptor) -> Value {
+    fn message(&mut self, message: &MessageDescriptor, used: Use) -> Value {
         if let Some(text) = text_form(message) {
             return text;
         }
         if message.full_name() == "google.rpc.Status" {
             return json!({ "$ref": "#/components/schemas/Error/properties/error" });
         }
-        let name = schema_name(message.full_name());
+        let name = used.name(message);
         if !self.named.contains_key(&name) {
             self.named.insert(name.clone(), Value::Null);
-            self.wanted.push(message.clone());
+            self.wanted.push((message.clone(), used));
         }
         json!({ "$ref": format!("#/components/schemas/{name}") })
     }
@@ -181,21 +258,29 @@ impl Schemas {
 
     /// Describes the messages that are referred to, and those that they refer to.
     fn describe_wanted(&mut self) {
-        while let Some(message) = self.wanted.pop() {
+        while let Some((message, used)) = self.wanted.pop() {
             let fields: Vec<_> = message.fields().collect();
-            let mut schema = self.object(&fields);
+            let mut schema = self.object(&fields, used);
+            // No message of the contract has two.
+            if let Some(oneof) = message.oneofs().find(|oneof| !oneof.is_synthetic()) {
+                let member = |field: FieldDescriptor| {
+                    let (name, schema) = (field.name(), &schema["properties"][field.name()]);
+                    json!({ "type": "object", "required": [name], "properties": { name: schema } })
+                };
+                schema["oneOf"] = oneof.fields().map(member).collect();
+            }
             let comment = self.comment(&message.parent_file(), message.path());
             if !comment.is_empty() {
                 schema["description"] = comment.into();
             }
-            self.named.insert(schema_name(message.full_name()), schema);
+            self.named.insert(used.name(&message), schema);
         }
     }
 
-    fn object(&mut self, fields: &[FieldDescriptor]) -> Value {
+    fn object(&mut self, fields: &[FieldDescriptor], used: Use) -> Value {
         let mut properties = Map::new();
         for field in fields {
-            properties.insert(field.name().to_owned(), self.field(field));
+            properties.insert(field.name().to_owned(), self.field(field, used));
             if matches!(field.kind(), Kind::Bytes) && !field.is_list() {
                 let description = format!("In place of `{}`: bytes that are no UTF-8.", field.name());
                 let schema =
@@ -203,7 +288,13 @@ impl Schemas {
                 properties.insert(format!("{}{BASE64}", field.name()), schema);
             }
         }
-        json!({ "type": "object", "properties": properties })
+        let mut schema = json!({ "type": "object", "properties": properties });
+        let required: Vec<_> =
+            fields.iter().filter(|field| used.needs(field)).map(FieldDescriptor::name).collect();
+        if !required.is_empty() {
+            schema["required"] = required.into();
+        }
+        schema
     }
 
     /// The comment of the contract, as one paragraph for each of its paragraphs.
@@ -212,6 +303,45 @@ impl Schemas {
         let paragraphs = text.split("\n\n").map(|text| text.split_whitespace().collect::<Vec<_>>().join(" "));
         paragraphs.collect::<Vec<_>>().join("\n\n").trim().to_owned()
     }
+}
+
+/// The body of a request, with the examples of its method.
+fn request_body(rule: &Rule, schema: Value, is_required: bool) -> Value {
+    let mut content = json!({ "schema": schema });
+    let option = rule.method.parent_pool().get_extension_by_name("belfry.v1.example");
+    let options = rule.method.options();
+    let examples = options.get_extension(option.as_ref().expect("the contract declares it"));
+    for example in examples.as_list().unwrap_or_default().iter().filter_map(|example| example.as_message()) {
+        let pb::Example { name, body } = example.transcode_to().expect("the option is an Example");
+        let body: Value = serde_json::from_str(&body).expect("the examples of the contract are JSON");
+        content["examples"][name] = json!({ "value": body });
+    }
+    json!({ "required": is_required, "content": { "application/json": content } })
+}
+
+/// The headers that stand for fields of a request.
+fn request_headers() -> Value {
+    let header = |name: &str, description: &str, schema: Value| json!({ "name": name, "in": "header", "description": description, "schema": schema });
+    json!({
+        "Idempotency-Key": header(
+            "Idempotency-Key",
+            "The request_id, such as a UUID. The same request with the same key is carried out once.",
+            json!({ "type": "string", "minLength": 1 }),
+        ),
+        "If-Match": header(
+            "If-Match",
+            "The ETag that the resource must have, a list of them, or `*` for any version that exists.",
+            json!({ "type": "string" }),
+        ),
+    })
+}
+
+fn answer_headers() -> Value {
+    let header = |description: &str| json!({ "description": description, "schema": { "type": "string" } });
+    json!({
+        "ETag": header("The field `etag` in quotes, for If-Match. It does not change with the status."),
+        "Belfry-Warning": header("A part of the request was ignored, or may be misread. The header may come several times."),
+    })
 }
 
 /// The name of a schema: `RunState` for `belfry.v1.Run.State`.

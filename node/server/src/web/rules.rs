@@ -6,9 +6,12 @@
 //! ```
 //! - PATH-1: every unary method has a path. A new method is there as soon as the contract names its path.
 
+use belfry_proto::methods::METHODS;
 use http::Method;
 use http::uri::PathAndQuery;
 use prost_reflect::{DescriptorPool, DynamicMessage, MethodDescriptor, Value};
+
+use super::spelling::message_in;
 
 /// A part of a path between two slashes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +52,7 @@ pub(super) struct Rule {
     pub(super) method: MethodDescriptor,
     /// The path of the method in gRPC.
     pub(super) grpc: PathAndQuery,
+    pub(super) is_change: bool,
 }
 
 /// All paths of a contract.
@@ -131,8 +135,31 @@ impl Rule {
             Some(field) => BodyOf::Field(field.to_owned()),
         };
         let grpc = format!("/{}/{}", method.parent_service().full_name(), method.name());
+        let is_change = METHODS.iter().any(|known| known.path == grpc && known.is_change);
         let grpc = grpc.parse().expect("names of the contract have only letters and dots");
-        Self { verb, segments, action, captures, body, method: method.clone(), grpc }
+        Self { verb, segments, action, captures, body, method: method.clone(), grpc, is_change }
+    }
+
+    /// Returns true if the request has a `request_id`, or if its items have.
+    pub(super) fn takes_key(&self) -> bool {
+        let input = self.method.input();
+        let items = input.get_field_by_name("requests").as_ref().and_then(message_in);
+        items.unwrap_or(input).get_field_by_name("request_id").is_some()
+    }
+
+    /// The path of the field that has the precondition of a change: `etag` or `schedule.etag`.
+    pub(super) fn etag_field(&self) -> Option<String> {
+        match &self.body {
+            // A creation has no version to compare with.
+            BodyOf::Field(_) if self.verb == Method::POST => None,
+            BodyOf::Field(body) => {
+                let resource = message_in(&self.method.input().get_field_by_name(body)?)?;
+                resource.get_field_by_name("etag").map(|_| format!("{body}.etag"))
+            }
+            BodyOf::Request | BodyOf::Nothing => {
+                self.method.input().get_field_by_name("etag").map(|_| "etag".to_owned())
+            }
+        }
     }
 
     /// The values in a path of this rule. `None` for any other path.

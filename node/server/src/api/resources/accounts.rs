@@ -16,10 +16,10 @@ use belfry_trust::Fingerprint;
 use tonic::{Request, Response, Status};
 
 use super::sessions::encode_kind;
-use super::{Deletion, Listing, Putting, etag};
+use super::{Deletion, Expected, Listing, Putting, etag};
 use crate::access::{Caller, Permit};
 use crate::api::encode::timestamp;
-use crate::api::propose::{request_key, revision};
+use crate::api::propose::request_key;
 use crate::api::{Api, Freshness};
 use crate::codec::normal::instant;
 use crate::errors::ApiError;
@@ -49,7 +49,7 @@ impl AccountService for Api {
         let mut found = Violations::default();
         let request_key = request_key(&mut request, &caller, &mut found);
         let given = request.account.unwrap_or_default();
-        let expected = revision("account.etag", &given.etag, &mut found);
+        let expected = Expected::read("account.etag", &given.etag, &mut found);
         let declared = self.read_account(given, &mut found);
         let declared = Declared::Account(Arc::new(found.or(declared).map_err(ApiError::from)?));
         let permit = self.may_keep_accounts(&caller)?;
@@ -285,7 +285,7 @@ impl Api {
             session: None,
         };
         let declared = Declared::Token(token);
-        let (expected, validate_only) = (None, request.validate_only);
+        let (expected, validate_only) = (Expected::Anything, request.validate_only);
         if validate_only && only_executes.is_none() {
             return Err(Rejection::ObjectNotFound { name: ObjectName::Account(account.into()) }.into());
         }

@@ -10,10 +10,10 @@ use belfry_proto::v1::calendar_service_server::CalendarService;
 use belfry_schedule::Violations;
 use tonic::{Request, Response, Status};
 
-use super::{Deletion, Listing, Putting, etag};
+use super::{Deletion, Expected, Listing, Putting, etag};
 use crate::access::Caller;
 use crate::api::encode::timestamp;
-use crate::api::propose::{request_key, revision};
+use crate::api::propose::request_key;
 use crate::api::{Api, Freshness};
 use crate::codec::normal;
 use crate::errors::ApiError;
@@ -35,7 +35,7 @@ impl CalendarService for Api {
         let request_key = request_key(&mut request, &caller, &mut found);
         let validate_only = request.validate_only;
         let given = request.calendar.unwrap_or_default();
-        let expected = revision("calendar.etag", &given.etag, &mut found);
+        let expected = Expected::read("calendar.etag", &given.etag, &mut found);
         let declared = self.read_calendar("calendar", given, &mut found).map(|(declared, _)| declared);
         let declared = found.or(declared).map_err(ApiError::from)?;
         let permit = caller.may(Right::Edit, &declared.key.namespace).map_err(ApiError::from)?;

@@ -17,18 +17,38 @@ use belfry_core::{Action, Outcome, Rejection, Revision, State};
 use belfry_schedule::Violations;
 
 use super::pages::{self, Place};
-use super::propose::revision;
+use super::propose::{ANY_ETAG, revision};
 use super::{Api, Freshness};
 use crate::access::{Caller, Permit};
 use crate::errors::ApiError;
+
+/// Limit on repetitions after concurrent changes.
+const RACES_MAX: u32 = 10;
 
 /// A request to write a document.
 struct Putting {
     permit: Permit,
     declared: Declared,
-    expected: Option<Revision>,
+    expected: Expected,
     request: Option<RequestKey>,
     validate_only: bool,
+}
+
+/// The version that a write replaces.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Expected {
+    /// Any version, or none.
+    Anything,
+    /// Any version of a document that exists.
+    Existing,
+    Only(Revision),
+}
+
+impl Expected {
+    fn read(field: &str, etag: &str, found: &mut Violations) -> Self {
+        let open = if etag == ANY_ETAG { Self::Existing } else { Self::Anything };
+        revision(field, etag, found).map_or(open, Self::Only)
+    }
 }
 
 /// A request to delete a document.
@@ -69,9 +89,31 @@ impl From<bool> for Listed {
 impl Api {
     /// Writes a document, and returns it. With `validate_only` it has no revision.
     async fn put(&self, putting: Putting) -> Result<Object, ApiError> {
-        let Putting { permit, declared, expected, request, validate_only } = putting;
-        if validate_only {
-            self.barrier(&permit, Freshness::Linearizable).await?;
+        let mut races = 0;
+        loop {
+            let expected = match putting.expected {
+                Expected::Anything => None,
+                Expected::Existing => {
+                    let name = putting.declared.name();
+                    Some(self.object(&putting.permit, name, Freshness::Linearizable).await?.revision)
+                }
+                Expected::Only(revision) => Some(revision),
+            };
+            match self.put_once(&putting, expected).await {
+                Err(ApiError::Rejected(Rejection::ObjectRevisionMismatch { .. }))
+                    if putting.expected == Expected::Existing && races < RACES_MAX =>
+                {
+                    races += 1
+                }
+                put => return put,
+            }
+        }
+    }
+
+    async fn put_once(&self, putting: &Putting, expected: Option<Revision>) -> Result<Object, ApiError> {
+        let Putting { permit, declared, request, validate_only, .. } = putting;
+        if *validate_only {
+            self.barrier(permit, Freshness::Linearizable).await?;
             let name = declared.name();
             let current = self.0.replica.read(|state| state.object(&name).map(|object| object.revision));
             check_expected(name, current, expected)?;
@@ -81,11 +123,11 @@ impl Api {
                 revision,
                 updated_at: self.0.clock.now(),
                 closed: None,
-                kind: declared.into(),
+                kind: declared.clone().into(),
             });
         }
         let action = || Action::PutObject { declared: declared.clone(), expected };
-        object_of(self.propose_patiently(&permit, request, action).await?)
+        object_of(self.propose_patiently(permit, request.clone(), action).await?)
     }
 
     /// Reads a document.

@@ -8,10 +8,10 @@ use belfry_proto::v1::namespace_service_server::NamespaceService;
 use belfry_schedule::{Violations, span};
 use tonic::{Request, Response, Status};
 
-use super::{Deletion, Listed, Listing, Putting, etag};
+use super::{Deletion, Expected, Listed, Listing, Putting, etag};
 use crate::access::Caller;
 use crate::api::encode::{duration, timestamp};
-use crate::api::propose::{request_key, revision};
+use crate::api::propose::request_key;
 use crate::api::{Api, Freshness};
 use crate::errors::ApiError;
 use crate::names;
@@ -31,7 +31,7 @@ impl NamespaceService for Api {
         let request_key = request_key(&mut request, &caller, &mut found);
         let validate_only = request.validate_only;
         let given = request.namespace.unwrap_or_default();
-        let expected = revision("namespace.etag", &given.etag, &mut found);
+        let expected = Expected::read("namespace.etag", &given.etag, &mut found);
         let declared = self.read_namespace(given, &mut found);
         let declared = Declared::Namespace(found.or(declared).map_err(ApiError::from)?);
         let permit = caller.administers().map_err(ApiError::from)?;

@@ -9,16 +9,13 @@ use belfry_proto::v1::pool_service_server::PoolService;
 use belfry_schedule::{Violations, span};
 use tonic::{Request, Response, Status};
 
-use super::{Deletion, Listing, Putting, etag};
+use super::{Deletion, Expected, Listing, Putting, RACES_MAX, etag};
 use crate::access::Caller;
 use crate::api::encode::{duration, timestamp, verdict};
-use crate::api::propose::{request_key, revision};
+use crate::api::propose::request_key;
 use crate::api::{Api, Freshness};
 use crate::errors::ApiError;
 use crate::names;
-
-/// Limit on repetitions after concurrent changes.
-const RACES_MAX: u32 = 10;
 
 #[tonic::async_trait]
 impl PoolService for Api {
@@ -29,16 +26,17 @@ impl PoolService for Api {
         let request_key = request_key(&mut request, &caller, &mut found);
         let validate_only = request.validate_only;
         let given = request.pool.unwrap_or_default();
-        let expected = revision("pool.etag", &given.etag, &mut found);
+        let expected = Expected::read("pool.etag", &given.etag, &mut found);
         let declared = self.read_pool(&caller, given, &mut found);
         let given = found.or(declared).map_err(ApiError::from)?;
         let permit = caller.administers().map_err(ApiError::from)?;
-        let is_blind = expected.is_none() && given.paused.is_none();
+        let is_blind = !matches!(expected, Expected::Only(_)) && given.paused.is_none();
         let mut races = 0;
         loop {
             let (pool, expected) = if is_blind {
                 self.barrier(&permit, Freshness::Linearizable).await?;
-                self.0.replica.read(|state| keeping_pause(state, given.clone()))
+                let (pool, read) = self.0.replica.read(|state| keeping_pause(state, given.clone()));
+                (pool, read.map_or(expected, Expected::Only))
             } else {
                 (given.clone(), expected)
             };

@@ -110,6 +110,18 @@ async fn a_time_without_a_zone_is_utc_and_the_answer_warns() {
     let preview =
         site.post("/v1/namespaces/default:previewTiming", json!({ "timing": timing(local, berlin) })).await;
     assert!(warns(&preview.json(StatusCode::OK)["warnings"], at_time), "{}", preview.text);
+
+    // The answer for a backfill does not show the zone of its schedule.
+    let range =
+        json!({ "start_time": "2025-01-01T00:00", "end_time": "2025-02-01T00:00:00+09:00", "reason": "r" });
+    site.create("tick").await;
+    let backfill = site.post("/v1/namespaces/default/schedules/tick/backfills", range).await;
+    let expected = "backfill.start_time `2025-01-01T00:00` has no zone and was read as UTC: add Z, or an offset such as +02:00";
+    assert_eq!(backfill.warnings(), [expected]);
+    let wrong =
+        site.post("/v1/namespaces/default:previewTiming", json!({ "timing": timing("noon", berlin) })).await;
+    let message = wrong.error(StatusCode::BAD_REQUEST)["message"].to_string();
+    assert!(message.contains("a time without a zone is UTC"), "{message}");
     site.node.stop().await;
 }
 

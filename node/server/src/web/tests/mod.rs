@@ -1,8 +1,11 @@
 //! Tests of the web listener of a whole node, as browsers and programs use it.
 
 mod calls;
+mod fields;
 mod guards;
+mod headers;
 mod login;
+mod openapi;
 mod readers;
 mod streams;
 
@@ -72,6 +75,13 @@ impl Site {
         self.send(self.request(Method::POST, path), body.to_string()).await
     }
 
+    /// Sends a request with these headers. A null body is left out.
+    async fn ask(&self, method: Method, path: &str, headers: &[(&str, &str)], body: Value) -> Answer {
+        let request = self.request(method, path);
+        let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+        self.send(request, if body.is_null() { String::new() } else { body.to_string() }).await
+    }
+
     /// Creates a schedule that fires once a year.
     async fn create(&self, id: &str) -> Value {
         let path = format!("/v1/namespaces/default/schedules?schedule_id={id}");
@@ -89,6 +99,12 @@ impl Answer {
     /// The error of an answer that must have this status.
     fn error(&self, status: StatusCode) -> Value {
         self.json(status)["error"].clone()
+    }
+
+    /// The warnings of an answer that must have succeeded.
+    fn warnings(&self) -> Vec<&str> {
+        self.json(StatusCode::OK);
+        self.head.headers().get_all("belfry-warning").iter().map(|value| value.to_str().unwrap()).collect()
     }
 
     fn header(&self, name: &str) -> &str {
