@@ -120,10 +120,11 @@ fn choice(rule: &DynamicMessage, field: &str) -> String {
     value.map_or_else(String::new, |value| value.name().to_owned())
 }
 
-const FILES: [&str; 8] = [
+const FILES: [&str; 9] = [
     "belfry/v1/schedules.proto",
     "belfry/v1/runs.proto",
     "belfry/v1/coverage.proto",
+    "belfry/v1/timeline.proto",
     "belfry/v1/executors.proto",
     "belfry/v1/resources.proto",
     "belfry/v1/cluster.proto",

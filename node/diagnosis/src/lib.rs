@@ -5,6 +5,8 @@
 //!   ledger, account ──┼──► run     the story of one run            ExplainRun      ──► words, steps
 //!                     └──► range   expected against actual         ReportRuns
 //! ```
+//! [`timeline`] tells a range of time, for `GetTimeline`.
+//!
 //! Everything here is a pure function: no clock, no I/O, no Raft. [`run::complete`] and [`range::complete`] need only
 //! messages of the contract, so the command line can word the answers of an older node.
 
@@ -18,6 +20,7 @@ pub mod range;
 pub mod run;
 pub mod schedule;
 mod steps;
+pub mod timeline;
 mod wire;
 pub mod words;
 

@@ -267,7 +267,9 @@ calls! {
         mutation repeat_run(RepeatRunRequest) -> pb::Run;
         /// Reads the causes for which a person is needed now, the most urgent first.
         read get_attention(GetAttentionRequest) -> pb::Attention;
-        /// Reads the fires of the next hour, by minute and pool.
+        /// Reads a range of time by namespace, with edits, pauses and changes of leader.
+        read get_timeline(GetTimelineRequest) -> pb::Timeline;
+        /// Reads the fires of the next hour or day, by time and pool.
         read forecast_fires(ForecastFiresRequest) -> pb::FireForecast;
         /// Reads one page of a report: the runs expected of schedules in a range of time, and their results.
         read report_runs(ReportRunsRequest) -> pb::ReportRunsResponse;

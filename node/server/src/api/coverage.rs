@@ -9,13 +9,14 @@ use belfry_core::{Action, Outcome, Rejection, Schedule, ScheduleId, State, UnixM
 use belfry_diagnosis::periods;
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
+use belfry_schedule::filter::Filter;
 use belfry_schedule::selector::Selector;
 
 use super::encode::{self, timestamp};
 use super::pages::{self, Place};
 use super::propose::request_key;
 use super::runs::{Scope, read_states};
-use super::{Api, Freshness};
+use super::{Api, Freshness, lists, report};
 use crate::access::Caller;
 use crate::codec::normal::instant;
 use crate::errors::ApiError;
@@ -30,7 +31,10 @@ const READ_PER_PAGE_MAX: usize = 10_000;
 /// The owed periods that a caller asks for.
 struct Question {
     scope: Scope,
+    /// The namespaces of an account that may not view all.
+    own: Option<BTreeSet<String>>,
     selector: Selector,
+    filter: Filter,
     within: Window,
     /// Numbers of [`pb::run::State`]. Empty: all of them.
     states: BTreeSet<i32>,
@@ -74,17 +78,19 @@ impl Api {
         let selector = found.take("selector", Selector::parse(&request.selector)).unwrap_or_default();
         let within = read_range(request.from_time, request.to_time, &mut found);
         let states = read_states(&request.states, &mut found);
-        let list = format!("ListOwedPeriods {} {selector} {within:?} {states:?}", request.parent);
+        let filter = found.take("filter", Filter::parse(&request.filter)).unwrap_or_default();
+        let list =
+            format!("ListOwedPeriods {} {selector} {within:?} {states:?}{}", request.parent, request.filter);
         let cursor = match pages::place(&list, &request.page_token, &mut found) {
             Some(Place::Row(schedule, after, _)) => (schedule, after),
             Some(_of_another_list) => return Err(pages::foreign().into()),
             None => (ScheduleId::default(), within.start),
         };
         let (namespace, name) = found.or(parent)?;
-        let permit = caller.may_on(Right::View, namespace)?;
+        let (permit, own) = report::permit(caller, namespace)?;
         self.barrier(&permit, freshness).await?;
         self.needs_accounts("a list of owed periods")?;
-        let question = Question { scope: Scope::of(namespace, name), selector, within, states };
+        let question = Question { scope: Scope::of(namespace, name), own, selector, filter, within, states };
         let (periods, next) = self.0.replica.read(|state| read_page(state, &question, cursor, size));
         let token = |(schedule, after)| pages::token(&list, &Place::Row(schedule, after, Series::Timing));
         Ok(pb::ListOwedPeriodsResponse { periods, next_page_token: next.map(token).unwrap_or_default() })
@@ -166,7 +172,7 @@ fn read_page(
         if read >= READ_PER_PAGE_MAX {
             return (page, Some((schedule.id, after)));
         }
-        if !question.has(schedule) {
+        if !question.has(state, schedule) {
             continue;
         }
         let account = state.periods(schedule.id);
@@ -191,13 +197,16 @@ fn read_page(
 }
 
 impl Question {
-    fn has(&self, schedule: &Schedule) -> bool {
+    fn has(&self, state: &State, schedule: &Schedule) -> bool {
         let is_in_scope = match &self.scope {
             Scope::Schedule(key) => *key == schedule.key,
             Scope::Namespace(namespace) => **namespace == *schedule.key.namespace,
-            Scope::Everything => true,
+            Scope::Everything => self.own.as_ref().is_none_or(|own| own.contains(&*schedule.key.namespace)),
         };
-        is_in_scope && !schedule.is_deleted() && self.selector.fits(&schedule.definition.labels)
+        is_in_scope
+            && !schedule.is_deleted()
+            && self.selector.fits(&schedule.definition.labels)
+            && lists::fits(&self.filter, state, schedule)
     }
 
     /// Reports whether a run of a period ended in one of the states. A period without such a row goes by its kind.

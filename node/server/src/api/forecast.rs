@@ -1,22 +1,21 @@
-//! `ForecastFires`: the fires of the next hour, by minute and pool.
+//! `ForecastFires`: the fires of the next hour or day, by time and pool.
 //!
 //! The work is in proportion to the schedules, not to their fires, because schedules with equal timings share one
 //! count. Still it takes some tenths of a second for a million schedules. So the answer for many schedules is kept
-//! until the next minute.
+//! for a while.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use arcstr::ArcStr;
-use belfry_core::account::Right;
 use belfry_core::{DrawnId, Schedule, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 use belfry_timing::Budget;
 use bytes::Bytes;
 
-use super::{Api, Freshness, encode};
+use super::{Api, Freshness, encode, report};
 use crate::access::Caller;
 use crate::errors::ApiError;
 use crate::names;
@@ -24,8 +23,11 @@ use crate::shares::pace::breathe;
 use crate::timings::{Timings, spread_for};
 
 const MINUTE: i64 = 60_000;
-/// Minutes of a forecast.
-const MINUTES: usize = 60;
+const HOUR: Span = Span { step: MINUTE, steps: STEPS_MAX, kept_for: MINUTE };
+const DAY: Span = Span { step: 30 * MINUTE, steps: 48, kept_for: 10 * MINUTE };
+const STEPS_MAX: usize = 60;
+/// Names for one step: two lines of a page.
+const NAMED_MAX: usize = 8;
 /// Schedules looked at under one lock: about a millisecond.
 const SCHEDULES_PER_SLICE: usize = 2_000;
 /// The budget of one forecast: about a second. A fire is one question at least. Beyond it, a schedule whose timing is not
@@ -35,13 +37,24 @@ const QUESTIONS_MAX: u32 = 5_000_000;
 const QUESTIONS_PER_TIMING: usize = 50;
 /// Timings whose fires are kept while a forecast is made. A full cache is emptied.
 const KNOWN_MAX: usize = 65_536;
-/// Schedules from which on an answer is kept until the next minute. Fewer are counted within some milliseconds.
+/// Schedules from which on the answer for an hour is kept. Fewer are counted within some milliseconds.
 const KEPT_FROM: usize = 20_000;
+/// Answers that are kept. A full cache is emptied.
+const KEPT_MAX: usize = 32;
 
-/// An answer that holds until the next minute, with the namespace that it is about.
-pub(super) type Kept = (Option<String>, pb::FireForecast);
+/// The time of a forecast. Lengths are in milliseconds.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Span {
+    step: i64,
+    steps: usize,
+    /// It divides `step`, so a kept answer begins with the present step.
+    kept_for: i64,
+}
 
-type Counts = [u32; MINUTES];
+/// Answers by their span and their namespaces, each with the number of the `kept_for` in which it holds.
+pub(super) type Kept = BTreeMap<(Span, Vec<Option<String>>), (i64, pb::FireForecast)>;
+
+type Counts = [u32; STEPS_MAX];
 
 /// The fires of a timing within the forecast, without those inside a freeze.
 struct Fires {
@@ -55,7 +68,7 @@ struct Firing {
     /// Its first instant that is not paused.
     first: UnixMillis,
     uid: DrawnId,
-    namespace: ArcStr,
+    key: ScheduleKey,
     spread: Option<Duration>,
     timing: encode::Uncompiled,
 }
@@ -63,8 +76,11 @@ struct Firing {
 /// A forecast in progress.
 struct Forecast {
     now: UnixMillis,
-    /// The full minute at which the forecast begins.
+    span: Span,
+    /// The start of the first step.
     begin: UnixMillis,
+    /// For each step: the number of its schedules, and those with the fewest fires.
+    names: Vec<(u64, BTreeSet<(u32, ScheduleKey)>)>,
     pools: BTreeMap<String, Counts>,
     /// By declaration, and by namespace if the timing uses calendars.
     known: HashMap<(Bytes, ArcStr), Arc<Fires>>,
@@ -83,41 +99,53 @@ impl Api {
         let mut found = Violations::default();
         let namespace = found.take("parent", names::parse_namespaces(&request.parent, self.name_max()));
         let namespace = found.or(namespace)?;
-        let permit = caller.may_on(Right::View, namespace)?;
+        let (permit, own) = report::permit(caller, namespace)?;
         self.barrier(&permit, freshness).await?;
+        let namespaces = match own {
+            Some(own) => own.into_iter().map(Some).collect(),
+            None => vec![namespace.map(str::to_owned)],
+        };
+        let (now, span) = (self.0.clock.now(), if request.whole_day { DAY } else { HOUR });
+        let (question, age) = ((span, namespaces), now.0.div_euclid(span.kept_for));
         let kept = || self.0.forecast.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut forecast = Forecast::from(self.0.clock.now());
-        let begin = Some(encode::timestamp(forecast.begin));
-        if let Some((of, answer)) = &*kept()
-            && (of.as_deref(), answer.from_time) == (namespace, begin)
-        {
+        if let Some((_, answer)) = kept().get(&question).filter(|(made, _)| *made == age) {
             return Ok(answer.clone());
         }
-        let mut next = Some(ScheduleKey::new(namespace.unwrap_or_default(), ""));
-        while let Some(from) = next {
-            let timings = &self.0.timings;
-            let firing;
-            (firing, next) =
-                self.0.replica.read(|state| forecast.read_slice(state, timings, namespace, &from));
-            breathe().await;
-            for schedule in firing {
-                forecast.count(&schedule).await;
+        let mut forecast = Forecast::from(now, span);
+        for namespace in question.1.iter().map(Option::as_deref) {
+            let mut next = Some(ScheduleKey::new(namespace.unwrap_or_default(), ""));
+            while let Some(from) = next {
+                let timings = &self.0.timings;
+                let firing;
+                (firing, next) =
+                    self.0.replica.read(|state| forecast.read_slice(state, timings, namespace, &from));
+                breathe().await;
+                for schedule in firing {
+                    forecast.count(&schedule).await;
+                }
             }
         }
-        let is_large = forecast.looked_at >= KEPT_FROM;
+        // A day has 24 times the fires of an hour.
+        let is_large = forecast.looked_at * if span == DAY { 24 } else { 1 } >= KEPT_FROM;
         let answer = forecast.answer();
         if is_large {
-            *kept() = Some((namespace.map(str::to_owned), answer.clone()));
+            let mut kept = kept();
+            if kept.len() >= KEPT_MAX {
+                kept.clear();
+            }
+            kept.insert(question, (age, answer.clone()));
         }
         Ok(answer)
     }
 }
 
 impl Forecast {
-    fn from(now: UnixMillis) -> Self {
+    fn from(now: UnixMillis, span: Span) -> Self {
         Self {
             now,
-            begin: UnixMillis(now.0 - now.0.rem_euclid(MINUTE)),
+            span,
+            begin: UnixMillis(now.0 - now.0.rem_euclid(span.step)),
+            names: vec![Default::default(); span.steps],
             pools: BTreeMap::new(),
             known: HashMap::new(),
             looked_at: 0,
@@ -145,30 +173,31 @@ impl Forecast {
     }
 
     fn read(&self, state: &State, timings: &Timings, schedule: &Schedule) -> Option<Firing> {
-        let next = schedule.next_fire_at.filter(|next| self.minute(*next).is_some())?;
+        let next = schedule.next_fire_at.filter(|next| self.step(*next).is_some())?;
         let first = match schedule.pause.as_deref() {
             None => next,
             Some(pause) => next.max(pause.until?),
         };
-        let namespace = schedule.key.namespace.clone();
-        let spread = schedule.definition.timing.spread.or_else(|| state.namespace(&namespace)?.spread);
+        let key = schedule.key.clone();
+        let spread = schedule.definition.timing.spread.or_else(|| state.namespace(&key.namespace)?.spread);
         let timing = encode::Uncompiled::of(state, timings, schedule);
-        Some(Firing { first, uid: schedule.uid.clone(), namespace, spread, timing })
+        Some(Firing { first, uid: schedule.uid.clone(), key, spread, timing })
     }
 
     async fn count(&mut self, schedule: &Firing) {
         let (first, spread, definition) = (schedule.first, schedule.spread, &schedule.timing.definition);
         let fires = self.fires(schedule).await;
-        let mut counts = self.pools.get(&definition.pool).copied().unwrap_or([0; MINUTES]);
+        let mut counts = [0; STEPS_MAX];
         match (&fires, spread) {
             (Some(fires), None) if fires.instants.first().is_none_or(|(at, _)| *at >= first) => {
-                for (sum, count) in counts.iter_mut().zip(fires.counts) {
-                    *sum = sum.saturating_add(count);
-                }
+                counts = fires.counts;
+            }
+            // For an hour, a spent budget shows at the next timing. A day has too many instants to go on.
+            (Some(fires), _) if self.budget.pay(fires.instants.len()).is_err() && self.span == DAY => {
+                self.is_partial = true;
+                self.add(&mut counts, first);
             }
             (Some(fires), spread) => {
-                // A spent budget shows at the next timing.
-                let _ = self.budget.pay(fires.instants.len());
                 breathe().await;
                 for (at, next) in fires.instants.iter().filter(|(at, _)| *at >= first) {
                     let delay = spread.map(|window| spread_for(&schedule.uid, window, *at, *next));
@@ -177,22 +206,30 @@ impl Forecast {
             }
             (None, _) => self.add(&mut counts, first),
         }
-        match self.pools.get_mut(&definition.pool) {
-            Some(known) => *known = counts,
-            None => drop(self.pools.insert(definition.pool.clone(), counts)),
+        let sums = self.pools.entry(definition.pool.clone()).or_insert([0; STEPS_MAX]);
+        let all: u32 = counts.iter().sum();
+        for ((sum, (many, rarest)), count) in sums.iter_mut().zip(&mut self.names).zip(counts) {
+            *sum = sum.saturating_add(count);
+            *many += u64::from(count > 0);
+            if count > 0 && (rarest.len() < NAMED_MAX || rarest.last().is_some_and(|(most, _)| all < *most)) {
+                rarest.insert((all, schedule.key.clone()));
+                if rarest.len() > NAMED_MAX {
+                    rarest.pop_last();
+                }
+            }
         }
     }
 
     fn add(&self, counts: &mut Counts, at: UnixMillis) {
-        if let Some(minute) = self.minute(at) {
-            counts[minute] = counts[minute].saturating_add(1);
+        if let Some(step) = self.step(at) {
+            counts[step] = counts[step].saturating_add(1);
         }
     }
 
-    /// The place of an instant's minute in the forecast.
-    fn minute(&self, at: UnixMillis) -> Option<usize> {
-        let minute = at.max(self.begin).0.saturating_sub(self.begin.0) / MINUTE;
-        usize::try_from(minute).ok().filter(|minute| *minute < MINUTES)
+    /// The place of an instant's step in the forecast.
+    fn step(&self, at: UnixMillis) -> Option<usize> {
+        let step = at.max(self.begin).0.saturating_sub(self.begin.0) / self.span.step;
+        usize::try_from(step).ok().filter(|step| *step < self.span.steps)
     }
 
     /// The fires of a schedule's timing. `None` if only the next one is known: a fixed delay has no others, and
@@ -202,7 +239,7 @@ impl Forecast {
         if timing.fixed_delay.is_some() {
             return None;
         }
-        let scope = if timing.calendars.is_empty() { ArcStr::new() } else { schedule.namespace.clone() };
+        let scope = if timing.calendars.is_empty() { ArcStr::new() } else { schedule.key.namespace.clone() };
         let key = (timing.declared.clone(), scope);
         if let Some(known) = self.known.get(&key) {
             return Some(known.clone());
@@ -212,7 +249,7 @@ impl Forecast {
             return None;
         }
         let compiled = schedule.timing.compile()?;
-        let end = self.begin.0 + MINUTE * MINUTES as i64;
+        let end = self.begin.0 + self.span.step * self.span.steps as i64;
         let mut instants: Vec<(UnixMillis, Option<UnixMillis>)> = Vec::new();
         // One more, so that each has the one after it.
         loop {
@@ -229,7 +266,7 @@ impl Forecast {
             instants.push((at, None));
         }
         instants.retain(|(at, _)| compiled.frozen_by(at.0).is_none());
-        let mut counts = [0; MINUTES];
+        let mut counts = [0; STEPS_MAX];
         instants.iter().for_each(|(at, _)| self.add(&mut counts, *at));
         let fires = Arc::new(Fires { instants, counts });
         if self.known.len() >= KNOWN_MAX {
@@ -240,12 +277,21 @@ impl Forecast {
     }
 
     fn answer(self) -> pb::FireForecast {
-        let pool = |(pool, counts): (String, Counts)| pb::fire_forecast::Pool { pool, counts: counts.into() };
+        let pool = |(pool, counts): (String, Counts)| pb::fire_forecast::Pool {
+            pool,
+            counts: counts[..self.span.steps].into(),
+        };
+        let step = |(many, rarest): &(u64, BTreeSet<(u32, ScheduleKey)>)| pb::fire_forecast::Names {
+            schedules: rarest.iter().map(|(_, key)| names::schedule_name(key)).collect(),
+            schedule_count: *many,
+        };
         let pools = self.pools.into_iter().filter(|(_, counts)| counts.iter().any(|count| *count > 0));
         pb::FireForecast {
             from_time: Some(encode::timestamp(self.begin)),
             pools: pools.map(pool).collect(),
             partial: self.is_partial,
+            step: Some(belfry_schedule::duration(Duration::from_millis(self.span.step.unsigned_abs()))),
+            steps: self.names.iter().map(step).collect(),
         }
     }
 }

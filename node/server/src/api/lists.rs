@@ -130,13 +130,17 @@ fn read_slice(state: &State, question: &Question<'_>, from: &ScheduleKey, room: 
         if views.len() == room || looked_at == LOOKED_AT_PER_SLICE {
             return Slice { views, next: Some(schedule.key.clone()) };
         }
-        let is_failing = question.filter.wants_failing() && is_failing(state, schedule);
-        if question.filter.fits(subject(schedule, is_failing)) {
+        if fits(&question.filter, state, schedule) {
             let view = ScheduleView::of(state, question.timings, schedule.clone());
             views.push(ScheduleView { recent: encode::recent(state, schedule.id, question.recent), ..view });
         }
     }
     Slice { views, next: None }
+}
+
+/// Reports whether a schedule meets the conditions of a filter.
+pub(super) fn fits(filter: &Filter, state: &State, schedule: &Schedule) -> bool {
+    filter.fits(subject(schedule, filter.wants_failing() && is_failing(state, schedule)))
 }
 
 /// A resume resets the count of failures, and an expired run is not counted. So the account is asked, too.

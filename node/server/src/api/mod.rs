@@ -45,6 +45,7 @@ mod runs;
 mod schedules;
 mod serve;
 mod tail;
+mod timeline;
 mod updates;
 mod verbs;
 mod watch;
@@ -240,8 +241,8 @@ struct Shared {
     stop: CancellationToken,
     /// Knows callers again while their watches go on.
     guard: Guard,
-    /// The last forecast of many schedules.
-    forecast: Mutex<Option<forecast::Kept>>,
+    /// The last forecasts of many schedules.
+    forecast: Mutex<forecast::Kept>,
     board: Board,
 }
 

@@ -156,8 +156,12 @@ impl Api {
     }
 }
 
-/// Judges the right to a namespace. In all namespaces together, an account gets a report on those that it may view.
-fn permit(caller: &Caller, namespace: Option<&str>) -> Result<(Permit, Option<BTreeSet<String>>), ApiError> {
+/// Judges the right to a namespace. In all namespaces together, an account reads those that it may view, which are
+/// returned.
+pub(super) fn permit(
+    caller: &Caller,
+    namespace: Option<&str>,
+) -> Result<(Permit, Option<BTreeSet<String>>), ApiError> {
     let denied = match caller.may_on(Right::View, namespace) {
         Ok(permit) => return Ok((permit, None)),
         Err(denied) => denied,

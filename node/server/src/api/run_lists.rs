@@ -4,39 +4,47 @@
 //! creation. No run is made before its instant, so such a list ends soon after the begin of its range.
 //! A list that goes by the ends of runs, too, reads on to the oldest row: any run may have ended late.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use belfry_core::account::Right;
 use belfry_core::run::{Series, StateSet};
-use belfry_core::{Run, RunId, ScheduleId, ScheduleKey, State, UnixMillis};
+use belfry_core::{Run, RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
+use belfry_diagnosis::periods;
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
+use belfry_schedule::filter::Filter;
 use belfry_schedule::selector::Selector;
 
 use super::encode::{self, Output, RunView};
 use super::pages::{self, Place};
-use super::report::instant;
+use super::report::{instant, permit};
 use super::runs::{Scope, read_states};
-use super::{Api, Freshness};
+use super::{Api, Freshness, lists};
 use crate::access::Caller;
 use crate::errors::ApiError;
 use crate::names;
 
 /// Rows read under one lock. That takes some milliseconds, because each row may have to be unpacked with its
 /// neighbours.
-const ROWS_PER_SLICE: usize = 2_000;
+pub(super) const ROWS_PER_SLICE: usize = 2_000;
 /// Handles passed by under one lock, if the list is about some states only. A packed page of other states takes
 /// some nanoseconds.
-const HANDLES_PER_SLICE: u64 = 100_000;
+pub(super) const HANDLES_PER_SLICE: u64 = 100_000;
 /// Slices read for one page. A filter that matches few rows gives short pages.
 const SLICES_PER_PAGE: usize = 10;
 /// The clocks of two leaders differ by less. So rows that were made this long before a range have no instant in it.
-const CLOCKS_APART_MAX: Duration = Duration::from_secs(300);
+pub(super) const CLOCKS_APART_MAX: Duration = Duration::from_secs(300);
+/// Runs of a page with periods. Each reads the account of its schedule, under the lock of its slice.
+const WITH_PERIODS_MAX: usize = 100;
 
 /// A parsed request.
 struct Question {
     scope: Scope,
+    /// The namespaces of an account that may not view all.
+    own: Option<BTreeSet<String>>,
     selector: Selector,
+    filter: Filter,
+    with_periods: bool,
     states: StateSet,
     /// Instants from this one on.
     from: UnixMillis,
@@ -53,23 +61,24 @@ impl Question {
     }
 
     fn wants(&self, state: &State, run: &Run) -> bool {
-        let fits = || {
-            let schedule = state.schedule(run.schedule);
-            schedule.is_some_and(|schedule| self.selector.fits(&schedule.definition.labels))
+        let fits = |schedule: &Schedule| {
+            self.own.as_ref().is_none_or(|own| own.contains(&*schedule.key.namespace))
+                && self.selector.fits(&schedule.definition.labels)
+                && lists::fits(&self.filter, state, schedule)
         };
         let is_within = |at: UnixMillis| at >= self.from && self.to.is_none_or(|to| at < to);
         self.states.has(&run.state)
             && (is_within(run.nominal_at)
                 || (self.include_ended && run.state.ended_at().is_some_and(is_within)))
             && self.scope.has(state, run)
-            && (self.selector.is_empty() || fits())
+            && state.schedule(run.schedule).is_some_and(fits)
     }
 }
 
 /// The rows that one slice adds to a page.
 #[derive(Default)]
 struct Slice {
-    runs: Vec<RunView>,
+    runs: Vec<(RunView, Option<pb::Period>)>,
     /// The place to go on before, if more rows follow.
     next: Option<Place>,
 }
@@ -84,6 +93,8 @@ impl Api {
         let mut found = Violations::default();
         let parent = found.take("parent", names::parse_schedules(&request.parent, self.name_max()));
         let size = pages::size(request.page_size, self.0.limits.page_size_max, &mut found);
+        let size = if request.with_periods { size.min(WITH_PERIODS_MAX) } else { size };
+        let filter = found.take("filter", Filter::parse(&request.filter)).unwrap_or_default();
         let states = read_states(&request.states, &mut found);
         let selector = found.take("selector", Selector::parse(&request.selector)).unwrap_or_default();
         let from = request.from_time.as_ref().map_or(UnixMillis(i64::MIN), instant);
@@ -96,16 +107,19 @@ impl Api {
         if from.0 > i64::MIN || to.is_some() || !selector.is_empty() {
             list = format!("{list} {selector} {from:?} {to:?}");
         }
+        list.push_str(&request.filter);
         let place = pages::place(&list, &request.page_token, &mut found);
         let (namespace, name) = found.or(parent)?;
-        let permit = caller.may_on(Right::View, namespace)?;
+        let (permit, own) = permit(caller, namespace)?;
         let names = states.iter().filter_map(|state| pb::run::State::try_from(*state).ok());
         let states = match states.is_empty() {
             true => StateSet::ALL,
             false => StateSet::named(names.map(|state| state.as_str_name())),
         };
         let (scope, include_ended) = (Scope::of(namespace, name), request.include_ended);
-        let question = Question { scope, selector, states, from, to, include_ended };
+        let with_periods = request.with_periods;
+        let question =
+            Question { scope, own, selector, filter, with_periods, states, from, to, include_ended };
         self.barrier(&permit, freshness).await?;
         // A caller can make up a token. Its place must lie within the list.
         if let (Some(Place::Row(schedule, ..)), Scope::Schedule(key)) = (&place, &question.scope)
@@ -131,8 +145,9 @@ impl Api {
                 break;
             }
         }
+        let encode = |(view, period)| pb::Run { period, ..encode::run(view, Output::LeftOut) };
         Ok(pb::ListRunsResponse {
-            runs: runs.into_iter().map(|view| encode::run(view, Output::LeftOut)).collect(),
+            runs: runs.into_iter().map(encode).collect(),
             next_page_token: next.map_or_else(String::new, |place| pages::token(&list, &place)),
             revision: revision.unwrap_or_default(),
         })
@@ -219,7 +234,8 @@ fn fill<'a>(
         }
         last = Some(run);
         if question.wants(state, run) {
-            slice.runs.extend(RunView::of(state, run));
+            let period = question.with_periods.then(|| periods::of_run(state, run)).flatten();
+            slice.runs.extend(RunView::of(state, run).map(|view| (view, period)));
         }
     }
     slice
@@ -239,7 +255,10 @@ mod tests {
         let from = UnixMillis(from * 60_000);
         let question = Question {
             scope: Scope::Everything,
+            own: None,
             selector: Selector::default(),
+            filter: Filter::default(),
+            with_periods: false,
             states,
             from,
             to: None,

@@ -99,6 +99,14 @@ impl RunService for Api {
         Ok(Response::new(self.attention(&caller, request.into_inner(), freshness).await?))
     }
 
+    async fn get_timeline(
+        &self,
+        request: Request<pb::GetTimelineRequest>,
+    ) -> Result<Response<pb::Timeline>, Status> {
+        let (freshness, caller) = (Freshness::of(&request), Caller::of(&request));
+        Ok(Response::new(self.timeline(&caller, request.into_inner(), freshness).await?))
+    }
+
     async fn forecast_fires(
         &self,
         request: Request<pb::ForecastFiresRequest>,

@@ -47,6 +47,7 @@ use std::time::Duration;
 use belfry_core::command::{Command, Outcome};
 use belfry_core::retention::Retention;
 use belfry_core::{FencingToken, RunId, UnixMillis};
+use belfry_diagnosis::timeline::Elections;
 use belfry_proto::v1 as pb;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
@@ -110,6 +111,7 @@ pub struct Leader {
     reign: watch::Sender<Option<Arc<Reign>>>,
     owner: Owner,
     watchdog: Arc<Watchdog>,
+    elections: Mutex<Elections>,
 }
 
 /// One term of leadership, as sessions see it.
@@ -185,7 +187,13 @@ impl Leader {
         limits: LeaderLimits,
     ) -> Arc<Self> {
         let (reign, owner, watchdog) = (watch::Sender::default(), Owner::restarting(), Arc::default());
-        Arc::new(Self { replica, clock, timings, metrics, traces, limits, reign, owner, watchdog })
+        let elections = Mutex::default();
+        Arc::new(Self { replica, clock, timings, metrics, traces, limits, reign, owner, watchdog, elections })
+    }
+
+    /// Gives access to the changes of leader that this node has seen.
+    pub(crate) fn with_elections(&self, visit: impl FnOnce(&mut Elections)) {
+        visit(&mut self.elections.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
     /// The watchdog of this leader's work. The node runs it, so that it outlives a reign that hangs.
@@ -197,10 +205,12 @@ impl Leader {
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let mut leadership = self.replica.leadership();
         loop {
-            let term = match &*leadership.borrow_and_update() {
-                Leadership::Leader { term } => Some(*term),
-                Leadership::Follower { .. } => None,
+            let own = self.replica.node_id().0;
+            let (term, leader) = match &*leadership.borrow_and_update() {
+                Leadership::Leader { term } => (Some(*term), Some(own)),
+                Leadership::Follower { leader } => (None, leader.as_ref().map(|(id, _)| id.0)),
             };
+            self.with_elections(|elections| elections.note(self.clock.now(), own, leader));
             if let Some(term) = term {
                 tracing::info!(term, "leading: schedules fire from here");
                 self.reign(term, &mut leadership, &stop).await;

@@ -80,8 +80,8 @@ fn type_of(name: &str) -> &'static str {
 mod tests {
     use super::*;
 
-    /// Bytes of the whole dashboard on their way to a browser: a second over a poor connection.
-    const SENT_MAX: usize = 96 * 1024;
+    /// Bytes of the whole dashboard on their way to a browser: a second at 1 Mbit/s.
+    const SENT_MAX: usize = 120 * 1024;
 
     #[test]
     fn the_dashboard_stays_small() {

@@ -123,7 +123,7 @@ impl Vice {
                 let hard =
                     |number| schedule(format!("hard-{number}"), |it| it.timing = Some(costly(number, at)));
                 let _ = team.create((0..500).map(hard).collect()).await;
-                let request = pb::ForecastFiresRequest { parent: PARENT.into() };
+                let request = pb::ForecastFiresRequest { parent: PARENT.into(), whole_day: false };
                 let forecast = async |team: &Team, _, _| {
                     RunServiceClient::new(team.channel.clone())
                         .forecast_fires(team.request(request.clone()))

@@ -38,7 +38,8 @@ pub(super) async fn run(context: &Context) -> Result<(), Failure> {
         true => context.parent(),
         false => "namespaces/-".to_owned(),
     };
-    let forecast = context.client()?.forecast_fires(pb::ForecastFiresRequest { parent }).await?;
+    let forecast =
+        context.client()?.forecast_fires(pb::ForecastFiresRequest { parent, whole_day: false }).await?;
     let forecast = Forecast::from(&forecast);
     let names: Vec<_> = forecast.minutes.iter().map(|minute| minute.minute.to_string()).collect();
     context.printer.one(&forecast, &names.join("\n"), |printer| forecast.table(printer))?;
@@ -104,7 +105,7 @@ mod tests {
         let forecast = Forecast::from(&pb::FireForecast {
             from_time: Some(text::timestamp(0)),
             pools: vec![pool("db", &[0, 0, 1]), pool("web", &[40, 0, 1])],
-            partial: false,
+            ..Default::default()
         });
         let table = forecast.table(&Printer::new(Format::Table, true));
         let lines: Vec<_> = table.lines().collect();

@@ -185,7 +185,8 @@ fn sample(method: &str) -> Vec<u8> {
             let timing = Some(super::yearly());
             pb::PreviewTimingRequest { parent, timing, ..Default::default() }.encode_to_vec()
         }
-        "ForecastFires" => pb::ForecastFiresRequest { parent }.encode_to_vec(),
+        "ForecastFires" => pb::ForecastFiresRequest { parent, whole_day: false }.encode_to_vec(),
+        "GetTimeline" => pb::GetTimelineRequest { parent, ..Default::default() }.encode_to_vec(),
         "GetRun" => pb::GetRunRequest { name: run }.encode_to_vec(),
         "ListRuns" => pb::ListRunsRequest { parent: schedule, ..Default::default() }.encode_to_vec(),
         "CancelRun" => {

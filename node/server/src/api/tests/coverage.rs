@@ -13,7 +13,7 @@ use super::*;
 const NAME: &str = "namespaces/team/schedules/invoices";
 const MINUTE: Duration = Duration::from_secs(60);
 
-async fn work(hand: &mut Hand, succeeds: bool) -> pb::Grant {
+pub(super) async fn work(hand: &mut Hand, succeeds: bool) -> pb::Grant {
     let mut grants = hand.take(1).await;
     let leases = hand.begin(&grants).await;
     match succeeds {

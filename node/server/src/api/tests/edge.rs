@@ -104,6 +104,13 @@ impl RunService for StandIn {
         Err(Status::unimplemented("not needed"))
     }
 
+    async fn get_timeline(
+        &self,
+        _: Request<pb::GetTimelineRequest>,
+    ) -> Result<Response<pb::Timeline>, Status> {
+        Err(Status::unimplemented("not needed"))
+    }
+
     async fn forecast_fires(
         &self,
         _: Request<pb::ForecastFiresRequest>,

@@ -30,6 +30,7 @@ mod shares;
 mod sight;
 mod tail;
 mod tasks;
+mod timeline;
 mod traces;
 mod watch;
 mod whole;

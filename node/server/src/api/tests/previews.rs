@@ -78,7 +78,7 @@ async fn a_preview_says_what_an_edit_changes() {
 async fn a_forecast_counts_fires_by_minute_and_pool() {
     let alone = start().await;
     let forecast = async |parent: &str| {
-        let request = pb::ForecastFiresRequest { parent: parent.into() };
+        let request = pb::ForecastFiresRequest { parent: parent.into(), whole_day: false };
         alone.runs().forecast_fires(request).await.unwrap().into_inner()
     };
     let empty = forecast("namespaces/-").await;
@@ -111,6 +111,20 @@ async fn a_forecast_counts_fires_by_minute_and_pool() {
     let hourly: Vec<_> = (0..60).filter(|minute| all.pools[0].counts[*minute] > 0).collect();
     assert_eq!(hourly, [30]);
     assert_eq!(forecast("namespaces/other").await.pools[0].counts[1], 1);
+    let names = |step: &pb::fire_forecast::Names| -> Vec<_> {
+        step.schedules.iter().map(|name| crate::names::short(name)).collect()
+    };
+    assert_eq!(
+        names(&all.steps[30]),
+        ["team/hourly", "other/one", "team/one", "team/two"],
+        "the rarest first"
+    );
+
+    let request = pb::ForecastFiresRequest { parent: "namespaces/-".into(), whole_day: true };
+    let day = alone.runs().forecast_fires(request).await.unwrap().into_inner();
+    assert_eq!((day.from_time.unwrap().seconds, day.step.unwrap().seconds), (from - from % 1800, 1800));
+    assert_eq!((day.pools[0].counts.iter().sum::<u32>(), &day.pools[1].counts[1..]), (24, &[90; 47][..]));
+    assert_eq!([day.steps[1].schedule_count, day.steps[2].schedule_count], [4, 3]);
     pass(&alone, Duration::from_secs(60)).await;
     assert_eq!(forecast("namespaces/-").await.from_time.unwrap().seconds, from + 60);
     alone.stop().await;
@@ -122,9 +136,9 @@ async fn timings_are_previewed_and_forecast_for_those_who_may_view_them() {
     let viewer = guarded.account("viewer", &[("team", Right::View)], &[]).await;
     for (namespace, allowed) in [("team", true), ("other", false), ("-", false)] {
         let parent = format!("namespaces/{namespace}");
-        let forecast = pb::ForecastFiresRequest { parent: parent.clone() };
+        let forecast = pb::ForecastFiresRequest { parent: parent.clone(), whole_day: false };
         let forecast = RunServiceClient::new(guarded.by(&viewer)).forecast_fires(forecast).await;
-        assert_eq!(forecast.is_ok(), allowed, "{parent}: {forecast:?}");
+        assert_eq!(forecast.is_ok(), namespace != "other", "{parent}: {forecast:?}");
         let preview = pb::PreviewTimingRequest { parent, timing: Some(yearly()), ..Default::default() };
         let preview = guarded.schedules_by(&viewer).preview_timing(preview).await;
         assert_eq!(preview.is_ok(), allowed, "{preview:?}");

@@ -1,0 +1,133 @@
+//! The calls behind the dashboard's view of the night: the timeline, and lists of runs with their periods.
+
+use std::time::Duration;
+
+use belfry_proto::v1::account::Right;
+use pb::period::State as Period;
+use pb::timeline::{Outcome, mark};
+
+use super::access::Guarded;
+use super::coverage::work;
+use super::hand::Hand;
+use super::report::{minutely, pass, start};
+use super::*;
+
+const NAME: &str = "namespaces/team/schedules/invoices";
+const ALL: &str = "namespaces/-/schedules/-";
+
+async fn timeline(alone: &Alone) -> pb::Timeline {
+    let request = pb::GetTimelineRequest { parent: "namespaces/-".into(), ..Default::default() };
+    alone.runs().get_timeline(request).await.unwrap().into_inner()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_timeline_and_the_list_say_which_failures_are_made_up_for() {
+    let alone = start().await;
+    assert_eq!(timeline(&alone).await.summary, "Nothing failed.");
+    minutely(&alone, "team", "invoices", &[("tier", "1")]).await;
+    let mut hand = Hand::dial(&alone, "bill", 1).await;
+    for succeeds in [false, false, false, true] {
+        pass(&alone, Duration::from_secs(60)).await;
+        work(&mut hand, succeeds).await;
+    }
+    let owed = async |filter: &str| {
+        let request =
+            pb::ListOwedPeriodsRequest { parent: ALL.into(), filter: filter.into(), ..Default::default() };
+        alone.schedules().list_owed_periods(request).await.map(|page| page.into_inner().periods)
+    };
+    assert_eq!(owed("mail").await.unwrap(), []);
+    assert!(owed("state:fai").await.unwrap_err().message().contains("filter"));
+    let (name, nominal_time) = (NAME.to_owned(), owed("team/inv tier=1").await.unwrap()[0].end_time);
+    let again = pb::MakeUpRequest { name, nominal_time, reason: "mended".into(), ..Default::default() };
+    for succeeds in [false, true] {
+        alone.schedules().make_up(again.clone()).await.unwrap();
+        work(&mut hand, succeeds).await;
+    }
+    let (name, actor, reason) = (NAME.into(), "ann".into(), "deploy".into());
+    let pause = pb::PauseScheduleRequest { name, actor, reason, ..Default::default() };
+    alone.schedules().pause_schedule(pause).await.unwrap();
+
+    let found = timeline(&alone).await;
+    assert_eq!(found.summary, "Did not go as planned: 2 still owed, 1 made up for.", "LINE-2");
+    assert_eq!((found.partial, found.whole_from_time), (false, None));
+    let [cluster, namespace, schedule] = &found.lanes[..] else { panic!("{found:?}") };
+    assert_eq!(cluster.marks[0].kind(), mark::Kind::Leader);
+    assert_eq!([&namespace.name, &schedule.name], ["namespaces/team", NAME]);
+    assert!(schedule.cells.iter().any(|cell| cell.outcome() == Outcome::Owed), "{schedule:?}");
+    assert!(schedule.cells.last().unwrap().text.ends_with("1 succeeded"), "{schedule:?}");
+    assert_eq!((schedule.marks[0].cell, &schedule.marks), (47, &namespace.marks));
+    assert_eq!(schedule.marks[0].text, "team/invoices was paused by ann: deploy");
+
+    let periods = async |filter: &str| {
+        let (parent, filter, states) = (ALL.into(), filter.into(), vec![pb::run::State::Failed.into()]);
+        let request =
+            pb::ListRunsRequest { parent, filter, states, with_periods: true, ..Default::default() };
+        let runs = alone.runs().list_runs(request).await.unwrap().into_inner().runs;
+        runs.into_iter().map(|run| run.period.unwrap().state()).collect::<Vec<_>>()
+    };
+    assert_eq!(periods("voice").await, [Period::Served, Period::Owed, Period::Owed, Period::Served]);
+    assert_eq!(periods("tier=2").await, []);
+
+    let summary = async |filter: &str, from_time, to_time| {
+        let request = pb::GetTimelineRequest {
+            parent: "namespaces/team".into(),
+            filter: filter.into(),
+            from_time,
+            to_time,
+        };
+        alone.runs().get_timeline(request).await.map(|answer| answer.into_inner().summary)
+    };
+    let owed = owed("").await.unwrap();
+    let [first, second] = [owed[0].end_time, owed[1].end_time];
+    assert_eq!(summary("inv", first, second).await.unwrap(), "Did not go as planned: 1 still owed.");
+    assert_eq!(summary("tier=2", None, None).await.unwrap(), "Nothing failed.");
+    assert_eq!(summary("", second, first).await.unwrap_err().code(), Code::InvalidArgument);
+    drop(hand);
+    alone.stop().await;
+}
+
+#[tokio::test]
+async fn an_account_reads_its_namespaces_together_and_no_others() {
+    let guarded = Guarded::start().await;
+    let viewer = guarded.account("viewer", &[("a", Right::View), ("c", Right::View)], &[]).await;
+    let none = guarded.account("none", &[], &[]).await;
+    let admin = guarded.statement();
+    for namespace in ["a", "b", "c"] {
+        let every = Some(prost_types::Duration { seconds: 3600, nanos: 0 });
+        let rule = pb::rule::Rule::Interval(pb::Interval { every, phase: None });
+        let timing = pb::Timing { include: vec![pb::Rule { rule: Some(rule) }], ..Default::default() };
+        let policies =
+            Some(pb::Policies { misfire_policy: pb::MisfirePolicy::Skip.into(), ..Default::default() });
+        let schedule = Some(pb::Schedule { timing: Some(timing), policies, ..schedule() });
+        let request = pb::CreateScheduleRequest { schedule, ..creation(namespace, "x") };
+        guarded.schedules_by(&admin).create_schedule(request).await.unwrap();
+    }
+    pass(&guarded.alone, Duration::from_secs(3 * 3600)).await;
+    let namespaces = |names: Vec<String>| {
+        let found = names.iter().filter_map(|name| name.split('/').nth(1));
+        found.collect::<std::collections::BTreeSet<_>>().into_iter().collect::<String>()
+    };
+    let (parent, all) = (|| "namespaces/-".to_owned(), || ALL.to_owned());
+    let mut runs = RunServiceClient::new(guarded.by(&viewer));
+
+    let listed = runs.list_runs(pb::ListRunsRequest { parent: all(), ..Default::default() }).await.unwrap();
+    assert_eq!(namespaces(listed.into_inner().runs.into_iter().map(|run| run.name).collect()), "ac");
+    let request = pb::ListOwedPeriodsRequest { parent: all(), ..Default::default() };
+    let owed = guarded.schedules_by(&viewer).list_owed_periods(request).await.unwrap().into_inner();
+    assert_eq!(namespaces(owed.periods.into_iter().map(|period| period.schedule).collect()), "ac");
+    let lanes = runs
+        .get_timeline(pb::GetTimelineRequest { parent: parent(), ..Default::default() })
+        .await
+        .unwrap()
+        .into_inner()
+        .lanes;
+    assert_eq!(namespaces(lanes.into_iter().map(|lane| lane.name).collect()), "ac");
+    let day = runs.forecast_fires(pb::ForecastFiresRequest { parent: parent(), whole_day: true }).await;
+    let steps = day.unwrap().into_inner().steps;
+    assert_eq!(namespaces(steps.into_iter().flat_map(|step| step.schedules).collect()), "ac");
+
+    let request = pb::GetTimelineRequest { parent: parent(), ..Default::default() };
+    let refused = RunServiceClient::new(guarded.by(&none)).get_timeline(request).await.unwrap_err();
+    assert_eq!(refused.code(), Code::PermissionDenied, "an empty timeline would read as a calm night");
+    guarded.alone.stop().await;
+}
