@@ -11,6 +11,7 @@ import { editPage } from "./edit.js";
 import { askForLogin, endSignOn, showWho } from "./login.js";
 import { nowPage } from "./now.js";
 import { runPage } from "./run.js";
+import { runsPage } from "./runs.js";
 import { schedulePage } from "./schedule.js";
 import { schedulesPage } from "./schedules.js";
 import { away, coming, lasting, now, setClock } from "./words.js";
@@ -47,6 +48,7 @@ history.scrollRestoration = "manual";
 const ROUTES = /** @type {[RegExp, (shell: Shell) => Page][]} */ ([
   [/^$/, nowPage],
   [/^schedules$/, schedulesPage],
+  [/^runs$/, runsPage],
   [/^cluster$/, clusterPage],
   [/^new$|^namespaces\/[\w.-]+\/schedules\/[\w.-]+\/edit$/, editPage],
   [/^namespaces\/[\w.-]+\/schedules\/[\w.-]+$/, schedulePage],
@@ -141,7 +143,7 @@ function open() {
     if (isHere) one.setAttribute("aria-current", "page");
     else one.removeAttribute("aria-current");
   }
-  if (document.activeElement !== find) find.value = shell.query.get("filter") ?? "";
+  if (document.activeElement !== find) find.value = (path === "schedules" && shell.query.get("filter")) || "";
   scrollTo(0, 0);
   return reload().finally(() => clearTimeout(slow));
 }

@@ -1,17 +1,16 @@
 // Cluster: its nodes, its executors by pool, the limits of pools and namespaces, and the load of the coming hour.
 
-import { isAdmin, read, viewable } from "./api.js";
+import { isAdmin, read } from "./api.js";
+import { aside } from "./chart.js";
 import { aboutPool, drain, pausePool, resumePool } from "./dialogs.js";
 import { h } from "./dom.js";
-import { away, count, millis, span } from "./words.js";
-import { brief } from "./zone.js";
+import { forecastChart } from "./forecast.js";
+import { count, millis, span } from "./words.js";
 
 /** @import { Child, Cluster, Executor, Forecast, Namespace, Node, Page, Pool, Shell } from "./types" */
 
 /** Silence after which a node is worth a word, in milliseconds. Nodes answer every second. */
 const SILENT = 3_000;
-/** Most namespaces of an account whose forecasts are read. */
-const FORECASTS = 20;
 
 /** @param {Shell} shell @returns {Page} */
 export function clusterPage(shell) {
@@ -23,10 +22,7 @@ export function clusterPage(shell) {
   let pools = [];
   /** @type {Namespace[]} */
   let namespaces = [];
-  /** @type {Forecast} */
-  let forecast;
-  /** @type {string | undefined} */
-  let minute;
+  const [hour, drawHour] = [aside(() => read("v1/namespaces/-:forecast"), 0, shell.redraw), forecastChart(shell.redraw)];
 
   return {
     title: "Cluster",
@@ -36,11 +32,11 @@ export function clusterPage(shell) {
         read("v1/executors").then((found) => found.executors ?? []).catch(() => undefined),
         read("v1/pools", { page_size: 200 }).catch(() => ({})),
         read("v1/namespaces", { page_size: 200 }).catch(() => ({})),
-        Promise.all(viewable().slice(0, FORECASTS).map((namespace) => read(`v1/namespaces/${namespace}:forecast`))).catch(() => []),
       ]);
       cluster = await read("v1/cluster");
-      const [found, limited, named, fires] = await rest;
-      [executors, pools, namespaces, forecast] = [found, limited.pools ?? [], named.namespaces ?? [], together(fires)];
+      const [found, limited, named] = await rest;
+      [executors, pools, namespaces] = [found, limited.pools ?? [], named.namespaces ?? []];
+      hour.poll();
     },
     draw() {
       const { nodes = [], version, cluster_id: id } = cluster;
@@ -49,9 +45,9 @@ export function clusterPage(shell) {
         h("h2", {}, "Nodes"),
         table("nodes", ["Node", "Address", "State", "Behind", "Clock"], nodes.map((node) => nodeRow(node, cluster))),
         h("h2", {}, "The coming hour"),
-        forecast.pools ? hour(forecast, minute, (at) => { if (at !== minute) { minute = at; shell.redraw(); } }) : h("p.soft", {}, "This node cannot tell."),
+        hour.draw(drawHour),
         h("h2", {}, "Executors"),
-        executors ? byPool(executors, pools, forecast) : h("p.soft", {}, "Only the node that leads knows them, and it does not answer."),
+        executors ? byPool(executors, pools, hour.answer) : h("p.soft", {}, "Only the node that leads knows them, and it does not answer."),
         namespaces.length > 0 && [h("h2", {}, "Namespaces with limits"),
           table("limits", ["Namespace", "Running", "Schedules", "Weight"], namespaces.map((one) => [
             one.name.replace("namespaces/", ""), of(one.running_count, one.running_max), of(one.schedule_count, one.schedules_max), one.weight ?? 1,
@@ -59,17 +55,6 @@ export function clusterPage(shell) {
       ];
     },
   };
-}
-
-/** Adds up the forecasts of several namespaces. @param {Forecast[]} all @returns {Forecast} */
-function together(all) {
-  /** @type {Map<string, number[]>} */
-  const sums = new Map();
-  for (const { pool, counts = [] } of all.flatMap(({ pools = [] }) => pools)) {
-    sums.set(pool, counts.map((fires, minute) => fires + (sums.get(pool)?.[minute] ?? 0)));
-  }
-  const partial = viewable().length > FORECASTS || all.some(({ partial }) => partial);
-  return { from_time: all[0]?.from_time, partial, pools: all.length ? [...sums].map(([pool, counts]) => ({ pool, counts })) : undefined };
 }
 
 /** @param {number | undefined} used @param {number | undefined} most */
@@ -94,9 +79,9 @@ function nodeRow(node, { applied_index: applied = 0, clock_offset_max_ms: most =
   ];
 }
 
-/** The pools that have executors, limits, or something to run. @param {Executor[]} executors @param {Pool[]} pools @param {Forecast} forecast */
+/** The pools that have executors, limits, or something to run. @param {Executor[]} executors @param {Pool[]} pools @param {Forecast} [forecast] */
 function byPool(executors, pools, forecast) {
-  const inUse = [...executors, ...(forecast.pools ?? [])].map(({ pool }) => pool);
+  const inUse = [...executors, ...(forecast?.pools ?? [])].map(({ pool }) => pool);
   const names = [...new Set([...inUse, ...pools.map(({ name }) => name.replace("pools/", ""))])].sort();
   if (!names.length) return h("p.wait", {}, "None is connected: nothing can run. ", h("code", {}, "belfry executor"), " starts one.");
   return names.map((name) => {
@@ -120,37 +105,4 @@ function executorLine(executor, members) {
     h("meter", { min: 0, max: slots || 1, value: running, "aria-label": "slots in use" }), h("span", {}, `${running} of ${slots}`),
     h("span.soft", {}, [handlers.join(", "), namespaces.length && `only ${namespaces.join(", ")}`, version].filter(Boolean).join(" · ")),
     draining ? h("span.wait", {}, refusal ?? "drains") : isAdmin() && h("button", { onclick: () => drain(executor, members) }, "Drain…"));
-}
-
-/** The fires of each minute as bars. @param {Forecast} forecast @param {string | undefined} chosen @param {(minute: string) => void} choose */
-function hour({ from_time: from, partial: isPartial, pools = [] }, chosen, choose) {
-  const sums = Array.from({ length: 60 }, (_, minute) => pools.reduce((sum, { counts = [] }) => sum + (counts[minute] ?? 0), 0));
-  const most = Math.max(...sums);
-  const [pitch, height] = [14, 72];
-  const found = Number(chosen ?? sums.indexOf(most));
-  const at = new Date(Date.parse(from) + found * 60_000);
-  const largest = pools.map(({ pool, counts = [] }) => ({ pool, fires: counts[found] ?? 0 })).filter(({ fires }) => fires).sort((one, two) => two.fires - one.fires);
-  const jump = (/** @type {number} */ to) => choose(String(Math.max(0, Math.min(59, to))));
-  return [
-    h("svg.hour", {
-      viewBox: `0 0 ${60 * pitch} ${height}`, preserveAspectRatio: "none", height, tabindex: 0, role: "slider", "aria-label": "Fires of each minute", "aria-valuemin": 0, "aria-valuemax": 59,
-      "aria-valuenow": found, "aria-valuetext": `${brief(at.getTime())}, ${count(sums[found], "fire")}`,
-      onpointermove: (/** @type {PointerEvent} */ event) => {
-        const box = /** @type {Element} */ (event.currentTarget).getBoundingClientRect();
-        jump(Math.floor(((event.clientX - box.left) / box.width) * 60));
-      },
-      onkeydown: (/** @type {KeyboardEvent} */ event) => {
-        const step = { ArrowLeft: -1, ArrowRight: 1, PageUp: -10, PageDown: 10, Home: -60, End: 60 }[event.key];
-        if (!step) return;
-        event.preventDefault();
-        jump(found + step);
-      },
-    },
-      h("rect.at", { x: found * pitch, y: 0, width: pitch, height }),
-      h("path.bars", { d: sums.map((fires, minute) => {
-        const tall = fires ? Math.max(2, (fires / most) * height) : 0;
-        return `M${minute * pitch + 1} ${height - tall}h${pitch - 2}v${tall}h${2 - pitch}z`;
-      }).join("") })),
-    h("p.told", {}, h("b", {}, brief(at.getTime())), ` ${isPartial ? "at least " : ""}${count(sums[found], "fire")} `, h("span.soft", {}, away(at.toISOString()), largest.length > 0 && ` · ${largest.slice(0, 4).map(({ pool, fires }) => `${fires.toLocaleString("en")} in pool ${pool}`).join(", ")}`)),
-  ];
 }

@@ -1,12 +1,16 @@
 // Now: for the person on call. It shows the node's verdict on all namespaces that the reader may view.
 //
 // - NOW-1: the page concludes nothing. It shows the all-clear only if the leader gave it, in an answer that is not old.
+// - NOW-2: the verdict does not wait for the timeline or the forecast.
 
-import { readLatest, readSchedules, viewable } from "./api.js";
+import { read, readLatest, readSchedules, viewable } from "./api.js";
+import { aside } from "./chart.js";
 import { card, doubts } from "./concerns.js";
 import { h } from "./dom.js";
+import { forecastChart } from "./forecast.js";
 import { legend } from "./strip.js";
-import { away, count, link, short } from "./words.js";
+import { timelineChart } from "./timeline.js";
+import { FAILED, away, count, link, short } from "./words.js";
 
 /** @import { Attention, Cluster, Concern, Page, Schedule, Shell } from "./types" */
 
@@ -19,6 +23,8 @@ export function nowPage(shell) {
   let attention = {};
   /** @type {Map<string, Schedule>} */
   let known = new Map();
+  const [night, drawNight] = [aside(() => read("v1/namespaces/-:timeline"), 10_000, shell.redraw), timelineChart(shell.redraw)];
+  const [day, drawDay] = [aside(() => read("v1/namespaces/-:forecast", { whole_day: true }), 60_000, shell.redraw), forecastChart(shell.redraw)];
 
   return {
     every: 5_000,
@@ -33,6 +39,8 @@ export function nowPage(shell) {
       const schedules = await readSchedules([...names].slice(0, STRIPS), { recent_count: 60 });
       known = new Map(schedules.map((schedule) => [schedule.name, schedule]));
       attention = found;
+      // NOW-2
+      if (viewable().length) for (const chart of [night, day]) chart.poll();
     },
     draw() {
       const { concerns = [], past_concerns: past = [], further_count: further = 0 } = attention;
@@ -46,11 +54,16 @@ export function nowPage(shell) {
         namespaces[0] !== "-" && h("p.soft", {}, namespaces.length ? `In ${namespaces.join(", ")}` : "This account may not view any namespace."),
         doubts(attention),
         hasVerdict && summary(attention),
+        Boolean(attention.schedule_count) && h("p", {}, h("a", { href: `#/runs?state=${FAILED}&range=night` }, "What failed last night?")),
         h("div.concerns", {}, cards(concerns.filter(({ can_wait }) => !can_wait))),
         further > 0 && h("p.soft", {}, `and ${further} more, less urgent ones`),
         calmer("Can wait until morning", concerns.filter(({ can_wait }) => can_wait)),
         calmer("Not served in the last day", past.map((concern) => ({ ...concern, can_wait: true }))),
         concerns.length + past.length > 0 && legend(),
+        Boolean(attention.schedule_count) && [
+          h("section.night", { "data-key": "night" }, h("h2", {}, "The last 12 hours"), night.draw(drawNight)),
+          h("section.night", { "data-key": "day" }, h("h2", {}, "The next 24 hours"), day.draw(drawDay)),
+        ],
       ];
     },
   };

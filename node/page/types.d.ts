@@ -50,6 +50,7 @@ export interface Period {
   run?: string;
   actor?: string;
   run_time?: string;
+  schedule?: string;
 }
 
 export interface Coverage { periods?: Period[]; owed_count?: number }
@@ -273,7 +274,33 @@ export interface Namespace {
   schedule_count?: number;
 }
 
-export interface Forecast { from_time: string; partial?: boolean; pools?: { pool: string; counts?: number[] }[] }
+export interface Forecast {
+  from_time: string;
+  step?: string;
+  partial?: boolean;
+  pools?: { pool: string; counts?: number[] }[];
+  steps?: { schedules?: string[]; schedule_count?: number }[];
+}
+
+export interface Mark { cell?: number; kind: string; time: string; subject?: string; text: string }
+
+export interface Lane {
+  name?: string;
+  cells?: { index?: number; outcome: string; text: string }[];
+  marks?: Mark[];
+  text?: string;
+  further_count?: number;
+}
+
+export interface Timeline {
+  from_time: string;
+  to_time: string;
+  step: string;
+  lanes?: Lane[];
+  further_count?: number;
+  summary: string;
+  whole_from_time?: string;
+}
 
 export interface Caller {
   kind: "ANYBODY" | "KEY_HOLDER" | "ACCOUNT";

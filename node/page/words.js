@@ -16,6 +16,9 @@ export const STATES = {
   CANCELLED: { letter: "C", tone: "", means: "was cancelled" },
 };
 
+/** The states that count as failed, as the address of the page Runs has them. */
+export const FAILED = "failed,timed_out,expired,unknown";
+
 /** @param {string} name - As in `TIMED_OUT`. */
 export const plain = (name) => name.toLowerCase().replaceAll("_", " ");
 

@@ -61,6 +61,12 @@ export function fromWall(text) {
   return both.find((at) => at + offset(at) === plain) ?? both[0];
 }
 
+/** @returns {number[]} From 18:00 yesterday to 08:00 today. In the small hours that night is not over yet. */
+export function lastNight(at = now()) {
+  const today = wall(at).slice(0, 10);
+  return [`${new Date(Date.parse(today) - DAY).toISOString().slice(0, 10)}T18:00`, `${today}T08:00`].map(fromWall);
+}
+
 /** @param {At} at @returns {string} `03:00:00`. Only for a place that shows the date beside it. */
 export const clock = (at) => wall(at).slice(11);
 

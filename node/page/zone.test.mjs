@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { now } from "./words.js";
-import { alsoIn, brief, clock, day, fromWall, moment, retimed, setZone, zoneName } from "./zone.js";
+import { alsoIn, brief, clock, day, fromWall, lastNight, moment, retimed, setZone, zoneName } from "./zone.js";
 
 test("all times are in the chosen zone", () => {
   setZone("Europe/Berlin");
@@ -29,6 +29,13 @@ test("a typed time is read in the chosen zone, also when the clocks change", () 
   assert.deepEqual(["2027-01-01T00:30", "2027-03-28T02:30", "2027-03-28T03:00", "2027-10-31T02:30", "2027-10-31T03:00"].map(read),
     ["2026-12-31T23:30", "2027-03-28T01:30", "2027-03-28T01:00", "2027-10-31T00:30", "2027-10-31T02:00"]);
   assert.ok(Number.isNaN(fromWall("tomorrow")));
+});
+
+test("last night is that of the reader", () => {
+  setZone("Europe/Berlin");
+  for (const at of ["2027-03-27T23:30:00Z", "2027-03-28T21:59:00Z"]) {
+    assert.deepEqual(lastNight(Date.parse(at)), ["2027-03-27T17:00:00Z", "2027-03-28T06:00:00Z"].map(Date.parse));
+  }
 });
 
 test("a sentence changes only in the instants that the node names", () => {
