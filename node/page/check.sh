@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks the dashboard without a browser: its lints and its types. Works on a copy below target/, because the build of
-# the node looks for changes in this folder.
+# the node looks for changes in this folder. With --install it only installs the tools: the tests in a browser use axe-core.
 set -euo pipefail
 cd "$(dirname "$0")"
 copy=$(cd ../.. && pwd)/target/page-tools
@@ -12,5 +12,6 @@ if ! cmp -s package-lock.json installed; then
     npm ci --silent --no-audit --no-fund
     cp package-lock.json installed
 fi
+[ "$*" != --install ] || exit 0
 npm run --silent check
 echo "the dashboard: checked"

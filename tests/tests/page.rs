@@ -7,6 +7,7 @@
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 
 mod edits;
+mod tour;
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

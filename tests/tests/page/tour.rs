@@ -1,0 +1,162 @@
+//! A tour of every page, and the way from a failed night to its remedy.
+//!
+//! - PAGE-6: no page has a script error, asks another host, scrolls sideways on a phone, or breaks a rule of axe-core.
+
+use super::*;
+
+/// A page of the tour: its address, a text that it shows when all of it is there, and a button that opens a dialog.
+/// `RUN` stands for the name of a failed run.
+const STOPS: &[(&str, &str, Option<&str>)] = &[
+    ("#/", "Did not go as planned", None),
+    ("#/runs?range=24h", "Did not go as planned", Some("Run these again…")),
+    ("#/runs?state=owed&schedule=billing/payout", "Still owed", None),
+    ("#/schedules", "billing/payout", None),
+    ("#/namespaces/billing/schedules/payout", "Is the work done?", None),
+    ("#/namespaces/billing/schedules/payout/edit", "Save", None),
+    ("#/RUN", "What happened", None),
+    ("#/new", "Create", None),
+    ("#/cluster", "in pool default", None),
+];
+
+/// The script of axe-core, which `node/page/check.sh` installs.
+fn axe() -> anyhow::Result<String> {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/page-tools/node_modules/axe-core/axe.min.js");
+    anyhow::Context::context(
+        std::fs::read_to_string(path),
+        "axe-core is missing: node/page/check.sh --install",
+    )
+}
+
+impl Site {
+    /// The breaches of PAGE-6 on the open page, in both themes and at both widths.
+    async fn breaches(&self) -> Vec<String> {
+        let script = "return axe.run({ resultTypes: ['violations'] }).then(({ violations }) => [
+            ...violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`),
+            ...performance.getEntriesByType('resource').map(({ name }) => name).filter((name) => new URL(name).host !== location.host),
+            ...document.documentElement.scrollWidth > document.documentElement.clientWidth ? ['it scrolls sideways'] : [],
+        ])";
+        let mut found = Vec::new();
+        for (width, theme) in [(1280, "light"), (390, "dark")] {
+            let screen = json!({ "width": width, "height": 844, "deviceScaleFactor": 1, "mobile": false });
+            self.browser.command("Emulation.setDeviceMetricsOverride", screen).await.unwrap();
+            let media = json!({ "features": [{ "name": "prefers-color-scheme", "value": theme }] });
+            self.browser.command("Emulation.setEmulatedMedia", media).await.unwrap();
+            let breaches: Vec<String> = serde_json::from_value(self.run(script).await).unwrap();
+            found.extend(breaches.into_iter().map(|breach| format!("{width}, {theme}: {breach}")));
+        }
+        found
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_page_is_accessible_and_keeps_to_its_host_and_its_screen() {
+    let test = "the tour of the dashboard";
+    let Some(axe) = needs::or_not_run(test, axe()) else { return };
+    let Some(site) = Site::start(test, 1).await else { return };
+    let run =
+        site.daily("billing/payout", &["--command", &format!("echo '{MARKUP}'; exit 1")], "failed").await;
+    let run = run.rsplit('/').next().unwrap();
+    let long = "shop/a-name-as-long-as-people-make-them-when-nobody-stops-them-in-time";
+    site.ran(long, "exit 1").await;
+    site.cli(&["schedule", "pause", long, "--reason", MARKUP]).await.ok().unwrap();
+    site.schedule("shop/feed", &["--every", "5m", "--command", "true"]).await;
+
+    let mut breaches = Vec::new();
+    for (address, text, button) in STOPS {
+        site.open(1, &address.replace("RUN", &format!("namespaces/billing/schedules/payout/runs/{run}")))
+            .await;
+        site.see(text).await;
+        site.browser.wait("!document.querySelector('main').innerText.includes('Loading…')").await.unwrap();
+        // The chosen cell of a timeline has its words and links below it.
+        site.run("document.querySelector('[data-key=\"namespaces/shop\"] svg')?.dispatchEvent(new KeyboardEvent('keydown', { key: 'Enter' }))").await;
+        site.run(&axe).await;
+        let mut found = site.breaches().await;
+        if let Some(button) = button {
+            site.press(button).await;
+            site.browser.wait("document.querySelector('dialog').open").await.unwrap();
+            found.extend(site.breaches().await);
+        }
+        breaches.extend(found.into_iter().map(|breach| format!("{address} at {breach}")));
+        site.has_no_complaints().await;
+    }
+    assert!(breaches.is_empty(), "PAGE-6\n{}", breaches.join("\n"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failed_work_of_two_namespaces_is_run_again_once() {
+    let setup = Setup::new(1).secured();
+    let Some(mut site) = Site::start_by("the dashboard's page Runs", setup).await else { return };
+    let [owed, also_owed, served, foreign, payout] =
+        ["owed", "also-owed", "served", "foreign", "payout"].map(|file| site.witnessed(file));
+    let vanishes = format!("{payout} || sleep 600");
+    let flags = [&owed, &also_owed, &served, &foreign].map(|command| ["--command", command]);
+    let unknown = ["--lease", "2s", "--command", &vanishes];
+    let (_, _, served, ..) = tokio::join!(
+        site.daily("billing/owed", &flags[0], "failed"),
+        site.daily("shop/also-owed", &flags[1], "failed"),
+        site.daily("shop/served", &flags[2], "failed"),
+        site.daily("ops/foreign", &flags[3], "failed"),
+        site.daily("billing/payout", &unknown, "running"),
+    );
+    site.cluster.kill_executor("worker-1").await.unwrap();
+    site.mend();
+    site.cluster.start_executor("worker-2", 4).unwrap();
+    site.cli(&["run", "repeat", &served, "--reason", "first", "--wait"]).await.ok().unwrap();
+    site.run_in("billing/payout", "unknown").await;
+
+    let token = site.account("anna", &["--run=billing", "--run=shop"]).await;
+    site.browser.open(&format!("http://{}/", site.cluster.web(1).await.unwrap())).await.unwrap();
+    site.log_in(&token).await;
+    site.see("2 still owed, 1 unknown, 1 made up for").await;
+    site.press("What failed last night?").await;
+    site.see("18:00 until 08:00").await;
+    site.press("24 h").await;
+    site.see("Made up for").await;
+    assert!(!site.shows("foreign").await);
+
+    // AGAIN-1
+    site.press("Run these again…").await;
+    site.see("Start 2 runs again").await;
+    site.see("1 made up for already, 1 with an unknown outcome").await;
+    site.fill("reason", "the disk has space again").await;
+    // AGAIN-2: the requests of the first try arrive, and their answers are lost.
+    site.run("window.real = fetch; window.fetch = (path, more) => real(path, more).then((answer) => (path.endsWith(':makeUp') ? Promise.reject() : answer))").await;
+    site.submit().await;
+    site.see("There is no answer").await;
+    site.run("window.fetch = real; const form = document.querySelector('dialog form'); form.requestSubmit(); form.requestSubmit()").await;
+    site.see("2 runs are queued").await;
+    site.hurry().await;
+    site.see("1 unknown, 3 made up for").await;
+    site.press("Run these again…").await;
+    site.see("Nothing to run again").await;
+    let done = ["owed", "also-owed", "served", "foreign", "payout"].map(|file| site.periods_done(file));
+    assert_eq!(done, [1, 1, 1, 0, 0]);
+    site.has_no_complaints().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_reader_chooses_a_zone_and_pages_back_through_the_runs() {
+    let Some(site) = Site::start("the dashboard's zone and pages", 1).await else { return };
+    site.schedule("hourly", &["--cron", "0 * * * *", "--command", "true"]).await;
+    let range = ["--from", "2024-01-01T00:00:00Z", "--to", "2024-01-03T12:00:00Z"];
+    site.cli(&[&["backfill", "create", "hourly", "--reason", "test", "--wait"], &range[..]].concat())
+        .await
+        .ok()
+        .unwrap();
+    site.open(1, "#/runs?schedule=default/hourly&to=2025-01-01T00:00:00Z").await;
+    site.run("document.querySelector('#clock').click(); const zone = document.querySelector('dialog select'); zone.value = 'Asia/Tokyo'; zone.dispatchEvent(new Event('change'))").await;
+    site.press("Done").await;
+    site.see("Wed 2024-01-03 20:00:00").await;
+    site.press("Older").await;
+    site.press("Mon 2024-01-01 09:00:00").await;
+    site.see("00:00:00 in UTC").await;
+
+    // ZONE-1: the choice outlasts the page. A wrong filter leaves its field there.
+    site.open(1, "#/runs?filter=state:fai").await;
+    site.see("Asia/Tokyo").await;
+    site.see("state:failing").await;
+    site.browser.enter("main [name=filter]", "hour").await.unwrap();
+    site.press("Filter").await;
+    site.see("default/hourly").await;
+    site.has_no_complaints().await;
+}
