@@ -11,11 +11,12 @@ const STOPS: &[(&str, &str, Option<&str>)] = &[
     ("#/runs?range=24h", "Did not go as planned", Some("Run these again…")),
     ("#/runs?state=owed&schedule=billing/payout", "Still owed", None),
     ("#/schedules", "billing/payout", None),
-    ("#/namespaces/billing/schedules/payout", "Is the work done?", None),
+    ("#/namespaces/billing/schedules/payout", "Is the work done?", Some("Backfill…")),
+    ("#/namespaces/billing/schedules/payout", "What changed?", Some("Take it back…")),
     ("#/namespaces/billing/schedules/payout/edit", "Save", None),
     ("#/RUN", "What happened", None),
     ("#/new", "Create", None),
-    ("#/cluster", "in pool default", None),
+    ("#/cluster", "in pool default", Some("Pause the pool…")),
 ];
 
 /// The script of axe-core, which `node/page/check.sh` installs.
@@ -56,6 +57,7 @@ async fn every_page_is_accessible_and_keeps_to_its_host_and_its_screen() {
     let run =
         site.daily("billing/payout", &["--command", &format!("echo '{MARKUP}'; exit 1")], "failed").await;
     let run = run.rsplit('/').next().unwrap();
+    site.cli(&["schedule", "set", "billing/payout", "--description", MARKUP]).await.ok().unwrap();
     let long = "shop/a-name-as-long-as-people-make-them-when-nobody-stops-them-in-time";
     site.ran(long, "exit 1").await;
     site.cli(&["schedule", "pause", long, "--reason", MARKUP]).await.ok().unwrap();
