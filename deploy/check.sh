@@ -110,6 +110,9 @@ diff <(chart "${secure[@]}") <(chart "${secure[@]}") || fail "two renderings of 
 homeless=$(jq -r 'select(.metadata.namespace or (.kind | startswith("ValidatingAdmission")) | not) | .kind' "$out"/*-values)
 [ -z "$homeless" ] || fail "these objects of the chart have no namespace:" "$homeless"
 
+selection=$(jq -r 'select(.kind == "StatefulSet") | .spec.template.spec.containers[0].env[] | select(.name | startswith("BELFRY_METRICS__")) | .value' "$out/all-values")
+[ "$selection" = $'belfry/cronjob,tier!=test\n2000' ] || fail "metrics.schedules does not reach the nodes:" "$selection"
+
 # A misspelt value is an error. So is one that the chart writes itself, that lacks another one, or that exposes the key.
 for wrong in replicas=3 replicaCount=none persistence.size=big config='[cluster]' dashboard.hosts='{without.a.key}' \
     dashboard.ingress.enabled=true backup.restore=newest secure=true executor.namespaces='{shop,belfry}',secure=true; do
@@ -118,7 +121,7 @@ for wrong in replicas=3 replicaCount=none persistence.size=big config='[cluster]
 done
 
 promtool check config observability/prometheus.yaml >/dev/null
-promtool test rules observability/alerts.test.yaml >"$out/alerts" 2>&1 || fail "the alerts do not do what their tests say:" "$(cat "$out/alerts")"
+promtool test rules observability/*.test.yaml >"$out/alerts" 2>&1 || fail "the alerts do not do what their tests say:" "$(cat "$out/alerts")"
 jq -e '[.panels[].id] | length == (unique | length)' observability/grafana.json >/dev/null || fail "deploy/observability/grafana.json: two panels have the same id"
 # Grafana asks for the panels' expressions as they stand, so each must be one that Prometheus can read.
 jq '{groups: [{name: "panels", rules: [.panels[].targets // [] | .[].expr

@@ -93,6 +93,9 @@ executor:
 
 # For the Prometheus operator. Without it: podAnnotations {prometheus.io/scrape: "true", prometheus.io/port: "7402"}, and ../observability/alerts.yaml.
 metrics:
+  schedules:                   # metrics of single schedules, with or without the operator: docs/monitoring.md
+    selector: ""               # by their labels; belfry/cronjob selects the adopted CronJobs
+    max: null                  # the nodes' default is 1000
   serviceMonitor:
     enabled: false
     labels: {}                 # by which your Prometheus chooses

@@ -378,11 +378,11 @@ fn the_commands_of_the_pages_work() {
         }
     }
     assert!(named >= 8, "only {named} metrics are named");
-    for file in ["alerts.yaml", "grafana.json"] {
+    for (file, least) in [("alerts.yaml", 20), ("grafana.json", 20), ("schedules.yaml", 5)] {
         let text = fs::read_to_string(root().join("deploy/observability").join(file)).unwrap();
         let unknown: BTreeSet<_> =
             metrics_in(&text).filter(|word| !exported.contains(family(word))).collect();
-        assert!(unknown.is_empty() && metrics_in(&text).count() > 20, "{file}: DOCS-4: {unknown:?}");
+        assert!(unknown.is_empty() && metrics_in(&text).count() > least, "{file}: DOCS-4: {unknown:?}");
     }
 }
 

@@ -61,5 +61,6 @@ executor:
   affinity: *affinity
   priorityClassName: important
 metrics:
+  schedules: {selector: "belfry/cronjob,tier!=test", max: 2000}
   serviceMonitor: {enabled: true, labels: {release: prometheus}}
   prometheusRule: {enabled: true, labels: {release: prometheus}}

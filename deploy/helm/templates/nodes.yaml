@@ -85,6 +85,12 @@ spec:
             - {name: BELFRY_LISTEN__WEB, value: "0.0.0.0:7403"}
             - {name: BELFRY_WEB__HOSTS, value: {{ quote . }}}
             {{- end }}
+            {{- with (.Values.metrics.schedules | default dict).selector }}
+            - {name: BELFRY_METRICS__SCHEDULE_SELECTOR, value: {{ quote . }}}
+            {{- end }}
+            {{- with (.Values.metrics.schedules | default dict).max }}
+            - {name: BELFRY_METRICS__SCHEDULES_MAX, value: {{ int . | quote }}}
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

@@ -316,6 +316,7 @@ impl Node {
             clock: clock.clone(),
             timings: timings.clone(),
             metrics: metrics.clone(),
+            selection: config.metrics.clone(),
             board: board.clone(),
             totals: totals.clone(),
         };

@@ -179,6 +179,7 @@ fn sample(parts: &AdminParts) -> Sample {
         round_trip_seconds: raft.members.iter().filter_map(round_trip).collect(),
         liveness: board.namespaces(),
         owing: board.owing(),
+        selected: totals.selected,
         clock_ahead_seconds: clock.ahead_ms().map(|ahead| ahead as f64 / 1e3),
         log_syncs: seconds(&raft.log_sync_latency.read()),
     }

@@ -6,6 +6,8 @@ use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use belfry_schedule::selector::Selector;
+
 use super::{Config, Issuer, Period, Problem, Provenance};
 use crate::names::event_kinds;
 
@@ -16,6 +18,7 @@ pub(super) fn check(config: &Config, provenance: &Provenance) -> Vec<Problem> {
     check_raft(config, &mut check);
     check_limits(config, &mut check);
     check_retention_and_dispatch(config, &mut check);
+    check_metrics(config, &mut check);
     check_outbound(config, &mut check);
     check_security(config, &mut check);
     check.problems
@@ -204,6 +207,19 @@ fn check_retention_and_dispatch(config: &Config, check: &mut Check<'_>) {
     check.within("dispatch.fire_batch_max", dispatch.fire_batch_max, 1..=65_536);
     check.within("dispatch.begin_batch_max", dispatch.begin_batch_max, 1..=65_536);
     check.within("dispatch.complete_batch_max", dispatch.complete_batch_max, 1..=65_536);
+}
+
+fn check_metrics(config: &Config, check: &mut Check<'_>) {
+    let key = "metrics.schedule_selector";
+    match Selector::parse(&config.metrics.schedule_selector) {
+        Ok(selector) => check.that(selector.is_empty() || config.liveness.list_schedules, key, || {
+            "would name schedules on listen.admin, which liveness.list_schedules = false forbids: leave one of the two out"
+                .to_owned()
+        }),
+        Err(why) => check.that(false, key, || why),
+    }
+    // A scrape has up to 1.2 KB for each schedule with a name of usual length.
+    check.within("metrics.schedules_max", config.metrics.schedules_max, 1..=10_000);
 }
 
 fn check_outbound(config: &Config, check: &mut Check<'_>) {

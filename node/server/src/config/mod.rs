@@ -79,6 +79,8 @@ pub struct Config {
     pub webhooks: Webhooks,
     /// Traces of runs.
     pub traces: Traces,
+    /// Metrics of single schedules.
+    pub metrics: Metrics,
     /// A sign of life of the whole cluster.
     pub liveness: Liveness,
     /// The key of the cluster.
@@ -354,6 +356,17 @@ section! {
     }
 }
 
+section! {
+    /// Metrics of single schedules, on `listen.admin`. That port asks for no token. See docs/monitoring.md.
+    Metrics {
+        /// The schedules that have metrics of their own, by their labels: `tier=critical`, or `belfry/cronjob` for
+        /// adopted CronJobs. Empty: none.
+        schedule_selector: String = String::new(),
+        /// The most schedules that have them. If the selector fits more, the oldest have them.
+        schedules_max: usize = 1000,
+    }
+}
+
 /// An identity provider.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -423,7 +436,7 @@ section! {
         /// There is no ping while an instant older than this has no row.
         row_grace: Period = Period::from_secs(60),
         /// Lets `/liveness` on `listen.admin` name schedules and runs. That port asks for no token. Otherwise it has
-        /// counts only.
+        /// counts only, and `metrics.schedule_selector` is refused.
         list_schedules: bool = true,
     }
 }
@@ -566,7 +579,7 @@ struct Section {
 }
 
 /// All sections, in the order in which they are shown.
-const SECTIONS: [Section; 14] = [
+const SECTIONS: [Section; 15] = [
     Section { name: "node", about: Node::ABOUT, fields: Node::FIELDS },
     Section { name: "cluster", about: Cluster::ABOUT, fields: Cluster::FIELDS },
     Section { name: "listen", about: Listen::ABOUT, fields: Listen::FIELDS },
@@ -579,6 +592,7 @@ const SECTIONS: [Section; 14] = [
     Section { name: "dispatch", about: Dispatch::ABOUT, fields: Dispatch::FIELDS },
     Section { name: "webhooks", about: Webhooks::ABOUT, fields: Webhooks::FIELDS },
     Section { name: "traces", about: Traces::ABOUT, fields: Traces::FIELDS },
+    Section { name: "metrics", about: Metrics::ABOUT, fields: Metrics::FIELDS },
     Section { name: "liveness", about: Liveness::ABOUT, fields: Liveness::FIELDS },
     Section { name: "security", about: Security::ABOUT, fields: Security::FIELDS },
 ];

@@ -335,3 +335,13 @@ fn settings_of_access_are_checked_together() {
     assert!(refusal("[security]\nmigrating = true", &[], &[]).contains("security.key_file"));
     assert!(refusal("[security]\ntls_dir = \"/x\"", &[], &[]).contains("security.key_file"));
 }
+
+#[test]
+fn a_selector_of_metrics_is_valid_and_names_no_schedule_on_a_port_that_must_not() {
+    let selector = |text| [("metrics.schedule_selector", text)];
+    let secret = "[liveness]\nlist_schedules = false\n";
+    assert!(load("", &[], &selector("belfry/cronjob")).is_ok() && load(secret, &[], &[]).is_ok());
+    assert!(refusal("", &[], &selector("a b")).contains("`a b` is no condition"));
+    assert!(refusal(secret, &[], &selector("tier=1")).contains("liveness.list_schedules = false forbids"));
+    assert!(refusal("", &[], &[("metrics.schedules_max", "10001")]).contains("between 1 and 10000"));
+}

@@ -67,6 +67,8 @@ pub struct Parts {
     pub executors: Arc<dyn Fn() -> Option<Vec<pb::ExecutorStatus>> + Send + Sync>,
     /// Counts events and pings.
     pub metrics: Metrics,
+    /// Selects the schedules that have metrics of their own.
+    pub selection: crate::config::Metrics,
     /// Holds the results of the sweep.
     pub board: Board,
     /// Holds the sums of the sweep.
@@ -113,7 +115,7 @@ async fn sweep(parts: Arc<Parts>, told: mpsc::Sender<Transition>) {
         // A round over the empty state of a node that joins says nothing.
         let has_state = parts.replica.applied().borrow().index > 0;
         let mut from = Default::default();
-        let mut round = totals::Round::default();
+        let mut round = totals::Round::new(&parts.selection);
         loop {
             let now = parts.clock.now();
             let slice = parts.replica.read(|state| {

@@ -1,5 +1,5 @@
-//! Sums over all schedules, for metrics. The sweep adds them up on its way, so that a scrape costs the same
-//! with a million schedules.
+//! Sums over all schedules and values of selected ones, for metrics. The sweep takes them on its way, so that a scrape
+//! costs the same with a million schedules.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,7 +8,7 @@ use std::time::Duration;
 use belfry_core::liveness::overdue_at;
 use belfry_core::{Run, ScheduleId, State, UnixMillis};
 
-use crate::metrics::bounded;
+use crate::metrics::{Selected, bounded};
 
 /// The sums of the last whole round. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -26,7 +26,7 @@ impl Totals {
 }
 
 /// Sums over the schedules that a round has seen.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Round {
     /// Schedules with an instant to come.
     pub active: u64,
@@ -36,11 +36,18 @@ pub struct Round {
     pub idle: u64,
     /// By pool, the time since which its oldest run has waited though it may begin.
     pub waiting_since: BTreeMap<String, UnixMillis>,
+    /// The schedules that have metrics of their own. Scrapes share them.
+    pub selected: Arc<Selected>,
 }
 
 impl Round {
+    pub(super) fn new(config: &crate::config::Metrics) -> Self {
+        Self { selected: Arc::new(Selected::new(config)), ..Self::default() }
+    }
+
     /// Adds the schedules from `from` on and before `next`.
     pub(super) fn add(&mut self, state: &State, from: ScheduleId, next: Option<ScheduleId>, now: UnixMillis) {
+        let mut selected = Arc::unwrap_or_clone(std::mem::take(&mut self.selected));
         for id in state.schedule_ids_from(from).take_while(|id| next.is_none_or(|next| *id < next)) {
             let Some(schedule) = state.schedule(id).filter(|schedule| !schedule.is_deleted()) else {
                 continue;
@@ -51,6 +58,7 @@ impl Round {
                 (_, None) => &mut self.idle,
             };
             *count += 1;
+            selected.add(state, schedule, now);
             // Most schedules have no run that waits, and need no look at their rows.
             if state.active_counts(id).0 == 0 {
                 continue;
@@ -62,6 +70,7 @@ impl Round {
                 }
             }
         }
+        self.selected = Arc::new(selected);
     }
 
     fn note(&mut self, pool: &str, since: UnixMillis) {

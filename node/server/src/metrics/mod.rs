@@ -1,5 +1,5 @@
 //! All metrics of a node, with their help texts. Names follow the conventions of Prometheus: base units,
-//! `_total` for counters, and no ids as labels.
+//! `_total` for counters, and no ids as labels. Only [`Selected`] schedules are named.
 //!
 //! Events are counted where they happen, in the fields of [`Metrics`]. Values that the log and the state know
 //! anyway are read for each scrape ([`Metrics::encode`] with a [`Sample`]).
@@ -11,9 +11,11 @@
 //!   added up as [`OTHER_NAMES`].
 
 mod sample;
+mod schedules;
 mod text;
 
 pub use sample::Sample;
+pub use schedules::Selected;
 pub use text::Format;
 
 use std::collections::BTreeMap;

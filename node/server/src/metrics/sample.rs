@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 
 use belfry_core::liveness::Fault;
 use prometheus_client::collector::Collector;
@@ -10,7 +11,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
-use super::{Label, gauge};
+use super::{Label, Selected, gauge};
 use crate::process::{DiskRoom, ProcessUsage};
 
 /// The values that are read for a scrape.
@@ -50,6 +51,8 @@ pub struct Sample {
     pub liveness: BTreeMap<String, [u64; Fault::ALL.len()]>,
     /// By namespace, the schedules with debts that need a person.
     pub owing: BTreeMap<String, u64>,
+    /// The schedules that have metrics of their own.
+    pub selected: Arc<Selected>,
     /// Seconds by which this node's clock is ahead of the median of all. `None` before the first comparison.
     pub clock_ahead_seconds: Option<f64>,
     /// By member that answers, the time from a question to its answer in seconds.
@@ -101,6 +104,7 @@ impl Collector for Sample {
         let help = "Bytes of the entries appended to this node's log.";
         one(to, "raft_log_bytes", help, ConstCounter::new(self.log_appended_bytes))?;
         self.families(to)?;
+        self.selected.encode(to)?;
 
         let (buckets, sum) = &self.log_syncs;
         let count = buckets.iter().map(|(_, count)| count).sum();
@@ -178,12 +182,17 @@ impl Collector for OfProcess {
 }
 
 /// Writes a metric without labels.
-fn one(to: &mut DescriptorEncoder<'_>, name: &str, help: &str, metric: impl EncodeMetric) -> fmt::Result {
+pub(super) fn one(
+    to: &mut DescriptorEncoder<'_>,
+    name: &str,
+    help: &str,
+    metric: impl EncodeMetric,
+) -> fmt::Result {
     metric.encode(to.encode_descriptor(name, help, None, metric.metric_type())?)
 }
 
 /// Writes a gauge for each set of labels.
-fn family<L: EncodeLabelSet>(
+pub(super) fn family<L: EncodeLabelSet>(
     to: &mut DescriptorEncoder<'_>,
     name: &str,
     help: &str,

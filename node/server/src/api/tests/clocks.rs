@@ -23,7 +23,14 @@ async fn three() -> Vec<Clocked> {
 }
 
 /// Calls `started` after the start of each node.
-pub(super) async fn three_by(mut started: impl FnMut()) -> Vec<Clocked> {
+pub(super) async fn three_by(started: impl FnMut()) -> Vec<Clocked> {
+    let clocked =
+        |Alone { node, clock, channel, config, data, .. }| Clocked { node, clock, channel, config, data };
+    three_with(|_| {}, started).await.into_iter().map(clocked).collect()
+}
+
+/// Starts three nodes with a changed configuration, each with the clients of a single one.
+pub(super) async fn three_with(tune: impl Fn(&mut Config), mut started: impl FnMut()) -> Vec<Alone> {
     let any = || "127.0.0.1:0".to_owned();
     let mut sites = Vec::new();
     for id in 1..=3 {
@@ -35,6 +42,7 @@ pub(super) async fn three_by(mut started: impl FnMut()) -> Vec<Clocked> {
         config.node.id = id;
         config.node.data = data.path().display().to_string();
         config.cluster.bootstrap = true;
+        tune(&mut config);
         let listeners = Listeners::bind(&config).await.unwrap();
         sites.push((config, listeners, data));
     }
@@ -49,10 +57,11 @@ pub(super) async fn three_by(mut started: impl FnMut()) -> Vec<Clocked> {
         config.listen =
             Listen { api: member.api.clone(), peer: member.peer.clone(), admin: any(), web: String::new() };
         let clock = Arc::new(ShiftedClock::new(Arc::new(SystemClock)));
+        let [api, _, admin] = listeners.addresses().unwrap();
         let node = Node::start(&config, listeners, clock.clone()).await.unwrap();
         let channel = Endpoint::from_shared(format!("http://{}", member.api)).unwrap().connect_lazy();
         started();
-        nodes.push(Clocked { node, clock, channel, config, data });
+        nodes.push(Alone { node, clock, api, web: None, admin, channel, config, data });
     }
     nodes
 }

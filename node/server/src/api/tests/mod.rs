@@ -18,6 +18,7 @@ mod levels;
 mod lists;
 mod liveness;
 mod logins;
+mod metrics;
 mod outage;
 mod previews;
 mod repeats;

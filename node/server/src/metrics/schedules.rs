@@ -1,0 +1,129 @@
+//! The metrics of single schedules. The sweep of `liveness` reads their values, and a scrape only writes them.
+//!
+//! - METRIC-3: at most `metrics.schedules_max` schedules have lines. They are the oldest that the selector fits, so
+//!   all nodes choose alike, and a new schedule takes no other one's place.
+//! - METRIC-4: the values come from the schedule, its account, and the rows that retention keeps. A node counts nothing
+//!   itself, so they are equal on all nodes and after a restart.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use belfry_core::run::RunState;
+use belfry_core::{Schedule, ScheduleKey, State, UnixMillis, liveness};
+use belfry_schedule::selector::Selector;
+use prometheus_client::encoding::DescriptorEncoder;
+use prometheus_client::metrics::gauge::ConstGauge;
+
+use super::gauge;
+use super::sample::{family, one};
+use crate::config;
+
+/// Reads the value of a schedule at a time. Without a value the schedule has no line.
+type Read = fn(&State, &Schedule, UnixMillis) -> Option<f64>;
+
+/// The name behind `belfry_schedule_`, the help and the value of each metric.
+const GAUGES: [(&str, &str, Read); 11] = [
+    ("created_timestamp_seconds", "Creation of the schedule.", |_, schedule, _| {
+        Some(seconds(schedule.created_at))
+    }),
+    ("last_success_timestamp_seconds", "End of the last run that succeeded.", |_, schedule, _| {
+        schedule.counters.last_success.get().map(|(_, at)| seconds(at))
+    }),
+    (
+        "last_failure_timestamp_seconds",
+        "End of the last run that is FAILED, TIMED_OUT or UNKNOWN.",
+        |_, schedule, _| schedule.counters.last_failure.get().map(|(_, at)| seconds(at)),
+    ),
+    ("last_duration_seconds", "Duration of the last attempt of the last success or failure.", last_duration),
+    ("last_scheduled_timestamp_seconds", "End of the last period, also of a skipped one.", last_scheduled),
+    (
+        "next_scheduled_timestamp_seconds",
+        "The next instant. A paused schedule has none.",
+        |_, schedule, now| schedule.next_fire_at.filter(|_| !is_paused(schedule, now)).map(seconds),
+    ),
+    ("paused", "1 if the schedule is paused.", |_, schedule, now| Some(is_paused(schedule, now).into())),
+    ("running", "Runs that are RUNNING.", |state, schedule, _| {
+        Some(state.active_counts(schedule.id).1 as f64)
+    }),
+    ("running_since_timestamp_seconds", "Begin of the oldest attempt that is running.", running_since),
+    ("owed_periods", "Periods that are neither served nor excused.", |state, schedule, _| {
+        let owed = schedule.coverage().and_then(|_| state.periods(schedule.id).debts().all);
+        Some(owed.map_or(0.0, |owed| owed.count as f64))
+    }),
+    ("owing", "1 if the schedule has debts that need a person.", |state, schedule, now| {
+        Some(liveness::owing(state, schedule, now, &mut 0).is_some().into())
+    }),
+];
+
+/// The schedules that have metrics of their own, with their values.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Selected {
+    selector: Selector,
+    max: usize,
+    /// By name, because a round can meet a schedule and later the one that has replaced it.
+    values: BTreeMap<ScheduleKey, [Option<f64>; GAUGES.len()]>,
+    /// Schedules that the selector fits beyond the limit.
+    omitted: u64,
+}
+
+impl Selected {
+    /// A selection to which no schedule was added yet.
+    pub(crate) fn new(config: &config::Metrics) -> Self {
+        // CONFIG-2: the selector is valid.
+        let selector = Selector::parse(&config.schedule_selector).unwrap_or_default();
+        Self { selector, max: config.schedules_max, ..Self::default() }
+    }
+
+    /// Takes the values of a schedule if it is selected. Add schedules in order of creation (METRIC-3).
+    pub(crate) fn add(&mut self, state: &State, schedule: &Schedule, now: UnixMillis) {
+        if self.selector.is_empty() || !self.selector.fits(&schedule.definition.labels) {
+            return;
+        }
+        if self.values.len() < self.max {
+            self.values.insert(schedule.key.clone(), GAUGES.map(|(_, _, read)| read(state, schedule, now)));
+        } else {
+            self.omitted += 1;
+        }
+    }
+
+    pub(super) fn encode(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        for (place, (name, help, _)) in GAUGES.iter().enumerate() {
+            let lines = self.values.iter().filter_map(|(key, values)| {
+                let labels =
+                    [("schedule_namespace", key.namespace.as_str()), ("schedule", key.name.as_str())];
+                Some((labels, ConstGauge::new(values[place]?)))
+            });
+            family(to, &format!("schedule_{name}"), help, lines)?;
+        }
+        let help = "Selected schedules that have no metrics of their own, because of metrics.schedules_max.";
+        one(to, "schedules_omitted", help, ConstGauge::new(gauge(self.omitted)))
+    }
+}
+
+fn last_duration(state: &State, schedule: &Schedule, _: UnixMillis) -> Option<f64> {
+    let last = [schedule.counters.last_success.get(), schedule.counters.last_failure.get()];
+    let (run, ended_at) = last.into_iter().flatten().max_by_key(|(run, at)| (*at, *run))?;
+    Some(ended_at.since(state.run(run)?.state.lease()?.begun_at).as_secs_f64())
+}
+
+/// The watermark would not do, because an edit moves it.
+fn last_scheduled(state: &State, schedule: &Schedule, _: UnixMillis) -> Option<f64> {
+    let has_had_rows = schedule.counters.ended() > 0 || state.row_count(schedule.id) > 0;
+    (has_had_rows && schedule.handed_until != schedule.created_at).then(|| seconds(schedule.handed_until))
+}
+
+fn running_since(state: &State, schedule: &Schedule, _: UnixMillis) -> Option<f64> {
+    let begins = state.open_runs(schedule.id).filter_map(|run| match &run.state {
+        RunState::Running(lease) => Some(lease.begun_at),
+        RunState::Due { .. } | RunState::Ended { .. } => None,
+    });
+    begins.min().map(seconds)
+}
+
+fn is_paused(schedule: &Schedule, now: UnixMillis) -> bool {
+    schedule.pause.as_ref().is_some_and(|pause| pause.holds(now))
+}
+
+fn seconds(at: UnixMillis) -> f64 {
+    at.0 as f64 / 1e3
+}
