@@ -299,7 +299,7 @@ impl Node {
         let replica = started.replica;
         let timings = Timings::default();
         let metrics = Metrics::new();
-        let (traces, exporter) = Traces::open(&config.traces, replica.node_id().0, &metrics)?;
+        let (traces, exporter) = Traces::open(config, replica.node_id().0, &metrics)?;
         let leader = Leader::new(
             replica.clone(),
             clock.clone(),

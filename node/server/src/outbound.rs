@@ -1,6 +1,6 @@
 //! The HTTP client of webhooks, pings, traces and the keys of identity providers. The only user of `reqwest` in the server.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use reqwest::{Certificate, Client, ClientBuilder, RequestBuilder, Url, header};
 
@@ -105,6 +105,35 @@ fn with_causes(error: &reqwest::Error) -> String {
 pub(crate) fn form_of(pairs: &[(&str, &str)]) -> String {
     let url = Url::parse_with_params("form:", pairs).expect("the base is an address");
     url.query().unwrap_or_default().to_owned()
+}
+
+/// Percent-decoded text (RFC 3986). `None` if it is no UTF-8.
+pub(crate) fn decoded(text: &str) -> Option<String> {
+    let bytes = text.as_bytes();
+    let (mut out, mut at) = (Vec::with_capacity(bytes.len()), 0);
+    while at < bytes.len() {
+        let pair = (bytes[at] == b'%').then(|| text.get(at + 1..at + 3)).flatten();
+        let pair = pair.filter(|pair| pair.bytes().all(|byte| byte.is_ascii_hexdigit()));
+        match pair.and_then(|pair| u8::from_str_radix(pair, 16).ok()) {
+            Some(byte) => {
+                out.push(byte);
+                at += 3;
+            }
+            None => {
+                out.push(bytes[at]);
+                at += 1;
+            }
+        }
+    }
+    String::from_utf8(out).ok()
+}
+
+/// The header `Retry-After`: seconds, or a date.
+pub(crate) fn read_wait(text: &str, now: SystemTime) -> Option<Duration> {
+    match text.trim().parse() {
+        Ok(seconds) => Some(Duration::from_secs(seconds)),
+        Err(_) => httpdate::parse_http_date(text.trim()).ok()?.duration_since(now).ok(),
+    }
 }
 
 /// Returns true if no other host can read or change requests to this address: it has TLS, or is on this host.

@@ -299,7 +299,7 @@ fn check_security(config: &Config, check: &mut Check<'_>) {
     });
 }
 
-fn is_web_address(url: &str) -> bool {
+pub(super) fn is_web_address(url: &str) -> bool {
     let rest = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));
     rest.is_some_and(|rest| !rest.is_empty() && !rest.starts_with('/')) && url.parse::<http::Uri>().is_ok()
 }

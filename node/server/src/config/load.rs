@@ -10,7 +10,7 @@ use figment::value::{Dict, Map, Value};
 use figment::{Figment, Metadata, Profile, Provider};
 use thiserror::Error;
 
-use super::{Config, Listen, SECTIONS, check, text};
+use super::{Config, Listen, SECTIONS, check, otel, text};
 
 const PREFIX: &str = "BELFRY_";
 /// Stands between section and key in the name of a variable. The module's documentation says why one
@@ -137,6 +137,9 @@ pub(super) fn load(options: LoadOptions) -> Result<(Config, Provenance), ConfigE
         config.node.id = 1;
     }
     let provenance = provenance(&figment);
+    if provenance.origin("traces.endpoint") == DEFAULT {
+        config.otel = otel::read(&options.environment);
+    }
     let problems = check::check(&config, &provenance);
     if problems.is_empty() { Ok((config, provenance)) } else { Err(ConfigError::Invalid { problems }) }
 }

@@ -16,9 +16,11 @@
 
 mod check;
 mod load;
+mod otel;
 mod text;
 
 pub use load::{ConfigError, LoadOptions, Problem, Provenance};
+pub use otel::Collector;
 pub use text::Period;
 
 use belfry_core::retention::Retention;
@@ -85,6 +87,9 @@ pub struct Config {
     pub liveness: Liveness,
     /// The key of the cluster.
     pub security: Security,
+    /// The collector that the variables of OpenTelemetry name, or the reason why it cannot be used. It is no key.
+    #[serde(skip)]
+    pub otel: Option<Result<Collector, String>>,
 }
 
 section! {
@@ -346,7 +351,8 @@ section! {
 section! {
     /// Traces of runs and API calls, which nodes send to a collector by OTLP. See docs/monitoring.md.
     Traces {
-        /// The collector, such as `http://127.0.0.1:4318`: `/v1/traces` is added to it. Empty: no traces.
+        /// The collector, such as `http://127.0.0.1:4318`: `/v1/traces` is added to it. Empty: no traces. If the key
+        /// is not given at all, the variables `OTEL_EXPORTER_OTLP_*` are read.
         endpoint: String = String::new(),
         /// A file with headers for the requests, one on each line, such as `Authorization: Bearer …`.
         headers_file: String = String::new(),
@@ -477,7 +483,11 @@ impl Config {
 
     /// The effective configuration as TOML, each line with its origin: the output of `--print-config`.
     pub fn render_with_provenance(&self, provenance: &Provenance) -> String {
-        text::render(self, &|key| format!("# from {}", provenance.origin(key)))
+        text::render(self, &|key| match self.otel.as_ref().filter(|_| key == "traces.endpoint") {
+            Some(Ok(collector)) => format!("# not given: traces go to {}", collector.named_by),
+            Some(Err(why)) => format!("# not given, and {why}"),
+            None => format!("# from {}", provenance.origin(key)),
+        })
     }
 
     /// All keys with their defaults and meanings, as TOML: the reference in the documentation.

@@ -345,3 +345,56 @@ fn a_selector_of_metrics_is_valid_and_names_no_schedule_on_a_port_that_must_not(
     assert!(refusal(secret, &[], &selector("tier=1")).contains("liveness.list_schedules = false forbids"));
     assert!(refusal("", &[], &[("metrics.schedules_max", "10001")]).contains("between 1 and 10000"));
 }
+
+const OTEL_ENDPOINT: (&str, &str) = ("OTEL_EXPORTER_OTLP_ENDPOINT", "http://collector:4318/base/");
+
+/// Loads the configuration with a general endpoint and further variables of OpenTelemetry.
+fn otel(file: &str, more: &[(&str, &str)]) -> Option<Result<Collector, String>> {
+    load(file, &[more, &[OTEL_ENDPOINT]].concat(), &[]).unwrap().0.otel
+}
+
+#[test]
+fn the_variables_of_opentelemetry_name_a_collector() {
+    let plain = otel("", &[("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "")]).unwrap().unwrap();
+    assert_eq!((plain.url.as_str(), plain.timeout.as_secs()), ("http://collector:4318/base/v1/traces", 10));
+    let all = [
+        ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "https://tempo/in"),
+        ("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc"),
+        ("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "http/protobuf"),
+        ("OTEL_EXPORTER_OTLP_HEADERS", "Authorization=Basic%20a+b==, x-scope = team,"),
+        ("OTEL_EXPORTER_OTLP_TIMEOUT", "2500"),
+        ("OTEL_TRACES_EXPORTER", "console,otlp"),
+    ];
+    let (config, provenance) = load("", &[&all[..], &[OTEL_ENDPOINT]].concat(), &[]).unwrap();
+    let printed = config.render_with_provenance(&provenance);
+    assert!(printed.contains("traces go to OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"), "{printed}");
+    assert!(!format!("{printed} {config:?}").contains("a+b"));
+    let Collector { url, headers, timeout, .. } = config.otel.unwrap().unwrap();
+    assert_eq!((url.as_str(), timeout.as_millis()), ("https://tempo/in", 2500));
+    assert_eq!([&headers["authorization"], &headers["x-scope"]], ["Basic a+b==", "team"]);
+    let endless = otel("", &[("OTEL_EXPORTER_OTLP_TIMEOUT", "0")]).unwrap().unwrap();
+    assert_eq!(endless.timeout.as_secs(), 300);
+}
+
+#[test]
+fn otel_1_the_configuration_goes_first_and_traces_can_be_switched_off() {
+    assert_eq!(otel("[traces]\nendpoint = \"http://own:4318\"\n", &[]), None);
+    for off in
+        [("BELFRY_TRACES__ENDPOINT", ""), ("OTEL_SDK_DISABLED", "True"), ("OTEL_TRACES_EXPORTER", "none")]
+    {
+        assert_eq!(otel("", &[off]), None, "{off:?}");
+    }
+}
+
+#[test]
+fn otel_2_a_variable_that_cannot_be_used_is_named_and_the_node_starts() {
+    for (name, value, advice) in [
+        ("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc", "is `grpc`, and Belfry supports only `http/protobuf`"),
+        ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "secret@collector:4317", "is not an address"),
+        ("OTEL_EXPORTER_OTLP_HEADERS", "Bearer secret", "is not valid"),
+        ("OTEL_EXPORTER_OTLP_TIMEOUT", "10s", "is `10s`: write milliseconds"),
+    ] {
+        let why = otel("", &[(name, value)]).unwrap().unwrap_err();
+        assert!(why.starts_with(&format!("{name} {advice}")) && !why.contains("secret"), "{why}");
+    }
+}

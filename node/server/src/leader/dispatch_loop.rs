@@ -314,14 +314,13 @@ impl DispatchLoop {
         let room = |session: SessionId| outboxes.get(&session).map_or(0, Outbox::room);
         let (messages, frozen) = self.shared.replica.read(|state| {
             let ledger = Ledgered::new(state, &self.shared.timings, self.shared.clock.now());
-            (self.dispatch.assign(Instant::now(), SLICE, &ledger, room), ledger.into_frozen())
+            let mut messages = self.dispatch.assign(Instant::now(), SLICE, &ledger, room);
+            self.shared.traces.set_parents(state, messages.iter_mut().flat_map(|(_, grants)| grants));
+            (messages, ledger.into_frozen())
         });
         self.frozen.extend(frozen);
         let sent = !messages.is_empty();
-        for (session, mut grants) in messages {
-            for grant in &mut grants {
-                grant.trace_parent = self.shared.traces.parent_of(&grant.idempotency_key, grant.attempt);
-            }
+        for (session, grants) in messages {
             if let Some(outbox) = self.outboxes.get(&session) {
                 outbox.send(pb::executor_reply::Message::Grants(pb::Grants { grants }));
             }

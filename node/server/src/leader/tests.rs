@@ -31,7 +31,8 @@ const SECOND: Duration = Duration::from_secs(1);
 /// The data that the tasks of a reign share, with metrics that no other task writes. Each span counts as dropped.
 fn shared(replica: Replica) -> Shared {
     let metrics = Metrics::new();
-    let config = config::Traces { endpoint: "http://127.0.0.1:1".to_owned(), ..Default::default() };
+    let mut config = config::Config::default();
+    config.traces.endpoint = "http://127.0.0.1:1".to_owned();
     let (traces, exporter) = Traces::open(&config, 1, &metrics).unwrap();
     drop(exporter);
     let limits = LeaderLimits {

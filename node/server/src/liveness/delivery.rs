@@ -137,7 +137,7 @@ impl Delivery {
 /// Reads an answer. A status about the request itself is final. Others may end with a deploy
 /// or a new token, 401 and 404 too.
 fn read(status: StatusCode, retry_after: Option<&str>, now: SystemTime) -> Answer {
-    let wait = retry_after.and_then(|text| read_wait(text, now)).unwrap_or_default();
+    let wait = retry_after.and_then(|text| crate::outbound::read_wait(text, now)).unwrap_or_default();
     let why = format!("it answered {status}");
     match status {
         _ if status.is_success() => Answer::Taken,
@@ -151,14 +151,6 @@ fn read(status: StatusCode, retry_after: Option<&str>, now: SystemTime) -> Answe
         | StatusCode::UNSUPPORTED_MEDIA_TYPE
         | StatusCode::UNPROCESSABLE_ENTITY => Answer::Refused(why),
         _ => Answer::NotNow { why, wait },
-    }
-}
-
-/// The header `Retry-After`: seconds, or a date.
-fn read_wait(text: &str, now: SystemTime) -> Option<Duration> {
-    match text.trim().parse() {
-        Ok(seconds) => Some(Duration::from_secs(seconds)),
-        Err(_) => httpdate::parse_http_date(text.trim()).ok()?.duration_since(now).ok(),
     }
 }
 

@@ -178,9 +178,9 @@ mod tests {
     const CALLER: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7";
 
     fn traces(sample: f64) -> Traces {
-        let config =
+        let traces =
             config::Traces { endpoint: "http://127.0.0.1:1".to_owned(), sample, ..Default::default() };
-        Traces::open(&config, 1, &Metrics::new()).unwrap().0
+        Traces::open(&config::Config { traces, ..Default::default() }, 1, &Metrics::new()).unwrap().0
     }
 
     fn headers(traceparent: &str) -> HeaderMap {

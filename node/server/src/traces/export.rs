@@ -1,9 +1,9 @@
 //! Sends spans to a collector: `POST {endpoint}/v1/traces`, in batches.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use http::header::CONTENT_TYPE;
+use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use prost::Message as _;
 use reqwest::{Client, Response, StatusCode};
@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::otlp::{
-    ExportRequest, ExportResponse, KeyValue, Resource, ResourceSpans, ScopeSpans, Span, attribute,
+    ExportRequest, ExportResponse, KeyValue, Resource, ResourceSpans, Scope, ScopeSpans, Span, attribute,
 };
 use crate::config;
 use crate::metrics::Metrics;
@@ -22,12 +22,13 @@ use crate::outbound;
 const GATHER_FOR: Duration = Duration::from_secs(1);
 /// Runs in one request. Their spans take about half a megabyte, and collectors take four.
 const RUNS_MAX: usize = 512;
-/// Longest time for one request, and for the last one of a node that stops.
-const TIMEOUT: Duration = Duration::from_secs(10);
+/// Longest time for the last request of a node that stops.
 const LAST_TIMEOUT: Duration = Duration::from_secs(1);
-/// Waits before a request is tried again. The queue takes in what ends meanwhile.
-const TRY_AGAIN_AFTER: [Duration; 3] =
-    [Duration::from_secs(1), Duration::from_secs(2), Duration::from_secs(4)];
+/// Time for which a request is tried again, as in OpenTelemetry's own collector. The queue takes in what ends meanwhile.
+const RETRY_FOR: Duration = Duration::from_secs(300);
+/// Bounds of the wait between two tries, unless the collector asks for a longer one.
+const WAIT_MIN: Duration = Duration::from_secs(1);
+const WAIT_MAX: Duration = Duration::from_secs(15);
 /// Bytes read of an answer. It says how many spans were rejected, and why.
 const ANSWER_BYTES_MAX: usize = 65_536;
 
@@ -61,12 +62,11 @@ pub struct Exporter {
 
 #[derive(Debug)]
 struct Collector {
-    url: String,
-    headers: HeaderMap,
+    target: config::Collector,
     /// Attributes that name this node.
     resource: Vec<KeyValue>,
     metrics: Metrics,
-    /// False after spans that it did not take.
+    /// False from a request that it did not take until the next one that it takes.
     is_well: bool,
 }
 
@@ -79,46 +79,48 @@ enum Answer {
         count: u64,
         why: String,
     },
-    TryAgain(String),
+    TryAgain {
+        why: String,
+        /// The header `Retry-After`, or zero.
+        after: Duration,
+    },
     Refused(String),
 }
 
 impl Exporter {
     pub(super) fn new(
-        config: &config::Traces,
+        mut target: config::Collector,
+        headers_file: &str,
         node_id: u64,
         arriving: mpsc::Receiver<Vec<Span>>,
         metrics: Metrics,
     ) -> Result<Self, HeadersError> {
-        let headers = match config.headers_file.as_str() {
-            "" => HeaderMap::new(),
-            path => {
-                let failed = |source| HeadersError::Read { path: path.to_owned(), source };
-                let text = std::fs::read_to_string(path).map_err(failed)?;
-                read_headers(&text).map_err(|line| HeadersError::Line { path: path.to_owned(), line })?
-            }
-        };
+        if !headers_file.is_empty() {
+            let path = || headers_file.to_owned();
+            let failed = |source| HeadersError::Read { path: path(), source };
+            let text = std::fs::read_to_string(headers_file).map_err(failed)?;
+            target.headers = read_headers(&text).map_err(|line| HeadersError::Line { path: path(), line })?;
+        }
         let resource = vec![
             attribute("service.name", "belfry"),
             attribute("service.version", env!("CARGO_PKG_VERSION")),
             attribute("service.instance.id", node_id.to_string()),
         ];
-        let url = format!("{}/v1/traces", config.endpoint.trim_end_matches('/'));
-        Ok(Self { arriving, collector: Collector { url, headers, resource, metrics, is_well: true } })
+        Ok(Self { arriving, collector: Collector { target, resource, metrics, is_well: true } })
     }
 
     /// Sends spans until `stop`, and then once more those that wait.
     pub async fn run(self, stop: CancellationToken) {
         let Self { mut arriving, mut collector } = self;
         // Without a client the queue closes, and spans are dropped and counted.
-        let Some(client) = outbound::client(TIMEOUT) else {
+        let Some(client) = outbound::client(collector.target.timeout) else {
             drop(arriving);
             return stop.cancelled().await;
         };
         let mut waiting = Vec::new();
         let go_on = async {
             while gather(&mut arriving, &mut waiting).await {
-                collector.deliver(&client, &waiting, &TRY_AGAIN_AFTER).await;
+                collector.deliver(&client, &waiting, RETRY_FOR).await;
                 waiting.clear();
             }
         };
@@ -128,7 +130,7 @@ impl Exporter {
         }
         if !waiting.is_empty() {
             // A collector that is away must not keep the node from stopping.
-            _ = timeout(LAST_TIMEOUT, collector.deliver(&client, &waiting, &[])).await;
+            _ = timeout(LAST_TIMEOUT, collector.deliver(&client, &waiting, Duration::ZERO)).await;
         }
     }
 }
@@ -146,46 +148,63 @@ async fn gather(arriving: &mut mpsc::Receiver<Vec<Span>>, waiting: &mut Vec<Span
 }
 
 impl Collector {
-    /// Sends spans. Tries again after each of the waits, and counts what became of them.
-    async fn deliver(&mut self, client: &Client, spans: &[Span], waits: &[Duration]) {
+    /// Sends spans. Tries again for `retry_for`, and counts what became of them.
+    async fn deliver(&mut self, client: &Client, spans: &[Span], retry_for: Duration) {
         let (body, all) = (self.body(spans), spans.len() as u64);
-        let mut waits = waits.iter();
+        let began_at = Instant::now();
         let (failed, why) = loop {
             match self.post(client, body.clone()).await {
                 Answer::Taken => break (0, String::new()),
                 Answer::Rejected { count, why } => break (count.min(all), why),
                 Answer::Refused(why) => break (all, why),
-                Answer::TryAgain(why) => match waits.next() {
-                    Some(wait) => sleep(*wait).await,
-                    None => break (all, why),
-                },
+                Answer::TryAgain { why, after } => {
+                    let Some(wait) = next_wait(began_at.elapsed(), after, retry_for) else {
+                        break (all, why);
+                    };
+                    self.warn_once(&why);
+                    sleep(wait).await;
+                }
             }
         };
         self.metrics.count_spans("delivered", all - failed);
         self.metrics.count_spans("failed", failed);
-        let is_well = failed == 0;
-        if self.is_well && !is_well {
-            tracing::warn!(failed, why, "the collector did not take spans (said once)");
+        if failed == 0 {
+            self.is_well = true;
+        } else {
+            self.warn_once(&why);
         }
-        self.is_well = is_well;
+    }
+
+    fn warn_once(&mut self, why: &str) {
+        if std::mem::take(&mut self.is_well) {
+            tracing::warn!(why, "the collector did not take spans (said once)");
+        }
     }
 
     fn body(&self, spans: &[Span]) -> Bytes {
         let resource = Some(Resource { attributes: self.resource.clone() });
-        let scope_spans = vec![ScopeSpans { spans: spans.to_vec() }];
+        let scope = Some(Scope { name: "belfry".to_owned(), version: env!("CARGO_PKG_VERSION").to_owned() });
+        let scope_spans = vec![ScopeSpans { scope, spans: spans.to_vec() }];
         ExportRequest { resource_spans: vec![ResourceSpans { resource, scope_spans }] }.encode_to_vec().into()
     }
 
     async fn post(&self, client: &Client, body: Bytes) -> Answer {
-        let request = client.post(&self.url).headers(self.headers.clone());
+        let request = client.post(&self.target.url).headers(self.target.headers.clone());
         match request.header(CONTENT_TYPE, "application/x-protobuf").body(body).send().await {
             Ok(response) => {
                 let status = response.status();
-                read(status, &head_of(response).await)
+                let after = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok());
+                let after = after.and_then(|text| outbound::read_wait(text, SystemTime::now()));
+                read(status, after.unwrap_or_default(), &head_of(response).await)
             }
-            Err(error) => Answer::TryAgain(error.without_url().to_string()),
+            Err(error) => Answer::TryAgain { why: error.without_url().to_string(), after: Duration::ZERO },
         }
     }
+}
+
+/// The wait before the next try of a request, or `None` to give it up. Waits double, and are at least what was `asked`.
+fn next_wait(tried_for: Duration, asked: Duration, retry_for: Duration) -> Option<Duration> {
+    (tried_for < retry_for).then(|| tried_for.clamp(WAIT_MIN, WAIT_MAX).max(asked.min(retry_for)))
 }
 
 /// The first bytes of an answer. An answer that breaks off says nothing.
@@ -201,7 +220,7 @@ async fn head_of(mut response: Response) -> Vec<u8> {
 }
 
 /// Reads an answer as OTLP defines it. Only four statuses ask for another try.
-fn read(status: StatusCode, body: &[u8]) -> Answer {
+fn read(status: StatusCode, after: Duration, body: &[u8]) -> Answer {
     if status.is_success() {
         let rejected = ExportResponse::decode(body).ok().and_then(|answer| answer.partial_success);
         return match rejected.filter(|rejected| rejected.rejected_spans > 0) {
@@ -217,7 +236,7 @@ fn read(status: StatusCode, body: &[u8]) -> Answer {
         StatusCode::TOO_MANY_REQUESTS
         | StatusCode::BAD_GATEWAY
         | StatusCode::SERVICE_UNAVAILABLE
-        | StatusCode::GATEWAY_TIMEOUT => Answer::TryAgain(why),
+        | StatusCode::GATEWAY_TIMEOUT => Answer::TryAgain { why, after },
         _ => Answer::Refused(why),
     }
 }
@@ -253,13 +272,27 @@ mod tests {
     }
 
     #[test]
+    fn a_request_is_tried_for_five_minutes() {
+        let wait = |tried_for, asked| {
+            next_wait(Duration::from_secs(tried_for), Duration::from_secs(asked), RETRY_FOR)
+                .map(|wait| wait.as_secs())
+        };
+        let tries = std::iter::successors(Some(0), |at| Some(at + wait(*at, 0)?)).collect::<Vec<_>>();
+        assert_eq!((&tries[..8], tries.last()), (&[0, 1, 2, 4, 8, 16, 31, 46][..], Some(&301)));
+        assert_eq!([wait(0, 90), wait(20, 2), wait(0, u64::MAX)], [Some(90), Some(15), Some(300)]);
+    }
+
+    #[test]
     fn an_answer_may_reject_a_part() {
-        assert_eq!(read(StatusCode::OK, b""), Answer::Taken);
+        assert_eq!(read(StatusCode::OK, Duration::ZERO, b""), Answer::Taken);
         let partial = PartialSuccess { rejected_spans: 2, error_message: "too old".to_owned() };
         let body = ExportResponse { partial_success: Some(partial) }.encode_to_vec();
-        assert_eq!(read(StatusCode::OK, &body), Answer::Rejected { count: 2, why: "too old".to_owned() });
+        assert_eq!(
+            read(StatusCode::OK, Duration::ZERO, &body),
+            Answer::Rejected { count: 2, why: "too old".to_owned() }
+        );
         for (status, is_final) in [(400, true), (401, true), (500, true), (429, false), (503, false)] {
-            let answer = read(StatusCode::from_u16(status).unwrap(), b"");
+            let answer = read(StatusCode::from_u16(status).unwrap(), Duration::ZERO, b"");
             assert_eq!(matches!(answer, Answer::Refused(_)), is_final, "{status}");
         }
     }

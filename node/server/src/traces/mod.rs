@@ -21,14 +21,15 @@ mod spans;
 
 use std::sync::Arc;
 
-use belfry_core::{Run, ScheduleKey, State, UnixMillis};
+use belfry_core::{Run, RunId, ScheduleKey, State, UnixMillis};
+use belfry_proto::v1 as pb;
 use tokio::sync::mpsc;
 
 pub(crate) use self::calls::CallSpan;
 pub use self::export::{Exporter, HeadersError};
 pub use self::ids::TraceId;
 use self::otlp::{KeyValue, Span, attribute};
-use crate::config;
+use crate::config::{Collector, Config};
 use crate::metrics::Metrics;
 
 /// Runs and calls whose spans wait to be sent. Each takes about a kilobyte.
@@ -46,17 +47,25 @@ struct Queue {
 }
 
 impl Traces {
-    /// Opens the queue, and gives the exporter that empties it. Without an endpoint traces are off.
+    /// Opens the queue, and gives the exporter that empties it. Without a collector traces are off.
     pub fn open(
-        config: &config::Traces,
+        config: &Config,
         node_id: u64,
         metrics: &Metrics,
     ) -> Result<(Self, Option<Exporter>), HeadersError> {
-        if config.endpoint.is_empty() {
-            return Ok((Self::default(), None));
-        }
+        let Config { traces: config, otel, .. } = config;
+        let target = match otel {
+            _ if !config.endpoint.is_empty() => Collector::at(&config.endpoint),
+            Some(Ok(collector)) => collector.clone(),
+            Some(Err(why)) => {
+                tracing::warn!("this node sends no traces: {why}");
+                return Ok((Self::default(), None));
+            }
+            None => return Ok((Self::default(), None)),
+        };
+        tracing::info!(to = target.named_by, sample = config.sample, "this node sends traces");
         let (spans, arriving) = mpsc::channel(QUEUE_MAX);
-        let exporter = Exporter::new(config, node_id, arriving, metrics.clone())?;
+        let exporter = Exporter::new(target, &config.headers_file, node_id, arriving, metrics.clone())?;
         let queue = Queue { sample: config.sample, spans, metrics: metrics.clone() };
         Ok((Self(Some(Arc::new(queue))), Some(exporter)))
     }
@@ -68,12 +77,16 @@ impl Traces {
         spans::are_sent(run, id, queue.sample).then_some(id)
     }
 
-    /// The header `traceparent` for an attempt. Empty if traces are off.
-    pub fn parent_of(&self, idempotency_key: &str, attempt: u32) -> String {
-        let Some(queue) = &self.0 else { return String::new() };
-        let id = TraceId::of(idempotency_key);
-        // A second attempt follows a failed one, and such a run is always sent.
-        id.parent(attempt, attempt > 1 || id.is_within(queue.sample))
+    /// Gives each grant the header `traceparent` of its attempt. It stays empty if traces are off.
+    pub(crate) fn set_parents<'a>(&self, state: &State, grants: impl Iterator<Item = &'a mut pb::Grant>) {
+        let Some(queue) = &self.0 else { return };
+        for grant in grants {
+            let id = TraceId::of(&grant.idempotency_key);
+            let is_sent =
+                state.run(RunId(grant.run_id)).is_some_and(|run| spans::are_sent(run, id, queue.sample));
+            // A second attempt follows a failed one, and such a run is always sent.
+            grant.trace_parent = id.parent(grant.attempt, is_sent || grant.attempt > 1);
+        }
     }
 
     /// Reports whether this node sends traces.

@@ -42,8 +42,19 @@ pub(crate) struct Resource {
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ScopeSpans {
+    #[prost(message, optional, tag = "1")]
+    pub(crate) scope: Option<Scope>,
     #[prost(message, repeated, tag = "2")]
     pub(crate) spans: Vec<Span>,
+}
+
+/// The instrumentation that made the spans.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Scope {
+    #[prost(string, tag = "1")]
+    pub(crate) name: String,
+    #[prost(string, tag = "2")]
+    pub(crate) version: String,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -1,6 +1,6 @@
 //! The spans of a run, from its row.
 
-use belfry_core::run::{Ending, Lease, RunState};
+use belfry_core::run::{Ending, Lease, RunState, Trigger};
 use belfry_core::{Run, State, UnixMillis};
 
 use super::ids::TraceId;
@@ -59,14 +59,15 @@ pub(super) fn of(state: &State, run: &Run, attempt_ended_at: UnixMillis, sample:
 }
 
 /// Reports whether the spans of a run are sent. Those of runs with a failed attempt are sent in any case, also if
-/// the run succeeds in the end.
+/// the run succeeds in the end. So are those of triggers and repeats, because the span of the call links to them.
 pub(super) fn are_sent(run: &Run, id: TraceId, sample: f64) -> bool {
     let has_failed = match &run.state {
         RunState::Due { retry, .. } => retry.is_some(),
         RunState::Running(_) => false,
         RunState::Ended { ending, .. } => is_bad(ending),
     };
-    has_failed || run.attempt.0 > 1 || id.is_within(sample)
+    let was_called_for = matches!(run.trigger, Trigger::Manual | Trigger::Repeat);
+    has_failed || was_called_for || run.attempt.0 > 1 || id.is_within(sample)
 }
 
 fn is_bad(ending: &Ending) -> bool {

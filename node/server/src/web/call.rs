@@ -15,10 +15,11 @@ use tonic::client::Grpc;
 
 use super::errors::{Refused, Unread, failed, item_error};
 use super::headers::Conditions;
-use super::rules::{BodyOf, Captured, NoRule, Rule, decoded};
+use super::rules::{BodyOf, Captured, NoRule, Rule};
 use super::streams::{self, Form, Message};
 use super::warnings::{self, Warnings};
 use super::{Web, body, line, patch, read, response_of, spelling};
+use crate::outbound::decoded;
 
 /// Time limit of a call that asks for none. A person waits for the answer.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);

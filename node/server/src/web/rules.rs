@@ -12,6 +12,7 @@ use http::uri::PathAndQuery;
 use prost_reflect::{DescriptorPool, DynamicMessage, MethodDescriptor, Value};
 
 use super::spelling::message_in;
+use crate::outbound::decoded;
 
 /// A part of a path between two slashes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -211,27 +212,6 @@ fn read_template(template: &str) -> (Vec<Segment>, Vec<Capture>, Option<String>)
         rest = after.trim_start_matches('/');
     }
     (segments, captures, action.map(str::to_owned))
-}
-
-/// Percent-decoded text (RFC 3986). `None` if it is no UTF-8.
-pub(super) fn decoded(text: &str) -> Option<String> {
-    let bytes = text.as_bytes();
-    let (mut out, mut at) = (Vec::with_capacity(bytes.len()), 0);
-    while at < bytes.len() {
-        let pair = (bytes[at] == b'%').then(|| text.get(at + 1..at + 3)).flatten();
-        let pair = pair.filter(|pair| pair.bytes().all(|byte| byte.is_ascii_hexdigit()));
-        match pair.and_then(|pair| u8::from_str_radix(pair, 16).ok()) {
-            Some(byte) => {
-                out.push(byte);
-                at += 3;
-            }
-            None => {
-                out.push(bytes[at]);
-                at += 1;
-            }
-        }
-    }
-    String::from_utf8(out).ok()
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use super::*;
 use crate::traces::otlp::{ExportRequest, Span};
 
 /// Takes the next request and answers it. Gives its head in small letters, and its body.
-async fn take(listener: &TcpListener) -> (String, ExportRequest) {
+async fn take(listener: &TcpListener, answer: &str) -> (String, ExportRequest) {
     let (mut stream, _) = listener.accept().await.unwrap();
     let mut bytes = Vec::new();
     loop {
@@ -19,10 +19,8 @@ async fn take(listener: &TcpListener) -> (String, ExportRequest) {
         let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")).unwrap();
         let body = &bytes[end + 4..];
         if body.len() == length.parse::<usize>().unwrap() {
-            stream
-                .write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
-                .await
-                .unwrap();
+            let answer = format!("HTTP/1.1 {answer}\r\ncontent-length: 0\r\nconnection: close\r\n\r\n");
+            stream.write_all(answer.as_bytes()).await.unwrap();
             return (head, ExportRequest::decode(body).unwrap());
         }
     }
@@ -52,7 +50,7 @@ impl Collector {
             if let Some(span) = self.spans.iter().find(|span| span.name == name) {
                 return span.clone();
             }
-            let (head, request) = take(&self.listener).await;
+            let (head, request) = take(&self.listener, "200 OK").await;
             self.head = head;
             let scopes = request.resource_spans.into_iter().flat_map(|of_node| of_node.scope_spans);
             self.spans.extend(scopes.flat_map(|scope| scope.spans));
@@ -106,6 +104,55 @@ async fn a_person_follows_a_call_to_its_run_and_to_the_code_of_the_run() {
 
     let explain = pb::ExplainRunRequest { name: grants[0].run.clone(), ..Default::default() };
     assert_eq!(alone.runs().explain_run(explain).await.unwrap().into_inner().trace_id, trace);
+    alone.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn triggers_and_repeats_are_sent_whatever_the_sampling() {
+    let mut collector = Collector::start().await;
+    let endpoint = format!("http://{}", collector.listener.local_addr().unwrap());
+    let alone = Alone::start_by(Arc::new(SystemClock), |config| {
+        (config.traces.endpoint, config.traces.sample) = (endpoint, 0.0);
+    })
+    .await;
+    let run = alone.trigger(&alone.create("team", "invoices").await.name).await;
+    let mut hand = Hand::dial(&alone, "bill", 1).await;
+    for is_repeat in [false, true] {
+        if is_repeat {
+            let repeat =
+                pb::RepeatRunRequest { name: run.name.clone(), reason: "again".into(), ..Default::default() };
+            alone.runs().repeat_run(repeat).await.unwrap();
+        }
+        let grants = hand.take(1).await;
+        assert!(grants[0].trace_parent.ends_with("-01"), "the spans of the run's code are sent, too");
+        let leases = hand.begin(&grants).await;
+        hand.succeed(&leases).await;
+        assert!(grants[0].trace_parent.contains(&hex(&collector.span("run invoices").await.trace_id)));
+        collector.spans.clear();
+    }
+    alone.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_collector_of_the_environment_gets_its_spans_after_the_wait_that_it_asks_for() {
+    let listener = Collector::start().await.listener;
+    let environment = [
+        ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", format!("http://{}/in", listener.local_addr().unwrap())),
+        ("OTEL_EXPORTER_OTLP_HEADERS", "x-scope=a%20team".to_owned()),
+    ];
+    let environment = environment.map(|(name, value)| (name.to_owned(), value)).into();
+    let (loaded, _) = Config::load(crate::config::LoadOptions { environment, ..Default::default() }).unwrap();
+    let alone = Alone::start_by(Arc::new(SystemClock), |config| config.otel = loaded.otel).await;
+    alone.create("team", "invoices").await;
+    let began_at = std::time::Instant::now();
+    let (head, refused) = take(&listener, "429 Too Many Requests\r\nretry-after: 3").await;
+    assert!(head.starts_with("post /in ") && head.contains("x-scope: a team"), "{head}");
+    let (_, taken) = take(&listener, "200 OK").await;
+    // A busy machine can only make it longer.
+    assert!(began_at.elapsed().as_secs() >= 3);
+    assert_eq!(taken, refused);
+    let scope = taken.resource_spans[0].scope_spans[0].scope.as_ref().unwrap();
+    assert_eq!((scope.name.as_str(), scope.version.as_str()), ("belfry", env!("CARGO_PKG_VERSION")));
     alone.stop().await;
 }
 
