@@ -51,7 +51,7 @@ cp -rL helm "$out/chart"
 chart() { helm template belfry "$out/chart" --namespace belfry --kube-version 1.37 "$@"; }
 
 find . -name '*.sh' -exec shellcheck {} +
-shellcheck package/debian/p* ../.ci/* ../tests/{guest/check,provider/install}.sh ../tests/kubernetes/{run,cluster/*.sh}
+shellcheck package/debian/p* ../.ci/* ../tests/{guest/check,provider/install,mailpit/install}.sh ../tests/kubernetes/{run,cluster/*.sh}
 image/check.sh
 
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' ../Cargo.toml | head -1)
@@ -112,6 +112,10 @@ homeless=$(jq -r 'select(.metadata.namespace or (.kind | startswith("ValidatingA
 
 selection=$(jq -r 'select(.kind == "StatefulSet") | .spec.template.spec.containers[0].env[] | select(.name | startswith("BELFRY_METRICS__")) | .value' "$out/all-values")
 [ "$selection" = $'belfry/cronjob,tier!=test\n2000' ] || fail "metrics.schedules does not reach the nodes:" "$selection"
+
+jq -es '[.[] | select(.kind == "PrometheusRule").spec.groups[].rules[] | select(.alert).annotations]
+    | length > 0 and all(.dashboard == "https://belfry.example.com" and (.runbook | startswith("https://docs.example.com/belfry/runbooks.md#")))' \
+    "$out/all-values" >/dev/null || fail "an alert of the chart has no link to the dashboard or to its runbook"
 
 # A misspelt value is an error. So is one that the chart writes itself, that lacks another one, or that exposes the key.
 for wrong in replicas=3 replicaCount=none persistence.size=big config='[cluster]' dashboard.hosts='{without.a.key}' \

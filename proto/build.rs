@@ -120,7 +120,7 @@ fn choice(rule: &DynamicMessage, field: &str) -> String {
     value.map_or_else(String::new, |value| value.name().to_owned())
 }
 
-const FILES: [&str; 9] = [
+const FILES: [&str; 10] = [
     "belfry/v1/schedules.proto",
     "belfry/v1/runs.proto",
     "belfry/v1/coverage.proto",
@@ -130,4 +130,5 @@ const FILES: [&str; 9] = [
     "belfry/v1/cluster.proto",
     "belfry/v1/accounts.proto",
     "belfry/v1/audit.proto",
+    "belfry/v1/channels.proto",
 ];

@@ -103,3 +103,5 @@ metrics:
   prometheusRule:
     enabled: false
     labels: {}
+    docsUrl: ""                # the address of your copy of docs/: it makes a link of each alert's runbook
+    dashboardUrl: ""           # the address of Belfry's dashboard, for the annotation `dashboard` of each alert

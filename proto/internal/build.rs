@@ -2,7 +2,7 @@
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo:rerun-if-changed=proto");
-    let files = ["raft", "command", "state"].map(|name| format!("belfry/internal/v1/{name}.proto"));
+    let files = ["raft", "command", "state", "notify"].map(|name| format!("belfry/internal/v1/{name}.proto"));
     let mut compiler = protox::Compiler::new(["proto"])?;
     tonic_prost_build::configure()
         .bytes(".") // payloads are shared, not copied

@@ -35,6 +35,7 @@ pub mod v1 {
         audit_service_client::AuditServiceClient<tonic::transport::Channel>,
         backfill_service_client::BackfillServiceClient<tonic::transport::Channel>,
         calendar_service_client::CalendarServiceClient<tonic::transport::Channel>,
+        channel_service_client::ChannelServiceClient<tonic::transport::Channel>,
         cluster_service_client::ClusterServiceClient<tonic::transport::Channel>,
         executor_service_client::ExecutorServiceClient<tonic::transport::Channel>,
         namespace_service_client::NamespaceServiceClient<tonic::transport::Channel>,

@@ -35,6 +35,7 @@ pub mod netns;
 pub mod prefix;
 pub mod provider;
 pub mod proxy;
+pub mod receivers;
 pub mod rolling;
 pub mod scenario;
 pub mod secured;

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use belfry_schedule::names::{last, namespace_of};
 use belfry_sdk::{Client, ClientError, pb};
 
+use crate::declared::exported;
 use crate::document::Document;
 
 /// Tries of a change while concurrent changes win.
@@ -35,7 +36,11 @@ impl Mode {
     pub fn check(documents: &[Document]) -> Self {
         let calendars = documents.iter().filter_map(|document| match document {
             Document::Calendar(calendar) => Some((calendar.name.clone(), calendar.clone())),
-            Document::Namespace(_) | Document::Pool(_) | Document::Account(_) | Document::Schedule(_) => None,
+            Document::Namespace(_)
+            | Document::Pool(_)
+            | Document::Account(_)
+            | Document::Channel(_)
+            | Document::Schedule(_) => None,
         });
         Self::Check { calendars: calendars.collect() }
     }
@@ -97,6 +102,9 @@ async fn current(client: &Client, document: &Document) -> Result<Option<Document
         Document::Calendar(_) => {
             client.get_calendar(pb::GetCalendarRequest { name }).await.map(Document::Calendar)
         }
+        Document::Channel(_) => {
+            client.get_channel(pb::GetChannelRequest { name }).await.map(Box::new).map(Document::Channel)
+        }
         Document::Schedule(_) => client
             .get_schedule(pb::GetScheduleRequest { name })
             .await
@@ -117,6 +125,12 @@ async fn declare(
     mode: &Mode,
 ) -> Result<Document, ClientError> {
     let (validate_only, request_id) = (mode.is_check(), String::new());
+    // An export has the channels of the cluster, too, which an editor may read and not put.
+    if let Some(before @ Document::Channel(_)) = before
+        && exported(before) == exported(&document)
+    {
+        return Ok(before.clone());
+    }
     match document {
         Document::Namespace(namespace) => {
             let etag = match before {
@@ -152,6 +166,15 @@ async fn declare(
             let calendar = Some(pb::Calendar { etag, ..calendar });
             let request = pb::PutCalendarRequest { calendar, request_id, validate_only };
             client.put_calendar(request).await.map(Document::Calendar)
+        }
+        Document::Channel(channel) => {
+            let etag = match before {
+                Some(Document::Channel(before)) => before.etag.clone(),
+                Some(_) | None => String::new(),
+            };
+            let channel = Some(pb::Channel { etag, ..*channel });
+            let request = pb::PutChannelRequest { channel, request_id, validate_only };
+            client.put_channel(request).await.map(Box::new).map(Document::Channel)
         }
         Document::Schedule(schedule) => {
             // Create and pause in one call, so that the schedule is never active in between.

@@ -30,6 +30,13 @@ pub fn changes(before: Option<&Document>, after: &Document) -> Vec<Change> {
     };
     let mut changes = Vec::new();
     compare("", &before.map(declared).unwrap_or_default(), &declared(after), &mut changes);
+    // Answers show every secret in the same way.
+    if let (Some(Document::Channel(before)), Document::Channel(after)) = (before, after)
+        && before.secret_version != after.secret_version
+    {
+        let [before, after] = [before, after].map(|channel| channel.secret_version.into());
+        changes.push(Change { field: "secret_version".to_owned(), before, after });
+    }
     changes
 }
 

@@ -14,6 +14,8 @@ use belfry_timing::TimeZone;
 use serde::Serialize;
 use serde_yaml_ng::Value;
 
+use crate::secrets::{Secrets, resolved};
+
 /// The kinds of documents, in the order in which they are applied. A pool comes before the schedules that use it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[expect(missing_docs, reason = "the names of the variants say all")]
@@ -22,11 +24,13 @@ pub enum Kind {
     Pool,
     Account,
     Calendar,
+    Channel,
     Schedule,
 }
 
 impl Kind {
-    const ALL: [Self; 5] = [Self::Namespace, Self::Pool, Self::Account, Self::Calendar, Self::Schedule];
+    const ALL: [Self; 6] =
+        [Self::Namespace, Self::Pool, Self::Account, Self::Calendar, Self::Channel, Self::Schedule];
 
     /// As documents have it.
     pub fn name(self) -> &'static str {
@@ -35,6 +39,7 @@ impl Kind {
             Self::Pool => "Pool",
             Self::Account => "Account",
             Self::Calendar => "Calendar",
+            Self::Channel => "Channel",
             Self::Schedule => "Schedule",
         }
     }
@@ -46,12 +51,13 @@ impl Kind {
             Self::Pool => "pools",
             Self::Account => "accounts",
             Self::Calendar => "calendars",
+            Self::Channel => "channels",
             Self::Schedule => "schedules",
         }
     }
 
     fn has_namespace(self) -> bool {
-        matches!(self, Self::Calendar | Self::Schedule)
+        matches!(self, Self::Calendar | Self::Channel | Self::Schedule)
     }
 
     fn noun(self) -> Noun {
@@ -60,6 +66,7 @@ impl Kind {
             Self::Pool => Noun::Pool,
             Self::Account => Noun::Account,
             Self::Calendar => Noun::Calendar,
+            Self::Channel => Noun::Channel,
             Self::Schedule => Noun::Schedule,
         }
     }
@@ -76,6 +83,7 @@ impl Kind {
             ["pools", _] => Some(Self::Pool),
             ["accounts", _] => Some(Self::Account),
             ["namespaces", _, "calendars", _] => Some(Self::Calendar),
+            ["namespaces", _, "channels", _] => Some(Self::Channel),
             ["namespaces", _, "schedules", _] => Some(Self::Schedule),
             _other => None,
         }
@@ -90,6 +98,7 @@ pub enum Document {
     Pool(pb::Pool),
     Account(pb::Account),
     Calendar(pb::Calendar),
+    Channel(Box<pb::Channel>),
     Schedule(Box<pb::Schedule>),
 }
 
@@ -101,6 +110,7 @@ impl Document {
             Self::Pool(_) => Kind::Pool,
             Self::Account(_) => Kind::Account,
             Self::Calendar(_) => Kind::Calendar,
+            Self::Channel(_) => Kind::Channel,
             Self::Schedule(_) => Kind::Schedule,
         }
     }
@@ -112,6 +122,7 @@ impl Document {
             Self::Pool(pool) => &pool.name,
             Self::Account(account) => &account.name,
             Self::Calendar(calendar) => &calendar.name,
+            Self::Channel(channel) => &channel.name,
             Self::Schedule(schedule) => &schedule.name,
         }
     }
@@ -123,6 +134,7 @@ impl Document {
             Self::Pool(pool) => written(pool),
             Self::Account(account) => written(account),
             Self::Calendar(calendar) => written(calendar),
+            Self::Channel(channel) => written(&**channel),
             Self::Schedule(schedule) => {
                 let mut schedule = schedule.clone();
                 defaults::write_out(&mut schedule);
@@ -135,7 +147,9 @@ impl Document {
     pub fn schedule(&self) -> Option<&pb::Schedule> {
         match self {
             Self::Schedule(schedule) => Some(schedule),
-            Self::Namespace(_) | Self::Pool(_) | Self::Account(_) | Self::Calendar(_) => None,
+            Self::Namespace(_) | Self::Pool(_) | Self::Account(_) | Self::Calendar(_) | Self::Channel(_) => {
+                None
+            }
         }
     }
 }
@@ -150,12 +164,14 @@ pub struct Unread {
 }
 
 /// Reads the documents of a text in YAML or JSON, or returns `None` if it has none. A list stands for its items.
-/// `namespace` is for names without a namespace, and `usual` for documents without a kind (KIND-1).
+/// `namespace` is for names without a namespace, and `usual` for documents without a kind (KIND-1). `secrets` reads
+/// the files and variables that channels name (SOURCE-1).
 pub fn documents(
     text: &str,
     shape: &mut Shape,
     namespace: &str,
     usual: Kind,
+    secrets: Secrets<'_>,
 ) -> Result<Option<Vec<Result<Document, Unread>>>, String> {
     let mut values: Vec<Value> = shape.documents(text).map_err(|error| error.to_string())?;
     values.retain(|value| !value.is_null());
@@ -171,7 +187,8 @@ pub fn documents(
         };
         all.extend(items.iter().map(|item| {
             let title = || item.get("name")?.as_str().map(|name| last(name).to_owned());
-            read(item, namespace, kind).map_err(|found| Unread { title: title(), mistakes: lines(&found) })
+            read(item, namespace, kind, secrets)
+                .map_err(|found| Unread { title: title(), mistakes: lines(&found) })
         }));
     }
     Ok((!values.is_empty()).then_some(all))
@@ -189,7 +206,12 @@ pub(crate) fn lines(found: &Violations) -> Vec<String> {
         .collect()
 }
 
-fn read(document: &Value, namespace: &str, usual: Kind) -> Result<Document, Violations> {
+fn read(
+    document: &Value,
+    namespace: &str,
+    usual: Kind,
+    secrets: Secrets<'_>,
+) -> Result<Document, Violations> {
     // The fields of another kind would all be unknown.
     let kind = kind_of(document, usual)?;
     let mut reader = Reader::new(Dialect::File);
@@ -208,6 +230,10 @@ fn read(document: &Value, namespace: &str, usual: Kind) -> Result<Document, Viol
                 reader.found.take("", belfry_schedule::calendar(&calendar));
             }
             Document::Calendar(calendar)
+        }
+        Kind::Channel => {
+            let document = resolved(document, secrets, &mut reader.found);
+            Document::Channel(Box::new(pb::Channel { name, ..message(&document, kind, &mut reader) }))
         }
         Kind::Schedule => {
             let mut schedule = pb::Schedule { name, ..message(document, kind, &mut reader) };
@@ -278,8 +304,10 @@ pub(crate) mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<Document, Vec<String>> {
-        read(&serde_yaml_ng::from_str(text).unwrap(), "default", Kind::Schedule)
-            .map_err(|found| lines(&found))
+        read(&serde_yaml_ng::from_str(text).unwrap(), "default", Kind::Schedule, &|source| {
+            Ok(format!("{source:?}"))
+        })
+        .map_err(|found| lines(&found))
     }
 
     pub(crate) fn schedule(text: &str) -> pb::Schedule {
@@ -294,7 +322,7 @@ pub(crate) mod tests {
         assert_eq!(kind("{kind: Calendar, name: c, namespace: ops}"), Ok(Kind::Calendar));
         assert_eq!(kind("{name: namespaces/ops}"), Ok(Kind::Namespace));
         let refused = kind("{kind: Pond, name: a}").unwrap_err();
-        assert_eq!(refused[0], "kind: must be one of Namespace, Pool, Account, Calendar, Schedule");
+        assert_eq!(refused[0], "kind: must be one of Namespace, Pool, Account, Calendar, Channel, Schedule");
         let foreign = kind("{kind: CronJob, spec: {}}").unwrap_err();
         assert!(foreign.len() == 1 && foreign[0].ends_with("`belfry import kubernetes` reads CronJobs"));
         let other = kind("{kind: Pool, name: namespaces/ops}").unwrap_err();
@@ -312,6 +340,29 @@ pub(crate) mod tests {
             ("{kind: Calendar, name: a, days: ['2026-13-01']}", "days[0]: `2026-13-01` "),
             ("{kind: Calendar, name: a, periods: [{start: x}]}", "periods[0]"),
             ("{kind: Calendar, name: a, days: [1.5]}", "days[0]: must be a string: put it in quotes"),
+        ] {
+            let problems = parse(text).unwrap_err();
+            assert!(problems[0].starts_with(expected), "{problems:?} instead of {expected}");
+        }
+    }
+
+    #[test]
+    fn source_1_only_the_secrets_of_channels_are_asked_for() {
+        let text = "{kind: Channel, name: a, webhook: {url: {file: u}, signing_secret: {env: S}}, every_run: [output]}";
+        let Ok(Document::Channel(channel)) = parse(text) else { panic!("{:?}", parse(text)) };
+        let webhook =
+            pb::channel::Webhook { url: r#"File("u")"#.into(), signing_secret: Some(r#"Env("S")"#.into()) };
+        assert_eq!(channel.receiver, Some(pb::channel::Receiver::Webhook(webhook)));
+        for (text, expected) in [
+            (
+                "{kind: Channel, name: a, slack: {url: {file: u, env: S}}}",
+                "slack.url: must be a string, {file: ",
+            ),
+            (
+                "{kind: Channel, name: a, mail: {to: [a]}, description: {file: u}}",
+                "description: must be a string, not",
+            ),
+            ("{name: a, target: {http: {url: {file: u}}}}", "target.http.url: must be a string, not"),
         ] {
             let problems = parse(text).unwrap_err();
             assert!(problems[0].starts_with(expected), "{problems:?} instead of {expected}");

@@ -11,8 +11,8 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::commands::{
-    account, apply, audit, backfill, bench, calendar, cluster, completion, dev, executor, import, key,
-    kubernetes, login, manual, namespace, node, pool, report, run, schedule, session, simulate, why,
+    account, apply, audit, backfill, bench, calendar, channel, cluster, completion, dev, executor, import,
+    key, kubernetes, login, manual, namespace, node, pool, report, run, schedule, session, simulate, why,
 };
 use crate::exit::{EXIT_CODES, Failure};
 use crate::login::Login;
@@ -92,6 +92,9 @@ pub(crate) enum Command {
     /// Name days and periods that schedules keep to, leave out or freeze in.
     #[command(subcommand)]
     Calendar(calendar::CalendarCommand),
+    /// Tell people by Slack, PagerDuty, mail, Alertmanager or a webhook when something needs attention.
+    #[command(subcommand)]
+    Channel(channel::ChannelCommand),
     /// Limit how many runs use a resource at once, and pause them.
     #[command(subcommand)]
     Pool(pool::PoolCommand),

@@ -48,7 +48,11 @@ pub(crate) fn start(format: LogFormat, usually: Usually, verbosity: u8) {
     install(format, filter);
 }
 
-fn install(format: LogFormat, filter: EnvFilter) {
+fn install(format: LogFormat, mut filter: EnvFilter) {
+    // The mail client turns on the log of rustls, in which a stranger could write a line with each handshake.
+    if !filter.to_string().contains("rustls") {
+        filter = filter.add_directive("rustls=off".parse().expect("it is a directive"));
+    }
     let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(move || Stderr(format));
     // This fails only if logging was started before, and then logging works.
     let _ = match format {

@@ -73,9 +73,9 @@ fn dkron_is_reported() {
     );
 }
 
-/// The results in a JSON document, in its order.
+/// The results of the schedules in a JSON document, in its order.
 fn results(ended: &Ended) -> Vec<String> {
-    let parts = ended.stdout.split("\"result\":\"").skip(1);
+    let parts = ended.stdout.split("\"channels\":").next().unwrap_or_default().split("\"result\":\"").skip(1);
     parts.map(|part| part.split('"').next().unwrap_or_default().to_owned()).collect()
 }
 
@@ -94,6 +94,8 @@ fn a_repeated_import_changes_nothing() {
         assert_eq!(results(&first), vec!["created"; count], "{source}: {}", first.stderr);
         // An entry that cannot be imported is a failure each time.
         assert_eq!(first.code, Some(1), "{source}: {}", first.stderr);
+        // The stand-in has no channels, like the nodes of an older release.
+        assert_eq!(first.stderr.contains("no mail is sent: the nodes are older"), source == "crontab");
         let calls = node.calls();
         assert_eq!(calls.len(), count);
         let second = import(Some(&node), source, file, &flags);

@@ -63,4 +63,8 @@ executor:
 metrics:
   schedules: {selector: "belfry/cronjob,tier!=test", max: 2000}
   serviceMonitor: {enabled: true, labels: {release: prometheus}}
-  prometheusRule: {enabled: true, labels: {release: prometheus}}
+  prometheusRule:
+    enabled: true
+    labels: {release: prometheus}
+    docsUrl: https://docs.example.com/belfry/
+    dashboardUrl: https://belfry.example.com

@@ -55,6 +55,13 @@ metadata:
     {{- with .labels }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
-spec: {{- $.Files.Get "files/alerts.yaml" | nindent 2 }}
+{{- $rules := $.Files.Get "files/alerts.yaml" }}
+{{- with .docsUrl }}
+{{- $rules = $rules | replace "runbook: docs/" (printf "runbook: %s/" (trimSuffix "/" .)) }}
+{{- end }}
+{{- with .dashboardUrl }}
+{{- $rules = $rules | replace "          runbook: " (printf "          dashboard: %s\n          runbook: " (quote .)) }}
+{{- end }}
+spec: {{- $rules | nindent 2 }}
 {{- end }}
 {{- end }}

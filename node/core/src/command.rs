@@ -9,6 +9,7 @@ use thiserror::Error;
 use crate::account::TOKENS_MAX;
 use crate::backfill::{BackfillRequest, BackfillVerb, LastInstants};
 use crate::change::{Change, Note};
+use crate::channel::{Amendment, CHANNELS_MAX};
 use crate::coverage::{Kind, Window};
 use crate::definition::Definition;
 use crate::ids::{
@@ -186,6 +187,8 @@ pub enum Action {
         /// Refuse unless this is its revision.
         expected: Option<Revision>,
     },
+    /// Replaces the parts of channels that the leader maintains. Feature level 7.
+    AmendChannels(Vec<Amendment>),
     /// Moves the next instants of schedules whose calendars changed.
     Retime(Vec<Retimed>),
     /// Moves next instants to where newer time-zone data puts them.
@@ -261,6 +264,7 @@ impl Action {
             | Action::DismissDebt { .. }
             | Action::PutObject { .. }
             | Action::DeleteObject { .. }
+            | Action::AmendChannels(_)
             | Action::Retime(_)
             | Action::Rezone { .. }
             | Action::CreateBackfill { .. }
@@ -570,6 +574,8 @@ pub enum Outcome {
     Retimed(u32),
     /// Number of rows that a backfill made.
     Advanced(u32),
+    /// Number of amended channels that still exist.
+    Amended(u32),
     /// The first request has deleted the object. There is no record left to show.
     Gone,
 }
@@ -787,6 +793,12 @@ pub enum Rejection {
         /// The account.
         account: ArcStr,
     },
+    /// The namespace has as many channels as it may.
+    #[error("namespace {namespace} has {CHANNELS_MAX} channels, which is the limit: delete one")]
+    TooManyChannels {
+        /// The namespace.
+        namespace: ArcStr,
+    },
     /// The token is that of another account.
     #[error("the token is that of another account: make a new one")]
     TokenTaken,
@@ -847,7 +859,10 @@ impl Effect {
         match name {
             ObjectName::Pool(name) => Some(Self::LimitPool(name.clone())),
             ObjectName::Namespace(name) => Some(Self::LimitNamespace(name.clone())),
-            ObjectName::Calendar(_) | ObjectName::Account(_) | ObjectName::Token(..) => None,
+            ObjectName::Calendar(_)
+            | ObjectName::Channel(_)
+            | ObjectName::Account(_)
+            | ObjectName::Token(..) => None,
         }
     }
 }

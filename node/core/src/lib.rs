@@ -24,6 +24,7 @@ pub mod account;
 pub mod answer;
 pub mod backfill;
 pub mod change;
+pub mod channel;
 pub mod command;
 pub mod coverage;
 pub mod definition;
@@ -70,5 +71,5 @@ pub const OLDEST_FEATURE_LEVEL: u32 = 5;
 ///   rules in the dialect of Quartz; a restored state names its origin; the state has the date of its last
 ///   change; the account of each schedule, and holds; the holder of a lost lease is told its token; executors report
 ///   work that could not begin, and work whose result they do not know; changes keep the rights before and after,
-///   and retention drops single changes and former definitions.
+///   and retention drops single changes and former definitions; channels.
 pub const FEATURE_LEVEL: u32 = 7;

@@ -1,5 +1,5 @@
-//! Objects: calendars, pools and namespaces, which schedules name, backfills, which name schedules, and accounts
-//! with their tokens.
+//! Objects: calendars, pools and namespaces, which schedules name, backfills, which name schedules, accounts
+//! with their tokens, and channels.
 //!
 //! An object is a small document that is written whole. It has a handle, so that it is stored in blocks like
 //! other records.
@@ -12,6 +12,7 @@ use arcstr::ArcStr;
 
 use crate::account::{Account, Token, TokenHash};
 use crate::backfill::Backfill;
+use crate::channel::Channel;
 use crate::ids::{ObjectId, Revision, ScheduleKey, UnixMillis};
 use crate::run::{Reason, Verdict};
 
@@ -28,6 +29,13 @@ pub struct Object {
     pub closed: Option<Closed>,
     /// Its kind, with its data.
     pub kind: ObjectKind,
+}
+
+impl Object {
+    /// The channel, if it is one.
+    pub fn channel(&self) -> Option<&Arc<Channel>> {
+        if let ObjectKind::Channel(channel) = &self.kind { Some(channel) } else { None }
+    }
 }
 
 /// The last time that a pool or a namespace took no more runs.
@@ -54,6 +62,8 @@ pub enum ObjectKind {
     Account(Arc<Account>),
     /// A secret by which an account is known.
     Token(Token),
+    /// A receiver of messages.
+    Channel(Arc<Channel>),
 }
 
 /// An object as a user declares it.
@@ -69,6 +79,8 @@ pub enum Declared {
     Account(Arc<Account>),
     /// A token of an account.
     Token(Token),
+    /// A channel. Its memory stays as it is. An expected revision of 0 means that it must be new.
+    Channel(Arc<Channel>),
 }
 
 /// The name of an object that a user declares.
@@ -84,12 +96,15 @@ pub enum ObjectName {
     Account(ArcStr),
     /// A token belongs to an account.
     Token(ArcStr, TokenHash),
+    /// A channel belongs to a namespace.
+    Channel(ScheduleKey),
 }
 
 impl std::fmt::Display for ObjectName {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             ObjectName::Calendar(key) => write!(f, "calendar {key}"),
+            ObjectName::Channel(key) => write!(f, "channel {key}"),
             ObjectName::Pool(name) => write!(f, "pool {name}"),
             ObjectName::Namespace(name) => write!(f, "namespace {name}"),
             ObjectName::Account(name) => write!(f, "account {name}"),
@@ -175,6 +190,7 @@ impl Declared {
     pub fn name(&self) -> ObjectName {
         match self {
             Declared::Calendar(calendar) => ObjectName::Calendar(calendar.key.clone()),
+            Declared::Channel(channel) => ObjectName::Channel(channel.key.clone()),
             Declared::Pool(pool) => ObjectName::Pool(pool.name.clone()),
             Declared::Namespace(namespace) => ObjectName::Namespace(namespace.name.clone()),
             Declared::Account(account) => ObjectName::Account(account.name.clone()),
@@ -187,6 +203,7 @@ impl From<Declared> for ObjectKind {
     fn from(declared: Declared) -> Self {
         match declared {
             Declared::Calendar(calendar) => ObjectKind::Calendar(calendar),
+            Declared::Channel(channel) => ObjectKind::Channel(channel),
             Declared::Pool(pool) => ObjectKind::Pool(pool),
             Declared::Namespace(namespace) => ObjectKind::Namespace(namespace),
             Declared::Account(account) => ObjectKind::Account(account),
@@ -218,6 +235,8 @@ impl ObjectKind {
                 account.description.len() + of(account.namespaces.keys().chain(&account.pools))
             }
             ObjectKind::Token(_) => 0,
+            // The memory has a limit of its own, and no caller could be refused for it.
+            ObjectKind::Channel(channel) => channel.declared.len() + channel.secrets.sealed.len(),
         };
         (OBJECT_BYTES + texts) as u64
     }
@@ -230,6 +249,7 @@ impl ObjectKind {
             ObjectKind::Namespace(namespace) => Some(ObjectName::Namespace(namespace.name.clone())),
             ObjectKind::Account(account) => Some(ObjectName::Account(account.name.clone())),
             ObjectKind::Token(token) => Some(ObjectName::Token(token.account.clone(), token.hash)),
+            ObjectKind::Channel(channel) => Some(ObjectName::Channel(channel.key.clone())),
             ObjectKind::Backfill(_) => None,
         }
     }

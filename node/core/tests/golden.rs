@@ -18,6 +18,7 @@ use belfry_core::backfill::{
     BackfillMode, BackfillRequest, BackfillScope, BackfillState, BackfillVerb, LastInstants,
 };
 use belfry_core::change::Note;
+use belfry_core::channel::{Amendment, Channel, Secrets};
 use belfry_core::command::{
     Action, Applied, Begin, BeginGroup, BeginResult, Command, Completion, CompletionResult, Effect, Fire,
     FireGroup, Freeze, LeaseLoss, Outcome, Prune, RequestKey, ResumeMissed, Retime, Retimed, Retryable,
@@ -309,7 +310,15 @@ impl World {
                 actor: "ops".into(),
             },
             // calendar NAME days=2026-12-25 | pool NAME slots=2 | namespace NAME running=2
-            "calendar" | "pool" | "namespace" => Action::PutObject { declared: declared(words), expected },
+            "calendar" | "pool" | "namespace" | "channel" => {
+                Action::PutObject { declared: declared(words), expected }
+            }
+            // amend OBJECT memory=TEXT version=1 sealed=TEXT
+            "amend" => Action::AmendChannels(vec![Amendment {
+                channel: belfry_core::ObjectId(name.parse().unwrap()),
+                memory: words.options.get("memory").map(|memory| memory.to_string().into()),
+                secrets: secrets(words),
+            }]),
             "delete-object" => Action::DeleteObject { name: declared(&words.from(1)).name(), expected },
             "retime" => {
                 let schedule = self.schedules[name];
@@ -565,6 +574,12 @@ fn declared(words: &Words<'_>) -> Declared {
     let number = |option: &str| words.options.get(option).map(|value| value.parse::<u32>().unwrap());
     let name = words.words[2];
     match words.words[1] {
+        "channel" => Declared::Channel(Arc::new(Channel {
+            key: key(name),
+            declared: words.options.get("declared").unwrap_or(&"").to_string().into(),
+            secrets: secrets(words).unwrap_or_default(),
+            memory: Default::default(),
+        })),
         "calendar" => Declared::Calendar(Calendar {
             key: key(name),
             time_zone: None,
@@ -709,6 +724,7 @@ fn render(applied: &Applied) -> String {
         Ok(Outcome::Pruned(count)) => format!("  pruned={count}\n"),
         Ok(Outcome::Object(object)) => format!("  {}\n", render_object(object)),
         Ok(Outcome::Retimed(count)) => format!("  moved={count}\n"),
+        Ok(Outcome::Amended(count)) => format!("  amended={count}\n"),
         Ok(Outcome::Gone) => "  gone\n".into(),
         Ok(Outcome::Advanced(count)) => format!("  made={count}\n"),
         Ok(Outcome::FeatureLevel(level)) => format!("  feature level {level}\n"),
@@ -766,8 +782,18 @@ fn render_schedule(schedule: &Schedule) -> String {
     out
 }
 
+fn secrets(words: &Words<'_>) -> Option<Secrets> {
+    let version = words.options.get("version")?.parse().unwrap();
+    Some(Secrets { version, sealed: words.options["sealed"].to_owned().into() })
+}
+
 fn render_object(object: &Object) -> String {
     match &object.kind {
+        ObjectKind::Channel(it) => {
+            let Channel { key, declared, secrets, memory } = &**it;
+            let (id, revision, sealed) = (object.id.0, object.revision, &secrets.sealed);
+            format!("channel {key} is object {id} at {revision}: {declared:?} {sealed:?} {memory:?}")
+        }
         ObjectKind::Backfill(backfill) => {
             let counts = &backfill.counts;
             let state = match &backfill.state {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use belfry_core::backfill::{BackfillMode, BackfillRequest, BackfillVerb, LastInstants};
 use belfry_core::change::Note;
+use belfry_core::channel::{Amendment, Channel, Secrets};
 use belfry_core::command::{
     Action, Begin, BeginGroup, BeginResult, Command, Completion, Fire, FireGroup, Freeze, LeaseLoss, Outcome,
     Prune, RequestKey, ResumeMissed, Retime, Retimed, Retryable, TriggerOverlap,
@@ -140,10 +141,15 @@ fn action() -> impl Strategy<Value = Action> {
             actor: "a".into(),
             overlap: [TriggerOverlap::Wait, TriggerOverlap::Allow, TriggerOverlap::Refuse][overlap],
         }),
-        1 => (0..3u8, 0..3u32).prop_map(|(kind, number)| Action::PutObject {
+        1 => (0..4u8, 0..3u32).prop_map(|(kind, number)| Action::PutObject {
             declared: declared(kind, number), expected: None,
         }),
-        1 => (0..3u8).prop_map(|kind| Action::DeleteObject {
+        1 => (1..5u64, 0..3u32).prop_map(|(id, number)| Action::AmendChannels(vec![Amendment {
+            channel: belfry_core::ObjectId(id),
+            memory: (number > 0).then(|| number.to_string().into()),
+            secrets: Some(Secrets { version: number.into(), sealed: "sealed anew".into() }),
+        }])),
+        1 => (0..4u8).prop_map(|kind| Action::DeleteObject {
             name: declared(kind, 0).name(), expected: None,
         }),
         2 => (1..4u64, 1..3u64).prop_map(|(schedule, generation)| Action::Retime(vec![Retimed {
@@ -301,6 +307,12 @@ fn declared(kind: u8, number: u32) -> Declared {
             paused: None,
             description: String::new(),
         }),
+        3 => Declared::Channel(Arc::new(Channel {
+            key: ScheduleKey::new("default", "c"),
+            declared: number.to_string().into(),
+            secrets: Secrets { version: number.into(), sealed: "sealed".into() },
+            memory: Default::default(),
+        })),
         _ => Declared::Namespace(Namespace {
             name: "default".into(),
             running_max: (number > 0).then_some(number),

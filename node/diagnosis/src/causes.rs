@@ -29,7 +29,10 @@ pub(crate) fn traits(cause: Cause) -> Traits {
         Cause::Slow => (10, false, true),
         Cause::NodeAway => (11, true, false),
         Cause::ClockOff => (12, true, false),
-        Cause::LongPause => (13, true, false),
+        Cause::DiskLow => (13, true, false),
+        Cause::ChannelFailing => (14, true, false),
+        Cause::TokenExpiring => (15, true, false),
+        Cause::LongPause => (16, true, false),
         Cause::Unspecified => (u8::MAX, false, false),
     };
     Traits { rank, can_wait, holds_up }

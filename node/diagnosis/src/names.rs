@@ -91,6 +91,20 @@ pub fn parse_calendar(text: &str, max: usize) -> Result<ScheduleKey, NameError> 
     Ok(ScheduleKey::new(namespace, name))
 }
 
+/// Reads `namespaces/{namespace}/channels/{channel}`.
+pub fn parse_channel(text: &str, max: usize) -> Result<ScheduleKey, NameError> {
+    let [namespace, name] =
+        parts(text, ["namespaces", "channels"], "namespaces/{namespace}/channels/{channel}")?;
+    check_segment("namespace", namespace, max)?;
+    check_segment("channel", name, max)?;
+    Ok(ScheduleKey::new(namespace, name))
+}
+
+/// Writes the name of a channel.
+pub fn channel_name(key: &ScheduleKey) -> String {
+    format!("namespaces/{}/channels/{}", key.namespace, key.name)
+}
+
 /// Reads `pools/{pool}`.
 pub fn parse_pool(text: &str, max: usize) -> Result<&str, NameError> {
     let [pool] = parts(text, ["pools"], "pools/{pool}")?;

@@ -20,7 +20,7 @@ pub const BASE64: &str = "_base64";
 ///
 /// Names that the contract does not have are values that the command line computes. REST uses nothing of this
 /// table.
-const SHAPES: [(&str, &str); 26] = [
+const SHAPES: [(&str, &str); 27] = [
     (
         "Schedule",
         "name uid etag- generation labels description? timing target policies pool priority \
@@ -49,6 +49,11 @@ const SHAPES: [(&str, &str); 26] = [
     ),
     ("Retry", "max_attempts initial_backoff max_backoff non_retryable_codes?"),
     ("Calendar", "name etag- description? time_zone days periods update_time next-"),
+    (
+        "Channel",
+        "name etag- description? slack pagerduty mail alertmanager webhook selector urgent_only remind every_run \
+         cluster secret_version status update_time",
+    ),
     ("Pool", "name etag- description slots rate pause running_count update_time"),
     (
         "Namespace",
@@ -109,7 +114,7 @@ macro_rules! documented {
 
 documented!(Account Backfill Calendar Change ClusterStatus Concern Discrepancy ExecutorStatus Member Namespace);
 documented!(Coverage DismissDebtResponse NodeStatus Period Pool Run Schedule ScheduleReport Step Timing);
-documented!(Session);
+documented!(Channel Session);
 
 /// The fields of a message, in the order of its documents.
 #[derive(Debug)]

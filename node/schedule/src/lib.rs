@@ -39,7 +39,10 @@ pub use compile::{
 };
 pub use mask::Mask;
 pub use reader::{Limits, Reader};
-pub use resources::{read_calendar, read_namespace, read_pause, read_pool};
+pub use resources::{
+    HIDDEN, MAIL_ADDRESSES_MAX, is_mail_address, read_calendar, read_channel, read_namespace, read_pause,
+    read_pool,
+};
 pub use target::{COMMAND, CONTAINER, CRON_JOB, HTTP, handler_with_secrets, plain_secrets};
 pub use time::{duration, instant, span, timestamp};
 pub use timing::{allows_never, is_one_off, may_never_fire};

@@ -80,6 +80,7 @@ pub enum Noun {
     Pool,
     Account,
     Calendar,
+    Channel,
     Schedule,
     Run,
     Backfill,
@@ -93,6 +94,7 @@ impl Noun {
             Self::Pool => &["pools"],
             Self::Account => &["accounts"],
             Self::Calendar => &["namespaces", "calendars"],
+            Self::Channel => &["namespaces", "channels"],
             Self::Schedule => &["namespaces", "schedules"],
             Self::Run => &["namespaces", "schedules", "runs"],
             Self::Backfill => &["namespaces", "schedules", "backfills"],
@@ -106,6 +108,7 @@ impl Noun {
             Self::Pool => "a pool: write NAME or pools/NAME",
             Self::Account => "an account: write NAME or accounts/NAME",
             Self::Calendar => "a calendar: write NAME, NAMESPACE/NAME or namespaces/NAMESPACE/calendars/NAME",
+            Self::Channel => "a channel: write NAME, NAMESPACE/NAME or namespaces/NAMESPACE/channels/NAME",
             Self::Schedule => "a schedule: write NAME, NAMESPACE/NAME or namespaces/NAMESPACE/schedules/NAME",
             Self::Run => {
                 "a run: write SCHEDULE/RUN or NAMESPACE/SCHEDULE/RUN as `belfry run list` shows it, or its resource name"
@@ -130,7 +133,9 @@ impl Noun {
             // SCHEDULE/RUN looks like NAMESPACE/SCHEDULE.
             Self::Schedule => usual.is_none() && is_run_id(last),
             Self::Backfill => last.parse::<u64>().is_err(),
-            Self::Account | Self::Calendar | Self::Namespace | Self::Pool | Self::Run => false,
+            Self::Account | Self::Calendar | Self::Channel | Self::Namespace | Self::Pool | Self::Run => {
+                false
+            }
         };
         if ids.len() != collections.len() || ids.contains(&"") || is_other {
             return Err(format!("{typed:?} is not the name of {}", self.forms()));

@@ -1,4 +1,4 @@
-//! Calendars, pools and namespaces: small documents that are read as schedules are. Their names are read by
+//! Calendars, channels, pools and namespaces: small documents that are read as schedules are. Their names are read by
 //! the caller.
 
 use std::time::Duration;
@@ -7,6 +7,7 @@ use belfry_proto::v1 as pb;
 use belfry_timing::Calendar;
 
 use crate::compile::{CalendarProblem, calendar};
+use crate::selector::Selector;
 use crate::time::check_duration;
 use crate::timing::SPREAD;
 use crate::{Limits, Violations};
@@ -16,6 +17,18 @@ const WEIGHT_MAX: u32 = 100;
 
 /// Bounds of the time of a rate.
 const PER: (Duration, Duration) = (Duration::from_millis(1), Duration::from_secs(24 * 3600));
+
+/// The text that stands for a secret of a channel.
+pub const HIDDEN: &str = "***";
+
+/// Bounds of the time between two messages about one incident.
+const REMIND: (Duration, Duration) = (Duration::from_secs(60), Duration::from_secs(30 * 24 * 3600));
+/// Limit on the addresses of a channel. A longer list belongs into the mail server.
+pub const MAIL_ADDRESSES_MAX: usize = 20;
+/// Longest mail address: RFC 5321, 4.5.3.1.3.
+const MAIL_ADDRESS_BYTES_MAX: usize = 254;
+/// Longest selector of a channel.
+const SELECTOR_BYTES_MAX: usize = 4096;
 
 /// Reads a calendar, and gives it compiled. `field` is its path in the request.
 pub fn read_calendar(
@@ -33,6 +46,60 @@ pub fn read_calendar(
         Err(CalendarProblem::Entry(error)) => found.add(field, error),
     }
     None
+}
+
+/// Reads a channel, and returns its normal form, which has no name. Only a node reads its URL and its secrets.
+pub fn read_channel(given: pb::Channel, limits: &Limits, found: &mut Violations) -> pb::Channel {
+    let pb::Channel { description, receiver, selector, urgent_only, remind, mut every_run, cluster, .. } =
+        given;
+    found.limit("channel.description", description.len(), limits.description_bytes_max, "bytes");
+    match &receiver {
+        None => found.add("channel", "must have one of slack, pagerduty, mail, alertmanager, webhook"),
+        Some(pb::channel::Receiver::Mail(mail)) => {
+            if !(1..=MAIL_ADDRESSES_MAX).contains(&mail.to.len()) {
+                found.add(
+                    "channel.mail.to",
+                    format_args!("must have from 1 to {MAIL_ADDRESSES_MAX} addresses"),
+                );
+            }
+            for (index, to) in mail.to.iter().enumerate().filter(|(_, to)| !is_mail_address(to)) {
+                let why = format!(
+                    "`{:.80}` is not an address such as ops@example.org",
+                    to.escape_debug().to_string()
+                );
+                found.add(format_args!("channel.mail.to[{index}]"), why);
+            }
+        }
+        Some(_with_secrets) => {}
+    }
+    found.limit("channel.selector", selector.len(), SELECTOR_BYTES_MAX, "bytes");
+    let selector = found.take("channel.selector", Selector::parse(&selector)).unwrap_or_default().to_string();
+    remind.into_iter().for_each(|remind| check_duration("channel.remind", remind, REMIND, found));
+    every_run.sort_unstable();
+    every_run.dedup();
+    if every_run.iter().any(|it| *it == 0 || pb::channel::EveryRun::try_from(*it).is_err()) {
+        found.add("channel.every_run", "may have only FAILED, SUCCEEDED and OUTPUT");
+    }
+    pb::Channel {
+        description,
+        receiver,
+        selector,
+        urgent_only,
+        remind,
+        every_run,
+        cluster,
+        ..Default::default()
+    }
+}
+
+/// Returns true for a plain address with a domain: no display name, no quotes, and ASCII only.
+pub fn is_mail_address(text: &str) -> bool {
+    let has_only = |part: &str, signs: &str| {
+        let fits = |it: char| it.is_ascii_alphanumeric() || signs.contains(it);
+        part.split('.').all(|atom| !atom.is_empty() && atom.chars().all(fits))
+    };
+    let parts = text.split_once('@').filter(|_| text.len() <= MAIL_ADDRESS_BYTES_MAX);
+    parts.is_some_and(|(user, domain)| has_only(user, "!#$%&'*+-/=?^_`{|}~") && has_only(domain, "-"))
 }
 
 /// Reads a pool.

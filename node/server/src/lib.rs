@@ -1,7 +1,7 @@
 //! The daemon around the core.
 //!
 //! ```text
-//!   { node, offline } ──► web ──► { api, admin } ──► { leader, liveness } ──► access ──► { errors, clock_guard } ──► raft ──► store
+//!   { node, offline } ──► web ──► { api, admin } ──► notify ──► inquiry ──► { leader, liveness } ──► access ──► { errors, clock_guard } ──► raft ──► store
 //! ```
 //! `leader` and what stands left of it see only [`raft::Replica`]: propose, read, watch leadership. The other
 //! modules stand beside the picture: all may use them, and they use nothing in it.
@@ -11,12 +11,14 @@
 pub mod access;
 pub mod admin;
 pub mod api;
+mod channels;
 pub mod clock;
 mod clock_guard;
 pub mod codec;
 pub mod config;
 pub mod errors;
 mod freeze;
+pub mod inquiry;
 pub mod issuers;
 pub mod keyring;
 #[cfg(test)]
@@ -25,6 +27,7 @@ pub mod leader;
 pub mod liveness;
 pub mod metrics;
 pub mod node;
+pub mod notify;
 pub mod offline;
 mod outbound;
 pub mod process;

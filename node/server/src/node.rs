@@ -27,10 +27,12 @@ use crate::access::Guard;
 use crate::clock::{GuardedClock, SharedClock};
 use crate::clock_guard::{self, ClockGuard};
 use crate::config::Config;
+use crate::inquiry::Inquiry;
 use crate::keyring::{KeyFileError, Keyring};
 use crate::leader::{ExecutorSessions, Leader, LeaderLimits};
 use crate::liveness::{self, Board, SecretError, Totals, Webhooks};
 use crate::metrics::Metrics;
+use crate::notify::Notifier;
 use crate::raft::{self, Addresses, Fault, Leadership, NodeId, RaftConfig, Replica, Stores, TransferError};
 use crate::store::{
     DataFolder, FolderError, Identity, Offload, SledCheckpoint, StoreError, WalLog, WalOptions,
@@ -319,13 +321,16 @@ impl Node {
             selection: config.metrics.clone(),
             board: board.clone(),
             totals: totals.clone(),
+            web: config.web.clone(),
         };
         let guard = Guard::new(keyring.clone(), replica.clone(), clock.clone());
         let ready = Arc::new(admin::Readiness::new(replica.clone(), leader.watchdog()));
         let (serving, peering) = (CancellationToken::new(), CancellationToken::new());
         let (mut tasks, owner) = (JoinSet::new(), owner(replica.clone(), serving.clone()));
 
-        if keyring.is_some() {
+        if let Some(keyring) = &keyring {
+            let resealing = crate::leader::resealing::run(replica.clone(), keyring.clone(), clock.clone());
+            tasks.spawn(owner.task("resealing", until(&serving, resealing)));
             tasks.spawn(owner.task("contact", until(&serving, guard.clone().follow_leadership())));
         }
         let peers = nodes(peer, keyring.clone());
@@ -346,6 +351,14 @@ impl Node {
         if let Some(exporter) = exporter {
             tasks.spawn(owner.task("traces", exporter.run(peering.clone())));
         }
+        let inquiry = Inquiry {
+            replica: replica.clone(),
+            timings: timings.clone(),
+            leader: leader.clone(),
+            board: board.clone(),
+            guarded: clock.clone(),
+        };
+        let notifier = Notifier::new(config, inquiry.clone(), clock.clone(), keyring.clone());
         let parts = api::ApiParts {
             replica: replica.clone(),
             clock: clock.clone(),
@@ -359,7 +372,8 @@ impl Node {
             stop: serving.clone(),
             dialer,
             guard,
-            board: board.clone(),
+            inquiry,
+            notifier: notifier.clone(),
         };
         let callers = match callers {
             Threads::Own => Some(OwnRuntime::start()?),
@@ -370,9 +384,11 @@ impl Node {
             executors: Handle::current(),
         };
         let runtime = runtimes.callers.clone();
+        // Judging takes as long as a call does, so it runs on the threads of callers.
+        tasks.spawn_on(owner.task("notifier", until(&serving, notifier.run())), &runtime);
         let server = api::server(parts, WINDOW_BYTES);
         if let Some(listener) = web {
-            let hosts = [config.web.hosts.clone(), config.hosts()].concat();
+            let hosts = [config.web.all_hosts(), config.hosts()].concat();
             let web = web::Web::new(server.service(), hosts, config.limits.message_bytes_max, keyring);
             // A watch keeps its turn if another request stands behind it, so there is one for each connection.
             let max = web::connections_max();

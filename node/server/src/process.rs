@@ -67,6 +67,11 @@ impl DiskRoom {
         };
         Some(Self { free_bytes: bytes(about.blocks_available()), size_bytes: bytes(about.blocks()) })
     }
+
+    /// The free bytes, if they are less than a tenth of the disk and less than 2 GiB: the room for a large snapshot.
+    pub(crate) fn low_bytes(self) -> Option<u64> {
+        (self.free_bytes < (self.size_bytes / 10).min(2 << 30)).then_some(self.free_bytes)
+    }
 }
 
 fn duration(time: TimeVal) -> Duration {

@@ -19,6 +19,8 @@ mod keys;
 #[cfg(feature = "node")]
 mod node;
 mod provider;
+#[cfg(feature = "node")]
+mod seal;
 mod statement;
 mod text;
 mod tls;
@@ -29,6 +31,8 @@ pub use fingerprint::{BadFingerprint, Fingerprint};
 pub use keys::{ClusterKeys, KEYS_MAX, KeyError};
 #[cfg(feature = "node")]
 pub use node::{Accepted, Authority, CertificateError, NodeTls, OwnCertificate};
+#[cfg(feature = "node")]
+pub use seal::{is_sealed_by, seal, unseal};
 pub use statement::{STATEMENT_LASTS, StatementError};
 pub use text::text_of;
 pub use tls::{BadAuthority, HandshakeError, TrustedNodes, trusted_keys};

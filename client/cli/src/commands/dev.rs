@@ -228,6 +228,8 @@ impl DevCluster {
         for (mut config, listeners, _) in bound {
             config.cluster.name = "dev".to_owned();
             config.cluster.bootstrap = true;
+            config.notify.hosts.extend(["localhost", "127.0.0.1", "[::1]"].map(str::to_owned));
+            config.web.public_url = web.map(|web| format!("http://{web}")).unwrap_or_default();
             config.cluster.members.clone_from(&members);
             let node = Node::start(&config, listeners, Arc::new(SystemClock)).await;
             nodes.push(node.map_err(|error| failed(&error))?);

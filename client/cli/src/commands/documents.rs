@@ -90,7 +90,7 @@ pub(crate) async fn pages<T>(
 
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {
-    /// Names to delete, as NAME, or NAMESPACE/NAME for calendars.
+    /// Names to delete, as NAME, or NAMESPACE/NAME for calendars and channels.
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
     /// Delete it only if it still has this etag.

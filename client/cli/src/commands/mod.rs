@@ -7,6 +7,7 @@ pub(crate) mod audit;
 pub(crate) mod backfill;
 pub(crate) mod bench;
 pub(crate) mod calendar;
+pub(crate) mod channel;
 pub(crate) mod cluster;
 mod common;
 pub(crate) mod completion;
@@ -141,6 +142,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
         Command::Export(args) => apply::run_export(&context, &args),
         Command::Simulate(args) => simulate::run(&context, &args),
         Command::Calendar(command) => calendar::run(&context, command),
+        Command::Channel(command) => channel::run(&context, command),
         Command::Backfill(command) => backfill::run(&context, command),
         Command::Pool(command) => pool::run(&context, command),
         Command::Namespace(command) => namespace::run(&context, command),

@@ -286,6 +286,18 @@ calls! {
         /// Deletes a calendar that no schedule uses.
         mutation delete_calendar(DeleteCalendarRequest) -> ();
     }
+    ChannelService {
+        /// Creates or replaces a channel. A secret that is left out, or given as `***`, stays as it is.
+        mutation put_channel(PutChannelRequest) -> pb::Channel;
+        /// Reads one channel with its status. Its secrets read as `***`.
+        read get_channel(GetChannelRequest) -> pb::Channel;
+        /// Reads one page of channels, in order of name.
+        read list_channels(ListChannelsRequest) -> pb::ListChannelsResponse;
+        /// Deletes a channel.
+        mutation delete_channel(DeleteChannelRequest) -> ();
+        /// Sends one message now, and returns the answer of the receiver.
+        once test_channel(TestChannelRequest) -> pb::TestChannelResponse;
+    }
     PoolService {
         /// Declares a pool or changes it.
         mutation put_pool(PutPoolRequest) -> pb::Pool;

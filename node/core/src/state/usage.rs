@@ -78,6 +78,9 @@ impl Usage {
             ObjectKind::Calendar(calendar) => {
                 sign.count(&mut self.bytes, &calendar.key.namespace, kind.weight_bytes());
             }
+            ObjectKind::Channel(channel) => {
+                sign.count(&mut self.bytes, &channel.key.namespace, kind.weight_bytes())
+            }
             ObjectKind::Backfill(backfill) => {
                 let namespace = &slots[&backfill.schedule].schedule.key.namespace;
                 sign.count(&mut self.bytes, namespace, kind.weight_bytes());
@@ -130,7 +133,7 @@ impl State {
         usage
     }
 
-    /// The bytes of a namespace's schedules, calendars, backfills and waiting rows in memory, about.
+    /// The bytes of a namespace's schedules, calendars, channels, backfills and waiting rows in memory, about.
     pub fn stored_bytes(&self, namespace: &str) -> u64 {
         self.usage.bytes.get(namespace)
     }
@@ -146,9 +149,14 @@ impl State {
                 let stays = slot.is_active() && !former.runs_like(definition);
                 (key, weight_of(definition).saturating_sub(if stays { 0 } else { weight_of(former) }))
             }
-            Action::PutObject { declared: declared @ Declared::Calendar(calendar), .. } => {
+            Action::PutObject { declared, .. } => {
+                let key = match declared {
+                    Declared::Calendar(calendar) => &calendar.key,
+                    Declared::Channel(channel) => &channel.key,
+                    _of_the_cluster => return None,
+                };
                 let former = self.object(&declared.name()).map_or(0, |object| object.kind.weight_bytes());
-                (&calendar.key, ObjectKind::from(declared.clone()).weight_bytes().saturating_sub(former))
+                (key, ObjectKind::from(declared.clone()).weight_bytes().saturating_sub(former))
             }
             Action::ResumeSchedule { missed: ResumeMissed::Skip, .. } => return None,
             Action::ResumeSchedule { key, .. }

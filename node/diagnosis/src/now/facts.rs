@@ -42,6 +42,34 @@ pub struct Facts {
     pub suspects: Vec<Suspect>,
     /// The runs with an unknown outcome.
     pub unsettled: Vec<Unsettled>,
+    /// The channels whose last message was not delivered.
+    pub channels: Vec<FailingChannel>,
+    /// The token of each account that lasts longest. Empty unless the reader may know of accounts.
+    pub tokens: Vec<LastToken>,
+}
+
+/// A channel whose last message was not delivered.
+#[derive(Clone, Debug, Default)]
+pub struct FailingChannel {
+    /// Its resource name.
+    pub name: String,
+    /// The first failure since its last delivery.
+    pub since: UnixMillis,
+    /// True if the receiver has refused a message for good.
+    pub is_refused: bool,
+    /// The last error.
+    pub error: String,
+}
+
+/// The token of an account that lasts longest.
+#[derive(Clone, Debug, Default)]
+pub struct LastToken {
+    /// The name of the account.
+    pub account: String,
+    /// The time at which it was made.
+    pub created_at: UnixMillis,
+    /// The time from which on it is refused.
+    pub expires_at: UnixMillis,
 }
 
 /// A member of the cluster.
@@ -59,6 +87,8 @@ pub struct Node {
     pub silent_for: Option<Duration>,
     /// The lead of its clock over the others, if that is too much.
     pub clock_ahead_ms: Option<i64>,
+    /// The free bytes of its disk, if that is nearly full.
+    pub low_disk_bytes: Option<u64>,
 }
 
 /// Reports whether enough voters answer to have a leader.
@@ -70,6 +100,7 @@ pub fn has_majority(nodes: &[Node]) -> bool {
 /// A schedule that may need a person.
 #[derive(Clone, Debug)]
 pub struct Suspect {
+    pub(super) id: ScheduleId,
     /// Its resource name.
     pub(super) name: String,
     pub(super) need: Need,
@@ -91,6 +122,18 @@ pub struct Suspect {
     pub(super) slow: Option<Slow>,
     pub(super) success_missed_at: Option<UnixMillis>,
     pub(super) ahead_until: Option<UnixMillis>,
+    pub(super) doubts: Doubts,
+}
+
+/// Signs that a former cause of a schedule is not over, although it is no cause now.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Doubts {
+    /// A run has waited for long, or could not start, and is not over.
+    pub(super) waits: bool,
+    /// Its work was not done, and a run has yet to show that this has changed.
+    pub(super) work: bool,
+    /// The result of a run is unknown.
+    pub(super) outcome: bool,
 }
 
 /// The executors that can run a schedule.
@@ -156,6 +199,7 @@ pub(super) struct Slow {
 /// A run with an unknown outcome.
 #[derive(Clone, Debug)]
 pub struct Unsettled {
+    pub(super) id: ScheduleId,
     pub(super) schedule: String,
     pub(super) run: NamedRun,
     pub(super) executor: String,
@@ -203,7 +247,22 @@ impl Suspect {
             || (is_unwatched && active.any(|run| is_overdue(state, schedule, run, (now, freeze))));
         let periods = account::periods(state, schedule, looked_at);
         let reported = account::reported(schedule, &periods, last_day(now));
+        let is_stopped = pause.is_some() || freeze == Freeze::Frozen;
+        let was_troubled = schedule.counters.consecutive_failures > 0
+            || periods.spans(Window::ALL).any(|span| span.kind.is_debt() && span.is_latest);
+        let is_kept_waiting = |run: &Run| {
+            matches!(run.state, RunState::Due { .. })
+                && (is_stopped || state.waits_for_executor(run))
+                && now.since(waits_since(state, run)) >= super::GRACE
+        };
+        let outcome = state.unknown_runs(schedule.id).next().is_some();
+        let mut doubts = Doubts { waits: false, work: outcome && was_troubled, outcome };
+        for run in state.active_runs(schedule.id).take(ROWS_MAX) {
+            doubts.waits |= is_kept_waiting(run) || state.blocked(run.id).is_some();
+            doubts.work |= was_troubled || run.is_remedy();
+        }
         Self {
+            id: schedule.id,
             name: names::schedule_name(&schedule.key),
             need: Need::of(schedule.definition_of(generation)),
             waits,
@@ -225,6 +284,7 @@ impl Suspect {
             slow,
             success_missed_at: judgement.get(Fault::SuccessMissed).map(|missed| missed.at),
             ahead_until: judgement.get(Fault::Ahead).map(|ahead| ahead.at),
+            doubts,
         }
     }
 
@@ -270,6 +330,7 @@ impl Unsettled {
         let names = run.state.lease().map(|lease| [&lease.executor_name, &lease.executor]);
         let name = names.into_iter().flatten().find(|name| !name.is_empty());
         Some(Self {
+            id: schedule.id,
             schedule: names::schedule_name(&schedule.key),
             run: named(schedule, run),
             executor: name.map_or_else(String::new, ToString::to_string),

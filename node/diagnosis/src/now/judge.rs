@@ -28,6 +28,13 @@ pub const GRACE: Duration = Duration::from_secs(10);
 /// A pause without an end counts as forgotten after this time.
 const LONG_PAUSE: Duration = Duration::from_secs(24 * 3600);
 
+/// A channel fails for this long before that is a cause. The restart of a receiver takes less.
+const CHANNEL_GRACE: Duration = Duration::from_secs(60);
+
+/// The end of a token is a cause for this long before and after it. A token that lasts less than twice as long is meant to
+/// end.
+const TOKEN_NOTICE: Duration = Duration::from_secs(7 * 24 * 3600);
+
 /// A cause with what distinguishes it from others of its kind.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Why {
@@ -103,6 +110,19 @@ pub(super) enum Why {
     ClockOff {
         node: u64,
         ahead_ms: i64,
+    },
+    DiskLow {
+        node: u64,
+        free_bytes: u64,
+    },
+    ChannelFailing {
+        channel: String,
+        error: String,
+    },
+    TokenExpiring {
+        account: String,
+        at: UnixMillis,
+        has_expired: bool,
     },
     LongPause {
         actor: String,
@@ -182,6 +202,9 @@ impl Why {
             Why::Slow { .. } => Cause::Slow,
             Why::NodeAway { .. } => Cause::NodeAway,
             Why::ClockOff { .. } => Cause::ClockOff,
+            Why::DiskLow { .. } => Cause::DiskLow,
+            Why::ChannelFailing { .. } => Cause::ChannelFailing,
+            Why::TokenExpiring { .. } => Cause::TokenExpiring,
             Why::LongPause { .. } => Cause::LongPause,
         }
     }
@@ -223,7 +246,11 @@ impl Why {
             | Why::Overdue { schedule, .. }
             | Why::SuccessMissed { schedule }
             | Why::Slow { schedule, .. } => schedule.clone(),
-            Why::NodeAway { node, .. } | Why::ClockOff { node, .. } => node.to_string(),
+            Why::NodeAway { node, .. } | Why::ClockOff { node, .. } | Why::DiskLow { node, .. } => {
+                node.to_string()
+            }
+            Why::ChannelFailing { channel, .. } => channel.clone(),
+            Why::TokenExpiring { account, .. } => names::account_name(account),
         }
     }
 }
@@ -256,7 +283,7 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
     if !facts.is_led {
         all.entry(Why::NoLeader).or_default();
     }
-    for (why, since) in of_nodes(facts) {
+    for (why, since) in of_nodes(facts).chain(of_channels(facts)).chain(of_tokens(facts)) {
         all.entry(why).or_default().since = since;
     }
     let found = facts.suspects.iter().flat_map(|suspect| {
@@ -329,7 +356,29 @@ fn of_nodes(facts: &Facts) -> impl Iterator<Item = (Why, Option<UnixMillis>)> {
             (why, node.silent_for.map(|silent| now.minus(silent)))
         });
         let clock = node.clock_ahead_ms.map(|ahead_ms| (Why::ClockOff { node: node.id, ahead_ms }, None));
-        [away, clock].into_iter().flatten()
+        let disk = node.low_disk_bytes.map(|free_bytes| (Why::DiskLow { node: node.id, free_bytes }, None));
+        [away, clock, disk].into_iter().flatten()
+    })
+}
+
+fn of_channels(facts: &Facts) -> impl Iterator<Item = (Why, Option<UnixMillis>)> {
+    let failing = facts.channels.iter();
+    failing.filter(|channel| channel.is_refused || facts.now.since(channel.since) >= CHANNEL_GRACE).map(
+        |channel| {
+            (
+                Why::ChannelFailing { channel: channel.name.clone(), error: channel.error.clone() },
+                Some(channel.since),
+            )
+        },
+    )
+}
+
+fn of_tokens(facts: &Facts) -> impl Iterator<Item = (Why, Option<UnixMillis>)> {
+    facts.tokens.iter().filter_map(|token| {
+        let (at, since) = (token.expires_at, token.expires_at.minus(TOKEN_NOTICE));
+        let is_near = (since..at.plus(TOKEN_NOTICE)).contains(&facts.now);
+        let why = || Why::TokenExpiring { account: token.account.clone(), at, has_expired: at <= facts.now };
+        (is_near && at.since(token.created_at) >= 2 * TOKEN_NOTICE).then(|| (why(), Some(since)))
     })
 }
 

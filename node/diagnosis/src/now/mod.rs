@@ -6,6 +6,7 @@
 pub mod event;
 mod executors;
 mod facts;
+mod findings;
 mod judge;
 mod words;
 
@@ -17,7 +18,10 @@ use std::cmp::Reverse;
 use belfry_proto::v1 as pb;
 
 pub use self::executors::{refusal_for, takes_namespace};
-pub use self::facts::{Facts, Node, Suspect, Unsettled, has_majority, is_suspect, waits_since};
+pub use self::facts::{
+    Facts, FailingChannel, LastToken, Node, Suspect, Unsettled, has_majority, is_suspect, waits_since,
+};
+pub use self::findings::{Finding, Findings, findings};
 pub(crate) use self::judge::greatest_concern;
 pub use self::judge::{GRACE, concerns};
 use crate::words::counted;

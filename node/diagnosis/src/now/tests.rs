@@ -6,7 +6,7 @@ use belfry_core::UnixMillis;
 use belfry_proto::v1 as pb;
 
 use super::facts::{Facts, Limit, NamedRun, Need, Node, NotStarted, Paused, Slow, Suspect, Unsettled, Waits};
-use super::{attention, concerns as judge};
+use super::{FailingChannel, LastToken, attention, concerns as judge, findings};
 use crate::account::Ended;
 use crate::{Owing, Unserved};
 
@@ -24,6 +24,7 @@ fn run(schedule: &str) -> NamedRun {
 /// A schedule without any fault.
 fn suspect(name: &str) -> Suspect {
     Suspect {
+        id: belfry_core::ScheduleId(name.bytes().map(u64::from).sum()),
         name: format!("namespaces/ops/schedules/{name}"),
         need: Need { pool: "default".into(), handler: "command".into(), ..Default::default() },
         waits: None,
@@ -39,6 +40,7 @@ fn suspect(name: &str) -> Suspect {
         slow: None,
         success_missed_at: None,
         ahead_until: None,
+        doubts: Default::default(),
     }
 }
 
@@ -246,6 +248,7 @@ fn a_pause_is_a_concern_if_it_seems_forgotten() {
 #[test]
 fn runs_with_an_unknown_outcome_are_told_by_executor() {
     let lost = |schedule: &str, at: i64, executor: &str| Unsettled {
+        id: belfry_core::ScheduleId(0),
         schedule: format!("namespaces/ops/schedules/{schedule}"),
         run: (UnixMillis(at), format!("namespaces/ops/schedules/{schedule}/runs/{at}")),
         executor: executor.into(),
@@ -421,4 +424,58 @@ fn clear_1_the_all_clear_is_earned() {
     let answer = attention(&facts(vec![past()]));
     assert_eq!((answer.all_clear, answer.concerns.len(), answer.past_concerns.len()), (false, 0, 1));
     assert_eq!(actions(&answer.past_concerns[0]), ["REPEAT_RUN", "DISMISS"]);
+}
+
+#[test]
+fn a_channel_is_a_cause_once_it_is_refused_or_has_failed_for_a_minute() {
+    let channel = |name: &str, minutes, is_refused| FailingChannel {
+        name: format!("namespaces/ops/channels/{name}"),
+        since: ago(minutes),
+        is_refused,
+        error: "410 Gone".into(),
+    };
+    let channels = vec![channel("away", 1, false), channel("blip", 0, false), channel("gone", 0, true)];
+    assert_eq!(
+        told(&Facts { channels, ..facts(vec![]) }),
+        [
+            "CHANNEL_FAILING \"namespaces/ops/channels/away\" 0: Channel ops/away cannot deliver its messages: 410 Gone",
+            "CHANNEL_FAILING \"namespaces/ops/channels/gone\" 0: Channel ops/gone cannot deliver its messages: 410 Gone",
+        ]
+    );
+}
+
+#[test]
+fn a_token_is_a_cause_for_a_week_before_and_after_its_end() {
+    const DAY: i64 = 24 * 60;
+    for (made_days_ago, ends_in_days, expected) in
+        [(80, 8, None), (80, 6, Some("expires")), (80, -6, Some("expired")), (80, -8, None), (1, 1, None)]
+    {
+        let (created_at, expires_at) = (ago(made_days_ago * DAY), ago(-ends_in_days * DAY));
+        let tokens = vec![LastToken { account: "ci".into(), created_at, expires_at }];
+        let text = judge(&Facts { tokens, ..facts(vec![]) }).pop().map(|concern| concern.text);
+        let at = crate::words::time(expires_at);
+        assert_eq!(text, expected.map(|verb| format!("The last token of account ci {verb} at {at}")));
+    }
+}
+
+#[test]
+fn a_finding_keeps_its_key_while_its_words_change() {
+    let of = |free_bytes| {
+        let nodes = vec![Node { id: 2, low_disk_bytes: Some(free_bytes), ..Default::default() }];
+        findings(&Facts { nodes, ..facts(vec![]) }).unwrap().found.remove(0)
+    };
+    let (before, after) = (of(900 << 20), of(800 << 20));
+    assert_eq!(after.concern.text, "Node 2 has 800 MiB of disk left, and stops when the disk is full");
+    assert_eq!((before.key, before.members), (after.key, after.members));
+}
+
+#[test]
+fn findings_have_all_members_and_need_known_executors() {
+    let mut suspects: Vec<_> = ["a", "b", "c", "d", "e", "f"].map(|name| waiting(name, "dead", 1)).into();
+    suspects[0].unserved = failing("a", "").unserved;
+    let seen = findings(&facts(suspects.clone())).unwrap();
+    assert_eq!((seen.found.len(), seen.found[0].members.len()), (1, 6));
+    let still_fails = |suspect: &Suspect| seen.is_unwell("FAILING", suspect.id.0);
+    assert!(still_fails(&suspects[0]) && !still_fails(&suspects[1]), "the dead pool hides a failure");
+    assert!(findings(&Facts { executors: None, ..facts(suspects) }).is_none());
 }

@@ -99,6 +99,16 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
             let side = if *ahead_ms > 0 { "ahead of" } else { "behind" };
             format!("The clock of node {node} is {}ms {side} the others", ahead_ms.unsigned_abs())
         }
+        Why::DiskLow { node, free_bytes } => {
+            format!("Node {node} has {} MiB of disk left, and stops when the disk is full", free_bytes >> 20)
+        }
+        Why::ChannelFailing { channel, error } => {
+            format!("Channel {} cannot deliver its messages: {error}", short(channel))
+        }
+        Why::TokenExpiring { account, at, has_expired } => {
+            let expires = if *has_expired { "expired" } else { "expires" };
+            format!("The last token of account {account} {expires} at {}", time(*at))
+        }
         Why::LongPause { actor, reason } => {
             let paused = counted(count, "schedule has been paused", "schedules have been paused");
             format!("{paused}{} for more than a day, without an end: {reason}", by(actor))
@@ -188,6 +198,15 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
             [steps::advice("Start the node, or fix its network", "")].into_iter().chain(remove).collect()
         }
         Why::ClockOff { .. } => vec![steps::advice("Fix the time service on that machine", "timedatectl")],
+        Why::DiskLow { .. } => vec![steps::advice("Free some space on its disk, or enlarge the disk", "")],
+        Why::ChannelFailing { channel, .. } => {
+            let test = format!("belfry channel test {}", short(channel));
+            vec![steps::advice("Fix the receiver or the channel, then test it", test)]
+        }
+        Why::TokenExpiring { account, .. } => {
+            let token = format!("belfry account token {account}");
+            vec![steps::advice("If the account is still in use, give it a new token", token)]
+        }
     };
     vec![all]
 }

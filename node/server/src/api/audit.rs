@@ -136,6 +136,7 @@ impl Api {
             Action::RepeatRun { run, .. } => ("RepeatRun", run_name(*run)),
             Action::PutObject { declared, .. } => match declared {
                 Declared::Calendar(calendar) => ("PutCalendar", calendar_name(&calendar.key)),
+                Declared::Channel(channel) => ("PutChannel", names::channel_name(&channel.key)),
                 Declared::Pool(pool) => ("PutPool", pool_name(&pool.name)),
                 Declared::Namespace(namespace) => ("PutNamespace", namespace_name(&namespace.name)),
                 Declared::Account(account) => ("PutAccount", account_name(&account.name)),
@@ -145,6 +146,7 @@ impl Api {
             },
             Action::DeleteObject { name, .. } => match name {
                 ObjectName::Calendar(key) => ("DeleteCalendar", calendar_name(key)),
+                ObjectName::Channel(key) => ("DeleteChannel", names::channel_name(key)),
                 ObjectName::Pool(name) => ("DeletePool", pool_name(name)),
                 ObjectName::Namespace(name) => ("DeleteNamespace", namespace_name(name)),
                 ObjectName::Account(name) => ("DeleteAccount", account_name(name)),
@@ -168,6 +170,7 @@ impl Api {
                 (method, self.0.replica.read(name).unwrap_or_default())
             }
             Action::EndPauses(_)
+            | Action::AmendChannels(_)
             | Action::Retime(_)
             | Action::Rezone { .. }
             | Action::AdvanceBackfill { .. }
@@ -248,7 +251,9 @@ fn rights_of(object: &Object) -> Vec<String> {
         ObjectKind::Namespace(namespace) => {
             namespace.pools.iter().map(|pool| format!("pool {pool}")).collect()
         }
-        ObjectKind::Calendar(_) | ObjectKind::Pool(_) | ObjectKind::Backfill(_) => Vec::new(),
+        ObjectKind::Calendar(_) | ObjectKind::Pool(_) | ObjectKind::Backfill(_) | ObjectKind::Channel(_) => {
+            Vec::new()
+        }
     }
 }
 

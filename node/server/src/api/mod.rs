@@ -62,6 +62,7 @@ use belfry_proto::v1::account_service_server::AccountServiceServer;
 use belfry_proto::v1::audit_service_server::AuditServiceServer;
 use belfry_proto::v1::backfill_service_server::BackfillServiceServer;
 use belfry_proto::v1::calendar_service_server::CalendarServiceServer;
+use belfry_proto::v1::channel_service_server::ChannelServiceServer;
 use belfry_proto::v1::cluster_service_server::ClusterServiceServer;
 use belfry_proto::v1::executor_service_server::{ExecutorService, ExecutorServiceServer};
 use belfry_proto::v1::namespace_service_server::NamespaceServiceServer;
@@ -85,9 +86,10 @@ use crate::access::{Guard, Permit};
 use crate::clock::{GuardedClock, SharedClock};
 use crate::config::Limits;
 use crate::errors::ApiError;
+use crate::inquiry::Inquiry;
 use crate::leader::{ExecutorSessions, Leader};
-use crate::liveness::Board;
 use crate::metrics::Metrics;
+use crate::notify::Notifier;
 use crate::raft::Replica;
 use crate::timings::Timings;
 use crate::traces::Traces;
@@ -133,8 +135,10 @@ pub struct ApiParts<E = ExecutorSessions> {
     pub dialer: Dialer,
     /// Knows the callers.
     pub guard: Guard,
-    /// Knows the schedules that may need a person.
-    pub board: Board,
+    /// Gathers the facts for the judge.
+    pub inquiry: Inquiry,
+    /// Checks and tests the receivers of channels.
+    pub notifier: Notifier,
 }
 
 /// Builds the API server of a node, with HTTP/2 windows of `window_bytes`.
@@ -168,7 +172,8 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>) -> Routes {
         limits,
         stop,
         guard,
-        board,
+        inquiry,
+        notifier,
         ..
     } = parts;
     let proposals = Arc::new(Semaphore::new(PROPOSALS_MAX));
@@ -185,12 +190,14 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>) -> Routes {
         stop,
         guard,
         forecast: Mutex::default(),
-        board,
+        inquiry,
+        notifier,
     };
     let api = Api(Arc::new(shared));
     let schedules = ScheduleServiceServer::new(api.clone());
     let runs = RunServiceServer::new(api.clone());
     let calendars = CalendarServiceServer::new(api.clone());
+    let channels = ChannelServiceServer::new(api.clone());
     let pools = PoolServiceServer::new(api.clone());
     let namespaces = NamespaceServiceServer::new(api.clone());
     let backfills = BackfillServiceServer::new(api.clone());
@@ -201,6 +208,7 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>) -> Routes {
     let routes = Routes::new(schedules.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(runs.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(calendars.max_decoding_message_size(max).max_encoding_message_size(max))
+        .add_service(channels.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(pools.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(namespaces.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(backfills.max_decoding_message_size(max).max_encoding_message_size(max))
@@ -243,7 +251,8 @@ struct Shared {
     guard: Guard,
     /// The last forecasts of many schedules.
     forecast: Mutex<forecast::Kept>,
-    board: Board,
+    inquiry: Inquiry,
+    notifier: Notifier,
 }
 
 impl Api {

@@ -60,6 +60,7 @@ pub(super) fn token(list: &str, place: &Place) -> String {
         Place::Run(run) => format!("c/{run}"),
         Place::Change(sequence) => format!("h/{sequence}"),
         Place::Object(ObjectName::Calendar(key)) => format!("k/{}/{}", key.namespace, key.name),
+        Place::Object(ObjectName::Channel(key)) => format!("l/{}/{}", key.namespace, key.name),
         Place::Object(ObjectName::Pool(name)) => format!("p/{name}"),
         Place::Object(ObjectName::Namespace(name)) => format!("n/{name}"),
         Place::Object(ObjectName::Account(name) | ObjectName::Token(name, _)) => format!("a/{name}"),
@@ -110,6 +111,9 @@ fn read(list: &str, token: &str) -> Option<Place> {
         }
         ["k", namespace, name] => {
             Some(Place::Object(ObjectName::Calendar(ScheduleKey::new(*namespace, *name))))
+        }
+        ["l", namespace, name] => {
+            Some(Place::Object(ObjectName::Channel(ScheduleKey::new(*namespace, *name))))
         }
         ["p", name] => Some(Place::Object(ObjectName::Pool((*name).into()))),
         ["a", name] => Some(Place::Object(ObjectName::Account((*name).into()))),

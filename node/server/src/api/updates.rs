@@ -69,6 +69,7 @@ impl Update {
             | Rejection::AlreadyFired { .. }
             | Rejection::ScheduleDeleted { .. }
             | Rejection::DefinitionForgotten { .. }
+            | Rejection::TooManyChannels { .. }
             | Rejection::TooManyTokens { .. }
             | Rejection::TokenTaken
             | Rejection::Malformed { .. } => false,

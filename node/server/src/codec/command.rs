@@ -186,6 +186,9 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
             expected_revision: expected.map(|revision| revision.0),
             name: Some(encode_name(name)),
         }),
+        Action::AmendChannels(amendments) => Wire::AmendChannels(pb::AmendChannels {
+            items: amendments.iter().map(objects::encode_amendment).collect(),
+        }),
         Action::Retime(retimed) => Wire::Retime(pb::Retime {
             items: retimed
                 .iter()
@@ -371,6 +374,9 @@ fn decode_action(action: Wire, definitions: &mut DefinitionDecoder) -> Result<Ac
             name: decode_name(required(delete.name, "DeleteObject", "name")?)?,
             expected: delete.expected_revision.map(Revision),
         },
+        Wire::AmendChannels(amend) => {
+            Action::AmendChannels(amend.items.iter().map(objects::decode_amendment).collect())
+        }
         Wire::Retime(retime) => {
             let item = |item: pb::retime::Item| Retimed {
                 schedule: ScheduleId(item.schedule),
@@ -455,6 +461,10 @@ fn encode_name(name: &ObjectName) -> pb::delete_object::Name {
             namespace: key.namespace.to_string(),
             name: key.name.to_string(),
         }),
+        ObjectName::Channel(key) => Name::Channel(pb::ScheduleKey {
+            namespace: key.namespace.to_string(),
+            name: key.name.to_string(),
+        }),
         ObjectName::Pool(name) => Name::Pool(name.to_string()),
         ObjectName::Namespace(name) => Name::Namespace(name.to_string()),
         ObjectName::Account(name) => Name::Account(name.to_string()),
@@ -468,6 +478,7 @@ fn decode_name(name: pb::delete_object::Name) -> Result<ObjectName, CodecError> 
     use pb::delete_object::Name;
     Ok(match name {
         Name::Calendar(key) => ObjectName::Calendar(ScheduleKey::new(key.namespace, key.name)),
+        Name::Channel(key) => ObjectName::Channel(ScheduleKey::new(key.namespace, key.name)),
         Name::Pool(name) => ObjectName::Pool(name.into()),
         Name::Namespace(name) => ObjectName::Namespace(name.into()),
         Name::Account(name) => ObjectName::Account(name.into()),

@@ -600,6 +600,35 @@ mod tests {
     }
 
     #[test]
+    fn codec_1_a_channel_survives_and_is_a_calendar_to_the_cli_of_level_6() {
+        use belfry_core::channel::{Amendment, Channel, Secrets};
+        use prost::Message as _;
+        let secrets = Secrets { version: 3, sealed: "sealed".into() };
+        let key = ScheduleKey::new("default", "c");
+        let channel =
+            Channel { key, declared: "d".into(), secrets: secrets.clone(), memory: Default::default() };
+        let (declared, memory) = (Declared::Channel(channel.into()), Some("told".into()));
+        let amendment = Amendment { channel: belfry_core::ObjectId(1), memory, secrets: Some(secrets) };
+        let mut state = State::default();
+        for (index, action) in (1..).zip([
+            Action::RaiseFeatureLevel(7),
+            Action::DeleteObject { name: declared.name(), expected: None },
+            Action::PutObject { declared, expected: Some(Revision(0)) },
+            Action::AmendChannels(vec![amendment]),
+        ]) {
+            let command = Command { now: UnixMillis(5), request: None, note: None, action };
+            assert_eq!(decode_command(&encode_command(&command)).unwrap(), command);
+            state.apply(LogPosition { term: 1, index }, command);
+        }
+        let records = [Record::Object(Box::new(state.channels().next().unwrap().0.clone()))];
+        survives(&records);
+        // That CLI skips the field that it does not know, and must compute the stored digest from the rest.
+        let mut block = belfry_internal::Block::decode(encode_block(&records)).unwrap();
+        block.objects[0].channel.take().unwrap();
+        assert_eq!(decode_block(&block.encode_to_vec()).unwrap()[0].digest(), records[0].digest());
+    }
+
+    #[test]
     fn what_neighbours_have_in_common_is_stored_once() {
         let mut state = State::default();
         for index in 1..=63 {

@@ -1,4 +1,4 @@
-//! Calendars, pools, namespaces, backfills, accounts and tokens: in commands and in records.
+//! Calendars, pools, namespaces, backfills, accounts, tokens and channels: in commands and in records.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,6 +6,7 @@ use std::time::Duration;
 use arcstr::ArcStr;
 use belfry_core::account::{Account, Login, Person, Right, Session, SessionKind, Token};
 use belfry_core::backfill::{Backfill, BackfillCounts, BackfillMode, BackfillScope, BackfillState};
+use belfry_core::channel::{Amendment, Channel, Secrets};
 use belfry_core::object::{Calendar, Closed, Declared, Namespace, Object, ObjectKind, Pool, Rate};
 use belfry_core::{BackfillId, ObjectId, Revision, ScheduleId, ScheduleKey, UnixMillis};
 use belfry_internal as pb;
@@ -21,7 +22,9 @@ pub(super) fn encode(object: &Object) -> pb::Object {
         updated_unix_ms: object.updated_at.0,
         closed_reason: object.closed.map_or(0, |closed| closed.reason as u32),
         closed_until_unix_ms: object.closed.map_or(0, |closed| closed.until.0),
+        channel: object.channel().map(|channel| encode_channel(channel)),
         object: Some(match &object.kind {
+            ObjectKind::Channel(channel) => Wire::Calendar(encode_calendar(&channel.disguise())),
             ObjectKind::Calendar(calendar) => Wire::Calendar(encode_calendar(calendar)),
             ObjectKind::Pool(pool) => Wire::Pool(encode_pool(pool)),
             ObjectKind::Namespace(namespace) => Wire::Namespace(encode_namespace(namespace)),
@@ -36,7 +39,10 @@ pub(super) fn decode(object: pb::Object) -> Result<Object, CodecError> {
     let until = UnixMillis(object.closed_until_unix_ms);
     let closed = decode_reason(object.closed_reason)?.map(|reason| Closed { reason, until });
     let kind = match required(object.object, "Object", "object")? {
-        Wire::Calendar(calendar) => ObjectKind::Calendar(decode_calendar(calendar)),
+        Wire::Calendar(calendar) => match object.channel {
+            Some(channel) => ObjectKind::Channel(decode_channel(channel)),
+            None => ObjectKind::Calendar(decode_calendar(calendar)),
+        },
         Wire::Pool(pool) => ObjectKind::Pool(decode_pool(pool)),
         Wire::Namespace(namespace) => ObjectKind::Namespace(decode_namespace(namespace)),
         Wire::Backfill(backfill) => {
@@ -58,6 +64,7 @@ pub(super) fn encode_declared(declared: &Declared) -> pb::put_object::Object {
     use pb::put_object::Object as Put;
     match declared {
         Declared::Calendar(calendar) => Put::Calendar(encode_calendar(calendar)),
+        Declared::Channel(channel) => Put::Channel(encode_channel(channel)),
         Declared::Pool(pool) => Put::Pool(encode_pool(pool)),
         Declared::Namespace(namespace) => Put::Namespace(encode_namespace(namespace)),
         Declared::Account(account) => Put::Account(encode_account(account)),
@@ -69,11 +76,56 @@ pub(super) fn decode_declared(put: pb::put_object::Object) -> Result<Declared, C
     use pb::put_object::Object as Put;
     Ok(match put {
         Put::Calendar(calendar) => Declared::Calendar(decode_calendar(calendar)),
+        Put::Channel(channel) => Declared::Channel(decode_channel(channel)),
         Put::Pool(pool) => Declared::Pool(decode_pool(pool)),
         Put::Namespace(namespace) => Declared::Namespace(decode_namespace(namespace)),
         Put::Account(account) => Declared::Account(Arc::new(decode_account(account)?)),
         Put::Token(token) => Declared::Token(decode_token(&token)?),
     })
+}
+
+fn encode_channel(channel: &Channel) -> pb::Channel {
+    pb::Channel {
+        namespace: channel.key.namespace.to_string(),
+        name: channel.key.name.to_string(),
+        declared: channel.declared.clone(),
+        secrets: Some(encode_secrets(&channel.secrets)),
+        memory: channel.memory.clone(),
+    }
+}
+
+/// Copies the bytes. A slice would keep the whole log entry or block in memory.
+fn decode_channel(channel: pb::Channel) -> Arc<Channel> {
+    Arc::new(Channel {
+        key: ScheduleKey::new(channel.namespace, channel.name),
+        declared: channel.declared.to_vec().into(),
+        secrets: channel.secrets.as_ref().map(decode_secrets).unwrap_or_default(),
+        memory: channel.memory.to_vec().into(),
+    })
+}
+
+fn encode_secrets(secrets: &Secrets) -> pb::SealedSecrets {
+    pb::SealedSecrets { version: secrets.version, sealed: secrets.sealed.clone() }
+}
+
+fn decode_secrets(secrets: &pb::SealedSecrets) -> Secrets {
+    Secrets { version: secrets.version, sealed: secrets.sealed.to_vec().into() }
+}
+
+pub(super) fn encode_amendment(amendment: &Amendment) -> pb::amend_channels::Item {
+    pb::amend_channels::Item {
+        channel: amendment.channel.0,
+        memory: amendment.memory.clone(),
+        secrets: amendment.secrets.as_ref().map(encode_secrets),
+    }
+}
+
+pub(super) fn decode_amendment(item: &pb::amend_channels::Item) -> Amendment {
+    Amendment {
+        channel: ObjectId(item.channel),
+        memory: item.memory.as_ref().map(|memory| memory.to_vec().into()),
+        secrets: item.secrets.as_ref().map(decode_secrets),
+    }
 }
 
 fn encode_account(account: &Account) -> pb::Account {

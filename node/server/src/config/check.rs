@@ -20,6 +20,7 @@ pub(super) fn check(config: &Config, provenance: &Provenance) -> Vec<Problem> {
     check_retention_and_dispatch(config, &mut check);
     check_metrics(config, &mut check);
     check_outbound(config, &mut check);
+    check_channels(config, &mut check);
     check_security(config, &mut check);
     check.problems
 }
@@ -255,6 +256,36 @@ fn check_outbound(config: &Config, check: &mut Check<'_>) {
     );
     check.period("liveness.ping_interval", liveness.ping_interval, 1, DAY);
     check.period("liveness.row_grace", liveness.row_grace, 1, DAY);
+}
+
+fn check_channels(config: &Config, check: &mut Check<'_>) {
+    let url = &config.web.public_url;
+    let is_base = is_web_address(url) && !url.contains(['?', '#', '@']) && url.len() <= 200;
+    check.that(url.is_empty() || is_base, "web.public_url", || {
+        format!("`{url}` is not the address of a dashboard: write https://belfry.example.com, in at most 200 bytes")
+    });
+    for host in &config.notify.hosts {
+        let name = host.strip_prefix("*.").unwrap_or(host);
+        check.that(is_host(name) && !name.contains('*'), "notify.hosts", || {
+            format!("`{host}` is not a host: write chat.example.com, alertmanager:9093 or *.example.com")
+        });
+    }
+    let mail = &config.mail;
+    if mail.server.is_empty() {
+        return;
+    }
+    check.that(is_reachable(&mail.server), "mail.server", || {
+        format!("`{}` is not an address: write host:port, such as smtp.example.com:587", mail.server)
+    });
+    check.that(crate::outbound::mail::is_mailbox(&mail.from), "mail.from", || {
+        format!("`{}` is not a mail address: write belfry@example.com", mail.from)
+    });
+    check.that(mail.user.is_empty() == mail.password_file.is_empty(), "mail.password_file", || {
+        "mail.user and mail.password_file belong together: set both or neither".to_owned()
+    });
+    check.that(mail.user.is_empty() || mail.tls != super::MailTls::None, "mail.tls", || {
+        "`none` would send the password unencrypted: choose starttls or tls".to_owned()
+    });
 }
 
 fn check_security(config: &Config, check: &mut Check<'_>) {

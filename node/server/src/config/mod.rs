@@ -77,6 +77,10 @@ pub struct Config {
     pub retention: Retain,
     /// The dispatch of runs to executors.
     pub dispatch: Dispatch,
+    /// The receivers that channels may name.
+    pub notify: Notify,
+    /// The mail server of channels.
+    pub mail: Mail,
     /// Reports of problems, by HTTP.
     pub webhooks: Webhooks,
     /// Traces of runs.
@@ -164,6 +168,22 @@ section! {
         /// Names by which browsers reach this node, beside `localhost` and addresses: `["belfry.example.com"]`. Name
         /// those of a proxy, too. Requests to any other name are refused.
         hosts: Vec<String> = Vec::new(),
+        /// The address at which people reach the dashboard: `https://belfry.example.com`. Messages of channels and
+        /// events of webhooks link to it, and its name counts as one of `hosts`. Empty: they have no links.
+        public_url: String = String::new(),
+    }
+}
+
+impl Web {
+    /// The address of a page of the dashboard, such as that of a resource name. `None` without a `public_url`.
+    pub(crate) fn link(&self, page: &str) -> Option<String> {
+        (!self.public_url.is_empty()).then(|| format!("{}/#/{page}", self.public_url.trim_end_matches('/')))
+    }
+
+    /// `hosts`, and the name in `public_url`.
+    pub(crate) fn all_hosts(&self) -> Vec<String> {
+        let public = self.public_url.parse::<http::Uri>().ok();
+        self.hosts.iter().cloned().chain(public.and_then(|url| url.host().map(str::to_owned))).collect()
     }
 }
 
@@ -330,6 +350,45 @@ section! {
         begin_batch_max: usize = 4096,
         /// Completions in one log entry.
         complete_batch_max: usize = 4096,
+    }
+}
+
+section! {
+    /// The receivers that channels may name. See docs/channels.md.
+    Notify {
+        /// The hosts to which channels may send: a name or an address, with or without a port, or `*.example.com`. The
+        /// editors of every namespace can make the leader send a POST to them.
+        hosts: Vec<String> = ["hooks.slack.com", "events.pagerduty.com", "events.eu.pagerduty.com"].map(str::to_owned).into(),
+    }
+}
+
+/// The protection of connections to the mail server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum MailTls {
+    /// TLS after the greeting. A server that does not offer it gets no mail.
+    Starttls,
+    /// TLS from the first byte.
+    Tls,
+    /// No TLS.
+    None,
+}
+
+section! {
+    /// The SMTP server through which channels send mail. See docs/channels.md.
+    Mail {
+        /// `host:port`. Empty: channels cannot send mail.
+        server: String = String::new(),
+        /// The sender: `belfry@example.com`, or `Belfry <belfry@example.com>`.
+        from: String = String::new(),
+        /// `starttls` (usually port 587), `tls` (port 465), or `none` for a relay that needs no password.
+        tls: MailTls = MailTls::Starttls,
+        /// A file with further certificate authorities, beside those of the system.
+        ca_file: String = String::new(),
+        /// The user to log in as. Empty: no login.
+        user: String = String::new(),
+        /// A file with the password of the user. It is read for each mail.
+        password_file: String = String::new(),
     }
 }
 
@@ -589,7 +648,7 @@ struct Section {
 }
 
 /// All sections, in the order in which they are shown.
-const SECTIONS: [Section; 15] = [
+const SECTIONS: [Section; 17] = [
     Section { name: "node", about: Node::ABOUT, fields: Node::FIELDS },
     Section { name: "cluster", about: Cluster::ABOUT, fields: Cluster::FIELDS },
     Section { name: "listen", about: Listen::ABOUT, fields: Listen::FIELDS },
@@ -600,6 +659,8 @@ const SECTIONS: [Section; 15] = [
     Section { name: "limits", about: Limits::ABOUT, fields: Limits::FIELDS },
     Section { name: "retention", about: Retain::ABOUT, fields: Retain::FIELDS },
     Section { name: "dispatch", about: Dispatch::ABOUT, fields: Dispatch::FIELDS },
+    Section { name: "notify", about: Notify::ABOUT, fields: Notify::FIELDS },
+    Section { name: "mail", about: Mail::ABOUT, fields: Mail::FIELDS },
     Section { name: "webhooks", about: Webhooks::ABOUT, fields: Webhooks::FIELDS },
     Section { name: "traces", about: Traces::ABOUT, fields: Traces::FIELDS },
     Section { name: "metrics", about: Metrics::ABOUT, fields: Metrics::FIELDS },

@@ -461,6 +461,9 @@ fn rejection_row(rejection: &Rejection) -> Row {
         Rejection::TooManyTokens { account } => {
             Row::new(Code::FailedPrecondition, "TOO_MANY_TOKENS").with("account", account)
         }
+        Rejection::TooManyChannels { namespace } => {
+            Row::new(Code::FailedPrecondition, "TOO_MANY_CHANNELS").with("namespace", namespace)
+        }
         Rejection::TokenTaken => Row::new(Code::AlreadyExists, "TOKEN_TAKEN"),
         Rejection::Malformed { .. } => Row::new(Code::Internal, "MALFORMED_COMMAND"),
     }
@@ -479,6 +482,7 @@ fn object_row(code: Code, name: &ObjectName, what: &'static str) -> Row {
         (ObjectName::Account(_), _) => "ACCOUNT_NOT_FOUND",
         (ObjectName::Token(..), _) => "TOKEN_NOT_FOUND",
         (ObjectName::Calendar(_), _) => "CALENDAR_NOT_FOUND",
+        (ObjectName::Channel(_), _) => "CHANNEL_NOT_FOUND",
         (ObjectName::Pool(_), _) => "POOL_NOT_FOUND",
         (ObjectName::Namespace(_), _) => "NAMESPACE_NOT_FOUND",
     };

@@ -32,6 +32,7 @@ mod members;
 mod pace;
 mod reconcile;
 mod refused;
+pub(crate) mod resealing;
 mod session;
 mod tails;
 #[cfg(test)]

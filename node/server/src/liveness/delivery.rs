@@ -7,9 +7,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
-use reqwest::StatusCode;
 use ring::hmac;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::task::JoinSet;
@@ -17,6 +16,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::events::Event;
 use crate::metrics::Metrics;
+use crate::outbound::post::{Answer, Post, Verdict};
 
 /// Requests under way to one endpoint. One slow answer leaves room for others, and a
 /// small receiver is not flooded.
@@ -44,23 +44,6 @@ pub(super) struct Delivery {
     pub(super) metrics: Metrics,
 }
 
-/// The answer of an endpoint to an event.
-#[derive(Clone, PartialEq, Eq, Debug)]
-enum Answer {
-    Taken,
-    /// Refused for good: the same request would be refused again.
-    Refused(String),
-    /// Worth another try, after `wait` at the earliest.
-    NotNow {
-        why: String,
-        wait: Duration,
-    },
-    /// The endpoint wants no requests at all for `wait`.
-    TooMany {
-        wait: Duration,
-    },
-}
-
 impl Delivery {
     /// Delivers events until the queue is closed.
     pub(super) async fn run(self, mut arriving: mpsc::UnboundedReceiver<Parcel>) {
@@ -72,7 +55,10 @@ impl Delivery {
             {
                 let delivery = self.clone();
                 under_way.spawn(async move {
-                    let answer = delivery.send(&waiting.parcel.event).await;
+                    let Event { id, kind, body, .. } = &*waiting.parcel.event;
+                    let (url, key) = (&*delivery.url, delivery.key.as_ref());
+                    let post = Post { url, body, event: Some((kind, id)), key, mask: &|_| String::new() };
+                    let answer = post.send(&delivery.client).await;
                     (waiting, answer)
                 });
             }
@@ -91,66 +77,24 @@ impl Delivery {
     fn settle(&self, line: &mut Line, waiting: Waiting, answer: Answer) {
         let event = waiting.parcel.event.clone();
         let (id, (run, schedule)) = (&event.id, event.names());
-        let given_up = match answer {
-            Answer::Taken => return self.metrics.count_webhooks("delivered", 1),
-            Answer::Refused(why) => Some(why),
-            Answer::NotNow { why, wait } => {
+        let Answer { verdict, words: why } = answer;
+        let is_kept = match verdict {
+            Verdict::Taken => return self.metrics.count_webhooks("delivered", 1),
+            Verdict::Refused => false,
+            Verdict::NotNow { wait } => {
                 tracing::debug!(id, run, schedule, why, "a webhook did not take an event: trying again");
-                let is_kept = line.put_back(waiting, wait, Instant::now());
-                (!is_kept).then_some(why)
+                line.put_back(waiting, wait, Instant::now())
             }
-            Answer::TooMany { wait } => {
+            Verdict::TooMany { wait } => {
                 tracing::debug!(id, run, schedule, ?wait, "a webhook wants fewer requests");
                 line.rest(wait, Instant::now());
-                let is_kept = line.put_back(waiting, wait, Instant::now());
-                (!is_kept).then(|| StatusCode::TOO_MANY_REQUESTS.to_string())
+                line.put_back(waiting, wait, Instant::now())
             }
         };
-        if let Some(why) = given_up {
+        if !is_kept {
             self.metrics.count_webhooks("failed", 1);
             tracing::warn!(id, run, schedule, why, "a webhook did not take an event: given up");
         }
-    }
-
-    async fn send(&self, event: &Event) -> Answer {
-        let body = event.body.to_string();
-        let seconds = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let mut request = self
-            .client
-            .post(&*self.url)
-            .header("content-type", "application/json")
-            .header("belfry-event", event.kind)
-            .header("belfry-event-id", &event.id);
-        if let Some(key) = &self.key {
-            request = request.header("belfry-signature", signature(key, seconds.as_secs(), &body));
-        }
-        match request.body(body).send().await {
-            Ok(answer) => {
-                let retry_after = answer.headers().get("retry-after").and_then(|value| value.to_str().ok());
-                read(answer.status(), retry_after, SystemTime::now())
-            }
-            Err(error) => Answer::NotNow { why: error.without_url().to_string(), wait: Duration::ZERO },
-        }
-    }
-}
-
-/// Reads an answer. A status about the request itself is final. Others may end with a deploy
-/// or a new token, 401 and 404 too.
-fn read(status: StatusCode, retry_after: Option<&str>, now: SystemTime) -> Answer {
-    let wait = retry_after.and_then(|text| crate::outbound::read_wait(text, now)).unwrap_or_default();
-    let why = format!("it answered {status}");
-    match status {
-        _ if status.is_success() => Answer::Taken,
-        StatusCode::TOO_MANY_REQUESTS => Answer::TooMany { wait },
-        StatusCode::GONE => {
-            Answer::Refused(why + ": if it wants no events, take it out of webhooks.endpoints")
-        }
-        StatusCode::BAD_REQUEST
-        | StatusCode::METHOD_NOT_ALLOWED
-        | StatusCode::PAYLOAD_TOO_LARGE
-        | StatusCode::UNSUPPORTED_MEDIA_TYPE
-        | StatusCode::UNPROCESSABLE_ENTITY => Answer::Refused(why),
-        _ => Answer::NotNow { why, wait },
     }
 }
 
@@ -226,53 +170,12 @@ impl Line {
     }
 }
 
-/// `t=…,v1=…`: HMAC-SHA256 of the time, a dot and the body.
-fn signature(key: &hmac::Key, unix_seconds: u64, body: &str) -> String {
-    use std::fmt::Write as _;
-    let tag = hmac::sign(key, format!("{unix_seconds}.{body}").as_bytes());
-    let mut text = format!("t={unix_seconds},v1=");
-    for byte in tag.as_ref() {
-        write!(text, "{byte:02x}").expect("writing to a string cannot fail");
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use belfry_core::UnixMillis;
     use tokio::sync::Semaphore;
 
     use super::*;
-
-    #[test]
-    fn requests_are_signed_as_anybody_can_check() {
-        // printf '1700000000.{"a":1}' | openssl dgst -sha256 -hmac secret
-        let key = hmac::Key::new(hmac::HMAC_SHA256, b"secret");
-        let expected = "t=1700000000,v1=49f24e537407743fa4a0242bb63b94b9a47ee99cbbe071ccd8a22550ae411686";
-        assert_eq!(signature(&key, 1_700_000_000, r#"{"a":1}"#), expected);
-    }
-
-    #[test]
-    fn what_speaks_of_the_request_itself_is_final() {
-        let now = UNIX_EPOCH + Duration::from_secs(784_111_777 - 90);
-        let read = |status, retry_after| read(StatusCode::from_u16(status).unwrap(), retry_after, now);
-        let not_now = |answer| match answer {
-            Answer::NotNow { wait, .. } => Some(wait.as_secs()),
-            Answer::Taken | Answer::Refused(_) | Answer::TooMany { .. } => None,
-        };
-        assert_eq!(read(204, None), Answer::Taken);
-        for status in [302, 401, 403, 404, 408, 425, 500, 503] {
-            assert_eq!(not_now(read(status, None)), Some(0), "{status}");
-        }
-        for status in [400, 405, 410, 413, 415, 422] {
-            assert!(matches!(read(status, Some("5")), Answer::Refused(_)), "{status}");
-        }
-        assert_eq!(not_now(read(503, Some("120"))), Some(120));
-        assert_eq!(not_now(read(503, Some("Sun, 06 Nov 1994 08:49:37 GMT"))), Some(90));
-        assert_eq!(not_now(read(503, Some("Sun, 06 Nov 1993 08:49:37 GMT"))), Some(0));
-        assert_eq!(read(429, Some("7")), Answer::TooMany { wait: Duration::from_secs(7) });
-        assert_eq!(not_now(read(503, Some("18446744073709551615"))), Some(u64::MAX));
-    }
 
     fn parcel(id: &str) -> Parcel {
         let event = Event { id: id.into(), kind: "x", at: UnixMillis(0), body: serde_json::Value::Null };

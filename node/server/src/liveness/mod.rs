@@ -73,6 +73,8 @@ pub struct Parts {
     pub board: Board,
     /// Holds the sums of the sweep.
     pub totals: Totals,
+    /// Makes the links in events.
+    pub web: crate::config::Web,
 }
 
 impl std::fmt::Debug for Parts {

@@ -2,7 +2,7 @@
 //!
 //! While one node leads, each event is delivered at least once, unless its endpoint takes nothing for
 //! `webhooks.retry_for`, or its queue is full. Both are counted and logged. A new leader repeats the events
-//! of the last [`LOOK_BACK`], as far as its ring of changes and its ledger have them, and reports all present
+//! of the last [`LOOK_BACK`], as far as its ledger has them, and reports all present
 //! problems, because the former leader may not have sent them. An event has the same id each time, so that a
 //! receiver can detect a repetition.
 
@@ -10,7 +10,8 @@ use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use belfry_core::UnixMillis;
+use belfry_core::command::ScheduleChange;
+use belfry_core::{ScheduleId, State, UnixMillis};
 use ring::hmac;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::sleep;
@@ -128,7 +129,8 @@ impl Webhooks {
         }
         let since = parts.clock.now().minus(LOOK_BACK);
         let mut teller = Teller { queues, told: Told::default(), since, parts };
-        let mut cursor = parts.replica.changes().start();
+        let mut cursor = parts.replica.changes().end();
+        teller.look_back().await;
         for transition in parts.board.all(parts.clock.now()) {
             let event = events::of_transition(&transition, parts);
             match transition.kind {
@@ -191,10 +193,25 @@ impl Teller<'_> {
             }
         };
         *cursor = part.next;
-        let more = part.whole_up_to.is_some();
+        self.tell_changes(part.changes.into_iter().map(|(_, change)| change));
+        part.whole_up_to.is_some()
+    }
+
+    /// Sends the recent events of the ledger. The ring of changes is empty after a restart, and short in a storm.
+    async fn look_back(&mut self) {
+        let mut from = Some(ScheduleId::default());
+        while let Some(first) = from {
+            let changes;
+            (changes, from) = self.parts.replica.read(|state| recent(state, first, self.since));
+            self.tell_changes(changes);
+            tokio::task::yield_now().await;
+        }
+    }
+
+    fn tell_changes(&mut self, changes: impl IntoIterator<Item = Change>) {
         let mut slow = Vec::new();
         let found: Vec<_> = self.parts.replica.read(|state| {
-            let event = |(_, change)| match change {
+            let event = |change| match change {
                 Change::Run(id) => {
                     let run = state.run(id)?;
                     slow.extend(events::slow_run(state, run));
@@ -203,7 +220,7 @@ impl Teller<'_> {
                 Change::Schedule(id, _) => events::of_schedule(state.schedule(id)?),
                 Change::Deleted(_) => None,
             };
-            part.changes.into_iter().filter_map(event).collect()
+            changes.into_iter().filter_map(event).collect()
         });
         for transition in slow {
             let event = events::of_transition(&transition, self.parts);
@@ -216,7 +233,6 @@ impl Teller<'_> {
         for event in found {
             self.tell_recent(event);
         }
-        more
     }
 
     /// Sends an event if it is so recent that the former leader may not have sent it.
@@ -226,9 +242,13 @@ impl Teller<'_> {
         }
     }
 
-    fn tell(&mut self, event: Event) {
+    fn tell(&mut self, mut event: Event) {
         if !self.told.is_new(&event.id) {
             return;
+        }
+        let (run, schedule) = event.names();
+        if let Some(url) = run.or(schedule).and_then(|name| self.parts.web.link(name)) {
+            event.body["url"] = url.into();
         }
         let event = Arc::new(event);
         for queue in &self.queues {
@@ -243,6 +263,28 @@ impl Teller<'_> {
             }
         }
     }
+}
+
+/// The pauses and the ended runs of a slice of the schedules that may have had an event since a time, and the next
+/// schedule to look at.
+fn recent(state: &State, from: ScheduleId, since: UnixMillis) -> (Vec<Change>, Option<ScheduleId>) {
+    let (mut changes, mut looked_at) = (Vec::new(), 0);
+    for schedule in state.schedule_ids_from(from).filter_map(|id| state.schedule(id)) {
+        if looked_at >= PART_MAX {
+            return (changes, Some(schedule.id));
+        }
+        looked_at += 1;
+        if schedule.pause.as_ref().is_some_and(|pause| pause.paused_at >= since) {
+            changes.push(Change::Schedule(schedule.id, ScheduleChange::Changed));
+        }
+        let may_be_slow = schedule.definition.liveness.warn_after.is_some();
+        if may_be_slow || schedule.counters.has_trouble() {
+            let rows = state.rows(schedule.id).inspect(|_| looked_at += 1);
+            let rows = rows.filter(|run| run.state.ended_at().is_some_and(|at| at >= since));
+            changes.extend(rows.map(|run| Change::Run(run.id)));
+        }
+    }
+    (changes, None)
 }
 
 /// The ids of sent events. The oldest are forgotten first.

@@ -130,6 +130,7 @@ impl ChangeLog {
     }
 
     /// A cursor before all changes in the ring.
+    #[cfg(test)]
     pub fn start(&self) -> ChangeCursor {
         ChangeCursor(self.lock().first())
     }

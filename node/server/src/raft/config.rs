@@ -112,6 +112,11 @@ impl RaftConfig {
         }
     }
 
+    /// The free bytes of this node's disk, if that is nearly full.
+    pub(super) fn low_disk_bytes(&self) -> Option<u64> {
+        crate::process::DiskRoom::read(self.snapshots_folder.parent()?)?.low_bytes()
+    }
+
     /// The cluster keys that this node has, newest first.
     pub(super) fn own_keys(&self) -> Vec<Fingerprint> {
         self.dialer.keyring().map_or_else(Vec::new, |keyring| keyring.now().keys.fingerprints())

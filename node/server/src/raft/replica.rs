@@ -329,6 +329,12 @@ impl Replica {
         self.inner.identity.cluster()
     }
 
+    /// The free bytes of a member's disk, if that is nearly full.
+    pub(crate) fn low_disk_bytes(&self, node: NodeId) -> Option<u64> {
+        let Inner { config, answers, .. } = &*self.inner;
+        if node == self.node_id() { config.low_disk_bytes() } else { answers.low_disk_bytes(node.0) }
+    }
+
     /// The current status of this replica.
     pub fn status(&self) -> RaftStatus {
         let inner = &self.inner;
@@ -418,6 +424,7 @@ impl Replica {
                 );
             }
             let answer = answer?;
+            inner.answers.note_disk(node, answer.low_disk_bytes);
             let uncertainty = round_trip / 2;
             let wall = UnixMillis(answer.clock_unix_ms);
             (answer.clock_unix_ms != 0).then_some(Reading {

@@ -251,6 +251,7 @@ impl RaftService for Peer {
             peer_address,
             applied_membership: Some(convert::stored_membership_to_wire(&self.parts.shared.membership())),
             clock_unix_ms: self.parts.config.clock.now().0,
+            low_disk_bytes: self.parts.config.low_disk_bytes(),
             cluster_keys: self
                 .parts
                 .config

@@ -131,6 +131,8 @@ struct Answer {
     round_trip: Option<Duration>,
     /// Answers in a row that took too long for a leader to last.
     slow: u32,
+    /// The free bytes of its disk, if that was nearly full at its last answer.
+    low_disk_bytes: Option<u64>,
 }
 
 /// Slow answers in a row that show a long way rather than a busy moment.
@@ -151,11 +153,27 @@ impl Answers {
     pub(super) fn note(&self, node: u64, round_trip: Option<Duration>) {
         let now = Instant::now();
         let mut all = self.lock();
-        let answer = all.entry(node).or_insert(Answer { asked_since: now, last: None, round_trip, slow: 0 });
+        let answer = all.entry(node).or_insert(Answer {
+            asked_since: now,
+            last: None,
+            round_trip,
+            slow: 0,
+            low_disk_bytes: None,
+        });
         answer.round_trip = round_trip;
         if round_trip.is_some() {
             answer.last = Some(now);
         }
+    }
+
+    /// Records what the member's last answer says of its disk.
+    pub(super) fn note_disk(&self, node: u64, low_disk_bytes: Option<u64>) {
+        self.lock().entry(node).and_modify(|answer| answer.low_disk_bytes = low_disk_bytes);
+    }
+
+    /// The free bytes of the member's disk, if that is nearly full.
+    pub(super) fn low_disk_bytes(&self, node: u64) -> Option<u64> {
+        self.lock().get(&node)?.low_disk_bytes
     }
 
     /// Counts the member's last answer if it took longer than `bound`. Returns true once for each series of such answers.

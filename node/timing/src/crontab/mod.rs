@@ -48,6 +48,8 @@ pub struct CrontabEntry {
     pub command: String,
     /// The input of the command: the text after the first bare `%`. Further ones are line breaks.
     pub stdin: Option<String>,
+    /// True if the line has cronie's option `-n`: only a run that fails sends mail.
+    pub mails_failures_only: bool,
     /// The settings in force at this line, without those for cron (`CRON_TZ`, `RANDOM_DELAY`).
     pub environment: BTreeMap<String, String>,
     /// All lines of the comment right above.

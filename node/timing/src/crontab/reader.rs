@@ -193,6 +193,7 @@ impl Reader {
             },
             command,
             stdin,
+            mails_failures_only: options.contains('n'),
             comment,
         });
         Ok(())

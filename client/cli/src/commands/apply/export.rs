@@ -11,7 +11,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use serde_json::{Map, Value};
 
 use crate::commands::common::{Selector, schedules};
-use crate::commands::{Context, account, calendar, converse, namespace, pool};
+use crate::commands::{Context, account, calendar, channel, converse, namespace, pool};
 use crate::exit::Failure;
 use crate::output::{Format, json, prose, yaml};
 
@@ -26,7 +26,8 @@ pub(crate) struct ExportArgs {
 }
 
 fn kinds() -> impl TypedValueParser<Value = Kind> {
-    let names = PossibleValuesParser::new(["namespace", "pool", "account", "calendar", "schedule"]);
+    let names =
+        PossibleValuesParser::new(["namespace", "pool", "account", "calendar", "channel", "schedule"]);
     names.try_map(|name| Kind::parse(&name).ok_or("unknown kind"))
 }
 
@@ -45,6 +46,12 @@ async fn export(context: &Context, args: &ExportArgs) -> Result<(), Failure> {
     if exporting.wants(Kind::Calendar) {
         calendar::each_page(&client, &context.parent(), |page| {
             exporting.write_used(page.into_iter().map(Document::Calendar))
+        })
+        .await?;
+    }
+    if exporting.wants(Kind::Channel) {
+        channel::each_page(&client, &context.parent(), |page| {
+            exporting.write_used(page.into_iter().map(Box::new).map(Document::Channel))
         })
         .await?;
     }
@@ -99,7 +106,7 @@ impl Exporting<'_> {
             .filter(|document| {
                 let is_own = match document {
                     Document::Namespace(namespace) => namespace.name == parent,
-                    Document::Calendar(_) | Document::Schedule(_) => true,
+                    Document::Calendar(_) | Document::Channel(_) | Document::Schedule(_) => true,
                     // Pools belong to no namespace.
                     Document::Pool(_) | Document::Account(_) => false,
                 };
@@ -152,11 +159,21 @@ mod tests {
                 Document::Namespace(namespace),
                 Document::Pool(pool),
                 Document::Calendar(calendar),
+                Document::Channel(Box::new(pb::Channel {
+                    name: "namespaces/a/channels/b".into(),
+                    ..full("Channel", choice)
+                })),
                 Document::Schedule(Box::new(schedule)),
             ] {
                 let declared = json(&document.written().declared()).unwrap();
                 for text in [json(&document.written()).unwrap(), yaml(&document.written()).unwrap()] {
-                    let read = belfry_apply::documents(&text, &mut Shape::default(), "x", Kind::Schedule);
+                    let read = belfry_apply::documents(
+                        &text,
+                        &mut Shape::default(),
+                        "x",
+                        Kind::Schedule,
+                        &|_| unreachable!(),
+                    );
                     let read = read.unwrap().unwrap().remove(0).unwrap();
                     assert_eq!(json(&read.written().declared()).unwrap(), declared);
                     assert!(json(&read.written()).unwrap().contains(r#""etag":"""#), "{read:?}");

@@ -9,9 +9,10 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use belfry_apply::{Document, Kind, Unread};
+use belfry_apply::{Document, Kind, Source, Unread};
 use belfry_files::Shape;
 
+use crate::commands::channel::secret;
 use crate::exit::Failure;
 use crate::text;
 
@@ -92,7 +93,8 @@ impl Reading<'_> {
             let title = belfry_files::title(&file);
             let text = belfry_files::read(&file).map_err(|error| error.to_string());
             let read = text.and_then(|text| {
-                let read = belfry_apply::documents(&text, &mut self.shape, self.namespace, usual);
+                let secrets = |source: Source<'_>| secret(source, file.parent().unwrap_or(Path::new("")));
+                let read = belfry_apply::documents(&text, &mut self.shape, self.namespace, usual, &secrets);
                 read.map_err(|error| format!("{title}: {error}"))
             });
             match read {

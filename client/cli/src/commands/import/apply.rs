@@ -11,7 +11,7 @@ use prost::Message as _;
 use serde::Serialize;
 
 use super::plan::Plan;
-use super::{ImportArgs, Origin};
+use super::{ImportArgs, Origin, mailto};
 use crate::commands::apply::{in_calls, write};
 use crate::commands::common::local_user;
 use crate::commands::{Context, converse};
@@ -166,7 +166,8 @@ enum State {
 
 /// Compares an existing schedule with the present definition of its source.
 fn state(planned: &pb::Schedule, existing: &pb::Schedule, origin: &Origin) -> State {
-    match declared(planned, origin) == declared(existing, origin) {
+    let has_mailto = planned.labels.get(mailto::LABEL) == existing.labels.get(mailto::LABEL);
+    match has_mailto && declared(planned, origin) == declared(existing, origin) {
         true => State::Same,
         false if is_untouched(existing, origin) => State::SourceChanged,
         false if !existing.labels.contains_key(ORIGIN_LABEL) => State::Foreign,
@@ -201,6 +202,7 @@ fn creation(planned: &pb::Schedule, reason: &str, actor: String) -> pb::CreateSc
 /// A request that changes only the fields that the source decides. The pause and the users' own labels stay.
 fn change(planned: &pb::Schedule, existing: pb::Schedule, origin: &Origin) -> pb::UpdateScheduleRequest {
     let mut labels = existing.labels;
+    labels.remove(mailto::LABEL);
     labels.extend(planned.labels.clone());
     let paths = origin.paths.iter().copied().chain(["labels"]).map(str::to_owned).collect();
     pb::UpdateScheduleRequest {

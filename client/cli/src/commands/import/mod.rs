@@ -27,6 +27,7 @@ mod go_schedule;
 mod identity;
 mod input;
 mod kubernetes;
+mod mailto;
 mod plan;
 mod report;
 
@@ -139,6 +140,7 @@ struct Found {
     rejected: Vec<Rejected>,
     /// Remarks on the input as a whole.
     remarks: Vec<String>,
+    mailtos: mailto::Mailtos,
 }
 
 /// The remark on an entry without a time limit.
@@ -155,7 +157,7 @@ fn zone(flag: Option<&str>) -> Result<Option<TimeZone>, Failure> {
 /// Plans, compares, applies if asked to, and reports.
 fn carry_out(context: &Context, origin: &Origin, args: &ImportArgs, found: Found) -> Result<(), Failure> {
     let now = args.now()?;
-    let Found { mut drafts, mut rejected, remarks } = found;
+    let Found { mut drafts, mut rejected, remarks, mailtos } = found;
     if drafts.is_empty() && rejected.is_empty() {
         // Fail: a script that deletes the imported entries afterwards must notice.
         remarks.iter().for_each(|remark| prose(remark));
@@ -190,9 +192,14 @@ fn carry_out(context: &Context, origin: &Origin, args: &ImportArgs, found: Found
             Err(refused) => rejected.push(refused),
         }
     }
-    let result = if args.apply { apply::run(context, origin, args, &mut plans) } else { Ok(()) };
+    let mut channels = mailto::used(mailtos, &plans);
+    let mut result = if args.apply { apply::run(context, origin, args, &mut plans) } else { Ok(()) };
+    if args.apply && result.is_ok() && !channels.is_empty() {
+        result = converse(async { mailto::apply(&context.client()?, &mut channels, &plans).await });
+    }
     // Report also the work that was done before a failure.
-    let report = Report { origin, plans: &plans, rejected: &rejected, remarks: &remarks };
+    let report =
+        Report { origin, plans: &plans, channels: &channels, rejected: &rejected, remarks: &remarks };
     report.write(context, now)?;
     result?;
     report.verdict(args)

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::apply::Outcome;
+use super::mailto::Mailto;
 use super::plan::{Plan, Rejected, Remarks};
 use super::{ImportArgs, Origin};
 use crate::commands::Context;
@@ -20,6 +21,8 @@ const DIFFERENCES_SHOWN: usize = 3;
 #[derive(Debug, Serialize)]
 struct Document<'a> {
     schedules: &'a [Plan],
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    channels: &'a [Mailto],
     not_imported: &'a [Rejected],
     summary: Summary,
 }
@@ -47,6 +50,7 @@ impl std::fmt::Display for Summary {
 pub(super) struct Report<'a> {
     pub(super) origin: &'a Origin,
     pub(super) plans: &'a [Plan],
+    pub(super) channels: &'a [Mailto],
     pub(super) rejected: &'a [Rejected],
     /// Remarks on the input as a whole.
     pub(super) remarks: &'a [String],
@@ -63,8 +67,10 @@ impl Report<'_> {
             prose(&format!("{}: {remark}", shown(&places)));
         }
         self.plans.iter().for_each(|plan| say_differences(plan, &self.called(plan)));
+        self.channels.iter().for_each(Mailto::report);
         let summary = self.summary();
-        let document = Document { schedules: self.plans, not_imported: self.rejected, summary };
+        let document =
+            Document { schedules: self.plans, channels: self.channels, not_imported: self.rejected, summary };
         let names: Vec<&str> = self.plans.iter().map(|plan| plan.name.as_str()).collect();
         context.printer.one(&document, &names.join("\n"), |printer| {
             let is_wide = printer.is_wide();

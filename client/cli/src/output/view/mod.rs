@@ -6,6 +6,7 @@ mod account;
 mod backfill;
 mod calendar;
 mod change;
+mod channel;
 mod cluster;
 mod executor;
 mod member;
@@ -38,6 +39,7 @@ pub(crate) struct View<T>(T);
 
 pub(crate) type AccountView = View<pb::Account>;
 pub(crate) type ChangeView = View<pb::Change>;
+pub(crate) type ChannelView = View<pb::Channel>;
 pub(crate) type ConcernView = View<pb::Concern>;
 pub(crate) type DiscrepancyView = View<pb::Discrepancy>;
 pub(crate) type ExecutorView = View<pb::ExecutorStatus>;

@@ -6,6 +6,7 @@
 mod attempts;
 mod backfills;
 mod bookings;
+mod channels;
 mod endings;
 mod fire;
 mod first_account;
@@ -82,6 +83,7 @@ impl Step<'_> {
             Action::DismissDebt { key, within, .. } => self.dismiss_debt(&key, within.within(Window::ALL)),
             Action::PutObject { declared, expected } => self.put_object(declared, expected),
             Action::DeleteObject { name, expected } => self.delete_object(name, expected),
+            Action::AmendChannels(amendments) => self.state.amend_channels(amendments),
             Action::Retime(retimed) => Ok(self.retime_stale(retimed)),
             Action::Rezone { version, rezoned, last } => Ok(self.rezone(version, rezoned, last)),
             Action::CreateBackfill { key, request } => self.create_backfill(key, request),

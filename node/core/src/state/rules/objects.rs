@@ -24,6 +24,13 @@ impl Step<'_> {
         let name = declared.name();
         let current = self.state.object_ids.get(&name).copied();
         let found = current.and_then(|id| self.state.objects.get(&id));
+        let (declared, expected) = match declared {
+            Declared::Channel(given) => (
+                Declared::Channel(self.state.channel_after_put(&given)?),
+                expected.filter(|expected| found.is_some() || *expected != Revision::default()),
+            ),
+            other => (other, expected),
+        };
         check_revision(&name, found, expected)?;
         if let Declared::Token(token) = &declared {
             match token.session.as_deref().filter(|_| self.state.knows_level_7()) {
@@ -242,7 +249,8 @@ impl State {
             ObjectKind::Calendar(_)
             | ObjectKind::Backfill(_)
             | ObjectKind::Account(_)
-            | ObjectKind::Token(_) => None,
+            | ObjectKind::Token(_)
+            | ObjectKind::Channel(_) => None,
         }
     }
 

@@ -102,6 +102,7 @@ impl Step<'_> {
             | Outcome::Pruned(_)
             | Outcome::Retimed(_)
             | Outcome::Advanced(_)
+            | Outcome::Amended(_)
             | Outcome::Gone
             | Outcome::FeatureLevel(_) => return,
         };
@@ -160,7 +161,10 @@ impl State {
             ObjectKind::Account(_) | ObjectKind::Token(_) | ObjectKind::Namespace(_) => {
                 Some(Box::new(object.clone()))
             }
-            ObjectKind::Calendar(_) | ObjectKind::Pool(_) | ObjectKind::Backfill(_) => None,
+            ObjectKind::Calendar(_)
+            | ObjectKind::Pool(_)
+            | ObjectKind::Backfill(_)
+            | ObjectKind::Channel(_) => None,
         }
     }
 

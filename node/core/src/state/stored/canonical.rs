@@ -13,7 +13,7 @@ use crate::change::{Change, Note};
 use crate::coverage::{Coverage, Stretch};
 use crate::digest::{Canonical, Digest};
 use crate::ids::{RunId, UnixMillis};
-use crate::object::{Object, ObjectKind};
+use crate::object::{Calendar, Object, ObjectKind};
 use crate::run::{Ending, Lease, Run, RunState, Series, Trigger, Verdict};
 use crate::schedule::Schedule;
 use crate::state::tables::ByDefinition;
@@ -143,6 +143,10 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
             ObjectKind::Token(token) => out.unless_default(120, token.session.as_deref(), |out, session| {
                 out.option(session, write_session)
             }),
+            ObjectKind::Channel(channel) => {
+                let out = out.number(72).bytes(&channel.declared).bytes(&channel.memory);
+                out.number(channel.secrets.version).bytes(&channel.secrets.sealed)
+            }
             _other => out,
         },
         Record::Change(_, change) => {
@@ -266,14 +270,8 @@ fn write_change(out: Canonical, change: &Change) -> Canonical {
 fn write_object(out: Canonical, object: &Object) -> Canonical {
     let out = out.number(object.id.0).number(object.revision.0).signed(object.updated_at.0);
     let out = match &object.kind {
-        ObjectKind::Calendar(calendar) => out
-            .number(1)
-            .text(&calendar.key.namespace)
-            .text(&calendar.key.name)
-            .option(calendar.time_zone.as_deref(), Canonical::text)
-            .each(calendar.days.iter(), |out, day| out.text(day))
-            .each(calendar.periods.iter(), |out, (from, until)| out.text(from).text(until))
-            .text(&calendar.description),
+        ObjectKind::Calendar(calendar) => write_calendar(out, calendar),
+        ObjectKind::Channel(channel) => write_calendar(out, &channel.disguise()),
         ObjectKind::Pool(pool) => out
             .number(2)
             .text(&pool.name)
@@ -320,6 +318,16 @@ fn write_object(out: Canonical, object: &Object) -> Canonical {
     .unless_default(2, pools, |out, pools| {
         out.option(pools, |out, pools| out.each(pools.iter(), |out, pool| out.text(pool)))
     })
+}
+
+fn write_calendar(out: Canonical, calendar: &Calendar) -> Canonical {
+    out.number(1)
+        .text(&calendar.key.namespace)
+        .text(&calendar.key.name)
+        .option(calendar.time_zone.as_deref(), Canonical::text)
+        .each(calendar.days.iter(), |out, day| out.text(day))
+        .each(calendar.periods.iter(), |out, (from, until)| out.text(from).text(until))
+        .text(&calendar.description)
 }
 
 fn write_backfill(out: Canonical, backfill: &Backfill) -> Canonical {

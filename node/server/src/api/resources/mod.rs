@@ -1,4 +1,4 @@
-//! Services for calendars, pools, namespaces and backfills.
+//! Services for calendars, channels, pools, namespaces and backfills.
 //!
 //! Calendars, pools and namespaces are small documents that are written whole. This module has the code that
 //! the three share: reading, proposing and listing them.
@@ -6,6 +6,7 @@
 mod accounts;
 mod backfills;
 mod calendars;
+mod channels;
 mod namespaces;
 mod pools;
 mod sessions;
@@ -186,7 +187,9 @@ impl Api {
         let expected = revision("etag", &etag, &mut found);
         let name = found.or(name)?;
         let permit = match &name {
-            ObjectName::Calendar(key) => caller.may(Right::Edit, &key.namespace)?,
+            ObjectName::Calendar(key) | ObjectName::Channel(key) => {
+                caller.may(Right::Edit, &key.namespace)?
+            }
             _of_the_cluster => caller.administers()?,
         };
         let deleted = if validate_only {

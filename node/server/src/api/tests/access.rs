@@ -210,6 +210,11 @@ fn sample(method: &str) -> Vec<u8> {
         "DeleteCalendar" => {
             pb::DeleteCalendarRequest { name: calendar.name, ..Default::default() }.encode_to_vec()
         }
+        "PutChannel" => channels::putting(channels::slack("x")).encode_to_vec(),
+        "GetChannel" | "DeleteChannel" | "TestChannel" => {
+            pb::GetChannelRequest { name: "namespaces/a/channels/a".into() }.encode_to_vec()
+        }
+        "ListChannels" => pb::ListChannelsRequest { parent, ..Default::default() }.encode_to_vec(),
         "ListChanges" => pb::ListChangesRequest { parent, ..Default::default() }.encode_to_vec(),
         "GetNamespace" => pb::GetNamespaceRequest { name: parent }.encode_to_vec(),
         "CreateBackfill" => {

@@ -194,11 +194,24 @@ async fn a_new_field_waits_for_the_last_member() {
         pb::CreateScheduleRequest { after_time: Some(Default::default()), ..creation("team", "over") };
     assert_eq!(told(&schedules.create_schedule(taken_over).await.unwrap_err()).1, "FEATURE_LEVEL");
     schedules.create_schedule(one_off("future", 4_000_000_000)).await.unwrap();
+    let mut receivers = pb::channel_service_client::ChannelServiceClient::new(channel.clone());
+    let paging = channels::putting(pb::channel::Receiver::Pagerduty(pb::channel::PagerDuty {
+        routing_key: "k".into(),
+        url: String::new(),
+    }));
+    // Only a check: a stored channel could send to PagerDuty.
+    let paging = pb::PutChannelRequest { validate_only: true, ..paging };
+    let refused = receivers.put_channel(paging.clone()).await.unwrap_err();
+    assert!(
+        refused.message().starts_with("a channel needs feature level 7, and the cluster is at 6"),
+        "{refused}"
+    );
 
     // The last member is replaced by one of this release. The level then rises by itself.
     level.store(belfry_core::FEATURE_LEVEL, Ordering::SeqCst);
     until(belfry_core::FEATURE_LEVEL).await;
     schedules.create_schedule(quartz).await.unwrap();
+    receivers.put_channel(paging).await.unwrap();
     schedules.create_schedule(since_success("all")).await.unwrap();
     let updated = schedules.update_schedule(newer).await.unwrap().into_inner();
     assert_eq!(

@@ -14,29 +14,29 @@ use super::*;
 use crate::config::{Period, Webhook};
 
 /// Longest wait for anything that must happen.
-const PATIENCE: Duration = Duration::from_secs(60);
+pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 
 const NAME: &str = "namespaces/team/schedules/invoices";
 
 /// A request that arrived: its head in lower case, and its body.
-struct Arrived {
+pub(super) struct Arrived {
     head: String,
-    body: String,
+    pub(super) body: String,
 }
 
 impl Arrived {
-    fn header(&self, name: &str) -> &str {
+    pub(super) fn header(&self, name: &str) -> &str {
         let line = self.head.lines().find_map(|line| line.strip_prefix(&format!("{name}: ")));
         line.unwrap_or_else(|| panic!("no {name} in {}", self.head))
     }
 
-    fn event(&self) -> Value {
+    pub(super) fn event(&self) -> Value {
         serde_json::from_str(&self.body).unwrap()
     }
 }
 
 /// Takes the next request and answers it.
-async fn take(listener: &TcpListener, status: &str) -> Arrived {
+pub(super) async fn take(listener: &TcpListener, status: &str) -> Arrived {
     let (mut stream, _) = listener.accept().await.unwrap();
     let mut bytes = Vec::new();
     loop {
@@ -56,7 +56,7 @@ async fn take(listener: &TcpListener, status: &str) -> Arrived {
     }
 }
 
-async fn listener() -> (TcpListener, String) {
+pub(super) async fn listener() -> (TcpListener, String) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/hook", listener.local_addr().unwrap());
     (listener, url)
@@ -250,6 +250,36 @@ async fn what_was_overdue_before_anybody_led_is_told() {
     alone = alone.be_away_for(3_600_000).await;
     let told = tokio::time::timeout(PATIENCE, take(&hook, "200 OK")).await.expect("an hour without a start");
     assert_eq!(told.event()["schedule"]["name"], NAME);
+    alone.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn events_that_wait_outlive_a_clean_restart() {
+    let (away, url) = listener().await;
+    let events_of = |url| vec![Webhook { url, events: Vec::new(), secret_file: String::new() }];
+    let mut alone = Alone::start_by(Arc::new(SystemClock), |config| {
+        config.webhooks.endpoints = events_of(url);
+        config.web.public_url = "https://belfry.example.com".into();
+    })
+    .await;
+    alone.create("team", "invoices").await;
+    let run = alone.trigger(NAME).await.name;
+    let mut hand = Hand::dial(&alone, "bill", 1).await;
+    let grants = hand.take(1).await;
+    let leases = hand.begin(&grants).await;
+    hand.fail(&leases, "the bank is away").await;
+    let refused = take(&away, "503 Away").await.event();
+    let pause = pb::PauseScheduleRequest { name: NAME.into(), reason: "bank".into(), ..Default::default() };
+    alone.schedules().pause_schedule(pause).await.unwrap();
+
+    let (hook, url) = listener().await;
+    alone.config.webhooks.endpoints = events_of(url);
+    drop(hand);
+    alone = alone.be_away_for(1000).await;
+    let told = events(&hook, 2).await;
+    assert_eq!(told.keys().collect::<Vec<_>>(), ["run.failed", "schedule.paused"]);
+    assert_eq!(told["run.failed"]["id"], refused["id"]);
+    assert_eq!(refused["url"], format!("https://belfry.example.com/#/{run}"));
     alone.stop().await;
 }
 

@@ -200,6 +200,6 @@ fn few_changes_take_no_key() {
     names.sort_unstable();
     assert_eq!(
         names.join(" "),
-        "AddMember CreateSession DrainExecutor EndSession RemoveMember TransferLeadership"
+        "AddMember CreateSession DrainExecutor EndSession RemoveMember TestChannel TransferLeadership"
     );
 }

@@ -36,7 +36,11 @@ fn required(schema: &Value) -> impl Iterator<Item = &str> {
 /// OPENAPI-2
 #[tokio::test]
 async fn the_examples_work_and_the_answers_fit_their_schemas() {
-    let site = Site::start().await;
+    // The example of a channel needs a mail server. It selects no schedule, so it sends nothing.
+    let site = Site::start_by(|config| {
+        (config.mail.server, config.mail.from) = ("127.0.0.1:0".into(), "belfry@example.org".into());
+    })
+    .await;
     let document = site.get("/openapi.json").await.json(StatusCode::OK);
     site.create("backup").await;
     let run =

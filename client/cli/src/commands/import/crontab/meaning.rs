@@ -22,11 +22,6 @@ pub(super) fn source(
             "cron uses its machine's zone, which the file does not say: read in UTC; --tz gives it",
         );
     }
-    if let Some(to) = entry.environment.get("MAILTO").filter(|to| !to.is_empty()) {
-        remarks.note(format!(
-            "Belfry sends no mail to {to}: the tail of the output is in the ledger, `belfry run get`"
-        ));
-    }
     if let Some(user) = &entry.user {
         remarks.note(format!("runs as {user}: the executor must be allowed to become that user"));
     }

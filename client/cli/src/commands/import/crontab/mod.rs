@@ -10,6 +10,7 @@ use clap::{Args, ValueEnum};
 
 use self::files::CrontabFile;
 use super::identity::{self, Identity};
+use super::mailto::{self, Mailtos};
 use super::plan::{Draft, Rejected, Remarks, Rule, When};
 use super::{Found, ImportArgs, Origin, carry_out, zone};
 use crate::commands::Context;
@@ -113,7 +114,7 @@ impl Reader<'_> {
         }
         let names = crontab::names(&entries.iter().map(|(_, entry)| entry).collect::<Vec<_>>());
         for ((file, entry), name) in entries.iter().zip(names) {
-            match self.draft(file, entry, &name) {
+            match self.draft(file, entry, &name, &mut found.mailtos) {
                 Ok(draft) => found.drafts.push(draft),
                 Err(reason) => {
                     let (place, text) = (file.place(entry.line), entry.command.clone());
@@ -123,7 +124,13 @@ impl Reader<'_> {
         }
     }
 
-    fn draft(&self, file: &CrontabFile, entry: &CrontabEntry, name: &str) -> Result<Draft, String> {
+    fn draft(
+        &self,
+        file: &CrontabFile,
+        entry: &CrontabEntry,
+        name: &str,
+        mailtos: &mut Mailtos,
+    ) -> Result<Draft, String> {
         let named = |name: &str| self.args.import.name(self.namespace, name);
         let name = named(name)?;
         let mut remarks = Remarks { notes: entry.notes.clone(), ..Remarks::default() };
@@ -137,6 +144,8 @@ impl Reader<'_> {
         let mut schedule = self.schedule(entry);
         let identity = Identity::of(&schedule, &self.args.import.prefix, named(&entry.own_name())?);
         schedule.labels.insert(identity::LABEL.to_owned(), identity.key.clone());
+        let channel = mailto::plan(entry, self.namespace, mailtos, &mut remarks);
+        schedule.labels.extend(channel.map(|channel| (mailto::LABEL.to_owned(), channel)));
         Ok(Draft {
             place: file.place(entry.line),
             name,

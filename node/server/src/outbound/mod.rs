@@ -1,8 +1,12 @@
-//! The HTTP client of webhooks, pings, traces and the keys of identity providers. The only user of `reqwest` in the server.
+//! The clients of channels, webhooks, pings, traces and the keys of identity providers.
+
+pub(crate) mod mail;
+pub(crate) mod post;
 
 use std::time::{Duration, SystemTime};
 
-use reqwest::{Certificate, Client, ClientBuilder, RequestBuilder, Url, header};
+pub(crate) use reqwest::Url;
+use reqwest::{Certificate, Client, ClientBuilder, NoProxy, Proxy, RequestBuilder, header};
 
 /// Longest time to connect.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -27,13 +31,27 @@ pub(crate) fn client(timeout: Duration) -> Option<Client> {
 fn settings(timeout: Duration) -> ClientBuilder {
     // An error only means that the process has chosen a provider already.
     let _ = rustls::crypto::ring::default_provider().install_default();
-    Client::builder()
+    proxies()
+        .fold(Client::builder().no_proxy(), ClientBuilder::proxy)
         .connect_timeout(CONNECT_TIMEOUT.min(timeout))
         .timeout(timeout)
         .redirect(reqwest::redirect::Policy::none())
         .retry(reqwest::retry::never())
         .referer(false)
         .user_agent(concat!("belfry/", env!("CARGO_PKG_VERSION")))
+}
+
+/// The proxies in the environment. This machine is reached without one: a proxy would look on its own.
+fn proxies() -> impl Iterator<Item = Proxy> {
+    let read = |name: &str| {
+        let value = std::env::var(name).or_else(|_| std::env::var(name.to_lowercase()));
+        value.ok().filter(|value| !value.is_empty())
+    };
+    let others = read("NO_PROXY").unwrap_or_default();
+    let direct = NoProxy::from_string(&format!("localhost,127.0.0.0/8,::1,{others}"));
+    let (http, https) = (read("HTTP_PROXY").map(Proxy::http), read("HTTPS_PROXY").map(Proxy::https));
+    let all = [http, https, read("ALL_PROXY").map(Proxy::all)].into_iter().flatten();
+    all.flatten().map(move |proxy| proxy.no_proxy(direct.clone()))
 }
 
 /// A client for small documents. Its errors are for people. Clones share its connections.

@@ -1,0 +1,278 @@
+//! `belfry channel`: the receivers that are told when something needs attention.
+
+use std::path::Path;
+
+use belfry_apply::Source;
+use belfry_sdk::pb::channel::{self as receivers, EveryRun, Receiver};
+use belfry_sdk::{Client, pb};
+use clap::{Args, Subcommand, ValueEnum};
+use serde_json::json;
+
+use super::common::Selector;
+use super::documents::{self, ChangeArgs, DeleteArgs, PAGE_SIZE};
+use super::values::Limit;
+use super::{Context, converse};
+use crate::exit::{Exit, Failure};
+use crate::names::Noun;
+use crate::output::prose;
+use crate::output::view::ChannelView;
+use crate::text;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ChannelCommand {
+    /// List the channels of the namespace.
+    List,
+    /// Show a channel with its last delivery, its last error and its open incidents. Secrets are shown as ***.
+    Get(NameArgs),
+    /// Create a channel, or change its given fields and keep the others.
+    Set(Box<SetArgs>),
+    /// Send one message now, and print the answer of the receiver. Exits with 1 if it was not accepted.
+    Test(NameArgs),
+    /// Delete channels.
+    Delete(DeleteArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct NameArgs {
+    /// The channel, as NAME or NAMESPACE/NAME.
+    name: String,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SetArgs {
+    /// The channel, as NAME or NAMESPACE/NAME.
+    name: String,
+    /// Post to this incoming webhook of Slack or Mattermost. @FILE reads it from a file, and @- from stdin.
+    #[arg(long, value_name = "URL|@FILE", group = "receiver")]
+    slack: Option<String>,
+    /// Send events to PagerDuty with this routing key.
+    #[arg(long, value_name = "KEY|@FILE", group = "receiver")]
+    pagerduty: Option<String>,
+    /// Send mail to these addresses; repeat it, or separate several by commas.
+    #[arg(long, value_name = "ADDRESS", value_delimiter = ',', group = "receiver")]
+    mail: Vec<String>,
+    /// Send alerts to this Alertmanager: http://alertmanager:9093.
+    #[arg(long, value_name = "URL|@FILE", group = "receiver")]
+    alertmanager: Option<String>,
+    /// Post JSON to this address.
+    #[arg(long, value_name = "URL|@FILE", group = "receiver")]
+    webhook: Option<String>,
+    /// Address of PagerDuty's Events API, such as https://events.eu.pagerduty.com/v2/enqueue, or none for the usual one.
+    #[arg(long, value_name = "URL|@FILE")]
+    pagerduty_url: Option<String>,
+    /// Sign the requests of a webhook with this secret, or none.
+    #[arg(long, value_name = "SECRET|@FILE")]
+    signing_secret: Option<String>,
+    /// Only schedules with these labels: `team=billing,tier!=test`, or '' for all.
+    #[arg(short = 'l', long, value_parser = Selector::parse)]
+    selector: Option<Selector>,
+    /// Leave out causes that can wait until the morning; --urgent-only=false includes them again.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    urgent_only: Option<bool>,
+    /// Send an open incident again after this time, or none.
+    #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
+    remind: Option<Limit>,
+    /// Also send a message for each such run; repeat it, or separate several by commas.
+    #[arg(long, value_name = "RUNS", value_delimiter = ',')]
+    every_run: Vec<Runs>,
+    /// Also send the causes of the cluster, such as a node that is away. For administrators; --cluster=false ends it.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    cluster: Option<bool>,
+    /// Description for people.
+    #[arg(long, value_name = "TEXT")]
+    description: Option<String>,
+    #[command(flatten)]
+    change: ChangeArgs,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Runs {
+    /// Runs that fail or time out.
+    Failed,
+    /// Runs that succeed.
+    Succeeded,
+    /// Runs that have output, as with MAILTO in a crontab.
+    Output,
+    /// No single runs.
+    None,
+}
+
+pub(crate) fn run(context: &Context, command: ChannelCommand) -> Result<(), Failure> {
+    converse(async {
+        match command {
+            ChannelCommand::List => list(context).await,
+            ChannelCommand::Get(args) => {
+                let name = context.named(Noun::Channel, &args.name)?;
+                show(context, context.client()?.get_channel(pb::GetChannelRequest { name }).await?)
+            }
+            ChannelCommand::Set(args) => set(context, *args).await,
+            ChannelCommand::Test(args) => test(context, &args).await,
+            ChannelCommand::Delete(args) => delete(context, &args).await,
+        }
+    })
+}
+
+async fn list(context: &Context) -> Result<(), Failure> {
+    let mut listing = context.printer.listing::<ChannelView>("channels", text::now_millis());
+    let views = |page: Vec<pb::Channel>| page.into_iter().map(ChannelView::from).collect::<Vec<_>>();
+    each_page(&context.client()?, &context.parent(), |page| listing.page(&views(page))).await?;
+    if listing.end()? == 0 {
+        prose(&format!("no channels in {}", context.parent()));
+    }
+    Ok(())
+}
+
+/// Reads the channels of a namespace, `namespaces/-` for all. Nodes of older releases have none.
+pub(crate) async fn each_page(
+    client: &Client,
+    parent: &str,
+    take: impl FnMut(Vec<pb::Channel>) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let fetch = async |page_token| {
+        let request = pb::ListChannelsRequest { parent: parent.to_owned(), page_size: PAGE_SIZE, page_token };
+        match client.list_channels(request).await {
+            Err(error) if error.is_unknown_call() => Ok(Default::default()),
+            page => page.map(|page| (page.channels, page.next_page_token)),
+        }
+    };
+    documents::pages(fetch, take).await
+}
+
+async fn set(context: &Context, mut args: SetArgs) -> Result<(), Failure> {
+    args.read_files()?;
+    let (name, client, change) = (context.named(Noun::Channel, &args.name)?, context.client()?, &args.change);
+    let read = async || {
+        let read = client.get_channel(pb::GetChannelRequest { name: name.clone() }).await;
+        documents::or_new(read, || pb::Channel { name: name.clone(), ..Default::default() })
+    };
+    let write = async |channel: pb::Channel| {
+        let channel = Some(pb::Channel { etag: change.etag(&channel.etag), status: None, ..channel });
+        let (request_id, validate_only) = (change.request.id(), change.check.dry_run);
+        client.put_channel(pb::PutChannelRequest { channel, request_id, validate_only }).await
+    };
+    show(context, documents::change(change, read, |channel| args.apply(channel), write).await?)
+}
+
+impl SetArgs {
+    /// Replaces each `@FILE` by its content, and `none` by an empty text.
+    fn read_files(&mut self) -> Result<(), Failure> {
+        let required = [&mut self.slack, &mut self.pagerduty, &mut self.alertmanager, &mut self.webhook];
+        let optional = [&mut self.pagerduty_url, &mut self.signing_secret];
+        for (value, is_optional) in
+            required.map(|it| (it, false)).into_iter().chain(optional.map(|it| (it, true)))
+        {
+            let Some(value) = value else { continue };
+            *value = match value.strip_prefix('@') {
+                Some(file) => secret(Source::File(file), Path::new("")),
+                None if is_optional && value == "none" => Ok(String::new()),
+                None => trimmed(value, "a flag for an address or a secret"),
+            }
+            .map_err(Failure::usage)?;
+        }
+        Ok(())
+    }
+
+    fn apply(&self, channel: &mut pb::Channel) -> Result<(), Failure> {
+        channel.receiver = Some(self.receiver(channel.receiver.take())?);
+        if !self.every_run.is_empty() {
+            let named = self.every_run.iter().filter_map(|runs| match runs {
+                Runs::Failed => Some(EveryRun::Failed),
+                Runs::Succeeded => Some(EveryRun::Succeeded),
+                Runs::Output => Some(EveryRun::Output),
+                Runs::None => None,
+            });
+            channel.every_run = named.map(Into::into).collect();
+        }
+        self.selector.iter().for_each(|selector| channel.selector = selector.to_string());
+        self.description.iter().for_each(|description| channel.description.clone_from(description));
+        channel.remind = self.remind.map_or(channel.remind, Limit::proto);
+        channel.urgent_only = self.urgent_only.unwrap_or(channel.urgent_only);
+        channel.cluster = self.cluster.unwrap_or(channel.cluster);
+        Ok(())
+    }
+
+    /// The receiver after the change. The node keeps the secrets that stay `***` or are left out.
+    fn receiver(&self, stored: Option<Receiver>) -> Result<Receiver, Failure> {
+        let stored_url =
+            if let Some(Receiver::Pagerduty(it)) = &stored { it.url.clone() } else { String::new() };
+        let named = [
+            self.slack.clone().map(|url| Receiver::Slack(receivers::Slack { url })),
+            self.pagerduty.clone().map(|routing_key| {
+                Receiver::Pagerduty(receivers::PagerDuty { routing_key, url: stored_url })
+            }),
+            (!self.mail.is_empty()).then(|| {
+                Receiver::Mail(receivers::Mail {
+                    to: self.mail.iter().map(|to| to.trim().to_owned()).collect(),
+                })
+            }),
+            self.alertmanager.clone().map(|url| Receiver::Alertmanager(receivers::Alertmanager { url })),
+            self.webhook
+                .clone()
+                .map(|url| Receiver::Webhook(receivers::Webhook { url, signing_secret: None })),
+        ];
+        let mut receiver = named.into_iter().flatten().next().or(stored).ok_or_else(|| {
+            Failure::usage(
+                "a new channel needs one of --slack, --pagerduty, --mail, --alertmanager and --webhook",
+            )
+        })?;
+        match (&mut receiver, &self.pagerduty_url, &self.signing_secret) {
+            (_, None, None) => {}
+            (Receiver::Pagerduty(it), Some(url), None) => it.url.clone_from(url),
+            (Receiver::Webhook(it), None, secret) => it.signing_secret.clone_from(secret),
+            _misplaced => {
+                return Err(Failure::usage(
+                    "--pagerduty-url is only for PagerDuty, and --signing-secret only for webhooks",
+                ));
+            }
+        }
+        Ok(receiver)
+    }
+}
+
+/// Reads a secret. A relative path begins in `folder`.
+pub(crate) fn secret(source: Source<'_>, folder: &Path) -> Result<String, String> {
+    match source {
+        Source::File(file) => {
+            let file = folder.join(file);
+            trimmed(
+                &belfry_files::read(&file).map_err(|error| error.to_string())?,
+                &belfry_files::title(&file),
+            )
+        }
+        Source::Env(name) => {
+            trimmed(&std::env::var(name).unwrap_or_default(), &format!("the variable {name}"))
+        }
+    }
+}
+
+/// Refuses an empty secret: a node would keep or remove the stored one, and hide the mistake.
+fn trimmed(secret: &str, place: &str) -> Result<String, String> {
+    Some(secret.trim().to_owned())
+        .filter(|secret| !secret.is_empty())
+        .ok_or_else(|| format!("{place} is empty"))
+}
+
+async fn test(context: &Context, args: &NameArgs) -> Result<(), Failure> {
+    let name = context.named(Noun::Channel, &args.name)?;
+    let request = pb::TestChannelRequest { name: name.clone() };
+    let pb::TestChannelResponse { delivered, answer } = context.client()?.test_channel(request).await?;
+    let line =
+        format!("{}: {}\n", if delivered { "delivered" } else { "not delivered" }, text::printable(&answer));
+    context.printer.one(&json!({"name": name, "delivered": delivered, "answer": answer}), &name, |_| line)?;
+    if delivered { Ok(()) } else { Err(Failure::silent(Exit::Failed)) }
+}
+
+async fn delete(context: &Context, args: &DeleteArgs) -> Result<(), Failure> {
+    let client = context.client()?;
+    let call = async |documents::Deletion { name, etag, allow_missing, validate_only, request_id }| {
+        client
+            .delete_channel(pb::DeleteChannelRequest { name, etag, allow_missing, request_id, validate_only })
+            .await
+    };
+    documents::delete(args, |name| context.named(Noun::Channel, name), call).await
+}
+
+fn show(context: &Context, channel: pb::Channel) -> Result<(), Failure> {
+    let view = ChannelView::from(channel);
+    context.printer.one(&view, &view.name, |printer| view.screen(printer, text::now_millis()))
+}

@@ -1,0 +1,193 @@
+//! The `MAILTO` of crontabs as channels: one for each list of addresses, with a label on the schedules below it.
+//!
+//! - MAILTO-1: the name of a channel follows from its addresses, so files and machines with the same ones share it.
+//! - MAILTO-2: an import never changes a channel that exists. A channel that the cluster refuses is reported, and stops
+//!   no schedule: the next import creates it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use belfry_schedule::{MAIL_ADDRESSES_MAX, is_mail_address};
+use belfry_sdk::pb::channel::{EveryRun, Mail, Receiver};
+use belfry_sdk::{Client, ClientError, pb};
+use belfry_timing::crontab::CrontabEntry;
+use serde::Serialize;
+
+use super::apply::{Outcome, hash};
+use super::plan::{Plan, Remarks};
+use crate::exit::Failure;
+use crate::output::{prose, warning};
+use crate::{names, text};
+
+/// The label by which a channel selects its schedules. Its value is the name of the channel.
+pub(super) const LABEL: &str = "imported-mailto";
+
+/// A planned channel.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct Mailto {
+    name: String,
+    to: Vec<String>,
+    /// The result of `--apply`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    result: Option<Fate>,
+    /// The reason why the cluster refuses it.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    reason: String,
+    #[serde(skip)]
+    runs: EveryRun,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Fate {
+    Created,
+    Exists,
+    Refused,
+    /// None of its schedules was imported.
+    LeftOut,
+}
+
+/// Planned channels, by the value of [`LABEL`].
+pub(super) type Mailtos = BTreeMap<String, Mailto>;
+
+/// Plans the channel of a line, and returns the value of its label. `None` if nobody gets mail.
+pub(super) fn plan(
+    entry: &CrontabEntry,
+    namespace: &str,
+    all: &mut Mailtos,
+    remarks: &mut Remarks,
+) -> Option<String> {
+    let named: BTreeSet<&str> =
+        entry.environment.get("MAILTO")?.split([',', ' ', '\t']).filter(|to| !to.is_empty()).collect();
+    let (mut to, mut others): (Vec<&str>, Vec<&str>) =
+        named.into_iter().partition(|to| is_mail_address(to) && !to.ends_with("@localhost"));
+    others.extend(to.split_off(to.len().min(MAIL_ADDRESSES_MAX)));
+    if !others.is_empty() {
+        remarks.note(format!(
+            "MAILTO: no mail is sent to {}: a channel takes up to {MAIL_ADDRESSES_MAX} addresses such as ops@example.org, and no users of cron's machine",
+            others.join(", ")
+        ));
+    }
+    let user: String = to.first()?.chars().take_while(char::is_ascii_alphanumeric).take(20).collect();
+    let (runs, which) = match entry.mails_failures_only {
+        true => (EveryRun::Failed, "that fails"),
+        false => (EveryRun::Output, "that has output"),
+    };
+    let id = format!("mailto-{user}-{:.8}", hash(format!("{} {}", runs as i32, to.join(",")).as_bytes()));
+    remarks.note(format!(
+        "MAILTO: channel {id} is for each run {which}, and for causes such as a run that is overdue"
+    ));
+    let (name, to) =
+        (format!("namespaces/{namespace}/channels/{id}"), to.into_iter().map(str::to_owned).collect());
+    all.entry(id.clone()).or_insert(Mailto { name, to, result: None, reason: String::new(), runs });
+    Some(id)
+}
+
+/// The channels that these plans use.
+pub(super) fn used(mut all: Mailtos, plans: &[Plan]) -> Vec<Mailto> {
+    plans.iter().filter_map(|plan| all.remove(plan.definition.labels.get(LABEL)?)).collect()
+}
+
+/// Creates the channels of the schedules that are imported, and notes the results (MAILTO-2).
+pub(super) async fn apply(client: &Client, mailtos: &mut [Mailto], plans: &[Plan]) -> Result<(), Failure> {
+    let imported = plans
+        .iter()
+        .filter(|it| matches!(it.result, Some(Outcome::Created | Outcome::Updated | Outcome::Unchanged)));
+    let needed: BTreeSet<&str> =
+        imported.filter_map(|plan| Some(plan.definition.labels.get(LABEL)?.as_str())).collect();
+    for mailto in mailtos {
+        let is_needed = needed.contains(text::short_name(&mailto.name));
+        let result = if is_needed { mailto.create(client).await } else { Ok(Fate::LeftOut) };
+        mailto.reason = match &result {
+            Ok(_) => String::new(),
+            Err(error) if error.is_unknown_call() => {
+                "the nodes are older than this command, and have no channels".to_owned()
+            }
+            Err(
+                ClientError::InvalidArgument(why)
+                | ClientError::FailedPrecondition(why)
+                | ClientError::PermissionDenied(why),
+            ) => why.to_string(),
+            Err(error) => return Err(Failure::from(error).about(&mailto.name)),
+        };
+        mailto.result = Some(result.unwrap_or(Fate::Refused));
+    }
+    Ok(())
+}
+
+impl Mailto {
+    /// Creates the channel. One that exists is only checked, because the nodes may have lost their mail server.
+    async fn create(&self, client: &Client) -> Result<Fate, ClientError> {
+        let (channel, fate) =
+            match client.get_channel(pb::GetChannelRequest { name: self.name.clone() }).await {
+                Err(ClientError::NotFound(_)) => (self.channel(), Fate::Created),
+                stored => (stored?, Fate::Exists),
+            };
+        let request = pb::PutChannelRequest {
+            channel: Some(channel),
+            validate_only: fate == Fate::Exists,
+            ..Default::default()
+        };
+        client.put_channel(request).await.map(|_| fate)
+    }
+
+    fn channel(&self) -> pb::Channel {
+        pb::Channel {
+            name: self.name.clone(),
+            description: "imported from the MAILTO of a crontab".to_owned(),
+            receiver: Some(Receiver::Mail(Mail { to: self.to.clone() })),
+            selector: format!("{LABEL}={}", text::short_name(&self.name)),
+            every_run: vec![self.runs.into()],
+            ..Default::default()
+        }
+    }
+
+    /// Writes its line of the report.
+    pub(super) fn report(&self) {
+        let subject = format!("channel {} for {}", names::shown(&self.name), self.to.join(", "));
+        match self.result {
+            None => prose(&format!(
+                "{subject}: would be created, if the nodes have a mail server (`[mail]` in their configuration)"
+            )),
+            Some(Fate::Created) => prose(&format!("{subject}: created")),
+            Some(Fate::Exists) => prose(&format!("{subject}: exists, and was left as it is")),
+            Some(Fate::LeftOut) => prose(&format!("{subject}: left out, like its schedules")),
+            Some(Fate::Refused) => {
+                warning(&format!(
+                    "{subject}: refused, so no mail is sent: {}; fix that, and import again",
+                    self.reason
+                ));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_list_of_addresses_is_one_channel() {
+        let text = "0 1 * * * none\nMAILTO=b@example.org, a@example.org\n0 2 * * * two\nMAILTO=\"\"\n0 3 * * * empty\n\
+                    MAILTO=root\n0 4 * * * bare\nMAILTO=a@example.org,b@example.org,root@localhost\n0 5 * * * again\n\
+                    0 6 * * * -n failures\nMAILTO=a@example.org\n0 7 * * * one\n";
+        let (mut all, mut remarks) = (Mailtos::new(), Remarks::default());
+        let entries = belfry_timing::crontab::parse(text).entries;
+        let ids: Vec<_> = entries.iter().map(|entry| plan(entry, "ops", &mut all, &mut remarks)).collect();
+        let [None, Some(two), None, None, Some(again), Some(failures), Some(one)] = &ids[..] else {
+            panic!("{ids:?}")
+        };
+        assert_eq!((two, all.len()), (again, 3));
+        assert_eq!(
+            (&all[two].to[..], all[two].runs),
+            (&["a@example.org", "b@example.org"].map(String::from)[..], EveryRun::Output)
+        );
+        assert_eq!((all[failures].runs, all[one].to.len()), (EveryRun::Failed, 1));
+        assert_eq!(all[one].channel().selector, format!("imported-mailto={one}"));
+        let unsent: Vec<_> = remarks
+            .notes
+            .iter()
+            .filter_map(|it| it.strip_prefix("MAILTO: no mail is sent to ")?.split(':').next())
+            .collect();
+        assert_eq!(unsent, ["root", "root@localhost", "root@localhost"]);
+    }
+}

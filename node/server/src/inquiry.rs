@@ -1,0 +1,264 @@
+//! Gathers the facts for the judge, for `GetAttention` and for channels.
+//!
+//! It looks only at schedules that may have a fault: those that the last round of [`liveness`](crate::liveness)
+//! noted, those with debts, and those with runs that wait. It reads them anew, so that a mended one is gone at once.
+//! Its cost does not depend on the number of schedules that sleep.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use belfry_core::channel::Channel;
+use belfry_core::object::Object;
+use belfry_core::{Run, RunId, Schedule, ScheduleId, State, UnixMillis};
+use belfry_diagnosis::now::{self, Facts, FailingChannel, LastToken, Node, Suspect, Unsettled};
+use belfry_diagnosis::range::ROW_GRACE;
+use belfry_internal::ChannelMemoryHead;
+use prost::Message as _;
+
+use crate::clock::GuardedClock;
+use crate::leader::Leader;
+use crate::liveness::Board;
+use crate::names;
+use crate::raft::{Leadership, Replica};
+use crate::timings::Timings;
+
+/// Schedules with faults and the like that one call judges, and runs with an unknown outcome that it reads.
+const LOOKED_AT_MAX: usize = 20_000;
+
+/// Waiting runs that one call looks at, the newest first: a run that waits long is merged into a new one again and
+/// again. Storms have more, but those that wait too long are noted by the next round of liveness.
+const WAITING_MAX: usize = LOOKED_AT_MAX;
+
+/// Waiting runs looked at under one lock. Each may stand for hundreds of rows.
+const WAITING_PER_SLICE: usize = 64;
+
+/// Rows and schedules looked at under one lock: some milliseconds.
+pub(crate) const STEPS_PER_SLICE: usize = 2_000;
+
+/// The sources of the facts.
+#[derive(Clone)]
+pub struct Inquiry {
+    pub(crate) replica: Replica,
+    pub(crate) timings: Timings,
+    pub(crate) leader: Arc<Leader>,
+    pub(crate) board: Board,
+    pub(crate) guarded: Arc<GuardedClock>,
+}
+
+/// The schedules that a question is about.
+pub(crate) struct Question<'a> {
+    /// Their namespace, if they have the same.
+    pub(crate) namespace: Option<&'a str>,
+    pub(crate) is_about: &'a (dyn Fn(&Schedule) -> bool + Sync),
+    pub(crate) now: UnixMillis,
+}
+
+impl Inquiry {
+    /// The schedules that may have a fault. In a large cluster this waits for the first round of liveness.
+    pub(crate) async fn candidates(&self, question: &Question<'_>) -> BTreeSet<ScheduleId> {
+        if let Some(all) = self.few_schedules() {
+            return all;
+        }
+        let mut suspects = self.board.suspects(question.namespace, LOOKED_AT_MAX).await;
+        suspects.extend(self.waiting(question));
+        suspects.extend(self.replica.read(|state| owing(state, question)));
+        suspects
+    }
+
+    /// The facts about these schedules, and about the nodes.
+    pub(crate) fn facts(&self, question: &Question<'_>, suspects: BTreeSet<ScheduleId>) -> Facts {
+        // Clone it: the lock of the channel must not be held while the status is read, which takes it, too.
+        let leadership = self.replica.leadership().borrow().clone();
+        let (unsettled, is_whole) = self.unsettled(question);
+        Facts {
+            now: question.now,
+            is_led: !matches!(leadership, Leadership::Follower { leader: None }),
+            is_leader: matches!(leadership, Leadership::Leader { .. }),
+            is_partial: !is_whole || suspects.len() >= LOOKED_AT_MAX,
+            is_behind: self.replica.read(|state| is_behind(state, question)),
+            nodes: self.nodes(),
+            executors: self.leader.known_executors(),
+            suspects: self.suspects(question, suspects),
+            unsettled,
+            ..Facts::default()
+        }
+    }
+
+    /// The channels whose last message was not delivered, in one namespace or in all that a reader sees.
+    pub(crate) fn failing_channels(
+        &self,
+        namespace: Option<&str>,
+        sees: impl Fn(&str) -> bool,
+    ) -> Vec<FailingChannel> {
+        let failing = |(_, channel): (&Object, &Arc<Channel>)| {
+            let memory = Some(&*channel.memory).filter(|_| sees(&channel.key.namespace))?;
+            let deliveries = ChannelMemoryHead::decode(memory).ok()?.deliveries?;
+            Some(FailingChannel {
+                since: UnixMillis(deliveries.failing_unix_ms?),
+                name: names::channel_name(&channel.key),
+                is_refused: deliveries.refused,
+                error: deliveries.error,
+            })
+        };
+        self.replica.read(|state| match namespace {
+            Some(namespace) => state.channels_in(namespace).filter_map(failing).collect(),
+            None => state.channels().filter_map(failing).collect(),
+        })
+    }
+
+    /// The token of each account that lasts longest, unless it never expires.
+    pub(crate) fn last_tokens(&self) -> Vec<LastToken> {
+        let mut last = BTreeMap::new();
+        self.replica.read(|state| {
+            for token in state.tokens() {
+                let times = (token.expires_at.unwrap_or(UnixMillis(i64::MAX)), token.created_at);
+                last.entry(token.account.clone())
+                    .and_modify(|last| *last = times.max(*last))
+                    .or_insert(times);
+            }
+        });
+        let last = last.into_iter().filter(|(_, (expires_at, _))| expires_at.0 < i64::MAX);
+        last.map(|(account, (expires_at, created_at))| LastToken {
+            account: account.to_string(),
+            created_at,
+            expires_at,
+        })
+        .collect()
+    }
+
+    /// All schedules, if there are few. They need no round of liveness.
+    fn few_schedules(&self) -> Option<BTreeSet<ScheduleId>> {
+        self.replica.read(|state| {
+            let are_few = state.schedule_count() <= STEPS_PER_SLICE;
+            are_few.then(|| state.schedule_ids_from(ScheduleId::default()).collect())
+        })
+    }
+
+    /// Schedules with runs that could begin, and have waited for a while.
+    fn waiting(&self, question: &Question<'_>) -> Vec<ScheduleId> {
+        let (mut found, mut before) = (Vec::new(), RunId(u64::MAX));
+        for _slice in 0..WAITING_MAX / WAITING_PER_SLICE {
+            let last = self.replica.read(|state| {
+                let ids: Vec<_> = state.ready().range(..before).rev().take(WAITING_PER_SLICE).collect();
+                let runs = ids.iter().filter_map(|id| state.run(*id));
+                let runs = runs.filter(|run| state.schedule(run.schedule).is_some_and(question.is_about));
+                let late = runs.filter(|run| question.now.since(now::waits_since(state, run)) >= now::GRACE);
+                found.extend(late.map(|run| run.schedule));
+                ids.last().copied()
+            });
+            let Some(last) = last else { break };
+            before = last;
+        }
+        found
+    }
+
+    /// Judges schedules, in slices so that no lock is held for long.
+    fn suspects(&self, question: &Question<'_>, mut ids: BTreeSet<ScheduleId>) -> Vec<Suspect> {
+        let (mut suspects, obstacles) = (Vec::new(), self.obstacles());
+        ids.extend(obstacles.keys());
+        while !ids.is_empty() {
+            self.replica.read(|state| {
+                let mut looked_at = 0;
+                while looked_at < STEPS_PER_SLICE
+                    && let Some(id) = ids.pop_first()
+                {
+                    looked_at += 1;
+                    let schedule = state.schedule(id).filter(|schedule| !schedule.is_deleted());
+                    let Some(schedule) = schedule.filter(|schedule| (question.is_about)(schedule)) else {
+                        continue;
+                    };
+                    let moment =
+                        crate::freeze::moment(state, &self.timings, schedule, question.now, &mut looked_at);
+                    let mut suspect = Suspect::of(state, schedule, moment, &mut looked_at);
+                    if let Some((run, obstacle)) = obstacles.get(&id)
+                        && let Some(run) = state.run(*run)
+                    {
+                        suspect.add_obstacle(state, schedule, run, obstacle);
+                    }
+                    suspects.push(suspect);
+                }
+            });
+        }
+        suspects
+    }
+
+    /// For each schedule, the oldest running attempt whose work has not begun, with its obstacle.
+    fn obstacles(&self) -> BTreeMap<ScheduleId, (RunId, String)> {
+        let mut obstacles = BTreeMap::new();
+        for slice in self.leader.obstacles().chunks(STEPS_PER_SLICE) {
+            self.replica.read(|state| {
+                for (id, token, obstacle) in slice {
+                    let is_held = |run: &&Run| run.state.lease().is_some_and(|lease| lease.token == *token);
+                    if let Some(run) = state.run(*id).filter(is_held) {
+                        obstacles.entry(run.schedule).or_insert_with(|| (*id, obstacle.clone()));
+                    }
+                }
+            });
+        }
+        obstacles
+    }
+
+    /// The newest runs with an unknown outcome, and whether these are all.
+    fn unsettled(&self, question: &Question<'_>) -> (Vec<Unsettled>, bool) {
+        let (mut found, mut before, mut left) = (Vec::new(), RunId(u64::MAX), LOOKED_AT_MAX);
+        while left > 0 {
+            let slice = self.replica.read(|state| {
+                let ids: Vec<_> = state.unknown().range(..before).rev().take(STEPS_PER_SLICE).collect();
+                let rows = ids.iter().filter_map(|id| state.run(*id));
+                let rows = rows.filter_map(|run| Some((state.schedule(run.schedule)?, run)));
+                let rows = rows.filter(|(schedule, _)| (question.is_about)(schedule));
+                found.extend(rows.filter_map(|(schedule, run)| Unsettled::of(schedule, run)));
+                ids
+            });
+            let Some(last) = slice.last() else { break };
+            (before, left) = (*last, left.saturating_sub(slice.len()));
+        }
+        (found, left > 0)
+    }
+
+    /// The members, as this node sees them.
+    fn nodes(&self) -> Vec<Node> {
+        let guarded = &self.guarded;
+        let (clocks, bound) = (guarded.comparison(), guarded.bound());
+        let status = self.replica.status();
+        let ahead = |id: u64, is_away: bool| {
+            let clocks = clocks.as_ref().filter(|_| !is_away)?;
+            if id == status.node_id.0 {
+                return clocks.is_out(bound).then_some(clocks.own_ahead_ms);
+            }
+            let (_, ahead_ms) = clocks.others.iter().find(|(other, _)| *other == id)?;
+            (!clocks.within(bound).any(|other| other == id)).then_some(*ahead_ms)
+        };
+        let node = |member: &crate::raft::MemberStatus| {
+            let is_away = member.answers == Some(false);
+            Node {
+                id: member.id.0,
+                address: member.member.api_address.clone(),
+                votes: member.voter,
+                is_away,
+                silent_for: member.silent_for,
+                clock_ahead_ms: ahead(member.id.0, is_away),
+                low_disk_bytes: self.replica.low_disk_bytes(member.id),
+            }
+        };
+        status.members.iter().map(node).collect()
+    }
+}
+
+/// Schedules with debts that count. Beyond the limit, a new debt is found by the next round of liveness.
+fn owing(state: &State, question: &Question<'_>) -> Vec<ScheduleId> {
+    let schedules = state.unwell().take(LOOKED_AT_MAX).filter_map(|id| state.schedule(id));
+    let counts = |schedule: &&Schedule| {
+        (question.is_about)(schedule) && now::is_suspect(state, schedule, question.now)
+    };
+    schedules.filter(counts).map(|schedule| schedule.id).collect()
+}
+
+/// Reports whether an instant in question has been without its row for too long. Behind a long backlog any may be.
+fn is_behind(state: &State, question: &Question<'_>) -> bool {
+    let late = state.due().all().take_while(|(at, _)| at.plus(ROW_GRACE) <= question.now);
+    late.enumerate().any(|(seen, (_, id))| {
+        let schedule = state.schedule(id);
+        seen == STEPS_PER_SLICE || schedule.is_some_and(|schedule| (question.is_about)(schedule))
+    })
+}

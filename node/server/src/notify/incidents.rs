@@ -1,0 +1,273 @@
+//! Turns judgements into incidents and their messages. Pure functions.
+//!
+//! ```text
+//!   found ──► gathered ──► OPENED ──► UPDATED, REMINDER … ──► all members well ──► quiet ──► RESOLVED
+//! ```
+//! - INCIDENT-1: nothing opens or closes without a judgement that could see.
+//! - INCIDENT-2: an incident is over only when none of its members may still have its cause. It takes over the new
+//!   causes that follow its own.
+//! - INCIDENT-3: many causes of one kind are one incident, so no cause is left out and no receiver is flooded.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use belfry_core::UnixMillis;
+use belfry_diagnosis::now::{Finding, Findings};
+use belfry_diagnosis::words;
+use belfry_internal::notice::Kind;
+use belfry_internal::{ChannelMemory, Incident, Notice};
+use belfry_proto::v1 as pb;
+use pb::concern::Cause;
+
+use super::outbox::{pack, unpack};
+
+/// Time from the first sight of a cause to its message. Schedules that fail together are one message then, and an
+/// executor that restarts is none.
+const GATHER_FOR: Duration = Duration::from_secs(4);
+
+/// An incident is over after it has looked so for this long. One that flaps stays one incident.
+const QUIET_FOR: Duration = Duration::from_secs(10);
+
+/// Shortest time between two updates. A changed cause is told after it has not shrunk for as long.
+const UPDATE_EVERY: Duration = Duration::from_secs(60);
+
+/// A member that is well stays one for up to this long, so that one that flaps is no news.
+const PRUNE_EVERY: Duration = Duration::from_secs(300);
+
+/// Incidents of single causes: more than a team works on at once.
+const INCIDENTS_MAX: usize = 20;
+
+/// New causes of one kind in one judgement that get an incident each.
+const SINGLES_MAX: usize = 5;
+
+/// Members of one incident: as many as one judgement looks at.
+const MEMBERS_MAX: usize = 20_000;
+
+/// The settings of a channel that decide about its incidents.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Wishes {
+    /// Sets its messages apart from those of other channels.
+    pub(super) uid: u64,
+    pub(super) urgent_only: bool,
+    pub(super) remind: Option<Duration>,
+}
+
+/// Brings the incidents up to date, and adds their messages to the outbox. `seen` is `None` if the judge cannot see.
+pub(super) fn decide(memory: &mut ChannelMemory, wishes: Wishes, seen: Option<&Findings>, now: UnixMillis) {
+    let Some(seen) = seen else {
+        // INCIDENT-1: time without sight is not quiet.
+        return memory.incidents.iter_mut().for_each(|incident| incident.quiet_unix_ms = None);
+    };
+    let mut all: Vec<_> = memory.incidents.drain(..).map(Open::of).collect();
+    let new = assign(&mut all, seen);
+    open(&mut all, new.filter(|finding| !(wishes.urgent_only && finding.concern.can_wait)), wishes, now);
+    for mut open in all {
+        let is_queued = memory.outbox.iter().any(|notice| notice.thread == open.last().thread);
+        if open.found.is_empty() {
+            if open.is_over(seen, now) {
+                memory.outbox.extend(open.is_told().then(|| open.tell(Kind::Resolved, now)));
+                continue;
+            }
+        } else {
+            open.follow(seen, now);
+            memory
+                .outbox
+                .extend(open.due(wishes, now).filter(|_| !is_queued).map(|kind| open.tell(kind, now)));
+        }
+        memory.incidents.push(Incident { members: pack(&open.members), ..open.incident });
+    }
+}
+
+/// An incident during one decision.
+struct Open<'a> {
+    incident: Incident,
+    members: BTreeSet<u64>,
+    /// Its present causes.
+    found: Vec<&'a Finding>,
+    /// True if these are not its own, but follow it.
+    has_changed: bool,
+}
+
+/// Gives each finding to its incident, and returns those that have none.
+fn assign<'a>(all: &mut [Open<'a>], seen: &'a Findings) -> impl Iterator<Item = &'a Finding> + use<'a> {
+    let mut rest = Vec::new();
+    for finding in &seen.found {
+        let by = |key: &str| all.iter().position(|open| open.incident.key == key && open.may_take(finding));
+        match by(&finding.key).or_else(|| by(kind_of(finding))) {
+            Some(place) => all[place].found.push(finding),
+            None => rest.push(finding),
+        }
+    }
+    for open in all.iter_mut().filter(|open| open.found.is_empty() && open.is_told()) {
+        // A dead pool does not follow from the failure of one of its schedules.
+        let follows = |finding: &&Finding| {
+            let shared = finding.members.intersection(&open.members).count();
+            open.may_take(finding) && shared > 0 && 2 * shared >= finding.members.len()
+        };
+        let following;
+        (following, rest) = rest.into_iter().partition(follows);
+        (open.found, open.has_changed) = (following, true);
+    }
+    rest.into_iter()
+}
+
+/// Opens incidents for new findings (INCIDENT-3).
+fn open<'a>(
+    all: &mut Vec<Open<'a>>,
+    new: impl Iterator<Item = &'a Finding>,
+    wishes: Wishes,
+    now: UnixMillis,
+) {
+    let mut kinds = BTreeMap::<_, Vec<_>>::new();
+    new.for_each(|finding| {
+        kinds.entry((finding.concern.can_wait, kind_of(finding))).or_default().push(finding)
+    });
+    for ((can_wait, kind), found) in kinds {
+        let are_many = found.len() > SINGLES_MAX || all.len() + found.len() > INCIDENTS_MAX;
+        for found in found.chunks(if are_many { found.len() } else { 1 }) {
+            let last = Notice {
+                thread: format!("{}-{}-{}", wishes.uid, now.0, all.len()),
+                first_cause: kind.to_owned(),
+                urgent: !can_wait,
+                since_unix_ms: found[0]
+                    .concern
+                    .since
+                    .as_ref()
+                    .and_then(belfry_schedule::instant)
+                    .unwrap_or(now.0),
+                ..Notice::default()
+            };
+            let incident = Incident {
+                key: if are_many { kind } else { &found[0].key }.to_owned(),
+                last: Some(worded(found, last)),
+                opened_unix_ms: now.0,
+                pruned_unix_ms: now.0,
+                ..Incident::default()
+            };
+            all.push(Open { found: found.to_vec(), ..Open::of(incident) });
+        }
+    }
+}
+
+impl Open<'_> {
+    fn of(incident: Incident) -> Self {
+        Self { members: unpack(&incident.members).collect(), incident, found: Vec::new(), has_changed: false }
+    }
+
+    fn last(&mut self) -> &Notice {
+        self.incident.last.get_or_insert_default()
+    }
+
+    fn is_told(&self) -> bool {
+        self.incident.told_count > 0
+    }
+
+    /// An incident that could wait hides no urgent cause.
+    fn may_take(&self, finding: &Finding) -> bool {
+        finding.concern.can_wait || self.incident.last.as_ref().is_some_and(|last| last.urgent)
+    }
+
+    /// Follows an incident that has no cause now (INCIDENT-2).
+    fn is_over(&mut self, seen: &Findings, now: UnixMillis) -> bool {
+        self.incident.changed_unix_ms = None;
+        if self.is_told() && self.members.iter().any(|member| seen.is_unwell(&self.incident.key, *member)) {
+            self.incident.quiet_unix_ms = None;
+            return false;
+        }
+        now.since(UnixMillis(*self.incident.quiet_unix_ms.get_or_insert(now.0))) >= QUIET_FOR
+    }
+
+    /// Follows an incident that has causes.
+    fn follow(&mut self, seen: &Findings, now: UnixMillis) {
+        let incident = &mut self.incident;
+        incident.quiet_unix_ms = None;
+        if !self.has_changed && now.since(UnixMillis(incident.pruned_unix_ms)) >= PRUNE_EVERY {
+            let before = self.members.len();
+            self.members.retain(|member| seen.is_unwell(&incident.key, *member));
+            if self.members.len() < before {
+                incident.pruned_unix_ms = now.0;
+            }
+        }
+        if self.has_changed {
+            // A backlog that drains is no news.
+            let count = self.found.iter().map(|finding| finding.members.len() as u64).sum();
+            let since = incident.changed_unix_ms.filter(|_| count >= incident.changed_count);
+            let Some(since) = since else {
+                (incident.changed_unix_ms, incident.changed_count) = (Some(now.0), count);
+                return;
+            };
+            if now.since(UnixMillis(since)) < UPDATE_EVERY {
+                return;
+            }
+            // The other causes get incidents of their own by the next judgement.
+            self.found.truncate(1);
+            self.members.clear();
+            (incident.key, incident.has_news, self.has_changed) = (self.found[0].key.clone(), true, false);
+        }
+        incident.changed_unix_ms = None;
+        for member in self.found.iter().flat_map(|finding| &finding.members) {
+            incident.has_news |= self.members.len() < MEMBERS_MAX && self.members.insert(*member);
+        }
+    }
+
+    /// The message that an incident with causes needs now.
+    fn due(&mut self, wishes: Wishes, now: UnixMillis) -> Option<Kind> {
+        let silent_for = now.since(UnixMillis(self.last().unix_ms));
+        if wishes.urgent_only && self.found.iter().all(|finding| finding.concern.can_wait) {
+            None
+        } else if !self.is_told() {
+            (now.since(UnixMillis(self.incident.opened_unix_ms)) >= GATHER_FOR).then_some(Kind::Opened)
+        } else if self.incident.has_news && !self.has_changed && silent_for >= UPDATE_EVERY {
+            Some(Kind::Updated)
+        } else {
+            wishes.remind.filter(|remind| silent_for >= *remind).map(|_| Kind::Reminder)
+        }
+    }
+
+    fn tell(&mut self, kind: Kind, now: UnixMillis) -> Notice {
+        let (last, count) = (self.last().clone(), self.incident.told_count);
+        let id = if count == 0 { last.thread.clone() } else { format!("{}-{count}", last.thread) };
+        let notice = worded(&self.found, Notice { kind: kind.into(), id, unix_ms: now.0, ..last });
+        (self.incident.told_count, self.incident.has_news) = (count.saturating_add(1), false);
+        self.incident.last.insert(notice).clone()
+    }
+}
+
+fn kind_of(finding: &Finding) -> &'static str {
+    finding.concern.cause().as_str_name()
+}
+
+/// A notice with the words of some causes. Without any it keeps its words.
+fn worded(found: &[&Finding], notice: Notice) -> Notice {
+    let Some((Finding { concern, .. }, others)) = found.split_first() else { return notice };
+    let further = match others.len() as u64 {
+        0 => String::new(),
+        count => format!(" (and {})", words::counted(count, "more cause", "more causes")),
+    };
+    let schedule_count = found.iter().map(|finding| finding.concern.schedule_count).sum();
+    let schedules = found.iter().flat_map(|finding| &finding.concern.schedules);
+    let page = match (concern.cause(), concern.schedules.first()) {
+        (Cause::ChannelFailing, _) => "channels",
+        (_, Some(schedule)) if schedule_count == 1 => schedule,
+        _now => "",
+    };
+    Notice {
+        cause: concern.cause().as_str_name().to_owned(),
+        text: format!("{}{further}", concern.text),
+        schedule_count,
+        schedules: schedules.take(SINGLES_MAX).cloned().collect(),
+        run: concern.runs.first().cloned().unwrap_or_default(),
+        next_step: next_step(concern),
+        page: page.to_owned(),
+        ..notice
+    }
+}
+
+/// The first step that changes something, or else the first one.
+pub(super) fn next_step(concern: &pb::Concern) -> String {
+    let acts = concern.steps.iter().find(|step| step.action() != pb::step::Action::Inspect);
+    acts.or(concern.steps.first()).map(words::step).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,189 @@
+//! Judgements over time in, messages out.
+
+use std::ops::Range;
+
+use super::*;
+
+/// A cause of a kind with its subject and its members. A long pause can wait.
+fn cause(cause: Cause, subject: &str, members: Range<u64>) -> Finding {
+    let concern = pb::Concern {
+        cause: cause.into(),
+        text: subject.to_owned(),
+        schedule_count: members.end - members.start,
+        schedules: members.clone().take(5).map(|member| format!("s{member}")).collect(),
+        can_wait: cause == Cause::LongPause,
+        ..Default::default()
+    };
+    Finding { key: format!("{} {subject}", cause.as_str_name()), concern, members: members.collect() }
+}
+
+fn dead(members: Range<u64>) -> Finding {
+    cause(Cause::NoExecutor, "pool", members)
+}
+
+fn failing(member: u64) -> Finding {
+    cause(Cause::Failing, &format!("s{member}"), member..member + 1)
+}
+
+fn sees(found: impl IntoIterator<Item = Finding>) -> Option<Findings> {
+    Some(Findings::new(found.into_iter().collect(), []))
+}
+
+fn well() -> Option<Findings> {
+    sees([])
+}
+
+fn unproven(cause: Cause, member: u64) -> Option<Findings> {
+    Some(Findings::new(Vec::new(), [(cause, member)]))
+}
+
+/// Judges every 2 seconds. Each phase lasts up to its second. The receiver takes each message at once.
+fn told_by(wishes: Wishes, phases: impl IntoIterator<Item = (i64, Option<Findings>)>) -> Vec<String> {
+    let (mut memory, mut second, mut told) = (ChannelMemory::default(), 0, Vec::new());
+    for (until, seen) in phases {
+        while second < until {
+            decide(&mut memory, wishes, seen.as_ref(), UnixMillis(second * 1000));
+            let line = |it: Notice| format!("{second} {:?} {} {}", it.kind(), it.schedule_count, it.text);
+            told.extend(memory.outbox.drain(..).map(line));
+            second += 2;
+        }
+    }
+    told
+}
+
+fn told(phases: impl IntoIterator<Item = (i64, Option<Findings>)>) -> Vec<String> {
+    told_by(Wishes::default(), phases)
+}
+
+#[test]
+fn a_cause_opens_once_and_closes_once() {
+    let phases = [(2, sees([dead(0..10)])), (100, sees([dead(0..10_000)])), (200, well())];
+    assert_eq!(told(phases), ["4 Opened 10000 pool", "110 Resolved 10000 pool"]);
+}
+
+#[test]
+fn a_moment_is_no_incident_and_flapping_is_one() {
+    assert_eq!(
+        told([
+            (2, sees([dead(0..3)])),
+            (100, unproven(Cause::NoExecutor, 0)),
+            (102, sees([dead(0..3)])),
+            (200, well())
+        ]),
+        [""; 0]
+    );
+    let flaps = (0..30).flat_map(|turn| [(turn * 10 + 2, sees([dead(0..3)])), (turn * 10 + 10, well())]);
+    assert_eq!(told(flaps.chain([(400, well())])), ["10 Opened 3 pool", "302 Resolved 3 pool"]);
+}
+
+#[test]
+fn joiners_are_told_together_once_a_minute_and_leavers_are_no_news() {
+    let phases =
+        [(10, 0..1), (20, 0..2), (70, 0..3), (200, 0..4), (250, 1..4), (290, 0..4), (400, 1..4), (500, 0..4)];
+    assert_eq!(
+        told(phases.map(|(until, members)| (until, sees([dead(members)])))),
+        ["4 Opened 1 pool", "64 Updated 3 pool", "124 Updated 4 pool", "400 Updated 4 pool"]
+    );
+}
+
+#[test]
+fn a_cause_is_told_again_while_it_lasts() {
+    let wishes = Wishes { remind: Some(Duration::from_secs(100)), ..Wishes::default() };
+    assert_eq!(
+        told_by(wishes, [(250, sees([failing(1)])), (500, well())]),
+        ["4 Opened 1 s1", "104 Reminder 1 s1", "204 Reminder 1 s1", "260 Resolved 1 s1"]
+    );
+}
+
+#[test]
+fn incident_1_time_without_sight_closes_nothing() {
+    let phases =
+        [(10, sees([dead(0..3)])), (18, well()), (100, None), (106, well()), (120, sees([dead(0..3)]))];
+    assert_eq!(told(phases), ["4 Opened 3 pool"]);
+}
+
+#[test]
+fn incident_2_a_repeat_that_runs_is_no_all_clear() {
+    let phases = [
+        (10, sees([failing(1)])),
+        (500, unproven(Cause::Failing, 1)),
+        (600, sees([failing(1)])),
+        (700, well()),
+    ];
+    assert_eq!(told(phases), ["4 Opened 1 s1", "610 Resolved 1 s1"]);
+}
+
+#[test]
+fn incident_2_a_cause_that_changes_is_an_update() {
+    let phases = [
+        (10, sees([dead(1..3)])),
+        (200, sees([failing(1), failing(2)])),
+        (300, sees([failing(2)])),
+        (400, well()),
+    ];
+    assert_eq!(
+        told(phases),
+        ["4 Opened 2 pool", "70 Updated 1 s1", "76 Opened 1 s2", "210 Resolved 1 s1", "310 Resolved 1 s2"]
+    );
+}
+
+#[test]
+fn incident_2_a_schedule_that_failed_before_does_not_keep_a_dead_pool_open() {
+    let hidden = Some(Findings::new(vec![dead(0..9)], [(Cause::Failing, 1)]));
+    let phases = [(10, sees([failing(1)])), (100, hidden), (200, sees([failing(1)]))];
+    assert_eq!(told(phases), ["4 Opened 1 s1", "14 Opened 9 pool", "110 Resolved 9 pool"]);
+}
+
+#[test]
+fn incident_2_a_backlog_that_drains_is_no_news() {
+    let overdue = |member: u64| cause(Cause::Overdue, &format!("s{member}"), member..member + 1);
+    let drain = (0..10).map(|turn| (130 + 30 * turn as i64, sees((turn * 10..100).map(overdue))));
+    let phases = [(100, sees([dead(0..100)]))].into_iter().chain(drain).chain([(500, well())]);
+    assert_eq!(told(phases), ["4 Opened 100 pool", "410 Resolved 100 pool"]);
+}
+
+#[test]
+fn incident_3_many_causes_of_a_kind_are_one_incident() {
+    let phases = [(100, sees((0..300).map(failing))), (200, sees((0..301).map(failing))), (300, well())];
+    assert_eq!(
+        told(phases),
+        [
+            "4 Opened 300 s0 (and 299 more causes)",
+            "100 Updated 301 s0 (and 300 more causes)",
+            "210 Resolved 301 s0 (and 300 more causes)",
+        ]
+    );
+    let one_by_one = told((1..40).map(|count| (10 * count as i64, sees((0..count).map(failing)))));
+    assert_eq!(one_by_one.iter().filter(|line| line.contains("Opened")).count(), INCIDENTS_MAX + 1);
+    assert!(one_by_one.last().unwrap().contains("s20 (and 18 more causes)"), "{one_by_one:?}");
+}
+
+#[test]
+fn a_cause_that_can_wait_wakes_nobody_and_hides_no_urgent_one() {
+    let paused = || sees([cause(Cause::LongPause, "paused", 1..2)]);
+    let phases = || [(100, paused()), (200, sees([failing(1)])), (400, paused()), (500, well())];
+    let pager = Wishes { urgent_only: true, remind: Some(Duration::from_secs(150)), ..Wishes::default() };
+    assert_eq!(told_by(pager, phases()), ["104 Opened 1 s1", "410 Resolved 1 s1"]);
+    assert_eq!(
+        told(phases()),
+        [
+            "4 Opened 1 paused",
+            "104 Opened 1 s1",
+            "110 Resolved 1 paused",
+            "260 Updated 1 paused",
+            "410 Resolved 1 paused"
+        ]
+    );
+}
+
+#[test]
+fn a_receiver_that_is_away_gets_the_beginning_and_the_end() {
+    let (mut memory, wishes) =
+        (ChannelMemory::default(), Wishes { remind: Some(UPDATE_EVERY), ..Wishes::default() });
+    for second in (0..1000).step_by(2) {
+        let seen = if second < 900 { sees([dead(0..second + 1)]) } else { well() };
+        decide(&mut memory, wishes, seen.as_ref(), UnixMillis(second as i64 * 1000));
+    }
+    let queued: Vec<_> = memory.outbox.iter().map(|it| (it.kind(), &*it.id, &*it.thread)).collect();
+    assert_eq!(queued, [(Kind::Opened, "0-0-0", "0-0-0"), (Kind::Resolved, "0-0-0-1", "0-0-0")]);
+}

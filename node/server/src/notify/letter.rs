@@ -1,0 +1,320 @@
+//! A message in the form of each receiver. Pure functions.
+//!
+//! - LETTER-1: the text of users and of runs stays text. It mentions nobody, hides no link and adds no header.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use belfry_core::UnixMillis;
+use belfry_internal::Notice;
+use belfry_internal::notice::Kind;
+use belfry_timing::{format_duration, format_time};
+use serde_json::{Value, json};
+
+use crate::names::short;
+use crate::outbound::mail::Mail;
+
+/// Discord takes no longer text. Slack and Mattermost take more.
+const CHAT_CHARS_MAX: usize = 2000;
+
+/// The limit of PagerDuty for a summary is 1024.
+const TITLE_CHARS_MAX: usize = 400;
+
+/// The end of an output that a phone shows without scrolling.
+const OUTPUT_LINES_MAX: usize = 10;
+const OUTPUT_CHARS_MAX: usize = 500;
+
+/// Time after which Alertmanager resolves an alert that is not sent again. Its own 5 minutes would make an all-clear of
+/// an outage of the cluster.
+const ALERT_FOR: Duration = Duration::from_secs(3600);
+
+/// Time for which Alertmanager shows a message that belongs to no incident.
+const SINGLE_ALERT_FOR: Duration = Duration::from_secs(300);
+
+/// A message with everything that it shows.
+#[derive(Clone, Debug)]
+pub(super) struct Letter<'a> {
+    pub(super) notice: &'a Notice,
+    /// The name of the cluster.
+    pub(super) cluster: &'a str,
+    /// The resource name of the channel.
+    pub(super) channel: &'a str,
+    /// The output of its run, as far as the ledger has it.
+    pub(super) output: String,
+    pub(super) link: Option<String>,
+}
+
+impl Letter<'_> {
+    /// The body for an incoming webhook of Slack.
+    pub(super) fn slack(&self) -> Value {
+        let output = chat_text(&self.last_lines()).replace('`', "`\u{200b}");
+        let output =
+            if output.is_empty() { output } else { format!("```\n{}\n```", end(&output, OUTPUT_CHARS_MAX)) };
+        let text =
+            lines([chat_text(&self.title()), chat_text(&self.facts()), output, chat_text(&self.next_step())]);
+        let link = self.link.clone().unwrap_or_default();
+        let room = CHAT_CHARS_MAX.saturating_sub(link.len() + 1);
+        json!({ "text": lines([format!("{text:.room$}"), link]), "unfurl_links": false, "unfurl_media": false })
+    }
+
+    /// The body for the Events API v2 of PagerDuty.
+    pub(super) fn pagerduty(&self, routing_key: &str) -> Value {
+        let notice = self.notice;
+        let mut event =
+            json!({ "routing_key": routing_key, "dedup_key": notice.thread, "event_action": "resolve" });
+        if notice.kind() != Kind::Resolved {
+            event["event_action"] = "trigger".into();
+            event["client"] = "Belfry".into();
+            event["links"] =
+                self.link.iter().map(|link| json!({ "href": link, "text": "Open in Belfry" })).collect();
+            event["payload"] = json!({
+                "summary": self.sentence(),
+                "source": self.cluster,
+                "severity": self.severity(),
+                "timestamp": format_time(notice.since_unix_ms),
+                "group": self.namespace(),
+                "class": notice.cause,
+                "custom_details": self.details(),
+            });
+        }
+        event
+    }
+
+    /// One alert for the API v2 of Alertmanager. Its labels are the same in all messages of an incident.
+    pub(super) fn alert(&self, now: UnixMillis) -> Value {
+        let notice = self.notice;
+        let starts_at = UnixMillis(notice.since_unix_ms).min(now);
+        let ends_at = match notice.kind() {
+            Kind::Opened | Kind::Updated | Kind::Reminder => now.plus(ALERT_FOR),
+            Kind::Resolved => UnixMillis(notice.unix_ms).max(starts_at),
+            Kind::Run | Kind::Dropped | Kind::Test => now.plus(SINGLE_ALERT_FOR),
+        };
+        let mut alert = json!({
+            "labels": {
+                "alertname": "Belfry",
+                "cluster": self.cluster,
+                "schedule_namespace": self.namespace(),
+                "channel": short(self.channel),
+                "cause": notice.first_cause,
+                "severity": self.severity(),
+                "incident": notice.thread,
+            },
+            "annotations": self.details(),
+            "startsAt": format_time(starts_at.0),
+            "endsAt": format_time(ends_at.0),
+        });
+        alert["annotations"]["summary"] = self.sentence().into();
+        if let Some(link) = &self.link {
+            alert["generatorURL"] = link.as_str().into();
+        }
+        alert
+    }
+
+    /// The kind of event and the body for a webhook.
+    pub(super) fn webhook(&self) -> (&'static str, Value) {
+        let notice = self.notice;
+        let event = match notice.kind() {
+            Kind::Opened => "incident.opened",
+            Kind::Updated => "incident.updated",
+            Kind::Reminder => "incident.reminder",
+            Kind::Resolved => "incident.resolved",
+            Kind::Run => "run.ended",
+            Kind::Dropped => "channel.dropped",
+            Kind::Test => "channel.test",
+        };
+        let body = json!({
+            "id": notice.id,
+            "event": event,
+            "incident": notice.thread,
+            "time": format_time(notice.unix_ms),
+            "since": format_time(notice.since_unix_ms),
+            "cluster": self.cluster,
+            "channel": self.channel,
+            "cause": notice.cause,
+            "urgent": notice.urgent,
+            "text": notice.text,
+            "schedule_count": notice.schedule_count,
+            "schedules": notice.schedules,
+            "run": notice.run,
+            "output": self.whole_output(),
+            "next_step": notice.next_step,
+            "url": self.link,
+        });
+        (event, body)
+    }
+
+    /// The mail.
+    pub(super) fn mail(&self, to: &[String]) -> Mail {
+        let head =
+            lines([self.title(), self.facts(), self.next_step(), self.link.clone().unwrap_or_default()]);
+        Mail {
+            to: to.to_vec(),
+            subject: format!("[{}] {}", plain(self.cluster).replace('\n', " "), self.title()),
+            body: format!("{head}\n\n{}", self.whole_output()),
+            id: self.notice.id.clone(),
+            thread: self.notice.thread.clone(),
+            date: UNIX_EPOCH + UnixMillis(self.notice.unix_ms).since(UnixMillis(0)),
+        }
+    }
+
+    /// The sentence as one line.
+    fn sentence(&self) -> String {
+        format!("{:.TITLE_CHARS_MAX$}", plain(&self.notice.text).replace('\n', " "))
+    }
+
+    fn title(&self) -> String {
+        let prefix = match self.notice.kind() {
+            Kind::Updated => "Update: ",
+            Kind::Reminder => "Still open: ",
+            Kind::Resolved => "Resolved: ",
+            Kind::Opened | Kind::Run | Kind::Dropped | Kind::Test => "",
+        };
+        format!("{prefix}{}", self.sentence())
+    }
+
+    /// The schedules, unless the sentence names the only one, and the age of an incident.
+    fn facts(&self) -> String {
+        let Notice { schedule_count, unix_ms, since_unix_ms, .. } = *self.notice;
+        let lasted = UnixMillis(unix_ms).since(UnixMillis(since_unix_ms)).as_secs();
+        let lasted = format_duration(Duration::from_secs(lasted));
+        let age = match self.notice.kind() {
+            Kind::Updated | Kind::Reminder => format!("It has lasted {lasted}."),
+            Kind::Resolved => format!("It lasted {lasted}."),
+            Kind::Opened | Kind::Run | Kind::Dropped | Kind::Test => String::new(),
+        };
+        let is_named = schedule_count <= 1 && self.notice.text.contains(&self.schedules());
+        lines([if is_named { String::new() } else { format!("Schedules: {}", self.schedules()) }, age])
+    }
+
+    fn schedules(&self) -> String {
+        let names: Vec<_> = self.notice.schedules.iter().map(|name| short(name)).collect();
+        match self.notice.schedule_count.saturating_sub(names.len() as u64) {
+            0 => names.join(", "),
+            more => format!("{} and {more} more", names.join(", ")),
+        }
+    }
+
+    fn next_step(&self) -> String {
+        let step = Some(&self.notice.next_step)
+            .filter(|step| !step.is_empty() && self.notice.kind() != Kind::Resolved);
+        step.map(|step| format!("Next: {}", plain(step))).unwrap_or_default()
+    }
+
+    /// The parts beside the sentence, for receivers that show fields.
+    fn details(&self) -> Value {
+        let parts = [
+            ("schedules", self.schedules()),
+            ("output", self.last_lines()),
+            ("next_step", plain(&self.notice.next_step)),
+        ];
+        parts.into_iter().filter(|(_, text)| !text.is_empty()).collect()
+    }
+
+    fn last_lines(&self) -> String {
+        let output = plain(&self.output);
+        let output = output.trim_end();
+        let from = output.rmatch_indices('\n').nth(OUTPUT_LINES_MAX - 1).map_or(0, |(at, _)| at + 1);
+        end(&output[from..], OUTPUT_CHARS_MAX).to_owned()
+    }
+
+    /// All of the output for a message about a run, as cron mails it.
+    fn whole_output(&self) -> String {
+        if self.notice.kind() == Kind::Run { plain(&self.output) } else { self.last_lines() }
+    }
+
+    fn severity(&self) -> &'static str {
+        match self.notice.kind() {
+            _ if self.notice.urgent => "critical",
+            Kind::Run | Kind::Test => "info",
+            Kind::Opened | Kind::Updated | Kind::Reminder | Kind::Resolved | Kind::Dropped => "warning",
+        }
+    }
+
+    fn namespace(&self) -> &str {
+        self.channel.split('/').nth(1).unwrap_or_default()
+    }
+}
+
+fn lines(parts: impl IntoIterator<Item = String>) -> String {
+    parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n")
+}
+
+/// The last characters of a text.
+fn end(text: &str, chars_max: usize) -> &str {
+    &text[text.char_indices().rev().nth(chars_max - 1).map_or(0, |(at, _)| at)..]
+}
+
+/// A text without control characters, except for line breaks and tabs.
+fn plain(text: &str) -> String {
+    text.replace(|each: char| each.is_control() && !matches!(each, '\n' | '\t'), "")
+}
+
+/// LETTER-1. Slack reads `<…>`. Mattermost and Discord also read `@name` and `[text](address)`, which a space without
+/// width breaks.
+fn chat_text(text: &str) -> String {
+    let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    text.replace('@', "@\u{200b}").replace("](", "]\u{200b}(")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn letter<'a>(notice: &'a Notice, output: &str) -> Letter<'a> {
+        let (channel, link) =
+            ("namespaces/ops/channels/team", Some("https://belfry.example.com/#/".to_owned()));
+        Letter { notice, cluster: "prod", channel, output: output.to_owned(), link }
+    }
+
+    fn failing(text: &str) -> Notice {
+        Notice {
+            id: "7-1".into(),
+            thread: "7-1".into(),
+            text: text.into(),
+            schedule_count: 7,
+            schedules: ["a", "b"].map(|name| format!("namespaces/ops/schedules/{name}")).into(),
+            next_step: "Run it again: `belfry run repeat ops/a/1`".into(),
+            ..Notice::default()
+        }
+    }
+
+    #[test]
+    fn a_chat_gets_sentence_names_last_lines_step_and_link() {
+        let (notice, output) = (failing("7 schedules fail"), (1..=12).map(|line| format!("{line}\n")));
+        assert_eq!(
+            letter(&notice, &output.collect::<String>()).slack()["text"],
+            "7 schedules fail\nSchedules: ops/a, ops/b and 5 more\n```\n3\n4\n5\n6\n7\n8\n9\n10\n11\n12\n```\n\
+             Next: Run it again: `belfry run repeat ops/a/1`\nhttps://belfry.example.com/#/"
+        );
+        let resolved = Notice { kind: Kind::Resolved.into(), unix_ms: 90_500, ..notice };
+        assert_eq!(
+            letter(&resolved, "").slack()["text"],
+            "Resolved: 7 schedules fail\nSchedules: ops/a, ops/b and 5 more\nIt lasted 1m30s.\nhttps://belfry.example.com/#/"
+        );
+    }
+
+    #[test]
+    fn letter_1_text_stays_text_and_within_the_limits() {
+        let text =
+            "<!channel> <http://example.org|x> @everyone [x](http://example.org)\r\nBcc: a@example.org\n";
+        let notice = failing(&text.repeat(50));
+        let letter = letter(&notice, &format!("{}```{text}", "é&".repeat(9999)));
+        let chat = letter.slack()["text"].as_str().unwrap().to_owned();
+        for active in ["<", ">", "@everyone", "](", "\r"] {
+            assert!(!chat.contains(active), "{active}: {chat}");
+        }
+        assert_eq!(chat.matches("```").count(), 2, "{chat}");
+        assert!(chat.chars().count() <= CHAT_CHARS_MAX && chat.ends_with("\nhttps://belfry.example.com/#/"));
+        assert!(!letter.mail(&[]).subject.contains(['\r', '\n']));
+        assert!(letter.pagerduty("key")["payload"]["summary"].as_str().unwrap().chars().count() <= 1024);
+    }
+
+    #[test]
+    fn an_alert_keeps_its_labels_when_its_cause_changes() {
+        let opened = Notice { cause: "SLOW".into(), first_cause: "SLOW".into(), ..failing("slow") };
+        let resolved =
+            Notice { kind: Kind::Resolved.into(), cause: "FAILING".into(), unix_ms: 9000, ..opened.clone() };
+        let [first, last] = [&opened, &resolved].map(|notice| letter(notice, "").alert(UnixMillis(60_000)));
+        assert_eq!(first["labels"], last["labels"]);
+        assert_eq!([&first["endsAt"], &last["endsAt"]], ["1970-01-01T01:01:00Z", "1970-01-01T00:00:09Z"]);
+    }
+}

@@ -1,0 +1,238 @@
+//! The task of one channel: judge, store, send, store.
+//!
+//! - LINE-1: a message is in the replicated state before it is sent, and its answer before the next one is sent.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use belfry_core::channel::{Amendment, Channel};
+use belfry_core::{Action, Command, ObjectId, Schedule, ScheduleId, UnixMillis};
+use belfry_diagnosis::now;
+use belfry_internal::{ChannelMemory, Notice};
+use belfry_proto::v1 as pb;
+use belfry_proto::v1::channel::Receiver;
+use belfry_schedule::selector::Selector;
+use prost::Message as _;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::incidents::{self, Wishes};
+use super::{Notifier, outbox, runs};
+use crate::channels;
+use crate::inquiry::Question;
+use crate::outbound::post::{Answer, Verdict};
+
+/// Time between two judgements.
+const JUDGE_EVERY: Duration = Duration::from_secs(2);
+
+/// A judgement is followed by a rest that is this many times as long, so all channels take a third of a processor at most.
+const REST_FACTOR: u32 = 2;
+
+/// Slices of the ledger that are read after one judgement.
+const SLICES_MAX: usize = 32;
+
+/// A cursor that has only passed rows is stored this often. Reading them again is harmless.
+const CURSOR_EVERY: Duration = Duration::from_secs(60);
+
+/// Alertmanager wants open alerts again every 30 seconds to 3 minutes, because it forgets them at a restart.
+const REFRESH_EVERY: Duration = Duration::from_secs(60);
+
+/// The wait after a failure doubles from the first value to the second.
+const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+
+/// Longest `Retry-After` that is obeyed.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(900);
+
+/// One channel, while this node leads.
+pub(super) struct Line {
+    notifier: Notifier,
+    /// Shared by the channels of its namespace, so that many of them delay no other namespace.
+    turn: Arc<Mutex<()>>,
+    id: ObjectId,
+    memory: ChannelMemory,
+    /// The memory as the state has it.
+    stored: ChannelMemory,
+    stored_at: Instant,
+    edited_at: UnixMillis,
+    judge_at: Instant,
+    send_at: Instant,
+    refresh_at: Instant,
+    backoff: Duration,
+}
+
+impl Line {
+    /// Serves a channel until the task is dropped.
+    pub(super) async fn run(notifier: Notifier, turn: Arc<Mutex<()>>, id: ObjectId, channel: &Channel) {
+        let (memory, now) = (super::memory(&channel.memory), Instant::now());
+        let (stored, backoff) = (memory.clone(), BACKOFF.0);
+        let (stored_at, judge_at, send_at, refresh_at, edited_at) =
+            (now, now, now, now, UnixMillis::default());
+        let mut line = Self {
+            notifier,
+            turn,
+            id,
+            memory,
+            stored,
+            stored_at,
+            edited_at,
+            judge_at,
+            send_at,
+            refresh_at,
+            backoff,
+        };
+        let name = belfry_core::object::ObjectName::Channel(channel.key.clone());
+        loop {
+            let found =
+                line.notifier.replica().read(|state| state.object(&name).filter(|it| it.id == id).cloned());
+            match found.as_ref().and_then(|object| Some((object.channel()?, object.updated_at))) {
+                Some((channel, edited_at)) => line.step(channel, edited_at).await,
+                None => sleep(JUDGE_EVERY).await,
+            }
+        }
+    }
+
+    async fn step(&mut self, channel: &Channel, edited_at: UnixMillis) {
+        let (shown, uid) = (channels::shown(channel), self.id.0);
+        if std::mem::replace(&mut self.edited_at, edited_at) != edited_at {
+            self.take_edit(&shown);
+        }
+        if Instant::now() >= self.judge_at {
+            self.judge(&channel.key.namespace, &shown).await;
+            self.judge_at = Instant::now() + JUDGE_EVERY;
+        }
+        let now = self.notifier.now();
+        self.notifier.replica().read(|state| runs::queue(&mut self.memory, state, uid));
+        outbox::report_dropped(&mut self.memory, uid, now);
+        outbox::fit(&mut self.memory);
+        if !self.store().await {
+            return sleep(BACKOFF.0).await;
+        }
+        let open = self.to_refresh(&shown);
+        let next = outbox::next(&self.memory, edited_at, now).filter(|_| open.is_empty()).cloned();
+        if open.is_empty() && next.is_none() {
+            return sleep_until(self.judge_at).await;
+        }
+        if Instant::now() < self.send_at {
+            return sleep_until(self.send_at.min(self.judge_at)).await;
+        }
+        let answer = match self.notifier.opened(channel) {
+            Ok(opened) => {
+                self.notifier.send(&opened, if next.is_some() { next.as_slice() } else { &open }).await
+            }
+            Err(unopened) => Answer { words: unopened.to_string(), ..Answer::not_now("") },
+        };
+        if next.is_none() && !matches!(answer.verdict, Verdict::NotNow { .. } | Verdict::TooMany { .. }) {
+            self.refresh_at = Instant::now() + REFRESH_EVERY;
+        }
+        self.settle(&shown, next.as_ref().map_or("", |notice| &notice.id), &answer);
+        self.store().await;
+    }
+
+    /// An edit may be the fix of a failure, and a new receiver knows nothing of the open incidents.
+    fn take_edit(&mut self, shown: &pb::Channel) {
+        (self.send_at, self.refresh_at, self.backoff) = (Instant::now(), Instant::now(), BACKOFF.0);
+        let pb::Channel { receiver, secret_version, .. } = shown.clone();
+        let receiver = pb::Channel { receiver, secret_version, ..pb::Channel::default() }.encode_to_vec();
+        let receiver = xxhash_rust::xxh3::xxh3_64(&receiver);
+        if std::mem::replace(&mut self.memory.receiver, receiver) != receiver {
+            let delivered = self.memory.incidents.iter_mut().filter(|it| it.delivered_unix_ms.is_some());
+            delivered.for_each(|incident| incident.has_news = true);
+            self.memory.deliveries.iter_mut().for_each(|deliveries| deliveries.failing_unix_ms = None);
+        }
+    }
+
+    async fn judge(&mut self, namespace: &str, shown: &pb::Channel) {
+        let (notifier, memory) = (&self.notifier.0, &mut self.memory);
+        let (inquiry, selector) = (&notifier.inquiry, Selector::parse(&shown.selector).unwrap_or_default());
+        let is_about = |schedule: &Schedule| {
+            schedule.key.namespace == namespace && selector.fits(&schedule.definition.labels)
+        };
+        let _turn = (self.turn.lock().await, notifier.judging.lock().await);
+        let question =
+            Question { namespace: Some(namespace), is_about: &is_about, now: notifier.clock.now() };
+        let mut suspects = inquiry.candidates(&question).await;
+        let begun_at = Instant::now();
+        // The members are judged whatever the last sweep has noted, so that none is well by being overlooked.
+        suspects.extend(memory.incidents.iter().flat_map(|it| outbox::unpack(&it.members)).map(ScheduleId));
+        let mut facts = inquiry.facts(&question, suspects);
+        if shown.cluster {
+            facts.tokens = inquiry.last_tokens();
+        } else {
+            facts.nodes.clear();
+        }
+        if selector.is_empty() {
+            facts.channels = inquiry.failing_channels(Some(namespace), |_| true);
+            facts.channels.retain(|other| other.name != shown.name);
+        }
+        let remind = shown.remind.and_then(|remind| Duration::try_from(remind).ok());
+        let wishes = Wishes { uid: self.id.0, urgent_only: shown.urgent_only, remind };
+        incidents::decide(memory, wishes, now::findings(&facts).as_ref(), question.now);
+        for _slice in 0..SLICES_MAX {
+            let wanted = runs::Wanted {
+                is_about: &is_about,
+                kinds: shown.every_run().collect(),
+                since: self.edited_at,
+            };
+            if !inquiry.replica.read(|state| runs::follow(memory, state, &wanted)) {
+                break;
+            }
+        }
+        // Timers count whole milliseconds, which would add up over many channels with little to judge.
+        let rest = REST_FACTOR * begun_at.elapsed();
+        if rest.as_millis() > 0 {
+            sleep(rest).await;
+        }
+    }
+
+    /// The open incidents that Alertmanager has, if it is time to send them again.
+    fn to_refresh(&self, shown: &pb::Channel) -> Vec<Notice> {
+        let is_due =
+            matches!(shown.receiver, Some(Receiver::Alertmanager(_))) && Instant::now() >= self.refresh_at;
+        let delivered = self.memory.incidents.iter().filter(|it| is_due && it.delivered_unix_ms.is_some());
+        delivered.filter_map(|incident| incident.last.clone()).collect()
+    }
+
+    fn settle(&mut self, shown: &pb::Channel, id: &str, answer: &Answer) {
+        let (channel, why) = (&shown.name, &answer.words);
+        let was_failing = self.memory.deliveries.as_ref().is_some_and(|it| it.failing_unix_ms.is_some());
+        outbox::settle(&mut self.memory, id, answer, self.notifier.now());
+        let wait = match answer.verdict {
+            Verdict::Taken | Verdict::Refused => {
+                self.backoff = BACKOFF.0;
+                // Slack takes one message a second, and PagerDuty two.
+                let is_limited = matches!(shown.receiver, Some(Receiver::Slack(_) | Receiver::Pagerduty(_)));
+                Duration::from_millis(if is_limited { 1000 } else { 50 })
+            }
+            Verdict::NotNow { wait } | Verdict::TooMany { wait } => {
+                let longer = (2 * self.backoff).min(BACKOFF.1);
+                wait.min(RETRY_AFTER_MAX).max(std::mem::replace(&mut self.backoff, longer))
+            }
+        };
+        self.send_at = Instant::now() + wait;
+        match (answer.verdict == Verdict::Taken, was_failing) {
+            (false, false) => tracing::warn!(channel, id, why, "a channel did not deliver a message"),
+            (true, true) => tracing::info!(channel, "a channel delivers again"),
+            (false, true) | (true, false) => {}
+        }
+    }
+
+    /// Stores the memory if it has changed (LINE-1). Returns false if that has failed.
+    async fn store(&mut self) -> bool {
+        let has_cursors = self.stored.cursor.is_some() && self.memory.cursor.is_some();
+        let may_lag = has_cursors && self.stored_at.elapsed() < CURSOR_EVERY;
+        let cursor = if may_lag { &self.memory.cursor } else { &self.stored.cursor }.clone();
+        if self.memory == (ChannelMemory { cursor, ..self.stored.clone() }) {
+            return true;
+        }
+        let amendment =
+            Amendment { channel: self.id, memory: Some(self.memory.encode_to_vec().into()), secrets: None };
+        let action = Action::AmendChannels(vec![amendment]);
+        let command = Command { now: self.notifier.now(), request: None, note: None, action };
+        let answer = self.notifier.replica().propose(&command).await;
+        let is_stored = answer.is_ok_and(|(_, applied)| applied.outcome.is_ok());
+        if is_stored {
+            (self.stored, self.stored_at) = (self.memory.clone(), Instant::now());
+        }
+        is_stored
+    }
+}

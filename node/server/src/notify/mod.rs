@@ -1,0 +1,298 @@
+//! Tells the channels of causes and runs. The leader has one task for each channel.
+//!
+//! ```text
+//!   inquiry ──► judge ──► incidents ──┐                         ┌──► Slack, PagerDuty, Alertmanager, webhook
+//!   ledger ───► cursor ─► runs ───────┴──► outbox ──► letter ───┴──► mail
+//!                        └─ the memory of the channel, in the replicated state ─┘
+//! ```
+//! - NOTIFY-1: a channel is judged on its namespace and its selector alone. It learns nothing of other schedules.
+//! - NOTIFY-2: a channel sends only to the hosts in `notify.hosts`. That is checked at each put and at each message.
+//! - NOTIFY-3: no channel waits for the receiver of another one.
+
+mod incidents;
+mod letter;
+mod line;
+mod outbox;
+mod runs;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use belfry_core::channel::Channel;
+use belfry_core::{State, UnixMillis};
+use belfry_internal::notice::Kind;
+use belfry_internal::{ChannelMemory, Incident, Notice};
+use belfry_proto::v1 as pb;
+use belfry_proto::v1::channel::Receiver;
+use belfry_schedule::Violations;
+use prost::Message as _;
+use ring::hmac;
+use tokio_util::task::AbortOnDropHandle;
+
+use self::letter::Letter;
+use self::line::Line;
+use crate::clock::SharedClock;
+use crate::config::Config;
+use crate::inquiry::Inquiry;
+use crate::keyring::Keyring;
+use crate::outbound::post::{Answer, Post, Verdict};
+use crate::outbound::{self, Url};
+use crate::raft::{Leadership, Replica};
+use crate::tasks::Owner;
+use crate::{channels, names};
+
+/// Time between two looks for new channels.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// Longest time for one request.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The address of PagerDuty outside its EU region.
+const PAGERDUTY: &str = "https://events.pagerduty.com/v2/enqueue";
+
+/// The sender of messages. Clones share it.
+#[derive(Clone)]
+pub struct Notifier(Arc<Shared>);
+
+struct Shared {
+    inquiry: Inquiry,
+    clock: SharedClock,
+    keyring: Option<Keyring>,
+    config: Config,
+    /// Made for the first message, because it reads the certificates of the system.
+    client: OnceLock<Option<reqwest::Client>>,
+    /// Channels are judged in turns.
+    judging: tokio::sync::Mutex<()>,
+}
+
+impl Notifier {
+    pub(crate) fn new(
+        config: &Config,
+        inquiry: Inquiry,
+        clock: SharedClock,
+        keyring: Option<Keyring>,
+    ) -> Self {
+        let (config, client, judging) = (config.clone(), OnceLock::new(), tokio::sync::Mutex::new(()));
+        Self(Arc::new(Shared { inquiry, clock, keyring, config, client, judging }))
+    }
+
+    /// Serves the channels whenever this node leads. It may be dropped at any time.
+    pub(crate) async fn run(self) {
+        let (mut leadership, owner) = (self.replica().leadership(), Owner::restarting());
+        loop {
+            let leads = matches!(*leadership.borrow_and_update(), Leadership::Leader { .. });
+            tokio::select! {
+                () = self.reign(&owner), if leads => {}
+                Ok(()) = leadership.changed() => {}
+                // The replica has ended, and the node ends with it.
+                else => std::future::pending().await,
+            }
+        }
+    }
+
+    async fn reign(&self, owner: &Owner) {
+        let mut lines = BTreeMap::<_, AbortOnDropHandle<()>>::new();
+        let mut turns = BTreeMap::<_, Arc<tokio::sync::Mutex<()>>>::new();
+        loop {
+            let all: BTreeMap<_, _> = self
+                .replica()
+                .read(|state| state.channels().map(|(object, it)| (object.id, it.clone())).collect());
+            lines.retain(|id, line| all.contains_key(id) && !line.is_finished());
+            turns.retain(|_, turn| Arc::strong_count(turn) > 1);
+            for (id, channel) in all {
+                lines.entry(id).or_insert_with(|| {
+                    let (notifier, turn) =
+                        (self.clone(), turns.entry(channel.key.namespace.clone()).or_default().clone());
+                    let line =
+                        owner.task("channel", async move { Line::run(notifier, turn, id, &channel).await });
+                    AbortOnDropHandle::new(tokio::spawn(line))
+                });
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+
+    /// Checks that this node may send to the receiver of a channel with its secrets (NOTIFY-2).
+    pub(crate) fn check(&self, opened: &pb::Channel, found: &mut Violations) {
+        if let Err((field, why)) = self.address(opened) {
+            found.add(format_args!("channel.{field}"), why);
+        }
+    }
+
+    /// Sends a test message to a channel with its secrets.
+    pub(crate) async fn test(&self, opened: &pb::Channel) -> pb::TestChannelResponse {
+        let (now, name) = (self.now(), names::short(&opened.name));
+        let id = format!("test-{}-{}", now.0, name.replace('/', "-"));
+        let text = format!("This is a test of channel {name}");
+        let notice = Notice { text, page: "channels".to_owned(), ..outbox::single(Kind::Test, id, now) };
+        let Answer { verdict, words } = self.send(opened, &[notice]).await;
+        pb::TestChannelResponse { delivered: verdict == Verdict::Taken, answer: words }
+    }
+
+    /// Sends one message, or several to Alertmanager.
+    async fn send(&self, opened: &pb::Channel, notices: &[Notice]) -> Answer {
+        let config = &self.0.config;
+        let mut url = match self.address(opened) {
+            Ok(url) => url,
+            Err((field, why)) => return Answer::new(Verdict::Refused, &format!("{field} {why}")),
+        };
+        let letter = |notice| Letter {
+            notice,
+            cluster: &config.cluster.name,
+            channel: &opened.name,
+            output: self.replica().read(|state| output(state, notice)).unwrap_or_default(),
+            link: config.web.link(&notice.page),
+        };
+        let letters: Vec<_> = notices.iter().map(letter).collect();
+        let (Some(first), Some(receiver)) = (letters.first(), &opened.receiver) else {
+            return Answer::not_now("the channel has no receiver");
+        };
+        let (mut event, mut key) = (None, None);
+        let body = match receiver {
+            Receiver::Mail(mail) => return first.mail(&mail.to).send(config.mail.clone()).await,
+            Receiver::Slack(_) => first.slack(),
+            Receiver::Pagerduty(pagerduty) => first.pagerduty(&pagerduty.routing_key),
+            Receiver::Alertmanager(_) => {
+                url.iter_mut().for_each(|url| {
+                    url.set_path(&format!("{}/api/v2/alerts", url.path().trim_end_matches('/')))
+                });
+                letters.iter().map(|letter| letter.alert(self.now())).collect()
+            }
+            Receiver::Webhook(webhook) => {
+                let (kind, body) = first.webhook();
+                event = Some((kind, first.notice.id.as_str()));
+                key = webhook
+                    .signing_secret
+                    .as_ref()
+                    .map(|secret| hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes()));
+                body
+            }
+        };
+        let (Some(url), Some(client)) = (url, self.0.client.get_or_init(|| outbound::client(TIMEOUT))) else {
+            return Answer::not_now("the node has no HTTP client: read its log");
+        };
+        let mask = |text: &str| channels::masked(opened, text);
+        Post { url: url.as_str(), body: &body, event, key: key.as_ref(), mask: &mask }.send(client).await
+    }
+
+    /// The address of a receiver, which is `None` for mail. The error has a field of the channel, and its fault.
+    fn address(&self, opened: &pb::Channel) -> Result<Option<Url>, (&'static str, String)> {
+        let config = &self.0.config;
+        let (field, url) = match &opened.receiver {
+            Some(Receiver::Slack(slack)) => ("slack.url", slack.url.as_str()),
+            Some(Receiver::Pagerduty(it)) => {
+                ("pagerduty.url", if it.url.is_empty() { PAGERDUTY } else { &it.url })
+            }
+            Some(Receiver::Alertmanager(alertmanager)) => ("alertmanager.url", alertmanager.url.as_str()),
+            Some(Receiver::Webhook(webhook)) => ("webhook.url", webhook.url.as_str()),
+            Some(Receiver::Mail(_)) if config.mail.server.is_empty() => {
+                return Err((
+                    "mail",
+                    "needs a mail server: set mail.server and mail.from on every node".to_owned(),
+                ));
+            }
+            Some(Receiver::Mail(_)) | None => return Ok(None),
+        };
+        let url = Url::parse(url).map_err(|_| (field, "is not an address".to_owned()))?;
+        if !config.notify.hosts.iter().any(|allowed| allows(allowed, &url)) {
+            let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
+            let host = url.host_str().unwrap_or_default();
+            return Err((
+                field,
+                format!(
+                    "has the host {host}{port}, which is not allowed: add it to notify.hosts on every node"
+                ),
+            ));
+        }
+        Ok(Some(url))
+    }
+
+    fn opened(&self, channel: &Channel) -> Result<pb::Channel, channels::Unopened> {
+        channels::opened(channel, self.0.keyring.as_ref().map(Keyring::now).as_deref().map(|now| &now.keys))
+    }
+
+    fn replica(&self) -> &Replica {
+        &self.0.inquiry.replica
+    }
+
+    fn now(&self) -> UnixMillis {
+        self.0.clock.now()
+    }
+}
+
+/// The status that the memory of a channel stands for.
+pub(crate) fn status(bytes: &[u8]) -> pb::ChannelStatus {
+    let ChannelMemory { deliveries, incidents, outbox, ended_runs, .. } = memory(bytes);
+    let (deliveries, time) = (deliveries.unwrap_or_default(), belfry_schedule::timestamp);
+    let shown = |incident: Incident| {
+        let last = incident.last.filter(|_| incident.told_count > 0)?;
+        Some(pb::channel_status::Incident {
+            key: last.thread,
+            cause: pb::concern::Cause::from_str_name(&last.cause).unwrap_or_default().into(),
+            text: last.text,
+            open_time: Some(time(incident.opened_unix_ms)),
+            delivery_time: incident.delivered_unix_ms.map(time),
+        })
+    };
+    pb::ChannelStatus {
+        last_delivery_time: deliveries.delivered_unix_ms.map(time),
+        last_error: deliveries.error,
+        last_error_time: deliveries.error_unix_ms.map(time),
+        incidents: incidents.into_iter().filter_map(shown).collect(),
+        pending_count: u32::try_from(outbox.len() + ended_runs.len()).unwrap_or(u32::MAX),
+    }
+}
+
+/// Reads the memory of a channel. Without a readable one, the open causes are told anew.
+fn memory(bytes: &[u8]) -> ChannelMemory {
+    ChannelMemory::decode(bytes).unwrap_or_default()
+}
+
+/// The output that a message shows. Executors have masked the secrets in it.
+fn output(state: &State, notice: &Notice) -> Option<String> {
+    let (key, run) =
+        names::parse_run(&notice.run, usize::MAX).ok().filter(|_| notice.kind() != Kind::Resolved)?;
+    let mut schedules = state.schedule_named(&key).into_iter().chain(state.deleted_named(&key));
+    let run = schedules.find_map(|schedule| state.run_at(schedule.id, run.nominal_at, run.series))?;
+    let report = state.report(run.id)?;
+    let tail = String::from_utf8_lossy(&report.output_tail);
+    let is_cut = report.output_dropped || report.output_bytes > report.output_tail.len() as u64;
+    Some(if is_cut {
+        format!("[earlier output is not kept in the ledger]\n{tail}")
+    } else {
+        tail.into_owned()
+    })
+}
+
+/// Reports whether an entry of `notify.hosts` allows an address.
+fn allows(entry: &str, url: &Url) -> bool {
+    let (entry, host) = (entry.to_ascii_lowercase(), url.host_str().unwrap_or_default());
+    let port = url.port_or_known_default().map(|port| format!(":{port}")).unwrap_or_default();
+    let name = entry.strip_suffix(&port).unwrap_or(&entry);
+    name.strip_prefix('*').map_or(name == host, |domain| host.ends_with(domain))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notify_2_an_entry_allows_its_host_only() {
+        for (entry, url, is_allowed) in [
+            ("Chat.example.com", "https://chat.EXAMPLE.com:8443/x", true),
+            ("chat.example.com", "https://chat.example.com.example.org/", false),
+            ("chat.example.com", "https://chat.example.com@example.org/", false),
+            ("example.com", "https://chat.example.com/", false),
+            ("*.example.com", "https://a.chat.example.com/", true),
+            ("*.example.com", "https://badexample.com/", false),
+            ("alertmanager:9093", "http://alertmanager:9093", true),
+            ("alertmanager:9093", "http://alertmanager:93", false),
+            ("example.com:443", "https://example.com/", true),
+            ("example.com:443", "http://example.com/", false),
+            ("[::1]", "http://[0:0::1]:80/", true),
+        ] {
+            assert_eq!(allows(entry, &Url::parse(url).unwrap()), is_allowed, "{entry} {url}");
+        }
+    }
+}

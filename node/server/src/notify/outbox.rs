@@ -1,0 +1,196 @@
+//! The messages of a channel that wait, and the bound of its memory. Pure functions.
+//!
+//! - OUTBOX-1: a message stays until its receiver takes it. The messages of one incident keep their order.
+//! - OUTBOX-2: a message that is refused for good holds up no other incident. It is given up only if the receiver takes
+//!   others: a receiver that refuses everything has a wrong address or key, which a person can fix.
+//! - OUTBOX-3: each message that is dropped is counted, and a message reports the count.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use belfry_core::UnixMillis;
+use belfry_core::channel::MEMORY_BYTES_MAX;
+use belfry_diagnosis::words::counted;
+use belfry_internal::notice::Kind;
+use belfry_internal::{ChannelMemory, Notice};
+use prost::Message as _;
+
+use crate::outbound::post::{Answer, Verdict};
+
+/// Time after which a refused message is tried again, unless its channel is edited before.
+const REFUSED_FOR: Duration = Duration::from_secs(300);
+
+/// The message to send now (OUTBOX-1, OUTBOX-2).
+pub(super) fn next(memory: &ChannelMemory, edited_at: UnixMillis, now: UnixMillis) -> Option<&Notice> {
+    let tried_after = edited_at.max(now.minus(REFUSED_FOR));
+    let mut parked = BTreeSet::new();
+    memory.outbox.iter().find(|notice| {
+        if notice.refused_unix_ms.is_some_and(|at| at > tried_after.0) {
+            parked.insert(&notice.thread);
+        }
+        !parked.contains(&notice.thread)
+    })
+}
+
+/// Records the answer to the message with this id.
+pub(super) fn settle(memory: &mut ChannelMemory, id: &str, answer: &Answer, now: UnixMillis) {
+    let deliveries = memory.deliveries.get_or_insert_default();
+    let place = memory.outbox.iter().position(|notice| notice.id == id);
+    if answer.verdict == Verdict::Taken {
+        (deliveries.delivered_unix_ms, deliveries.failing_unix_ms) = (Some(now.0), None);
+        let Some(Notice { thread, .. }) = place.map(|place| memory.outbox.remove(place)) else { return };
+        for incident in &mut memory.incidents {
+            if incident.last.as_ref().is_some_and(|last| last.thread == thread) {
+                incident.delivered_unix_ms = Some(now.0);
+            }
+        }
+        return;
+    }
+    (deliveries.error, deliveries.error_unix_ms) = (answer.words.clone(), Some(now.0));
+    deliveries.refused = answer.verdict == Verdict::Refused;
+    if let Some(place) = place.filter(|_| deliveries.refused) {
+        let refused_before = memory.outbox[place].refused_unix_ms.replace(now.0);
+        if refused_before.is_some() && refused_before < deliveries.delivered_unix_ms {
+            memory.outbox.remove(place);
+            memory.dropped += 1;
+            return;
+        }
+    }
+    deliveries.failing_unix_ms.get_or_insert(now.0);
+}
+
+/// Reports dropped messages once the receiver takes messages again (OUTBOX-3).
+pub(super) fn report_dropped(memory: &mut ChannelMemory, uid: u64, now: UnixMillis) {
+    let is_failing =
+        memory.deliveries.as_ref().is_some_and(|deliveries| deliveries.failing_unix_ms.is_some());
+    if memory.dropped == 0 || is_failing || memory.outbox.iter().any(|notice| notice.kind() == Kind::Dropped)
+    {
+        return;
+    }
+    let count = counted(std::mem::take(&mut memory.dropped), "message was", "messages were");
+    memory.outbox.push(Notice {
+        text: format!("{count} dropped: too many waited, or the receiver refused them"),
+        next_step: "Look at what happened meanwhile: `belfry report`".to_owned(),
+        ..single(Kind::Dropped, format!("{uid}-{}-dropped", now.0), now)
+    });
+}
+
+/// A message that belongs to no incident.
+pub(super) fn single(kind: Kind, id: String, at: UnixMillis) -> Notice {
+    let (cause, thread) = (kind.as_str_name().to_owned(), id.clone());
+    let first_cause = cause.clone();
+    Notice {
+        kind: kind.into(),
+        id,
+        thread,
+        cause,
+        first_cause,
+        unix_ms: at.0,
+        since_unix_ms: at.0,
+        ..Notice::default()
+    }
+}
+
+/// Makes a memory fit into the state. It gives up what is needed least (OUTBOX-3).
+pub(super) fn fit(memory: &mut ChannelMemory) {
+    while memory.encoded_len() > MEMORY_BYTES_MAX {
+        let ChannelMemory { outbox, incidents, dropped, .. } = memory;
+        // The receiver knows nothing of such an incident, so it is not left with an open one.
+        let is_unheard = |thread: &&String| outbox.iter().any(|first| first.id == **thread);
+        let resolved = outbox.iter().filter(|notice| notice.kind() == Kind::Resolved);
+        let largest = incidents.iter_mut().max_by_key(|incident| incident.members.len());
+        if let Some(thread) = resolved.map(|notice| &notice.thread).find(is_unheard).cloned() {
+            *dropped += outbox.extract_if(.., |notice| notice.thread == thread).count() as u64;
+        } else if let Some(largest) = largest.filter(|largest| !largest.members.is_empty()) {
+            largest.members.clear();
+        } else if outbox.pop().is_some() || incidents.pop().is_some() {
+            *dropped += 1;
+        } else {
+            return;
+        }
+    }
+}
+
+/// Ascending numbers as their distances, which take a byte or two each.
+pub(super) fn pack<'a>(numbers: impl IntoIterator<Item = &'a u64>) -> Vec<u64> {
+    numbers.into_iter().scan(0, |before, number| Some(number - std::mem::replace(before, *number))).collect()
+}
+
+/// The numbers of [`pack`].
+pub(super) fn unpack(distances: &[u64]) -> impl Iterator<Item = u64> {
+    distances.iter().scan(0_u64, |number, distance| {
+        *number = number.saturating_add(*distance);
+        Some(*number)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NEVER: UnixMillis = UnixMillis(0);
+
+    fn at(seconds: i64) -> UnixMillis {
+        UnixMillis(1_000_000 + seconds * 1000)
+    }
+
+    fn notice(kind: Kind, thread: &str) -> Notice {
+        let id = if kind == Kind::Opened { thread.to_owned() } else { format!("{thread}-1") };
+        Notice { thread: thread.into(), text: "x".repeat(1000), ..single(kind, id, NEVER) }
+    }
+
+    /// Sends the next message, and returns its id.
+    fn send(memory: &mut ChannelMemory, verdict: Verdict, seconds: i64) -> Option<String> {
+        let id = next(memory, NEVER, at(seconds))?.id.clone();
+        settle(memory, &id, &Answer::new(verdict, "no"), at(seconds));
+        Some(id)
+    }
+
+    fn failing_since(memory: &ChannelMemory) -> Option<i64> {
+        memory.deliveries.as_ref()?.failing_unix_ms
+    }
+
+    #[test]
+    fn outbox_2_a_refused_message_is_given_up_only_if_others_are_taken() {
+        let outbox = vec![notice(Kind::Opened, "a"), notice(Kind::Resolved, "a"), notice(Kind::Opened, "b")];
+        let mut memory = ChannelMemory { outbox, ..Default::default() };
+        let not_now = Verdict::NotNow { wait: Duration::ZERO };
+        for (verdict, seconds, id) in [
+            (not_now, 0, Some("a")),
+            (Verdict::Refused, 1, Some("a")),
+            (Verdict::Refused, 2, Some("b")),
+            (Verdict::Taken, 3, None),
+            (Verdict::Refused, 302, Some("a")),
+        ] {
+            assert_eq!(send(&mut memory, verdict, seconds).as_deref(), id, "{seconds}");
+        }
+        assert_eq!((memory.outbox.len(), failing_since(&memory)), (3, Some(at(0).0)));
+        assert_eq!(next(&memory, at(303), at(303)).unwrap().id, "a", "an edit may be the fix");
+        assert_eq!(send(&mut memory, Verdict::Taken, 303).unwrap(), "b");
+        assert_eq!(send(&mut memory, Verdict::Refused, 603).unwrap(), "a");
+        assert_eq!((memory.dropped, failing_since(&memory)), (1, None));
+        assert_eq!(send(&mut memory, Verdict::Taken, 604).unwrap(), "a-1");
+    }
+
+    #[test]
+    fn outbox_3_the_oldest_unheard_incidents_go_first_and_are_counted() {
+        let mut outbox = vec![notice(Kind::Resolved, "heard"), notice(Kind::Opened, "open")];
+        let pair = |number: u32| [Kind::Opened, Kind::Resolved].map(|kind| notice(kind, &number.to_string()));
+        outbox.extend((0..100).flat_map(pair));
+        let mut memory = ChannelMemory { outbox, ..Default::default() };
+        send(&mut memory, Verdict::NotNow { wait: Duration::ZERO }, 0);
+        fit(&mut memory);
+        let dropped = memory.dropped;
+        assert!(memory.encoded_len() <= MEMORY_BYTES_MAX && dropped > 0);
+        assert_eq!(memory.outbox.len() as u64 + dropped, 202);
+        let ids: Vec<_> = memory.outbox.iter().take(3).map(|notice| notice.id.clone()).collect();
+        assert_eq!(ids, ["heard-1", "open", &(dropped / 2).to_string()]);
+
+        report_dropped(&mut memory, 7, at(1));
+        assert_eq!(memory.dropped, dropped, "the count may still rise");
+        send(&mut memory, Verdict::Taken, 2);
+        report_dropped(&mut memory, 7, at(3));
+        assert!(memory.outbox.last().unwrap().text.starts_with(&format!("{dropped} messages were dropped")));
+        assert_eq!(memory.dropped, 0);
+    }
+}

@@ -1,0 +1,161 @@
+//! One POST of JSON, and the meaning of its answer. Channels and the webhooks of the configuration share it.
+//!
+//! - POST-1: the words of an answer are one short line, without the address and without secrets.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use reqwest::{Client, StatusCode};
+use ring::hmac;
+use serde_json::Value;
+
+/// Bytes of an answer that are read.
+const BODY_BYTES_MAX: usize = 4096;
+
+/// Characters of an answer that people get to see. The error codes of Slack and PagerDuty are shorter.
+const WORDS_CHARS_MAX: usize = 160;
+
+/// A request.
+#[derive(Clone, Copy)]
+pub(crate) struct Post<'a> {
+    pub(crate) url: &'a str,
+    pub(crate) body: &'a Value,
+    /// The kind and the id of an event, for the headers of a webhook.
+    pub(crate) event: Option<(&'a str, &'a str)>,
+    /// The key that signs the request.
+    pub(crate) key: Option<&'a hmac::Key>,
+    /// Takes the secrets out of the body of the answer.
+    pub(crate) mask: &'a (dyn Fn(&str) -> String + Sync),
+}
+
+/// The result of one try.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Answer {
+    pub(crate) verdict: Verdict,
+    /// The answer for people, or the reason why there was none (POST-1).
+    pub(crate) words: String,
+}
+
+/// The meaning of an answer.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Verdict {
+    Taken,
+    /// Another try of this request would be refused, too.
+    Refused,
+    /// Worth another try, after `wait` at the earliest.
+    NotNow {
+        wait: Duration,
+    },
+    /// The receiver wants no requests at all for `wait`.
+    TooMany {
+        wait: Duration,
+    },
+}
+
+impl Answer {
+    /// An answer whose words are cut to one short line.
+    pub(crate) fn new(verdict: Verdict, words: &str) -> Self {
+        let words = words.split(|each: char| each.is_whitespace() || each.is_control());
+        let line = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
+        Self { verdict, words: format!("{line:.WORDS_CHARS_MAX$}") }
+    }
+
+    /// A failure that may pass.
+    pub(crate) fn not_now(words: &str) -> Self {
+        Self::new(Verdict::NotNow { wait: Duration::ZERO }, words)
+    }
+}
+
+impl Post<'_> {
+    /// Sends it once. No redirect is followed.
+    pub(crate) async fn send(self, client: &Client) -> Answer {
+        let body = self.body.to_string();
+        let mut request = client.post(self.url).header("content-type", "application/json");
+        if let Some((kind, id)) = self.event {
+            request = request.header("belfry-event", kind).header("belfry-event-id", id);
+        }
+        if let Some(key) = self.key {
+            let seconds = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+            request = request.header("belfry-signature", signature(key, seconds.as_secs(), &body));
+        }
+        let mut answer = match request.body(body).send().await {
+            Ok(answer) => answer,
+            Err(error) => return Answer::not_now(&super::with_causes(&error.without_url())),
+        };
+        let (status, mut text) = (answer.status(), Vec::new());
+        let retry_after = answer.headers().get("retry-after").and_then(|value| value.to_str().ok());
+        let verdict = read(status, retry_after, SystemTime::now());
+        while text.len() < BODY_BYTES_MAX
+            && let Ok(Some(part)) = answer.chunk().await
+        {
+            text.extend_from_slice(&part);
+        }
+        let text = (self.mask)(&String::from_utf8_lossy(&text));
+        Answer::new(verdict, format!("{status}: {text}").trim_end_matches([':', ' ', '\n']))
+    }
+}
+
+/// Reads an answer. A status about the request itself is final. Others may end with a deploy or a new token, 401 and 404
+/// too.
+fn read(status: StatusCode, retry_after: Option<&str>, now: SystemTime) -> Verdict {
+    let wait = retry_after.and_then(|text| super::read_wait(text, now)).unwrap_or_default();
+    match status {
+        _ if status.is_success() => Verdict::Taken,
+        StatusCode::TOO_MANY_REQUESTS => Verdict::TooMany { wait },
+        StatusCode::BAD_REQUEST
+        | StatusCode::METHOD_NOT_ALLOWED
+        | StatusCode::GONE
+        | StatusCode::PAYLOAD_TOO_LARGE
+        | StatusCode::UNSUPPORTED_MEDIA_TYPE
+        | StatusCode::UNPROCESSABLE_ENTITY => Verdict::Refused,
+        _ => Verdict::NotNow { wait },
+    }
+}
+
+/// `t=…,v1=…`: HMAC-SHA256 of the time, a dot and the body.
+fn signature(key: &hmac::Key, unix_seconds: u64, body: &str) -> String {
+    use std::fmt::Write as _;
+    let tag = hmac::sign(key, format!("{unix_seconds}.{body}").as_bytes());
+    let mut text = format!("t={unix_seconds},v1=");
+    for byte in tag.as_ref() {
+        write!(text, "{byte:02x}").expect("writing to a string cannot fail");
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requests_are_signed_as_anybody_can_check() {
+        // printf '1700000000.{"a":1}' | openssl dgst -sha256 -hmac secret
+        let key = hmac::Key::new(hmac::HMAC_SHA256, b"secret");
+        let expected = "t=1700000000,v1=49f24e537407743fa4a0242bb63b94b9a47ee99cbbe071ccd8a22550ae411686";
+        assert_eq!(signature(&key, 1_700_000_000, r#"{"a":1}"#), expected);
+    }
+
+    #[test]
+    fn what_speaks_of_the_request_itself_is_final() {
+        let now = UNIX_EPOCH + Duration::from_secs(784_111_777 - 90);
+        let read = |status, retry_after| read(StatusCode::from_u16(status).unwrap(), retry_after, now);
+        let not_now = |seconds| Verdict::NotNow { wait: Duration::from_secs(seconds) };
+        assert_eq!(read(204, None), Verdict::Taken);
+        for status in [302, 401, 403, 404, 408, 425, 500, 503] {
+            assert_eq!(read(status, None), not_now(0), "{status}");
+        }
+        for status in [400, 405, 410, 413, 415, 422] {
+            assert_eq!(read(status, Some("5")), Verdict::Refused, "{status}");
+        }
+        assert_eq!(read(503, Some("120")), not_now(120));
+        assert_eq!(read(503, Some("Sun, 06 Nov 1994 08:49:37 GMT")), not_now(90));
+        assert_eq!(read(503, Some("Sun, 06 Nov 1993 08:49:37 GMT")), not_now(0));
+        assert_eq!(read(429, Some("7")), Verdict::TooMany { wait: Duration::from_secs(7) });
+        assert_eq!(read(503, Some("18446744073709551615")), not_now(u64::MAX));
+    }
+
+    #[test]
+    fn post_1_an_answer_is_one_short_line() {
+        assert_eq!(Answer::not_now("a\r\n\x1b b").words, "a b");
+        assert_eq!(Answer::not_now(&"é".repeat(999)).words.chars().count(), WORDS_CHARS_MAX);
+    }
+}
