@@ -4,6 +4,7 @@
 // - PAGE-2: a hidden page asks for nothing.
 
 import { Refused, Unanswered, follow, identify, read, requestId } from "./api.js";
+import { channelPage, channelsPage } from "./channels.js";
 import { clusterPage } from "./cluster.js";
 import { CHANGED } from "./dialogs.js";
 import { h, patch } from "./dom.js";
@@ -50,6 +51,8 @@ const ROUTES = /** @type {[RegExp, (shell: Shell) => Page][]} */ ([
   [/^schedules$/, schedulesPage],
   [/^runs$/, runsPage],
   [/^cluster$/, clusterPage],
+  [/^channels$/, channelsPage],
+  [/^channels\/new$|^namespaces\/[\w.-]+\/channels\/[\w.-]+\/edit$/, channelPage],
   [/^new$|^namespaces\/[\w.-]+\/schedules\/[\w.-]+\/edit$/, editPage],
   [/^namespaces\/[\w.-]+\/schedules\/[\w.-]+$/, schedulePage],
   [/^namespaces\/[\w.-]+\/schedules\/[\w.-]+\/runs\/[\w.-]+$/, runPage],
@@ -139,7 +142,7 @@ function open() {
   // The former page has no age any more, so it must not stay while this one loads.
   const slow = setTimeout(() => isOpen && !isLoaded && patch(main, [h("p.soft", {}, "Loading…")]), 1_000);
   for (const one of document.querySelectorAll("nav a")) {
-    const isHere = one.getAttribute("href") === `#/${path.startsWith("namespaces") ? "schedules" : path}`;
+    const isHere = one.getAttribute("href") === `#/${path.split("/")[path.startsWith("namespaces/") ? 2 : 0]}`;
     if (isHere) one.setAttribute("aria-current", "page");
     else one.removeAttribute("aria-current");
   }

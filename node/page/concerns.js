@@ -2,6 +2,7 @@
 
 import { isAdmin, may } from "./api.js";
 import { backfill } from "./backfills.js";
+import { testChannel } from "./channels.js";
 import { about, aboutPool, cancel, dismiss, limitPool, makeUp, repeat, resolve, resume, resumePool, trigger } from "./dialogs.js";
 import { h } from "./dom.js";
 import { strip } from "./strip.js";
@@ -68,6 +69,8 @@ function forCommand({ action, command = "" }) {
   const [, namespace, id, from, to, scope] = /^belfry backfill create ([\w.-]+)\/([\w.-]+) --from (\S+) --to (\S+)(?: --(failed|reprocess))? --reason/.exec(command) ?? [];
   const name = `namespaces/${namespace}/schedules/${id}`;
   if (!action && id && may("RUN", name)) return [`Backfill ${id} from ${brief(from)}…`, () => backfill(name, from, to, scope)];
+  const channel = /^belfry channel test [\w.-]+\/[\w.-]+$/.test(command) && `namespaces/${command.split(" ")[3].replace("/", "/channels/")}`;
+  if (channel && may("EDIT", channel)) return ["Test the channel…", () => testChannel(channel)];
   const [, pool] = /^belfry pool set ([\w.-]+) --slots/.exec(command) ?? [];
   return pool && isAdmin() ? [`Set the slots of ${pool}…`, () => aboutPool(pool, limitPool)] : undefined;
 }

@@ -156,7 +156,7 @@ function single(field, path, editor, around) {
   const text = textOf(field, value);
   const attributes = {
     name: path, "data-bound": true, dir: "auto", spellcheck: "false", autocapitalize: "off", "aria-invalid": errors.length > 0 && "true",
-    placeholder: !text && textOf(field, get(editor.checked, path)), ...type.attributes, ...field.attributes,
+    placeholder: !text && !field.isSecret && textOf(field, get(editor.checked, path)), ...type.attributes, ...field.attributes,
     oninput: (/** @type {any} */ { target }) =>
       write(target.value || keepsEmpty || field.attributes?.required ? type.read(target.value, get(editor.draft, path)) : undefined),
     // A browser cannot point at a field that is folded away.
@@ -233,7 +233,7 @@ export function differences(fields, before, after) {
   return [...new Map([...old, ...next])].flatMap(([key, { field }]) => {
     const [was, is] = [old, next].map((rows) => rows.get(key)?.text ?? "");
     if (was === is) return [];
-    if (field.isSecret) return [{ label: field.label, gone: is ? [] : ["the secret"], come: is ? ["a new secret"] : [] }];
+    if (field.isSecret) return [{ label: field.label, gone: was ? ["the stored value"] : [], come: is ? ["a new value"] : [] }];
     const [from, to] = [was, is].map((text) => (text ? text.split("\n") : []));
     const [gone, come] = [[from, to], [to, from]].map(([lines, others]) => lines.filter((line) => !others.includes(line)));
     // Lines that moved or are repeated make sense only together with the others.

@@ -214,6 +214,21 @@ export interface Backfill {
   left_out?: Period[];
 }
 
+export interface Channel {
+  name: string;
+  etag?: string;
+  description?: string;
+  selector?: string;
+  urgent_only?: boolean;
+  remind?: string;
+  every_run?: string[];
+  cluster?: boolean;
+  status?: {
+    last_delivery_time?: string; last_error?: string; last_error_time?: string; pending_count?: number;
+    incidents?: { text?: string; delivery_time?: string }[];
+  };
+}
+
 export interface Node {
   node_id: number;
   api_address?: string;

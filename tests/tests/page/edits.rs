@@ -4,7 +4,7 @@ use super::*;
 
 impl Site {
     /// Types into the field of the form that has this path.
-    async fn write(&self, path: &str, text: &str) {
+    pub(super) async fn write(&self, path: &str, text: &str) {
         self.browser.enter(&format!("main [name='{path}']"), text).await.unwrap();
     }
 
@@ -14,7 +14,7 @@ impl Site {
     }
 
     /// Waits until the first element that a selector names has a text.
-    async fn see_in(&self, selector: &str, text: &str) {
+    pub(super) async fn see_in(&self, selector: &str, text: &str) {
         let has = format!("document.querySelector({})?.innerText.includes({})", json!(selector), json!(text));
         self.browser.wait(&has).await.unwrap();
     }

@@ -20,7 +20,7 @@ const STOPS: &[(&str, &str, Option<&str>)] = &[
 ];
 
 /// The script of axe-core, which `node/page/check.sh` installs.
-fn axe() -> anyhow::Result<String> {
+pub(super) fn axe() -> anyhow::Result<String> {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/page-tools/node_modules/axe-core/axe.min.js");
     anyhow::Context::context(
         std::fs::read_to_string(path),
@@ -30,7 +30,7 @@ fn axe() -> anyhow::Result<String> {
 
 impl Site {
     /// The breaches of PAGE-6 on the open page, in both themes and at both widths.
-    async fn breaches(&self) -> Vec<String> {
+    pub(super) async fn breaches(&self) -> Vec<String> {
         let script = "return axe.run({ resultTypes: ['violations'] }).then(({ violations }) => [
             ...violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`),
             ...performance.getEntriesByType('resource').map(({ name }) => name).filter((name) => new URL(name).host !== location.host),

@@ -1,0 +1,159 @@
+// Channels: who is told, whether that works, and the form of a channel. The node never returns a secret.
+
+import { Refused, change, isAdmin, may, read, readLatest, viewable, withQuery } from "./api.js";
+import { about, ask } from "./dialogs.js";
+import { h, withLinks } from "./dom.js";
+import { TYPES } from "./fields.js";
+import { formPage, nameField, split } from "./form.js";
+import { away, count, exact, link } from "./words.js";
+
+/** @import { Field } from "./fields.js" */
+/** @import { Channel, Page, Shell } from "./types" */
+
+const ROWS = 50;
+/** Most namespaces of an account that one page reads. */
+const NAMESPACES = 10;
+const KEPT = "Secret parts show as ***. Leave them to keep them";
+
+const shortName = (/** @type {string} */ name) => name.replace("namespaces/", "").replace("/channels/", "/");
+/** @param {string} kind @param {string} placeholder @returns {Field} */
+const url = (kind, placeholder) => ({ at: `${kind}.url`, label: "URL", hint: KEPT, isSecret: true, attributes: { required: true, placeholder, class: "wide" } });
+
+/** @type {NonNullable<Field["kinds"]>} */
+const RECEIVERS = {
+  slack: ["Slack", [url("slack", "https://hooks.slack.com/services/…")]],
+  pagerduty: ["PagerDuty", [
+    { at: "pagerduty.routing_key", label: "Routing key", hint: KEPT, isSecret: true, attributes: { required: true } },
+    { at: "pagerduty.url", label: "URL", isSecret: true, attributes: { placeholder: "that of PagerDuty", class: "wide" } },
+  ]],
+  mail: ["Mail", [{ at: "mail.to", label: "To", type: TYPES.words, attributes: { required: true, placeholder: "ops@example.org", class: "wide" } }]],
+  alertmanager: ["Alertmanager", [url("alertmanager", "http://alertmanager:9093")]],
+  webhook: ["Webhook", [url("webhook", "https://example.org/belfry"), { at: "webhook.signing_secret", label: "Signing secret", isSecret: true, keepsEmpty: true }]],
+};
+/** @type {Record<string, string>} */
+const EVERY_RUN = { FAILED: "each run that fails", SUCCEEDED: "each run that succeeds", OUTPUT: "each run with output" };
+
+/** @type {Field[]} */
+const CHANNEL = [
+  { label: "Receiver", kinds: RECEIVERS },
+  { at: "selector", label: "Only schedules with the labels", attributes: { placeholder: "team=billing,tier!=test" } },
+  { at: "remind", label: "Remind after", type: TYPES.duration, attributes: { placeholder: "never, or 4h" } },
+  { at: "urgent_only", label: "Leave out what can wait until morning", type: TYPES.flag },
+  { at: "cluster", label: "Add the causes of the cluster, such as a node that is away", type: TYPES.flag, when: isAdmin },
+  { at: "every_run", label: "Also send a message for", flags: EVERY_RUN },
+  { at: "description", label: "Description", attributes: { class: "wide" } },
+];
+
+/** The API judges again. @param {Channel} channel */
+const mayChange = ({ name, cluster }) => may("EDIT", name) && (!cluster || isAdmin());
+
+/** @param {Shell} shell @returns {Page} */
+export function channelsPage({ query }) {
+  /** @type {Channel[]} */
+  let channels = [];
+  let next = "";
+  return {
+    title: "Channels",
+    every: 5_000,
+    async load() {
+      const all = viewable();
+      let [place, token = ""] = query.get("from")?.split(/\/(.*)/) ?? [all[0]];
+      /** @type {Channel[]} */
+      const found = [];
+      for (let pages = 0; all.includes(place) && pages < NAMESPACES && found.length < ROWS; pages++) {
+        const page = await read(`v1/namespaces/${place}/channels`, { page_size: ROWS - found.length, page_token: token });
+        found.push(...page.channels ?? []);
+        token = page.next_page_token ?? "";
+        if (!token) place = all[all.indexOf(place) + 1];
+      }
+      [channels, next] = [found, all.includes(place) ? `${place}/${token}` : ""];
+    },
+    draw: () => [
+      h("div.head", {}, h("h1", {}, "Channels"), may("EDIT") && h("a.button", { href: "#/channels/new" }, "New")),
+      channels.length ? h("div.concerns", {}, channels.map(card))
+        : h("p.calm", {}, next || query.has("from") ? "There is no channel on this page." : "There is no channel yet. A channel sends a message when something needs attention, and another when it is over."),
+      h("div.pages", {}, query.has("from") && h("a.button", { href: "#/channels" }, "First page"), next && h("a.button", { href: withQuery("#/channels", { from: next }) }, "Next page")),
+    ],
+  };
+}
+
+/** @param {Channel} channel */
+function card(channel) {
+  const { name, description, selector, urgent_only: isUrgent, remind, every_run: runs = [], cluster, status = {} } = channel;
+  const { last_delivery_time: delivered, last_error: error, last_error_time: failed, incidents = [], pending_count: pending } = status;
+  const kind = Object.keys(RECEIVERS).find((key) => key in channel) ?? "";
+  const receiver = /** @type {Record<string, any>} */ (channel)[kind] ?? {};
+  const isFailing = failed && !(Date.parse(delivered ?? "") >= Date.parse(failed));
+  const ago = (/** @type {string} */ time) => h("time", { datetime: time }, away(time));
+  const told = [isUrgent ? "urgent causes" : "all causes", selector && `of schedules with ${selector}`, cluster && "and of the cluster"].filter(Boolean).join(" ");
+  return h(`article.concern.channel.${isFailing ? "bad" : "idle"}`, { "data-key": name },
+    h("div.affected", {},
+      h("h2", {}, shortName(name)), h("span", {}, RECEIVERS[kind]?.[0], " ", receiver.to?.join(", ") ?? receiver.url),
+      mayChange(channel) && h("div.do", {},
+        h("button", { onclick: () => testChannel(name) }, "Test…"),
+        h("a.button", { href: `${link(name)}/edit` }, "Change"),
+        h("button", { onclick: () => remove(channel) }, "Delete…"))),
+    description && h("p", { dir: "auto" }, withLinks(description)),
+    h("dl", {},
+      h("dt", {}, "Sends"), h("dd", {}, [told, ...runs.map((one) => EVERY_RUN[one] ?? one), remind && `a reminder after ${exact(remind)}`].filter(Boolean).join(", ")),
+      h("dt", {}, "Last delivery"), h("dd", {}, delivered ? ago(delivered) : "none yet", pending && ` · ${count(pending, "message waits", "messages wait")}`),
+      failed && [h("dt", {}, "Last error"), h(isFailing ? "dd.wrong" : "dd.soft", {}, ago(failed), ": ", h("bdi", {}, error))],
+      incidents.length > 0 && [h("dt", {}, "Open"), h("dd", {}, incidents.slice(0, 5).map(({ text, delivery_time: sent }) => h("p", {}, text, !sent && h("span.soft", {}, " · not sent yet"))),
+        incidents.length > 5 && h("p.soft", {}, `and ${incidents.length - 5} more`))]));
+}
+
+/** @param {string} name */
+export const testChannel = (name) => ask({
+  title: `Test ${shortName(name)}`,
+  button: "Send a test message",
+  isUnsigned: true,
+  // The call has no request id.
+  isRepeated: true,
+  about: () => [h("p", {}, "The people behind this channel get a real message.")],
+  async send() {
+    const { delivered, answer = "" } = await change("POST", `v1/${name}:test`, {});
+    if (!delivered) throw new Error(`Not delivered: ${answer}`);
+    return [`Delivered: ${answer}`];
+  },
+});
+
+/** @param {Channel} channel @returns {void} */
+const remove = ({ name, etag, status: { incidents = [] } = {} }) => ask({
+  title: `Delete ${shortName(name)}`,
+  button: "Delete it",
+  isGrave: true,
+  isUnsigned: true,
+  about: () => [h("p", {}, "It sends nothing more, and its secrets are gone.", incidents.length > 0 && ` Its receiver will not hear the end of ${count(incidents.length, "open incident")}.`)],
+  again: () => about(name, remove),
+  async send(_, request_id) {
+    await change("DELETE", withQuery(`v1/${name}`, { etag, request_id }));
+    return [`${shortName(name)} is deleted`];
+  },
+});
+
+/** @param {Shell} shell @returns {Page} */
+export function channelPage(shell) {
+  const isNew = shell.path === "channels/new";
+  const name = shell.path.replace(/\/edit$/, "");
+  /** The request for which the name of a new channel was free. A second try may find its own channel. */
+  let isFreeFor = "";
+  return formPage(shell, {
+    title: isNew ? "New channel" : `Change ${shortName(name)}`,
+    back: "#/channels",
+    isNew,
+    isAllowed: may("EDIT", isNew ? undefined : name),
+    fields: isNew ? [nameField("billing/oncall"), ...CHANNEL] : CHANNEL,
+    read: async () => (isNew ? { slack: {} } : { ...await readLatest(`v1/${name}`), status: undefined }),
+    async write(draft, _, query) {
+      const path = isNew ? `v1/namespaces/${split(draft.name).join("/channels/")}` : `v1/${name}`;
+      // The call creates or replaces.
+      if (isNew && !(query.request_id && query.request_id === isFreeFor)) {
+        const found = await readLatest(path).catch((error) => (error instanceof Refused && error.code < 500 ? undefined : Promise.reject(error)));
+        if (found) throw new Refused({ code: 409, reason: "CHANNEL_EXISTS", message: "a channel has this name already" });
+        isFreeFor = query.request_id ?? isFreeFor;
+      }
+      return change("PUT", withQuery(path, query), { ...draft, name: undefined });
+    },
+    done: (saved) => [shortName(saved.name), "#/channels"],
+  });
+}
