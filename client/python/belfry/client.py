@@ -85,7 +85,7 @@ class Client(_Base):
 
         Triggers with the same ``request_id`` make one run, for as long as the cluster remembers the id (1 hour).
         """
-        return result_of(Triggered, _wait(self._client.trigger(name, request_id or "")) | {"client": self})
+        return result_of(Triggered, _wait(self._client.trigger(name, _request_id(request_id))) | {"client": self})
 
     def wait(self, run: str, timeout: float | None = None) -> RunInfo:
         """Waits until a run has ended, by its name. After ``timeout`` seconds it raises :class:`belfry.NotEnded`."""
@@ -134,7 +134,8 @@ class Client(_Base):
         """Makes a run again, for the same instant and with the same target. The answer can be waited for.
 
         Without ``force`` it raises :class:`belfry.FailedPrecondition` if the work is done or may be: with the reason
-        NOT_OWED if it is served or another run holds it, and with RUN_UNKNOWN until the run is resolved.
+        NOT_OWED if it is served or another run holds it, and with RUN_UNKNOWN until the run is resolved. A run
+        that has failed by ``on_unknown="fail"`` is repeated.
         """
         return result_of(Triggered, _wait(self._client.repeat(run, reason, force)) | {"client": self})
 
@@ -198,7 +199,7 @@ class AsyncClient(_Base):
 
     async def trigger(self, name: str, *, request_id: str | None = None) -> RunInfo:
         """Runs a schedule once, now, and once for each ``request_id``. :meth:`wait` waits for its end."""
-        return run_of(await _answer(self._client.trigger(name, request_id or "")))
+        return run_of(await _answer(self._client.trigger(name, _request_id(request_id))))
 
     async def wait(self, run: str, timeout: float | None = None) -> RunInfo:
         """Waits until a run has ended, by its name. After ``timeout`` seconds it raises :class:`belfry.NotEnded`."""
@@ -323,6 +324,12 @@ class _Answers:
 
 
 _answers: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, _Answers] = weakref.WeakKeyDictionary()
+
+
+def _request_id(given: str | None) -> str:
+    if given == "":
+        raise ValueError("request_id is empty, so it would not keep a second run from starting: give one, or None")
+    return "" if given is None else given
 
 
 def _reminder(at: datetime, handler: object, payload: object, settings: ReminderSettings) -> Settings:

@@ -104,6 +104,12 @@ impl Memory {
         let states = states_of(&states)?;
         Ok(self.answer(|kept| {
             let of = (schedule != "-").then(|| names::schedule(&kept.namespace, schedule)).transpose()?;
+            if let Some(of) = &of
+                && !kept.runs.iter().any(|run| is_of(run, of))
+            {
+                kept.existing(of)?;
+            }
+            let limit = if limit == 0 { usize::MAX } else { limit };
             let runs = kept.runs.iter().rev().filter(|run| {
                 of.as_ref().is_none_or(|of| is_of(run, of))
                     && (states.is_empty() || states.contains(&run.state))

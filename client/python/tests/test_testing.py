@@ -155,6 +155,11 @@ def test_triggers_with_one_request_id_make_one_run(client: belfry.Client) -> Non
     assert (reused.value.reason, missing.value.reason) == ("REQUEST_ID_REUSED", "SCHEDULE_NOT_FOUND")
     with pytest.raises(belfry.InvalidArgument, match="request_id: has 65 bytes"):
         client.trigger("export", request_id="x" * 65)
+    with pytest.raises(ValueError, match="request_id is empty"):
+        client.trigger("export", request_id="")
+    with pytest.raises(belfry.NotFound):
+        client.runs("none")
+    assert len(client.runs("export", limit=0)) == 2
 
     client.forget("export")
     cancelled = client.find_run(first.name)

@@ -748,7 +748,9 @@ pub enum Rejection {
         at: UnixMillis,
     },
     /// The schedule of the run is deleted.
-    #[error("the schedule {key} of this run was deleted: create it again, and run the instant by a backfill")]
+    #[error(
+        "the schedule {key} of this run was deleted: if its work is not done, create it again and backfill the instant"
+    )]
     ScheduleDeleted {
         /// Its former name.
         key: ScheduleKey,

@@ -31,7 +31,7 @@ impl Client {
     }
 
     /// Makes a run again, for the same instant and with the same target, unless its work is done or may be. So it is safe
-    /// to call twice.
+    /// to call twice. A run whose lost result the schedule's policy has turned into a failure is repeated.
     ///
     /// # Errors
     /// [`ClientError::FailedPrecondition`] with the reason NOT_OWED if the work is served or another run holds it,

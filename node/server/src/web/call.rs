@@ -135,9 +135,11 @@ fn message(
     }
     let mut warnings = Warnings::of(rule, &object);
     for (field, text) in &captured {
-        // The path names the resource. Another name in its body gets a warning.
+        // The body may have the last part of the name. Another name is refused: the body was meant for another resource.
         if let Some((resource, name)) = field.split_once('.')
             && let Some(Value::Object(resource)) = object.get_mut(resource)
+            && let Some(given) = resource.get(name).map(|given| given.as_str().unwrap_or_default())
+            && (given.is_empty() || text.rsplit('/').next() == Some(given))
         {
             resource.shift_remove(name);
         }

@@ -46,11 +46,16 @@ impl Conditions {
     ) -> Result<Self, Unread> {
         let mut conditions = Self::default();
         if headers.contains_key("idempotency-key") {
-            conditions.has_key = rule.takes_key();
+            // An HTTP library may add a key of its own to a request that has an id.
+            let has_other_id =
+                has_id(request) && key(headers).ok().is_none_or(|key| request["request_id"] != key);
+            conditions.has_key = rule.takes_key() && !has_other_id;
             if conditions.has_key {
-                put_key(&key(headers)?, request)?;
+                put_key(&key(headers)?, request);
             } else {
-                let why = if rule.is_change {
+                let why = if has_other_id {
+                    "has another request_id, which counts"
+                } else if rule.is_change {
                     "has no request_id, and is carried out each time"
                 } else {
                     "changes nothing"
@@ -135,27 +140,27 @@ fn key(headers: &HeaderMap) -> Result<String, Refused> {
     let key =
         if text.starts_with('"') { serde_json::from_str(text).unwrap_or_default() } else { text.to_owned() };
     if key.is_empty() {
-        return Err(invalid_key("must be given once, as ASCII text that is not empty, such as a UUID"));
+        let why = "Idempotency-Key must be given once, as ASCII text that is not empty, such as a UUID";
+        return Err(Refused::new(StatusCode::BAD_REQUEST, "INVALID_IDEMPOTENCY_KEY", why));
     }
     Ok(key)
 }
 
 /// Makes a key the id of a request. In a batch, each item without an id gets one from the key and its index.
-fn put_key(key: &str, request: &mut Map<String, Value>) -> Result<(), Refused> {
-    let has_id =
-        |request: &Map<String, Value>| request.get("request_id").is_some_and(|id| !id.is_null() && id != "");
+fn put_key(key: &str, request: &mut Map<String, Value>) {
     let id = request_id(key);
     if let Some(items) = request.get_mut("requests") {
         for (index, item) in items.as_array_mut().into_iter().flatten().enumerate() {
             let Some(item) = item.as_object_mut().filter(|item| !has_id(item)) else { continue };
             item.insert("request_id".to_owned(), request_id(&format!("{id}#{index}")).into());
         }
-    } else if has_id(request) && request["request_id"] != key {
-        return Err(invalid_key("differs from the request_id: give one of the two"));
     } else {
         request.insert("request_id".to_owned(), id.into());
     }
-    Ok(())
+}
+
+fn has_id(request: &Map<String, Value>) -> bool {
+    request.get("request_id").is_some_and(|id| !id.is_null() && id != "")
 }
 
 /// The key itself, or its SHA-256 in hex if it is too long for an id.
@@ -167,10 +172,6 @@ fn request_id(key: &str) -> String {
         write!(hex, "{byte:02x}").expect("a string takes any text");
         hex
     })
-}
-
-fn invalid_key(why: &str) -> Refused {
-    Refused::new(StatusCode::BAD_REQUEST, "INVALID_IDEMPOTENCY_KEY", format!("Idempotency-Key {why}"))
 }
 
 /// The etags to try for `If-Match`, oldest first. `own` is the field `etag`, which must match too.

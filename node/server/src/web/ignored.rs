@@ -121,7 +121,7 @@ impl Ignored {
         let is_used_if_new = self.may_create && matches!(why, Why::CreateOnly(_) | Why::OutsideMask);
         let unless = if is_used_if_new { ", unless this call created the schedule" } else { "" };
         let (reason, fix) = match why {
-            Why::Name => ("differs from the path or schedule_id", "nothing can be renamed"),
+            Why::Name => ("differs from schedule_id", "leave it out"),
             Why::OutputOnly("") => ("output only", "leave such fields out"),
             Why::OutputOnly(instead) => ("output only", instead),
             Why::CreateOnly(instead) => ("used only at the creation", instead),

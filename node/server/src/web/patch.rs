@@ -37,7 +37,7 @@ fn collect(within: &str, given: &Map<String, Value>, of: &MessageDescriptor, pat
             continue;
         }
         match (value, inner(of, name)) {
-            (Value::Object(fields), Some(of)) if is_divided(&path, fields) => {
+            (Value::Object(fields), Some(of)) if is_divided(&path, fields, &of) => {
                 collect(&path, fields, &of, paths);
             }
             _whole => paths.push(path),
@@ -51,9 +51,10 @@ fn inner(of: &MessageDescriptor, field: &str) -> Option<MessageDescriptor> {
     field.kind().as_message().cloned()
 }
 
-/// Returns true if a mask can name the fields of a value one by one.
-fn is_divided(path: &str, inner: &Map<String, Value>) -> bool {
-    inner.keys().all(|name| Mask::takes(&format!("{path}.{name}")))
+/// Returns true if a mask can name the fields of a value one by one. An unknown field that is null is ignored.
+fn is_divided(path: &str, inner: &Map<String, Value>, of: &MessageDescriptor) -> bool {
+    let is_ignored = |name: &str, value: &Value| value.is_null() && of.get_field_by_name(name).is_none();
+    inner.iter().all(|(name, value)| Mask::takes(&format!("{path}.{name}")) || is_ignored(name, value))
 }
 
 #[cfg(test)]
@@ -78,6 +79,12 @@ mod tests {
         });
         let paths = ["pool", "labels", "policies.attempt_timeout", "policies.retry.max_attempts", "target"];
         assert_eq!(mask(given).unwrap(), json!(paths));
+    }
+
+    #[test]
+    fn a_misspelt_null_does_not_reset_its_neighbours() {
+        let given = json!({ "policies": { "pause_after_failures": 2, "start_deadlin": null } });
+        assert_eq!(mask(given).unwrap(), json!(["policies.pause_after_failures"]));
     }
 
     #[test]

@@ -74,11 +74,6 @@ async fn an_ignored_field_is_named_with_the_way_to_change_it() {
         ),
         (
             "",
-            json!({ "name": "tock" }),
-            "ignored `name` (differs from the path or schedule_id): nothing can be renamed",
-        ),
-        (
-            "",
             json!({ "uid": "u", "generation": 9 }),
             "ignored `uid`, `generation` (output only): leave such fields out",
         ),
@@ -98,6 +93,8 @@ async fn an_ignored_field_is_named_with_the_way_to_change_it() {
         assert_eq!((&changed["state"], &changed["description"]), (&json!("ACTIVE"), &json!("d")));
     }
     assert_eq!(site.get(TICK).await.json(StatusCode::OK)["status"]["warnings"], Value::Null);
+    let of_another = json!({ "name": "namespaces/default/schedules/tock", "description": "of tock" });
+    site.ask(Method::PATCH, TICK, &[], of_another).await.error(StatusCode::BAD_REQUEST);
     let alone = site.ask(Method::PATCH, TICK, &[], json!({ "state": "PAUSED" })).await;
     assert!(alone.error(StatusCode::BAD_REQUEST).to_string().contains("call :pause"), "{}", alone.text);
 

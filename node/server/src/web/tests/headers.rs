@@ -43,15 +43,12 @@ async fn a_key_is_the_request_id() {
     let other = trigger(uuid, json!({ "actor": "ann" })).await.error(StatusCode::UNPROCESSABLE_ENTITY);
     assert_eq!((&other["code"], &other["reason"]), (&json!(422), &json!("REQUEST_ID_REUSED")));
     site.post(TRIGGER, json!({ "request_id": uuid, "actor": "ann" })).await.error(StatusCode::BAD_REQUEST);
-    for (keys, body) in [
-        (&["k"][..], json!({ "request_id": "other" })),
-        (&[""], json!({})),
-        (&["\"\""], json!({})),
-        (&["\"k"], json!({})),
-        (&["k", "l"], json!({})),
-    ] {
+    let beside_an_id = trigger("of a library", json!({ "request_id": uuid })).await;
+    assert!(beside_an_id.warnings()[0].contains("has another request_id"), "{:?}", beside_an_id.warnings());
+    assert_eq!(beside_an_id.json(StatusCode::OK)["name"], first["name"]);
+    for keys in [&[""][..], &["\"\""], &["\"k"], &["k", "l"]] {
         let headers: Vec<_> = keys.iter().map(|key| ("idempotency-key", *key)).collect();
-        let error = site.ask(Method::POST, TRIGGER, &headers, body).await.error(StatusCode::BAD_REQUEST);
+        let error = site.ask(Method::POST, TRIGGER, &headers, json!({})).await.error(StatusCode::BAD_REQUEST);
         assert_eq!(error["reason"], "INVALID_IDEMPOTENCY_KEY", "{keys:?}");
     }
     assert_eq!(site.runs().await, 4);
