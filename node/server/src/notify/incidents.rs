@@ -8,6 +8,7 @@
 //!   causes that follow its own.
 //! - INCIDENT-3: many causes of one kind are one incident, so no cause is left out and no receiver is flooded.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -78,6 +79,18 @@ pub(super) fn decide(memory: &mut ChannelMemory, wishes: Wishes, seen: Option<&F
     }
 }
 
+/// Rewords the incidents that look over only because the channel has stopped to select a member: that is no all-clear.
+pub(super) fn mark_unwatched(memory: &mut ChannelMemory, has_left: impl Fn(u64) -> bool) {
+    const UNWATCHED: &str = "this channel no longer watches it, so it may go on: ";
+    for incident in memory.incidents.iter_mut().filter(|incident| incident.quiet_unix_ms.is_some()) {
+        if let Some(last) = incident.last.as_mut().filter(|last| !last.text.starts_with(UNWATCHED))
+            && unpack(&incident.members).any(&has_left)
+        {
+            last.text.insert_str(0, UNWATCHED);
+        }
+    }
+}
+
 /// An incident during one decision.
 struct Open<'a> {
     incident: Incident,
@@ -92,8 +105,14 @@ struct Open<'a> {
 fn assign<'a>(all: &mut [Open<'a>], seen: &'a Findings) -> impl Iterator<Item = &'a Finding> + use<'a> {
     let mut rest = Vec::new();
     for finding in &seen.found {
-        let by = |key: &str| all.iter().position(|open| open.incident.key == key && open.may_take(finding));
-        match by(&finding.key).or_else(|| by(kind_of(finding))) {
+        let by = |key: &str, fits: &dyn Fn(&Open<'_>) -> bool| {
+            all.iter().position(|open| open.incident.key == key && open.may_take(finding) && fits(open))
+        };
+        // An incident of many causes takes a new one only if that cannot get a message of its own.
+        let place = by(&finding.key, &|_| true)
+            .or_else(|| by(kind_of(finding), &|open| !open.members.is_disjoint(&finding.members)))
+            .or_else(|| by(kind_of(finding), &|open| !open.is_told() || all.len() >= INCIDENTS_MAX));
+        match place {
             Some(place) => all[place].found.push(finding),
             None => rest.push(finding),
         }
@@ -102,7 +121,7 @@ fn assign<'a>(all: &mut [Open<'a>], seen: &'a Findings) -> impl Iterator<Item = 
         // A dead pool does not follow from the failure of one of its schedules.
         let follows = |finding: &&Finding| {
             let shared = finding.members.intersection(&open.members).count();
-            open.may_take(finding) && shared > 0 && 2 * shared >= finding.members.len()
+            open.may_take(finding) && 2 * shared > finding.members.len()
         };
         let following;
         (following, rest) = rest.into_iter().partition(follows);
@@ -225,6 +244,10 @@ impl Open<'_> {
     }
 
     fn tell(&mut self, kind: Kind, now: UnixMillis) -> Notice {
+        if kind == Kind::Updated {
+            // The message names the first causes, and the newest ones are the news.
+            self.found.sort_by_key(|finding| Reverse(finding.concern.since.map(|since| since.seconds)));
+        }
         let (last, count) = (self.last().clone(), self.incident.told_count);
         let id = if count == 0 { last.thread.clone() } else { format!("{}-{count}", last.thread) };
         let notice = worded(&self.found, Notice { kind: kind.into(), id, unix_ms: now.0, ..last });

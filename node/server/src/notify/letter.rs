@@ -49,8 +49,8 @@ impl Letter<'_> {
         let output = chat_text(&self.last_lines()).replace('`', "`\u{200b}");
         let output =
             if output.is_empty() { output } else { format!("```\n{}\n```", end(&output, OUTPUT_CHARS_MAX)) };
-        let text =
-            lines([chat_text(&self.title()), chat_text(&self.facts()), output, chat_text(&self.next_step())]);
+        let title = chat_text(&self.title()).replace("``", "`\u{200b}`");
+        let text = lines([title, chat_text(&self.facts()), output, chat_text(&self.next_step())]);
         let link = self.link.clone().unwrap_or_default();
         let room = CHAT_CHARS_MAX.saturating_sub(link.len() + 1);
         json!({ "text": lines([format!("{text:.room$}"), link]), "unfurl_links": false, "unfurl_media": false })

@@ -167,6 +167,10 @@ impl Line {
         let remind = shown.remind.and_then(|remind| Duration::try_from(remind).ok());
         let wishes = Wishes { uid: self.id.0, urgent_only: shown.urgent_only, remind };
         incidents::decide(memory, wishes, now::findings(&facts).as_ref(), question.now);
+        inquiry.replica.read(|state| {
+            let has_left = |member| state.schedule(ScheduleId(member)).is_some_and(|it| !is_about(it));
+            incidents::mark_unwatched(memory, has_left);
+        });
         for _slice in 0..SLICES_MAX {
             let wanted = runs::Wanted {
                 is_about: &is_about,

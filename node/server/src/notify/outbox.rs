@@ -101,8 +101,14 @@ pub(super) fn fit(memory: &mut ChannelMemory) {
         let largest = incidents.iter_mut().max_by_key(|incident| incident.members.len());
         if let Some(thread) = resolved.map(|notice| &notice.thread).find(is_unheard).cloned() {
             *dropped += outbox.extract_if(.., |notice| notice.thread == thread).count() as u64;
-        } else if let Some(largest) = largest.filter(|largest| !largest.members.is_empty()) {
-            largest.members.clear();
+        } else if let Some(largest) = largest.filter(|largest| largest.members.len() > 1) {
+            // Without any member, an incident whose cause is only hidden would look over.
+            largest.members.truncate(largest.members.len() / 2);
+        } else if let Some(place) =
+            outbox.iter().rposition(|it| !matches!(it.kind(), Kind::Opened | Kind::Resolved))
+        {
+            outbox.remove(place);
+            *dropped += 1;
         } else if outbox.pop().is_some() || incidents.pop().is_some() {
             *dropped += 1;
         } else {

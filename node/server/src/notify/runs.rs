@@ -22,8 +22,11 @@ const OPEN_MAX: usize = 20_000;
 /// Ended runs that wait for their messages. Slack takes an hour for them.
 const ENDED_MAX: usize = 4096;
 
-/// Messages about runs in the outbox. A few refused ones do not hold up the others.
+/// Messages about runs in the outbox that have not been refused.
 const QUEUED_MAX: usize = 4;
+
+/// Messages about runs in the outbox, with the refused ones. Up to this number, these do not hold up the others.
+const KEPT_MAX: usize = 64;
 
 /// The runs that a channel wants.
 pub(super) struct Wanted<'a> {
@@ -88,8 +91,10 @@ fn start(state: &State, wanted: &Wanted<'_>) -> RunCursor {
 
 /// Moves the oldest ended run into the outbox, if that has room.
 pub(super) fn queue(memory: &mut ChannelMemory, state: &State, uid: u64) {
-    let queued = memory.outbox.iter().filter(|notice| notice.kind() == Kind::Run).count();
-    while queued < QUEUED_MAX && !memory.ended_runs.is_empty() {
+    let kept = || memory.outbox.iter().filter(|notice| notice.kind() == Kind::Run);
+    let queued = kept().filter(|notice| notice.refused_unix_ms.is_none()).count();
+    let has_room = queued < QUEUED_MAX && kept().count() < KEPT_MAX;
+    while has_room && !memory.ended_runs.is_empty() {
         match notice(state, RunId(memory.ended_runs.remove(0)), uid) {
             Some(notice) => return memory.outbox.push(notice),
             // Retention has dropped its row.

@@ -101,6 +101,8 @@ fn transport(config: &config::Mail, domain: String) -> Result<SmtpTransport, Err
     let mut transport = SmtpTransport::builder_dangerous(host)
         .port(port.parse()?)
         .tls(tls)
+        // One address that is gone must not silence the others.
+        .allow_partial_recipients(true)
         .hello_name(ClientId::Domain(domain))
         .timeout(Some(STEP_TIMEOUT));
     if !config.user.is_empty() {

@@ -135,6 +135,18 @@ fn incident_2_a_schedule_that_failed_before_does_not_keep_a_dead_pool_open() {
 }
 
 #[test]
+fn incident_2_a_schedule_that_leaves_the_selector_is_no_all_clear() {
+    let mut memory = ChannelMemory::default();
+    for second in (0..40).step_by(2) {
+        let seen = if second < 10 { sees([failing(1), failing(2)]) } else { well() };
+        decide(&mut memory, Wishes::default(), seen.as_ref(), UnixMillis(second * 1000));
+        mark_unwatched(&mut memory, |member| member == 2);
+    }
+    let ends: Vec<_> = memory.outbox.iter().skip(2).map(|notice| &notice.text).collect();
+    assert_eq!(ends, ["s1", "this channel no longer watches it, so it may go on: s2"]);
+}
+
+#[test]
 fn incident_2_a_backlog_that_drains_is_no_news() {
     let overdue = |member: u64| cause(Cause::Overdue, &format!("s{member}"), member..member + 1);
     let drain = (0..10).map(|turn| (130 + 30 * turn as i64, sees((turn * 10..100).map(overdue))));
@@ -149,8 +161,9 @@ fn incident_3_many_causes_of_a_kind_are_one_incident() {
         told(phases),
         [
             "4 Opened 300 s0 (and 299 more causes)",
-            "100 Updated 301 s0 (and 300 more causes)",
-            "210 Resolved 301 s0 (and 300 more causes)",
+            "104 Opened 1 s300",
+            "210 Resolved 300 s0 (and 299 more causes)",
+            "210 Resolved 1 s300",
         ]
     );
     let one_by_one = told((1..40).map(|count| (10 * count as i64, sees((0..count).map(failing)))));
