@@ -67,7 +67,7 @@ pub struct Selected {
 }
 
 impl Selected {
-    /// A selection to which no schedule was added yet.
+    /// An empty selection.
     pub(crate) fn new(config: &config::Metrics) -> Self {
         // CONFIG-2: the selector is valid.
         let selector = Selector::parse(&config.schedule_selector).unwrap_or_default();

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::names::short;
 use crate::outbound::mail::Mail;
 
-/// Discord takes no longer text. Slack and Mattermost take more.
+/// The limit of Discord. Slack and Mattermost take more.
 const CHAT_CHARS_MAX: usize = 2000;
 
 /// The limit of PagerDuty for a summary is 1024.
