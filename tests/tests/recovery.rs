@@ -374,6 +374,33 @@ async fn check_old_nodes_beside_a_restored_one(configure: impl Fn(&Cluster)) {
     assert!(journal.begins().unwrap().values().all(|count| *count == 1), "RUN-2: {entries:?}");
 }
 
+/// RESTORE-2. The executor stays connected, so its lease never runs out.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_run_that_ended_after_the_snapshot_does_not_hold_up_its_schedule() {
+    let mut cluster = Cluster::start(1, "").await.unwrap();
+    let (journal, file) = (Journal::new(cluster.folder()), cluster.folder().join("monday.snapshot"));
+    cluster.start_executor("one", 4).unwrap();
+    let (folder, file) = (cluster.folder().display().to_string(), file.to_str().unwrap());
+    let command = format!("{}; while [ -e {folder} -a ! -e {file} ]; do sleep 0.1; done", journal.command());
+    let create = ["schedule", "create", "s", "--cron", "0 3 29 2 *", "--command", &command];
+    let trigger = ["--timeout", "60s", "schedule", "trigger", "s", "--wait"];
+    cluster.cli(&[1], &create).await.unwrap().ok().unwrap();
+    cluster.cli(&[1], &trigger[..5]).await.unwrap().ok().unwrap();
+    until(&journal, "the first run", |entries| !entries.is_empty()).await;
+    cluster.cli(&[1], &["cluster", "snapshot", "save", file]).await.unwrap().ok().unwrap();
+    // The second run waits for the first, whose end the cluster has acknowledged by then.
+    cluster.cli(&[1], &trigger).await.unwrap().ok().unwrap();
+    cluster.kill_node(1).await.unwrap();
+    restore_in_place(&cluster, file, &[]).await;
+    cluster.start_node(1).unwrap();
+    cluster.wait_for_leader().await.unwrap();
+    cluster.cli(&[1], &trigger[..5]).await.unwrap().ok().unwrap();
+    until(&journal, "a run of the restored cluster", |entries| entries.len() == 3).await;
+    let unknown = cluster.cli(&[1], &["run", "list", "s", "--state", "unknown", "-o", "name"]).await.unwrap();
+    assert_eq!(unknown.ok().unwrap().lines().count(), 1);
+    assert!(journal.begins().unwrap().values().all(|count| *count == 1), "RUN-2");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_members_stand_down_beside_a_restored_node() {
     check_old_nodes_beside_a_restored_one(|_| ()).await;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use arcstr::ArcStr;
 use belfry_core::command::{Action, Command, LeaseLoss, Outcome};
 use belfry_core::run::{Ending, Lease, Reason};
+use belfry_core::state::counter_after_restore;
 use belfry_core::{RunId, ScheduleId, State, UnixMillis};
 use tokio::time::Instant;
 
@@ -20,7 +21,7 @@ use crate::names::reason_name;
 const PERIOD: Duration = Duration::from_millis(500);
 
 /// Runs given up by one command.
-const BATCH_MAX: usize = 4096;
+pub(super) const BATCH_MAX: usize = 4096;
 
 /// Time that executors have, beside their lease, to be heard after the beginning of a reign. They dial with a
 /// back-off of up to 5 seconds, and a lease may be shorter than that.
@@ -211,6 +212,20 @@ fn lost_leases(
         })
         .take(BATCH_MAX)
         .collect()
+}
+
+/// Leases from the snapshot of a restore that their executor does not hold (RESTORE-2). It has reported them to the
+/// former cluster, and it is not silent, so nothing else would end them before the attempt timeout.
+pub(super) fn reported_elsewhere(state: &State, executor: &str, held: &HashSet<u64>) -> Vec<LeaseLoss> {
+    let Some(restore) = state.last_restore() else { return Vec::new() };
+    // RESTORE-3: newer leases have larger tokens. The executor may still wait for the answer that grants one of those.
+    let first_new = counter_after_restore(0, restore.at);
+    let loss = |run: RunId| {
+        let lease = state.run_state(run)?.lease()?;
+        let is_lost = lease.token.0 < first_new && lease.begun_at <= restore.at && !held.contains(&run.0);
+        is_lost.then_some(LeaseLoss { run, token: lease.token, reason: Reason::LeaseLost })
+    };
+    state.leases().held_by(executor).filter_map(loss).collect()
 }
 
 /// Runs whose start deadline has passed.

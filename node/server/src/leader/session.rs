@@ -27,6 +27,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::commit::{BeginBatch, CompletionBatch, ENTRY_BYTES_MAX};
 use super::dispatch::{Executor, SessionId};
 use super::dispatch_loop::Event;
+use super::expiry;
 use super::hello::NAME_BYTES_MAX;
 use super::latest_notes::{Progress, lease_of};
 use super::refused::{self, Refusal};
@@ -318,6 +319,8 @@ async fn serve(
         }
     };
     let work = async {
+        let runs = held.iter().map(|held| held.run_id).collect();
+        let lost = reign.shared.replica.read(|state| expiry::reported_elsewhere(state, &id, &runs));
         // Store the extensions before the executor counts as heard. From then on the leader gives up
         // attempts that overran without one.
         let extensions = held.into_iter().filter(|held| held.extended_for_ms > 0);
@@ -338,6 +341,9 @@ async fn serve(
         let joined = Event::Joined { session, executor: Box::new(executor), outbox: outbox.clone() };
         if reign.events.send(joined).await.is_err() {
             return;
+        }
+        for lost in lost.chunks(expiry::BATCH_MAX) {
+            expiry::lose(&reign.shared, reign.shared.clock.now(), lost.to_vec()).await;
         }
         let begun_at = Instant::now();
         while let Ok(Some(message)) = messages.message().await {
