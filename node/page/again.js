@@ -1,16 +1,15 @@
-// "Run these again": the work of a selection that is still undone, by the account, as `belfry run repeat -l` finds it.
+// "Run these again": the periods of a selection that the accounts still owe.
 //
-// - AGAIN-1: the dialog counts the work first, and only that work is sent. Served work and UNKNOWN runs are left out.
+// - AGAIN-1: the dialog counts the work first, and only that work is sent. It says which work it leaves out, and why.
 // - AGAIN-2: each piece has a request id of its own, and the node refuses a piece that is not owed any more. So a double
 //   click, a second try and a second person repeat nothing twice.
 
-import { change, may, readLatest, withQuery } from "./api.js";
-import { ask, reason, say } from "./dialogs.js";
+import { change, may, readLatest, readSchedules, withQuery } from "./api.js";
+import { ask, isStopped, reason, say } from "./dialogs.js";
 import { h } from "./dom.js";
 import { FAILED, count, scheduleOf, short } from "./words.js";
 
 /** @import { Period, Run } from "./types" */
-/** @typedef {{ schedule: string, time: string, run?: string }} Piece - An owed period, or with `run` a failed trigger. */
 
 /** Most pieces that one dialog sends, as for the command line. */
 const PIECES_MAX = 1_000;
@@ -33,34 +32,41 @@ async function items(path, query) {
   return [found, !token];
 }
 
-/** AGAIN-1. @param {string} parent @param {{ states: string[] }} query */
-async function select(parent, query) {
-  const states = FAILED.toUpperCase().split(",").filter((state) => !query.states.length || query.states.includes(state));
-  /** @type {[[Period[], boolean], [Run[], boolean]]} */
-  const [[periods, hasAllPeriods], [runs, hasAllRuns]] =
-    await Promise.all([items(`${parent}:owed`, query), states.length ? items(`${parent}/runs`, { ...query, states, with_periods: true }) : [[], true]]);
+/** AGAIN-1. @param {string} parent @param {{ states: string[] }} query @param {boolean} isOwed */
+async function select(parent, query, isOwed) {
+  const states = isOwed ? [] : FAILED.toUpperCase().split(",").filter((state) => !query.states.length || query.states.includes(state));
+  /** @type {[[Period[], boolean], [Period[], boolean], [Run[], boolean]]} */
+  const [[periods, hasAll], [owed], [runs]] = await Promise.all([
+    items(`${parent}:owed`, query),
+    query.states.length ? items(`${parent}:owed`, { ...query, states: [] }) : [[], true],
+    states.length ? items(`${parent}/runs`, { ...query, states, with_periods: true }) : [[], true],
+  ]);
+  const allowed = periods.map(({ schedule = "", end_time: time }) => ({ schedule, time })).filter(({ schedule }) => may("RUN", schedule));
+  const first = allowed.slice(0, PIECES_MAX);
+  const schedules = await readSchedules([...new Set(first.map(({ schedule }) => schedule))], {});
+  const stopped = new Set(schedules.filter(isStopped).map(({ name }) => name));
+  const pieces = first.filter(({ schedule }) => !stopped.has(schedule)).sort((one, two) => Date.parse(one.time) - Date.parse(two.time));
   // The repeats of a run have its instant.
   const instants = [...new Map(runs.map((run) => [`${scheduleOf(run.name)} ${run.nominal_time}`, run])).values()];
-  /** @type {Piece[]} */
-  const all = [
-    ...periods.map(({ schedule = "", end_time: time }) => ({ schedule, time })),
-    ...instants.filter(({ period }) => !period).map(({ name, nominal_time: time }) => ({ schedule: scheduleOf(name), time, run: name })),
-  ];
-  const allowed = all.filter(({ schedule }) => may("RUN", schedule));
-  const left = (/** @type {string[]} */ ...kinds) => instants.filter(({ period }) => period && kinds.includes(period.state)).length;
+  const left = (/** @type {(string | undefined)[]} */ ...kinds) => instants.filter(({ period }) => kinds.includes(period?.state)).length;
   /** @type {[number, string][]} */
   const leftOut = [
     [left("SERVED"), "made up for already"], [left("OPEN"), "under way"], [left("EXCUSED"), "excused"],
-    [left("UNKNOWN", "BLURRED"), "with an unknown outcome: settle those first"], [all.length - allowed.length, "that this account may not run"],
+    [left("UNKNOWN", "BLURRED"), "with an unknown outcome (settle those first)"], [left(undefined), "started by hand (repeat each on its own page)"],
+    [first.length - pieces.length, `paused or frozen (${[...stopped].slice(0, NAMED).map(short).join(", ")})`],
+    [owed.length - periods.length, "owed without such a run (see Still owed)"], [periods.length - allowed.length, "that this account may not run"],
   ];
-  const pieces = allowed.slice(0, PIECES_MAX).sort((one, two) => Date.parse(one.time) - Date.parse(two.time));
-  return { pieces, leftOut: leftOut.filter(([many]) => many), isWhole: hasAllPeriods && hasAllRuns && allowed.length <= PIECES_MAX };
+  return { pieces, leftOut: leftOut.filter(([many]) => many > 0), isWhole: hasAll && allowed.length <= PIECES_MAX };
 }
 
-/** @param {string} parent - As in ListRuns. @param {{ states: string[] }} query - The conditions of that list. */
-export async function runAgain(parent, query) {
+/**
+ * @param {string} parent - As in ListRuns.
+ * @param {{ states: string[] }} query - The conditions of that list.
+ * @param {boolean} isOwed - The page lists owed periods, and not runs.
+ */
+export async function runAgain(parent, query, isOwed) {
   say(["Counting…"]);
-  const selected = await select(parent, query).catch((error) => say([error.message]));
+  const selected = await select(parent, query, isOwed).catch((error) => say([error.message]));
   if (!selected) return;
   say([]);
   const { pieces, leftOut, isWhole } = selected;
@@ -87,10 +93,9 @@ export async function runAgain(parent, query) {
       const refused = [];
       const work = async () => {
         for (let next = queue.shift(); next; next = queue.shift()) {
-          const [index, { schedule, time, run }] = next;
+          const [index, { schedule, time }] = next;
           // AGAIN-2
-          const body = { reason, actor, request_id: `${id}-${index}` };
-          await (run ? change("POST", `v1/${run}:repeat`, { ...body, unless_served: true }) : change("POST", `v1/${schedule}:makeUp`, { ...body, nominal_time: time }))
+          await change("POST", `v1/${schedule}:makeUp`, { nominal_time: time, reason, actor, request_id: `${id}-${index}` })
             .then(() => done.set(index, true), (error) => {
               if (error.reason === "NOT_OWED") done.set(index, false);
               else if (error.code < 500) refused.push(`${short(schedule)}: ${error.message}`);

@@ -1,29 +1,30 @@
 // Backfills: the dialog that counts and creates one, and the notice that steers an open one.
 
 import { change, may, withQuery } from "./api.js";
-import { ask, reason } from "./dialogs.js";
+import { ask, isStopped, reason, stops } from "./dialogs.js";
 import { h } from "./dom.js";
 import { TYPES } from "./fields.js";
 import { count, now, short } from "./words.js";
 import { DAY, brief, wall, zoneName } from "./zone.js";
 
-/** @import { Backfill } from "./types" */
+/** @import { Backfill, Schedule } from "./types" */
 
 /** The periods that a backfill takes, by the flag of `belfry backfill create`. @type {Record<string, [string, object]>} */
 const SCOPES = {
-  missing: ["that never began", {}],
+  missing: ["that never began, also in a pause or a freeze", {}],
   failed: ["that never began or that failed", { include_failed: true }],
   partial: ["that never began, with parts of windows", { include_partial: true }],
   reprocess: ["all, also those that ran", { mode: "REPROCESS" }],
 };
 
 /**
- * @param {string} name - The schedule.
+ * @param {Schedule} schedule
  * @param {string | number} [from]
  * @param {string | number} [to] - Not included.
  * @param {string} [scope] - A key of {@link SCOPES}.
  */
-export function backfill(name, from = now() - DAY, to = now(), scope = "missing") {
+export function backfill(schedule, from = now() - DAY, to = now(), scope = "missing") {
+  const { name } = schedule;
   /** @param {Record<string, string>} values @param {object} query @returns {Promise<Backfill>} */
   const create = (values, query) => {
     // The fields show whole seconds, and an hour may come twice. So a time that was not edited is sent as it was given.
@@ -34,8 +35,8 @@ export function backfill(name, from = now() - DAY, to = now(), scope = "missing"
   ask({
     title: `Backfill ${short(name)}`,
     button: "Start the backfill",
-    isGrave: (values) => values.scope === "reprocess",
-    about: () => [h("p", {}, `This runs past instants one at a time, with the present target. Times are in ${zoneName()}.`)],
+    isGrave: (values) => values.scope === "reprocess" || isStopped(schedule),
+    about: () => [h("p", {}, `This runs past instants one at a time, with the present target. Times are in ${zoneName()}.`), stops(schedule)],
     fields: [
       { name: "from", label: "From", value: wall(from), attributes: TYPES.time.attributes },
       { name: "to", label: "Until", value: wall(to), attributes: TYPES.time.attributes },

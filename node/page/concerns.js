@@ -55,7 +55,7 @@ export const isAtHand = ({ action, subject }, here) => subject === here && (acti
 /** The label and the dialog of each action. @type {Record<string, (step: Required<Step>) => [string, () => void]>} */
 const ACTIONS = {
   REPEAT_RUN: ({ subject, time }) => [`Run ${brief(time)} again…`, () => about(subject, repeat)],
-  MAKE_UP: ({ subject, time }) => [`Run ${brief(time)} again…`, () => makeUp(subject, time)],
+  MAKE_UP: ({ subject, time }) => [`Run ${brief(time)} again…`, () => about(subject, (schedule) => makeUp(schedule, time))],
   DISMISS: ({ subject, first_time: first, time }) => ["Dismiss…", () => dismiss(subject, first, time)],
   SETTLE: ({ subject, time }) => [`Settle ${brief(time)}…`, () => about(subject, resolve)],
   CANCEL_RUN: ({ subject, time }) => [`End ${brief(time)}…`, () => about(subject, cancel)],
@@ -68,7 +68,7 @@ const ACTIONS = {
 function forCommand({ action, command = "" }) {
   const [, namespace, id, from, to, scope] = /^belfry backfill create ([\w.-]+)\/([\w.-]+) --from (\S+) --to (\S+)(?: --(failed|reprocess))? --reason/.exec(command) ?? [];
   const name = `namespaces/${namespace}/schedules/${id}`;
-  if (!action && id && may("RUN", name)) return [`Backfill ${id} from ${brief(from)}…`, () => backfill(name, from, to, scope)];
+  if (!action && id && may("RUN", name)) return [`Backfill ${id} from ${brief(from)}…`, () => about(name, (schedule) => backfill(schedule, from, to, scope))];
   const channel = /^belfry channel test [\w.-]+\/[\w.-]+$/.test(command) && `namespaces/${command.split(" ")[3].replace("/", "/channels/")}`;
   if (channel && may("EDIT", channel)) return ["Test the channel…", () => testChannel(channel)];
   const [, pool] = /^belfry pool set ([\w.-]+) --slots/.exec(command) ?? [];

@@ -4,7 +4,7 @@
 // - ACT-2: a change names the version (etag) that its author has seen. After a change by another person it is refused, and
 //   the dialog shows the present state for a new decision.
 // - ACT-3: the dialog names its schedule, because a list may have moved under the finger.
-// - ACT-4: only a red button does work twice, and its dialog says who did the work before.
+// - ACT-4: only a red button does work twice or passes a pause or a freeze, and its dialog says who did or stopped the work.
 // - ACT-5: a pause adds a hold, and a resume lifts the holds of one reason. Other holds stay as they are.
 
 import { Refused, Unanswered, accountName, change, isConflict, readLatest, readSchedules, requestId } from "./api.js";
@@ -169,6 +169,16 @@ export const holdInWords = ({ actor, reason, pause_time: since, until }) => [
   h("span.soft", {}, ` · ${until ? `ends ${away(until)}` : "until a person resumes it"}`),
 ];
 
+/** A notice for each hold of a schedule and for its freeze. A run that a person asks for passes them (ACT-4). @param {Schedule} schedule */
+export function stops(schedule) {
+  const freeze = schedule.status?.freeze;
+  const frozen = freeze ? [[h("b", {}, `Frozen by calendar ${freeze.calendar}`), freeze.end_time && ` until ${dayAndClock(freeze.end_time)}`]] : [];
+  return [...holdsOf(schedule).map(holdInWords), ...frozen].map((words) => h("p.notice.wait", {}, words));
+}
+
+/** @param {Schedule} schedule */
+export const isStopped = (schedule) => Boolean(schedule.pause || schedule.status?.freeze);
+
 /** The lines that a dialog lists. */
 const NAMED = 10;
 
@@ -313,12 +323,12 @@ export async function trigger(schedule) {
   const before = runs.find((run) => run.trigger === "MANUAL");
   ask({
     title: `Run ${short(name)} now`,
-    button: has("UNKNOWN_OUTCOME") || schedule.pause ? "Run it anyway" : "Run now",
-    isGrave: has("UNKNOWN_OUTCOME") || Boolean(schedule.pause),
+    button: has("UNKNOWN_OUTCOME") || isStopped(schedule) ? "Run it anyway" : "Run now",
+    isGrave: has("UNKNOWN_OUTCOME") || isStopped(schedule),
     about: () => [
       h("p", {}, status.running_count ? "It is running at the moment. The new run waits until that one has ended." : "This starts one extra run. The timing stays as it is."),
       before && h("p", {}, "It was run by hand before: ", whoRan(before)),
-      holdsOf(schedule).map((hold) => h("p.notice.wait", {}, holdInWords(hold))),
+      stops(schedule),
       concerns.filter(({ can_wait }) => !can_wait).map(({ text }) => h("p.notice.wait", {}, text)),
       !has("NO_EXECUTOR") && !executors.some((one) => one.pool === pool && !one.draining) && h("p.notice.wait", {}, `Pool ${pool} has no executor, so the run will wait.`),
     ],
@@ -346,14 +356,15 @@ const aboutAll = (schedules, question) => readSchedules(schedules.map(({ name })
 
 // ---- owed periods
 
-/** The node refuses a period that is not owed, so this does nothing twice. @param {string} name @param {string} time */
-export const makeUp = (name, time) => ask({
-  title: `Run ${short(name)} of ${dayAndClock(time)} again`,
-  button: "Run it again",
-  about: () => [h("p", {}, "This starts a new run for that period. If an earlier run began, a part of the work may be done already.")],
+/** The node refuses a period that is not owed, so this does nothing twice. @param {Schedule} schedule @param {string} time */
+export const makeUp = (schedule, time) => ask({
+  title: `Run ${short(schedule.name)} of ${dayAndClock(time)} again`,
+  button: isStopped(schedule) ? "Run it anyway" : "Run it again",
+  isGrave: isStopped(schedule),
+  about: () => [h("p", {}, "This starts a new run for that period. If an earlier run began, a part of the work may be done already."), stops(schedule)],
   fields: [reason("the disk has space again")],
   async send({ reason, actor }, request_id) {
-    return started(await change("POST", `v1/${name}:makeUp`, { nominal_time: time, reason, actor, request_id }));
+    return started(await change("POST", `v1/${schedule.name}:makeUp`, { nominal_time: time, reason, actor, request_id }));
   },
 });
 
@@ -432,14 +443,17 @@ export async function repeat(run) {
   // A trigger that has done nothing has no period. Neither has any run if the leader is of an older release.
   const isIdleTrigger = run.window_start_time === run.nominal_time && run.state !== "SUCCEEDED" && run.state !== "UNKNOWN" && !before;
   const isUndone = period ? period.state === "OWED" || period.state === "EXCUSED" : isIdleTrigger;
+  const stopped = (await readSchedules([scheduleOf(name)], {})).filter(isStopped);
+  const isGrave = !isUndone || stopped.length > 0;
   ask({
     title: `Run ${title(run)} again`,
-    button: isUndone ? "Run it again" : period?.state === "SERVED" ? "Do it twice" : "Run it anyway",
-    isGrave: !isUndone,
+    button: !isGrave ? "Run it again" : period?.state === "SERVED" ? "Do it twice" : "Run it anyway",
+    isGrave,
     isBarred: period?.state === "OPEN",
     about: () => [
       period && h(isUndone ? "p" : "p.grave", {}, periodInWords(period)),
       before && h("p", {}, "It was repeated before: ", whoRan(before)),
+      stopped.map(stops),
       period?.state !== "OPEN" && h("p", {}, isUndone
         ? ["This starts a new run for the same period.", (begun || period?.cause === "FAILED") && " An earlier run began, so a part of the work may be done already."]
         : "Make sure that its work may be done twice: the new run has another idempotency key."),

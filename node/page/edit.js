@@ -1,6 +1,6 @@
 // The form of a schedule. definition.js has its fields.
 
-import { change, may, read, readLatest, withQuery } from "./api.js";
+import { change, may, read, readLatest, viewable, withQuery } from "./api.js";
 import { SCHEDULE } from "./definition.js";
 import { h } from "./dom.js";
 import { isSame } from "./fields.js";
@@ -40,7 +40,9 @@ export function editPage(shell) {
     },
     done: (saved) => [short(saved.name), link(saved.name)],
     async meaning({ name: typed, timing }) {
-      const answer = await preview(isNew ? `namespaces/${split(typed).join("/schedules/")}` : name, timing).catch(() => undefined);
+      // Before the name is typed, the question goes to a namespace that the reader may view.
+      const unnamed = viewable()[0] === "-" ? "" : `${viewable()[0]}/`;
+      const answer = await preview(isNew ? `namespaces/${split(typed || unnamed).join("/schedules/")}` : name, timing).catch(() => undefined);
       return [h("h2", {}, "It fires"), answer ? consequences(isNew ? { ...answer, added: [], removed: [] } : answer, timing.time_zone || "UTC")
         : h("p.soft", {}, "Its next times appear here when the timing is complete.")];
     },

@@ -12,7 +12,7 @@ import { fromWall, wall } from "./zone.js";
 /**
  * @typedef {object} Type - The text of a value in a control, and back.
  * @property {(value: any) => string} show
- * @property {(text: string, former: any) => any} read
+ * @property {(text: string, former?: any, stored?: any) => any} read
  * @property {Record<string, any>} [attributes] - With `rows`, the control has several lines.
  *
  * @typedef {object} Field - A value, or with `kinds`, `item` or `fold` a group of them.
@@ -158,7 +158,7 @@ function single(field, path, editor, around) {
     name: path, "data-bound": true, dir: "auto", spellcheck: "false", autocapitalize: "off", "aria-invalid": errors.length > 0 && "true",
     placeholder: !text && !field.isSecret && textOf(field, get(editor.checked, path)), ...type.attributes, ...field.attributes,
     oninput: (/** @type {any} */ { target }) =>
-      write(target.value || keepsEmpty || field.attributes?.required ? type.read(target.value, get(editor.draft, path)) : undefined),
+      write(target.value || keepsEmpty || field.attributes?.required ? type.read(target.value, get(editor.draft, path), get(editor.stored, path)) : undefined),
     // A browser cannot point at a field that is folded away.
     oninvalid: (/** @type {any} */ { target }) => target.closest("details")?.setAttribute("open", ""),
   };

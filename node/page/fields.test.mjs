@@ -3,6 +3,7 @@ import { test } from "node:test";
 
 import { SCHEDULE } from "./definition.js";
 import { TYPES, differences, isWithin, keepKinds, merged } from "./fields.js";
+import { ruleFrom } from "./timing.js";
 
 const cron = (expression) => ({ cron: { expression } });
 const STORED = {
@@ -16,6 +17,12 @@ test("lists and maps come back from their text as they were", () => {
   const map = Object.fromEntries(values.map((value, index) => [`K${index}`, value]));
   assert.deepEqual(TYPES.pairs.read(TYPES.pairs.show(map)), map);
   assert.deepEqual(TYPES.numbers.read("1, -2 x"), [1, -2, "x"]);
+});
+
+test("an interval keeps its phase while its text is typed anew", () => {
+  const stored = { interval: { every: "1h", phase: "17m" } };
+  const rule = ["1", "2", "2h"].reduce((former, text) => ruleFrom(text, former, stored), stored);
+  assert.deepEqual(rule, { interval: { every: "2h", phase: "17m" } });
 });
 
 test("a difference has the lines that go and come", () => {

@@ -92,7 +92,7 @@ export function runsPage({ query, redraw }) {
       h("div.head", {},
         h("h1", {}, "Runs", namespace !== "-" && [h("span.soft", {}, " of "), own === "-" ? namespace : h("a", { href: link(parent) }, schedule)]),
         h("div.do", {}, schedule && h("a.button", { href: address({ schedule: "" }) }, "All schedules"),
-          !wrong && state !== "due,running" && may("RUN", namespace === "-" ? undefined : parent) && h("button", { onclick: () => runAgain(parent, { ...question(), states }) }, "Run these again…"))),
+          !wrong && state !== "due,running" && may("RUN", namespace === "-" ? undefined : parent) && h("button", { onclick: () => runAgain(parent, { ...question(), states }, isOwed) }, "Run these again…"))),
       h("div.question", {},
         choices("State", CHOICES, "state", state),
         choices("Time", RANGES, "range", given.range ?? (given.from || given.to ? "other" : ""), { from: "", to: "" }),

@@ -5,14 +5,14 @@ import { backfill, backfillNotice } from "./backfills.js";
 import { changesOf } from "./changes.js";
 import { card, doubts } from "./concerns.js";
 import { account } from "./coverage.js";
-import { about, holdInWords, holdsOf, pause, resume, trigger } from "./dialogs.js";
+import { about, pause, resume, stops, trigger } from "./dialogs.js";
 import { h, withLinks } from "./dom.js";
 import { durations } from "./durations.js";
 import { plainText } from "./output.js";
 import { badge, instants, largeStrip, legend } from "./strip.js";
 import { fireLine, preview as previewOf } from "./timing.js";
 import { away, count, link, now, short, textIn, why } from "./words.js";
-import { dayAndClock, moment } from "./zone.js";
+import { moment } from "./zone.js";
 
 /** @import { Attention, Backfill, Coverage, Fire, Page, Preview, Run, Schedule, Shell, Target } from "./types" */
 
@@ -176,17 +176,15 @@ const outcomes = ({ succeeded_count: well = 0, unsuccessful_count: others = 0 })
 const buttons = (schedule) => h("div.do", {},
   may("EDIT", schedule.name) && h("a.button", { href: `${link(schedule.name)}/edit` }, "Change"),
   h("button", { onclick: () => about(schedule.name, trigger) }, "Run now…"),
-  h("button", { onclick: () => backfill(schedule.name) }, "Backfill…"),
+  h("button", { onclick: () => about(schedule.name, backfill) }, "Backfill…"),
   h("button", { onclick: () => pause(schedule) }, "Pause…"),
   schedule.state === "PAUSED" && h("button", { onclick: () => resume([schedule]) }, "Resume…"));
 
 /** The reasons for which it does not fire, or fires more. @param {Schedule} schedule @param {Backfill[]} backfills */
 function notices(schedule, backfills) {
-  const { state, status = {} } = schedule;
   return [
-    holdsOf(schedule).map((hold) => h("p.notice.wait", {}, holdInWords(hold))),
-    state === "COMPLETED" && h("p.notice", {}, h("b", {}, "Completed. "), "No instant is left, so it runs only by hand."),
-    status.freeze && h("p.notice.wait", {}, h("b", {}, `Frozen by calendar ${status.freeze.calendar}`), status.freeze.end_time && ` until ${dayAndClock(status.freeze.end_time)}`),
+    stops(schedule),
+    schedule.state === "COMPLETED" && h("p.notice", {}, h("b", {}, "Completed. "), "No instant is left, so it runs only by hand."),
     backfills.map(backfillNotice),
   ];
 }

@@ -24,7 +24,7 @@ const OUTCOMES = {
   OWED: ["still owed", "owed", [[0, 20]]],
   UNKNOWN: ["unknown", "unknown", [[0, 3.5], [5.5, 9], [11, 14.5], [16.5, 20]]],
   FAILED_BY_HAND: ["started by hand and failed", FAILED, [[0, 6], [8, 20]]],
-  OPEN: ["still open", "", [[0.75, 19.25]]],
+  OPEN: ["not done yet", "", [[0.75, 19.25]]],
   MADE_UP: ["made up for", FAILED, [[5, 9], [12, 20]]],
   DISMISSED: ["dismissed", FAILED, [[5, 9], [18, 20]]],
   SUCCEEDED: ["succeeded", "", [[14, 20]]],
@@ -74,6 +74,8 @@ export function timelineChart(redraw, filter) {
       redraw();
     };
     const x = (/** @type {number} */ index) => place(scale, from + index * step);
+    // A period may be owed without a failed run.
+    const listed = cells.some(({ outcome }) => outcome === "OWED") ? "owed" : cells.some(({ outcome }) => OUTCOMES[outcome]?.[1]) ? FAILED : "";
     const label = name ? short(name) : "Cluster";
     return h(`div.lane${isSchedule ? ".within" : ""}`, { "data-key": name },
       h("a.name", { href: isSchedule ? link(name) : name ? runs(name, "", from, to) : "#/cluster", "aria-label": label }, isSchedule ? label.split("/")[1] : label),
@@ -85,7 +87,7 @@ export function timelineChart(redraw, filter) {
           const beside = marks.filter(({ cell }) => cell === mark.cell);
           return h("svg.mark", { x: x((mark.cell ?? 0) + 0.5), y: name ? 0 : ABOVE }, h("path", { d: MARKS[mark.kind]?.[1], transform: `translate(${(beside.indexOf(mark) - beside.length + 1) * 11})` }));
         })),
-      text ? h("a.count", { href: runs(name, notable.length && cells.every(({ outcome }) => !OUTCOMES[outcome]?.[1]) ? "" : FAILED, from, to) }, text) : h("span.count"),
+      text ? h("a.count", { href: runs(name, listed, from, to) }, text) : h("span.count"),
       isChosen && h("div.detail", {},
         h("p", {}, h("b", {}, told), here ? [": ", h("a", { href: runs(name, OUTCOMES[here.outcome]?.[1], start, end) }, here.text)] : !marksHere.length && ": nothing on record"),
         marksHere.map(markInWords)));

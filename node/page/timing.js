@@ -13,7 +13,9 @@ const FIRES = 20;
 /** Asks when a timing fires, compared with the schedule of this name. `H` follows from the name. @param {string} name @param {Timing} timing @returns {Promise<Preview>} */
 export const preview = (name, timing) => {
   const [parent, id] = name.split("/schedules/");
-  return ask(`v1/${parent}:previewTiming`, { timing, schedule_id: id, count: FIRES });
+  // A stored timing has this output-only field, and the node would warn of it.
+  const declared = JSON.parse(JSON.stringify(timing, (key, value) => (key === "resolved_expression" ? undefined : value)));
+  return ask(`v1/${parent}:previewTiming`, { timing: declared, schedule_id: id, count: FIRES });
 };
 
 /** @param {Fire} fire @param {string} zone - That of the schedule. @param {string} [more] @param {string} [kind] */
@@ -24,13 +26,15 @@ export const fireLine = ({ time, note }, zone, more, kind = "fire") =>
 /**
  * @param {string} text - An interval such as `1h30m`, a cron expression, or `quartz` and an expression in that dialect.
  * @param {Rule} [former] - The rule that it replaces. One of the same kind passes its other fields on.
+ * @param {Rule} [stored] - The rule before the edit. A half-typed text may have changed the kind of `former` meanwhile.
  * @returns {Rule}
  */
-export function ruleFrom(text, former = {}) {
+export function ruleFrom(text, former, stored) {
+  const kept = { ...stored, ...former };
   const [, quartz] = /^(?:--)?quartz\s+(.*)$/i.exec(text.trim()) ?? [];
-  if (quartz) return { quartz: { ...former.quartz, expression: quartz } };
+  if (quartz) return { quartz: { ...kept.quartz, expression: quartz } };
   const [, every] = /^(?:every)?((?:\d+(?:ms|[smhdw]))+)$/.exec(text.replace(/\s/g, "").replace("min", "m")) ?? [];
-  return every ? { interval: { ...former.interval, every } } : { cron: { allow_never: former.cron?.allow_never, expression: text.trim() } };
+  return every ? { interval: { ...kept.interval, every } } : { cron: { allow_never: kept.cron?.allow_never, expression: text.trim() } };
 }
 
 /** The rule as {@link ruleFrom} reads it. @param {Rule} rule */
@@ -46,7 +50,7 @@ export function consequences({ description, warnings = [], fires = [], added = [
   return [
     h("p", {}, description),
     warnings.map((warning) => h("p.wait", {}, warning)),
-    changes.length > 0 && h("p.soft", {}, `Within its next ${FIRES} instants, ${added.length} are new and ${removed.length} are gone:`),
+    changes.length > 0 && h("p.soft", {}, `Among the coming times, ${added.length} are new and ${removed.length} are gone:`),
     h("ol.fires", {}, (changes.length ? changes : fires.map((fire) => ({ fire, kind: "fire" }))).slice(0, LISTED).map(({ fire, kind }) => fireLine(fire, zone, "", kind))),
     changes.length > LISTED && h("p.soft", {}, `and ${changes.length - LISTED} more`),
   ];

@@ -71,6 +71,7 @@ async fn every_page_is_accessible_and_keeps_to_its_host_and_its_screen() {
         site.browser.wait("!document.querySelector('main').innerText.includes('Loading…')").await.unwrap();
         // The chosen cell of a timeline has its words and links below it.
         site.run("document.querySelector('[data-key=\"namespaces/shop\"] svg')?.dispatchEvent(new KeyboardEvent('keydown', { key: 'Enter' }))").await;
+        assert!(!site.shows("ignored `").await, "{address}");
         site.run(&axe).await;
         let mut found = site.breaches().await;
         if let Some(button) = button {
@@ -133,6 +134,28 @@ async fn failed_work_of_two_namespaces_is_run_again_once() {
     site.see("Nothing to run again").await;
     let done = ["owed", "also-owed", "served", "foreign", "payout"].map(|file| site.periods_done(file));
     assert_eq!(done, [1, 1, 1, 0, 0]);
+    site.has_no_complaints().await;
+}
+
+/// ACT-4.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_red_button_passes_a_pause() {
+    let Some(site) = Site::start("the dashboard's remedies in a pause", 1).await else { return };
+    let run = site.daily("billing/letters", &["--command", "exit 1"], "failed").await;
+    site.ran("billing/by-hand", "exit 1").await;
+    site.cli(&["schedule", "pause", "billing/letters", "--reason", "legal hold"]).await.ok().unwrap();
+    site.open(1, "#/runs?range=24h").await;
+    site.press("Run these again…").await;
+    site.see("Nothing to run again").await;
+    site.see("1 started by hand (repeat each on its own page), 1 paused or frozen (billing/letters)").await;
+    let schedule = "#/namespaces/billing/schedules/letters";
+    let run = format!("{schedule}/runs/{}", run.rsplit('/').next().unwrap());
+    for (address, button) in [(schedule, "Backfill…"), (&run, "Run it again…")] {
+        site.open(1, address).await;
+        site.press(button).await;
+        site.see_in("dialog[open]", "legal hold").await;
+        assert!(site.is_dialog_red().await, "{button}");
+    }
     site.has_no_complaints().await;
 }
 
