@@ -10,7 +10,7 @@ use std::time::Duration;
 use belfry_core::change::Change;
 use belfry_core::coverage::{Kind, Window};
 use belfry_core::run::StateSet;
-use belfry_core::{Run, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
+use belfry_core::{Run, RunState, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::run::State as Row;
 use pb::timeline::{Mark, Outcome, mark};
@@ -37,7 +37,7 @@ const ELECTIONS_MAX: usize = 64;
 
 /// The states of runs that may need a person. A ledger has few of them.
 pub fn troubled_states() -> StateSet {
-    StateSet::named(["FAILED", "TIMED_OUT", "EXPIRED", "UNKNOWN", "DUE"])
+    StateSet::named(["FAILED", "TIMED_OUT", "EXPIRED", "UNKNOWN", "DUE", "RUNNING"])
 }
 
 /// The other states that a timeline shows.
@@ -140,8 +140,15 @@ impl Timeline {
     /// Adds a run, unless the account has it as a debt. Returns the cost, as [`Self::add_debts`] does.
     pub fn add_run(&mut self, state: &State, schedule: &Schedule, run: &Run) -> usize {
         let row = names::run_state(&run.state);
-        let is_new = || row == Row::Due && self.now.since(now::waits_since(state, run)) < now::GRACE;
-        if self.cell(run.nominal_at).is_none() || is_new() {
+        let is_in_time = || match &run.state {
+            RunState::Due { .. } => self.now.since(now::waits_since(state, run)) < now::GRACE,
+            RunState::Running(lease) => {
+                let expected = schedule.definition.liveness.warn_after;
+                expected.is_none_or(|expected| self.now.since(lease.begun_at) <= expected)
+            }
+            RunState::Ended { .. } => false,
+        };
+        if self.cell(run.nominal_at).is_none() || is_in_time() {
             return 0;
         }
         let place = (schedule.id, run.nominal_at);
@@ -152,7 +159,8 @@ impl Timeline {
             self.add(&schedule.key, run.nominal_at, Outcome::Succeeded, 1);
             return 0;
         }
-        if let Some(outcome) = outcome(row, state.state_of_window(run)) {
+        let window = if schedule.is_deleted() { Some(Kind::Dismissed) } else { state.state_of_window(run) };
+        if let Some(outcome) = outcome(row, window) {
             self.counted.insert(place);
             self.add(&schedule.key, run.nominal_at, outcome, 1);
         }
@@ -200,7 +208,8 @@ impl Timeline {
             lanes.extend(own.map(|(key, lane)| lane.encode(names::schedule_name(key), 0)));
         }
         let summary = match (troubles(&total).as_str(), is_whole) {
-            ("", true) => "Nothing failed.".to_owned(),
+            // Retention drops failed rows, and a backfill lies at the time of its periods.
+            ("", true) => "No work that was due in this time is owed, or has a failure on record.".to_owned(),
             ("", false) => "Nothing failed among the runs that were read, but there are more.".to_owned(),
             (some, true) => format!("Did not go as planned: {some}."),
             (some, false) => {
@@ -322,7 +331,7 @@ fn in_words<'a>(counts: impl DoubleEndedIterator<Item = (&'a Outcome, &'a u64)>)
         Outcome::Owed => "still owed",
         Outcome::Unknown => "unknown",
         Outcome::FailedByHand => "started by hand and failed",
-        Outcome::Open => "still open",
+        Outcome::Open => "not done yet",
         Outcome::MadeUp => "made up for",
         Outcome::Dismissed => "dismissed",
         Outcome::Succeeded => "succeeded",

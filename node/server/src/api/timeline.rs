@@ -51,9 +51,7 @@ impl Api {
             namespace.is_none_or(|only| only == name) && own.as_ref().is_none_or(|own| own.contains(name))
         };
         let is_about = |state: &State, schedule: &Schedule| {
-            !schedule.is_deleted()
-                && is_inside(&schedule.key.namespace)
-                && lists::fits(&filter, state, schedule)
+            is_inside(&schedule.key.namespace) && lists::fits(&filter, state, schedule)
         };
         let has_all_debts = self.add_debts(&mut timeline, &is_about).await;
         let troubles_from = self.add_runs(&mut timeline, &is_about, troubled_states()).await;
@@ -90,7 +88,7 @@ impl Api {
                 while cost < ROWS_PER_SLICE
                     && let Some(id) = ids.pop()
                 {
-                    let schedule = state.schedule(id).filter(|schedule| is_about(state, schedule));
+                    let schedule = state.schedule(id).filter(|it| !it.is_deleted() && is_about(state, it));
                     cost += 1 + schedule.map_or(0, |schedule| timeline.add_debts(state, schedule));
                 }
             });

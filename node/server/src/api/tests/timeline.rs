@@ -14,6 +14,7 @@ use super::*;
 
 const NAME: &str = "namespaces/team/schedules/invoices";
 const ALL: &str = "namespaces/-/schedules/-";
+const ALL_WELL: &str = "No work that was due in this time is owed, or has a failure on record.";
 
 async fn timeline(alone: &Alone) -> pb::Timeline {
     let request = pb::GetTimelineRequest { parent: "namespaces/-".into(), ..Default::default() };
@@ -23,7 +24,7 @@ async fn timeline(alone: &Alone) -> pb::Timeline {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_timeline_and_the_list_say_which_failures_are_made_up_for() {
     let alone = start().await;
-    assert_eq!(timeline(&alone).await.summary, "Nothing failed.");
+    assert_eq!(timeline(&alone).await.summary, ALL_WELL);
     minutely(&alone, "team", "invoices", &[("tier", "1")]).await;
     let mut hand = Hand::dial(&alone, "bill", 1).await;
     for succeeds in [false, false, false, true] {
@@ -80,8 +81,37 @@ async fn the_timeline_and_the_list_say_which_failures_are_made_up_for() {
     let owed = owed("").await.unwrap();
     let [first, second] = [owed[0].end_time, owed[1].end_time];
     assert_eq!(summary("inv", first, second).await.unwrap(), "Did not go as planned: 1 still owed.");
-    assert_eq!(summary("tier=2", None, None).await.unwrap(), "Nothing failed.");
+    assert_eq!(summary("tier=2", None, None).await.unwrap(), ALL_WELL);
     assert_eq!(summary("", second, first).await.unwrap_err().code(), Code::InvalidArgument);
+    drop(hand);
+    alone.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_run_that_hangs_and_a_failure_of_a_deleted_schedule_are_no_all_clear() {
+    let alone = start().await;
+    minutely(&alone, "team", "invoices", &[]).await;
+    let liveness = pb::Liveness {
+        warn_after: Some(prost_types::Duration { seconds: 5, nanos: 0 }),
+        ..Default::default()
+    };
+    let edit = pb::UpdateScheduleRequest {
+        schedule: Some(pb::Schedule { name: NAME.into(), liveness: Some(liveness), ..Default::default() }),
+        update_mask: Some(prost_types::FieldMask { paths: vec!["liveness".into()] }),
+        ..Default::default()
+    };
+    alone.schedules().update_schedule(edit).await.unwrap();
+    let mut hand = Hand::dial(&alone, "bill", 1).await;
+    pass(&alone, Duration::from_secs(60)).await;
+    let grants = hand.take(1).await;
+    let leases = hand.begin(&grants).await;
+    assert_eq!(timeline(&alone).await.summary, ALL_WELL);
+    pass(&alone, Duration::from_secs(6)).await;
+    assert_eq!(timeline(&alone).await.summary, "Did not go as planned: 1 not done yet.");
+    hand.fail(&leases, "no space").await;
+    let delete = pb::DeleteScheduleRequest { name: NAME.into(), ..Default::default() };
+    alone.schedules().delete_schedule(delete).await.unwrap();
+    assert_eq!(timeline(&alone).await.summary, "Did not go as planned: 1 dismissed.");
     drop(hand);
     alone.stop().await;
 }
