@@ -236,6 +236,8 @@ async fn mail_takes_tls_and_a_password_and_never_falls_back() {
         ("--smtp-auth-allow-insecure", "starttls", &trusted, "s3cr3t", "STARTTLS"),
     ] {
         let mut flags = vec![server.to_owned(), format!("--smtp-auth-file={}", users.display())];
+        // One address that is gone does not keep the mail from the other.
+        flags.push("--smtp-allowed-recipients=^ops@".to_owned());
         if server.contains("tls") {
             flags.extend([format!("--smtp-tls-cert={certificate}"), format!("--smtp-tls-key={key}")]);
         }
@@ -246,7 +248,8 @@ async fn mail_takes_tls_and_a_password_and_never_falls_back() {
              password_file = {password:?}\n{trust}\n"
         );
         let cluster = Cluster::start(1, &config).await.unwrap();
-        let set = ["channel", "set", "billing/mail", "--mail", "ops@example.org"];
+        let set =
+            ["channel", "set", "billing/mail", "--mail", "gone@example.org", "--mail", "ops@example.org"];
         until("the feature level has risen", async || cluster.cli(&[1], &set).await.unwrap().ok().ok()).await;
         let request = pb::TestChannelRequest { name: "namespaces/billing/channels/mail".into() };
         let tested = cluster.client().unwrap().test_channel(request).await.unwrap();

@@ -296,7 +296,7 @@ mod tests {
     fn letter_1_text_stays_text_and_within_the_limits() {
         let text =
             "<!channel> <http://example.org|x> @everyone [x](http://example.org)\r\nBcc: a@example.org\n";
-        let notice = failing(&text.repeat(50));
+        let notice = failing(&format!("```{}", text.repeat(50)));
         let letter = letter(&notice, &format!("{}```{text}", "é&".repeat(9999)));
         let chat = letter.slack()["text"].as_str().unwrap().to_owned();
         for active in ["<", ">", "@everyone", "](", "\r"] {

@@ -179,6 +179,20 @@ mod tests {
     }
 
     #[test]
+    fn outbox_3_reminders_go_before_ends_and_before_the_last_member() {
+        let mut outbox: Vec<_> = (0..200).map(|_| notice(Kind::Reminder, "a")).collect();
+        outbox.push(notice(Kind::Resolved, "b"));
+        let mut memory = ChannelMemory { outbox, incidents: vec![Default::default()], ..Default::default() };
+        memory.incidents[0].members = vec![7, 1, 1];
+        fit(&mut memory);
+        assert!(memory.encoded_len() <= MEMORY_BYTES_MAX && memory.dropped > 0);
+        assert_eq!(
+            (memory.outbox.last().unwrap().kind(), &*memory.incidents[0].members),
+            (Kind::Resolved, &[7][..])
+        );
+    }
+
+    #[test]
     fn outbox_3_the_oldest_unheard_incidents_go_first_and_are_counted() {
         let mut outbox = vec![notice(Kind::Resolved, "heard"), notice(Kind::Opened, "open")];
         let pair = |number: u32| [Kind::Opened, Kind::Resolved].map(|kind| notice(kind, &number.to_string()));

@@ -201,6 +201,26 @@ async fn a_receiver_that_refuses_is_a_cause_and_an_edit_sends_its_messages() {
     alone.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn refused_messages_about_runs_do_not_hold_up_later_ones() {
+    let ((hook, url), alone) = (listener().await, start().await);
+    put(&alone, pb::Channel { every_run: vec![EveryRun::Succeeded.into()], ..webhook("own", &url) })
+        .await
+        .unwrap();
+    let (mut hand, mut ids) = (Hand::dial(&alone, "bill", 1).await, std::collections::BTreeSet::new());
+    for number in 0..5 {
+        alone.trigger(&alone.create("team", &format!("s{number}")).await.name).await;
+        let grants = hand.take(1).await;
+        let leases = hand.begin(&grants).await;
+        hand.succeed(&leases).await;
+    }
+    for _ in 0..5 {
+        ids.insert(arrives(&hook, "400 Bad Request").await.event()["id"].to_string());
+    }
+    assert_eq!(ids.len(), 5);
+    alone.stop().await;
+}
+
 /// NOTIFY-2.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_channel_reaches_only_the_hosts_of_the_configuration() {
