@@ -137,7 +137,7 @@ pub fn judge(
     let success_missed_at =
         expects_success.then(|| success_missed(state, schedule, grace, now, looked_at)).flatten();
     let overdue = no_row.into_iter().chain(waiting).filter(|overdue| overdue.at < now);
-    let slow = liveness.warn_after.and_then(|after| running_longest(state, id, after, looked_at));
+    let slow = liveness.warn_after.and_then(|_| running_longest(state, schedule, looked_at));
     let of_schedule = |at| Finding { at, run: None };
     Judgement([
         overdue.min_by_key(|overdue| overdue.at),
@@ -192,12 +192,19 @@ fn waiting_longest(state: &State, id: ScheduleId, grace: Duration, looked_at: &m
     waiting.min_by_key(|overdue| overdue.at)
 }
 
-/// The attempt that has been running for longest. It is slow `after` its begin.
-fn running_longest(state: &State, id: ScheduleId, after: Duration, looked_at: &mut usize) -> Option<Finding> {
-    let running = state.open_runs(id).take(LOOKED_AT_MAX).filter_map(|run| {
+/// The time after which a running attempt is slow. `None` if the run does not run, or its schedule expects no duration.
+pub fn slow_at(schedule: &Schedule, run: &Run) -> Option<UnixMillis> {
+    let (RunState::Running(lease), liveness) = (&run.state, &schedule.definition.liveness) else {
+        return None;
+    };
+    liveness.warn_after.filter(|_| !liveness.disabled).map(|after| lease.begun_at.plus(after))
+}
+
+/// The attempt that has been running for longest.
+fn running_longest(state: &State, schedule: &Schedule, looked_at: &mut usize) -> Option<Finding> {
+    let running = state.open_runs(schedule.id).take(LOOKED_AT_MAX).filter_map(|run| {
         *looked_at += 1;
-        let RunState::Running(lease) = &run.state else { return None };
-        Some(Finding { at: lease.begun_at.plus(after), run: Some(run.id) })
+        Some(Finding { at: slow_at(schedule, run)?, run: Some(run.id) })
     });
     running.min_by_key(|slow| slow.at)
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use belfry_core::change::Change;
 use belfry_core::coverage::{Kind, Window};
+use belfry_core::liveness::slow_at;
 use belfry_core::run::StateSet;
 use belfry_core::{Run, RunState, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
@@ -142,10 +143,7 @@ impl Timeline {
         let row = names::run_state(&run.state);
         let is_in_time = || match &run.state {
             RunState::Due { .. } => self.now.since(now::waits_since(state, run)) < now::GRACE,
-            RunState::Running(lease) => {
-                let expected = schedule.definition.liveness.warn_after;
-                expected.is_none_or(|expected| self.now.since(lease.begun_at) <= expected)
-            }
+            RunState::Running(_) => slow_at(schedule, run).is_none_or(|at| self.now <= at),
             RunState::Ended { .. } => false,
         };
         if self.cell(run.nominal_at).is_none() || is_in_time() {
