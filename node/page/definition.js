@@ -72,7 +72,17 @@ export const SCHEDULE = [
   { at: "pool", label: "Pool", attributes: { list: "pools" } },
   { at: "target", label: "Runs", kinds: {
     command: ["A command", command("command")],
-    container: ["A container", [{ at: "container.image", label: "Image", attributes: required("registry.example/backup:3") }, ...command("container.command")]],
+    container: ["A container", [
+      { at: "container.image", label: "Image", attributes: required("registry.example/backup:3") },
+      ...command("container.command"),
+      { at: "container", label: "More about the container", hint: "volumes, network, limits", fold: [
+        { at: "volumes", label: "Volumes", type: lines, hint: "One in each line, as in /srv/backup:/backup or /srv/in:/in:ro" },
+        { at: "network", label: "Network" },
+        { at: "memory", label: "Most memory", hint: "As in 512MiB" },
+        { at: "cpus", label: "Most processors", hint: "As in 0.5" },
+        { at: "pull", label: "Pull the image for each attempt", type: flag },
+      ] },
+    ]],
     http: ["An HTTP request", [
       { at: "http.url", label: "URL", attributes: required("https://example.org/hook") },
       { at: "http", label: "More about the request", hint: "method, headers, body", fold: [

@@ -288,6 +288,63 @@ impl Docker {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn containers_of_a_real_daemon_get_the_options_that_their_executor_allows() {
+    let installed = Docker::install().await.context("it needs root, docker.io and busybox-static");
+    let mut docker = match installed {
+        Ok(docker) => docker,
+        Err(cause) => return needs::not_run("options of containers", &cause),
+    };
+    let images = "docker tag box 127.0.0.1:1/box; docker network create shop";
+    docker.shell(&format!("mkdir in out; echo order > in/file; {images}")).await.unwrap();
+    let at = |name: &str| format!("{}/{name}", docker.folder.path().display());
+    let mut site = Site::start(1).await;
+    let host = format!("DOCKER_HOST={}", docker.host());
+    let allowed = format!(
+        "--container docker --allow-volume {} --allow-volume {} --allow-volume {} --allow-volume cache \
+         --allow-network shop --allow-pull --container-memory-max 64MiB",
+        at("in:ro"),
+        at("out"),
+        at("absent")
+    );
+    site.executor_by("one", &["env", "-u", "DOCKER_CONTEXT", &host], &Vec::from_iter(allowed.split(' ')));
+    let run = async |name: &str, flags: &str, command: &str| {
+        site.run(name, &Vec::from_iter(flags.split(' ').chain(["--command", command]))).await
+    };
+
+    let flags = format!(
+        "--image box --volume {} --volume {} --volume cache:/cache --network shop --cpus 0.5 --workdir /new",
+        at("in:/in:ro"),
+        at("out:/out")
+    );
+    let work = "busybox cp /in/file /out; (> /in/file) || echo read-only >> /out/file; pwd >> /out/file
+        echo began; until [ -e /out/go ]; do sleep 0.05; done";
+    let copy = run("copy", &flags, work).await;
+    let format =
+        "{{.HostConfig.NetworkMode}} {{.HostConfig.Memory}} {{.HostConfig.NanoCpus}} {{len .Mounts}}";
+    let look = format!("docker inspect --format '{format}' {}; > out/go", docker.at_work().await);
+    assert_eq!(docker.shell(&look).await.unwrap(), "shop 67108864 500000000 3\n");
+    assert_eq!(site.ended(&copy).await.state(), State::Succeeded);
+    assert_eq!(lines(Path::new(&at("out/file"))), ["order", "read-only", "/new"]);
+
+    let hungry =
+        run("hungry", "--image box --memory 16MiB", "exec busybox dd if=/dev/zero of=/x bs=32M count=1");
+    assert_eq!(site.ended(&hungry.await).await.exit_code, Some(137));
+    let writes =
+        run("writes", &format!("--image box --retries 1 --volume {}", at("in:/in")), "> /in/file").await;
+    let refused = site.ended(&writes).await;
+    assert!(refused.attempt == 1 && refused.message.contains("--allow-volume"), "{refused:?}");
+    assert_eq!(lines(Path::new(&at("in/file"))), ["order"]);
+
+    // The host has the image, but the network of the daemon has no registry.
+    site.blocked(&run("pulls", "--image 127.0.0.1:1/box --pull", "true").await, "connection refused").await;
+    let early = run("early", &format!("--image box --volume {}", at("absent:/x")), "> /x/file").await;
+    site.blocked(&early, "does not exist").await;
+    std::fs::create_dir(at("absent")).unwrap();
+    assert_eq!(site.ended(&early).await.state(), State::Succeeded);
+    docker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn containers_of_a_real_daemon_end_as_what_happened() {
     let installed = Docker::install().await.context("it needs root, docker.io and busybox-static");
     let mut docker = match installed {

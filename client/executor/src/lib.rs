@@ -40,7 +40,7 @@ use belfry_kube::innermost;
 use belfry_sdk::executor::ExecutorBuilder;
 
 pub use command::CommandHandler;
-pub use container::{ContainerError, ContainerHandler};
+pub use container::{Allowance, AllowedVolume, ContainerError, ContainerHandler};
 pub use cronjob::{CronJobHandler, Translate};
 pub use http::HttpHandler;
 pub use job::{AccessError, ClusterAccess, JobHandler};
@@ -67,7 +67,9 @@ pub fn stock(builder: ExecutorBuilder) -> ExecutorBuilder {
 /// Adds the stock handlers, and the one of containers.
 #[must_use]
 pub fn containers(builder: ExecutorBuilder, handler: ContainerHandler) -> ExecutorBuilder {
-    stock(builder).handler(CONTAINER, handler)
+    stock(builder)
+        .handler(belfry_schedule::container::WITH_OPTIONS, handler.clone())
+        .handler(CONTAINER, handler)
 }
 
 /// Adds the handler of Kubernetes Jobs, and gives cancelled runs the time that their pods need to end.

@@ -96,7 +96,9 @@ impl Offer {
             offering.add(HTTP, http);
         }
         if let Some(containers) = containers {
-            offering.add(CONTAINER, containers.of(users.clone()));
+            let containers = containers.of(users.clone());
+            offering.add(belfry_schedule::container::WITH_OPTIONS, containers.clone());
+            offering.add(CONTAINER, containers);
         }
         for (name, program) in programs {
             offering.add(&name, program.of(users.clone()));

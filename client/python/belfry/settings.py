@@ -117,6 +117,14 @@ class Settings(ReminderSettings, total=False):
     """A command for the shell, or a program with its arguments, on an executor of commands."""
     image: str
     """The image of the container that runs the command, or its own one."""
+    volumes: list[str]
+    """Volumes of the container, each ``SOURCE:TARGET`` or ``SOURCE:TARGET:ro``. The executor must allow them."""
+    network: str
+    memory: str
+    """The most memory of the container, as in ``512MiB``."""
+    cpus: float
+    pull: bool
+    """Pull the image anew for each attempt."""
     env: Mapping[str, str]
     secrets: Mapping[str, str]
     """Variables with the names of secrets, whose values the executor's host has."""

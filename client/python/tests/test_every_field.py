@@ -68,6 +68,16 @@ KEYWORDS: dict[str, Settings] = {
     "container-shell": Settings(
         every=HOUR, image="backup:3", command="date", env={"A": "b"}, workdir="/data", user="shop", stdin=b"text"
     ),
+    "container-options": Settings(
+        every=HOUR,
+        image="backup:3",
+        command=["id", "-u"],
+        volumes=["/srv/in:/in:ro", "cache:/cache"],
+        network="shop",
+        memory="512MiB",
+        cpus=0.5,
+        pull=True,
+    ),
     "container-program": Settings(every=HOUR, image="backup:3", command=["id", "-u"]),
     "request": Settings(
         every=HOUR,

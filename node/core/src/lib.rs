@@ -68,7 +68,8 @@ pub const OLDEST_FEATURE_LEVEL: u32 = 5;
 ///   or namespace that was full; accounts and tokens; the pools that a namespace may use; the changes that
 ///   callers made.
 /// - 7: sessions, and the subject of a login in its changes;
-///   rules in the dialect of Quartz; a restored state names its origin; the state has the date of its last
+///   rules in the dialect of Quartz; options of containers;
+///   a restored state names its origin; the state has the date of its last
 ///   change; the account of each schedule, and holds; the holder of a lost lease is told its token; executors report
 ///   work that could not begin, and work whose result they do not know; changes keep the rights before and after,
 ///   and retention drops single changes and former definitions; channels.

@@ -131,7 +131,7 @@ pub(crate) fn start_executor(
     let flags = match handler {
         "command" | "http" => "",
         "command+secrets" | "http+secrets" => " --secrets DIR",
-        "container" => " --container docker",
+        "container" | "container+options" => " --container docker",
         own => {
             let of = namespace.map(|namespace| format!(" for namespace {namespace}")).unwrap_or_default();
             let text = format!("Start the program that registers {own} in pool {pool}{of}");

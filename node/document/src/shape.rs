@@ -40,7 +40,7 @@ const SHAPES: [(&str, &str); 27] = [
     ("Target", "command http container handler"),
     ("CommandTarget", "argv? shell? environment secrets? working_directory? user?"),
     ("HttpTarget", "url method headers secret_headers?"),
-    ("ContainerTarget", "image command*"),
+    ("ContainerTarget", "image command* volumes? network? memory? cpus? pull?"),
     (
         "Policies",
         "overlap_policy overlap_limit misfire_policy misfire_window misfire_limit unknown_outcome_policy \

@@ -19,6 +19,7 @@
 //! - NORMAL-3: all violations are noted, not the first one alone, each with its field and a way out.
 
 mod compile;
+pub mod container;
 pub mod defaults;
 pub mod filter;
 mod mask;

@@ -147,8 +147,13 @@ fn check_container(container: &pb::ContainerTarget, found: &mut Violations) {
             let why = "are not for containers: have the engine or the image bring them";
             found.add("schedule.target.container.command.secrets", why);
         }
+        if !command.working_directory.is_empty() && !command.working_directory.starts_with('/') {
+            let why = "must be an absolute path in the container, as in /data";
+            found.add("schedule.target.container.command.working_directory", why);
+        }
         check_words("schedule.target.container.command", command, found);
     }
+    crate::container::check_options(container, found);
 }
 
 /// Checks the words that a process is started with.

@@ -25,6 +25,7 @@
 //! - CONTAINER-6: where the host names its users, a container runs with the numbers that one of them has on the host,
 //!   and gains no privileges by a setuid program of its image.
 
+mod allowance;
 mod engine;
 mod removal;
 
@@ -37,6 +38,7 @@ use prost::Message as _;
 use tokio::time::sleep;
 
 use crate::command::{HOLD_OFFERS_FOR, KILL_AFTER, UserNotAllowed, Users, is_without_room, supervise};
+pub use allowance::{Allowance, AllowedVolume};
 use engine::{CALL_MAX, Engine, EngineError, Phase, State, says_daemon_is_away};
 use removal::{Container, Containers};
 
@@ -50,6 +52,7 @@ pub struct ContainerHandler {
     containers: Containers,
     kill_after: Duration,
     users: Users,
+    allowance: Allowance,
 }
 
 impl ContainerHandler {
@@ -57,7 +60,14 @@ impl ContainerHandler {
     #[must_use]
     pub fn new(program: impl Into<String>) -> Self {
         let engine = Engine::new(program.into());
-        Self { engine, containers: Containers::default(), kill_after: KILL_AFTER, users: Users::default() }
+        let (containers, users, allowance) = Default::default();
+        Self { engine, containers, kill_after: KILL_AFTER, users, allowance }
+    }
+
+    /// Lets schedules ask for these options.
+    #[must_use]
+    pub fn allowing(self, allowance: Allowance) -> Self {
+        Self { allowance, ..self }
     }
 
     /// Runs containers as these users alone.
@@ -89,7 +99,7 @@ impl ContainerHandler {
     }
 
     async fn attempt(&self, run: &RunContext) -> Result<Outcome, ContainerError> {
-        let wanted = Wanted::read(run, &self.users).await?;
+        let wanted = Wanted::read(run, &self.users, &self.allowance).await?;
         let not_started = || Outcome::NotStarted { message: "the container was not started".to_owned() };
         let Some(mut container) = self.create(&wanted, run).await? else { return Ok(not_started()) };
         let start = self.engine.start(&wanted.name, !wanted.stdin.is_empty());
@@ -240,6 +250,7 @@ impl Handler for ContainerHandler {
                     }
                     ContainerError::Payload(_)
                     | ContainerError::Target { .. }
+                    | ContainerError::NotAllowed(_)
                     | ContainerError::UserNotAllowed(_) => Outcome::failed(message).non_retryable(),
                 }
             }
@@ -261,6 +272,9 @@ pub enum ContainerError {
         /// The mistake and its fix.
         why: &'static str,
     },
+    /// The executor's host does not allow an option.
+    #[error("{0}")]
+    NotAllowed(String),
     /// The executor's host does not allow the user.
     #[error(transparent)]
     UserNotAllowed(#[from] UserNotAllowed),
@@ -290,8 +304,10 @@ struct Wanted {
 }
 
 impl Wanted {
-    async fn read(run: &RunContext, users: &Users) -> Result<Self, ContainerError> {
-        let pb::ContainerTarget { image, command } = pb::ContainerTarget::decode(run.payload.clone())?;
+    async fn read(run: &RunContext, users: &Users, allowance: &Allowance) -> Result<Self, ContainerError> {
+        let target = pb::ContainerTarget::decode(run.payload.clone())?;
+        let options = allowance.arguments(&target).map_err(ContainerError::NotAllowed)?;
+        let pb::ContainerTarget { image, command, .. } = target;
         let command = command.unwrap_or_default();
         let wrong = |field, why| Err(ContainerError::Target { field, why });
         // The image stands where an option could.
@@ -316,6 +332,7 @@ impl Wanted {
             format!("--label=belfry.run={}", run.run),
             format!("--label={}", label(run)),
         ];
+        arguments.extend(options);
         let given = command.environment.iter().map(|(name, value)| format!("--env={name}={value}"));
         arguments.extend(given);
         arguments.extend(run.environment().iter().map(|(name, value)| format!("--env={name}={value}")));
@@ -405,13 +422,13 @@ mod tests {
         let name = RunName::parse("namespaces/n/schedules/s/runs/r".to_owned()).unwrap();
         let mut run = RunContext::for_trial(name, target.encode_to_vec());
         run.idempotency_key = "01M-2026:Z".to_owned();
-        futures_util::FutureExt::now_or_never(Wanted::read(&run, &Users::default()))
+        futures_util::FutureExt::now_or_never(Wanted::read(&run, &Users::default(), &Allowance::default()))
             .unwrap()
             .map_err(|error| error.to_string())
     }
 
     fn container(command: pb::CommandTarget) -> pb::ContainerTarget {
-        pb::ContainerTarget { image: "backup:3".to_owned(), command: Some(command) }
+        pb::ContainerTarget { image: "backup:3".to_owned(), command: Some(command), ..Default::default() }
     }
 
     fn behind_the_variables(target: pb::CommandTarget) -> Vec<String> {
@@ -463,7 +480,7 @@ mod tests {
     fn what_makes_no_sense_is_refused() {
         let refusal = |target: pb::ContainerTarget| wanted(&target).unwrap_err();
         for image in ["", "--privileged", " x"] {
-            let target = pb::ContainerTarget { image: image.to_owned(), command: None };
+            let target = pb::ContainerTarget { image: image.to_owned(), ..Default::default() };
             assert!(refusal(target).starts_with("image is not the name"), "{image}");
         }
         let both =
@@ -498,8 +515,10 @@ mod tests {
         let arguments = async |user: &str, allowed: &str| {
             let command = Some(pb::CommandTarget { user: user.into(), ..Default::default() });
             let mut run = RunContext::trial();
-            run.payload = pb::ContainerTarget { image: "backup".into(), command }.encode_to_vec().into();
-            Wanted::read(&run, &Users::new(vec![allowed.into()]))
+            run.payload = pb::ContainerTarget { image: "backup".into(), command, ..Default::default() }
+                .encode_to_vec()
+                .into();
+            Wanted::read(&run, &Users::new(vec![allowed.into()]), &Allowance::default())
                 .await
                 .map(|wanted| wanted.arguments.join(" "))
         };

@@ -46,7 +46,7 @@ impl Docker {
 }
 
 fn in_image(image: &str, command: pb::CommandTarget) -> RunContext {
-    run(&pb::ContainerTarget { image: image.to_owned(), command: Some(command) })
+    run(&pb::ContainerTarget { image: image.to_owned(), command: Some(command), ..Default::default() })
 }
 
 fn message(outcome: &Outcome) -> &str {

@@ -92,6 +92,11 @@ impl<'py> Keywords<'py> {
             Some(Target::Command(command)) => self.command(command),
             Some(Target::Container(container)) => {
                 self.set("image", container.image)?;
+                self.set("volumes", container.volumes)?;
+                self.set("network", container.network)?;
+                self.set("memory", container.memory)?;
+                self.set("cpus", container.cpus.parse::<f64>().ok())?;
+                self.set("pull", container.pull)?;
                 self.command(container.command.unwrap_or_default())
             }
             Some(Target::Http(request)) => {

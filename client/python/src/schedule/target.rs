@@ -23,7 +23,9 @@ static KINDS: [Kind; 3] = [
     Kind {
         name: "a command or a container",
         heads: &["command", "image"],
-        details: &["env", "secrets", "workdir", "user", "stdin"],
+        details: &[
+            "env", "secrets", "workdir", "user", "stdin", "volumes", "network", "memory", "cpus", "pull",
+        ],
         read: command,
     },
     Kind {
@@ -86,10 +88,23 @@ fn command(keywords: &Keywords<'_, '_>) -> PyResult<Target> {
         user: keywords.or_default("user")?,
         stdin: keywords.or_default::<Vec<u8>>("stdin")?.into(),
     };
-    Ok(match keywords.get("image")? {
-        Some(image) => Target::Container(ContainerTarget { image, command: Some(command) }),
-        None => Target::Command(command),
-    })
+    let Some(image) = keywords.get("image")? else {
+        return match keywords.first_of(&["volumes", "network", "memory", "cpus", "pull"])? {
+            None => Ok(Target::Command(command)),
+            Some(option) => {
+                Err(PyTypeError::new_err(format!("{option}: only a container takes it: give an image")))
+            }
+        };
+    };
+    Ok(Target::Container(ContainerTarget {
+        image,
+        command: Some(command),
+        volumes: keywords.or_default("volumes")?,
+        network: keywords.or_default("network")?,
+        memory: keywords.or_default("memory")?,
+        cpus: keywords.get::<f64>("cpus")?.map(|cpus| cpus.to_string()).unwrap_or_default(),
+        pull: keywords.or_default("pull")?,
+    }))
 }
 
 fn http(keywords: &Keywords<'_, '_>) -> PyResult<Target> {

@@ -211,13 +211,15 @@ impl Schedule {
 /// and its namespace are left out.
 impl From<StoredSchedule> for Schedule {
     fn from(stored: StoredSchedule) -> Self {
-        let stored = pb::Schedule::from(stored);
+        let mut stored = pb::Schedule::from(stored);
         let paths = changed::paths(&pb::Schedule::default(), &stored);
         let mut schedule = Self::by_hand().named(names::last(&stored.name));
         schedule.paths.extend(paths.into_iter().filter(|path| Mask::takes(path)));
-        if let Some(Kind::Container(container)) = stored.target.as_ref().and_then(|it| it.target.as_ref()) {
-            // Another command stays in the container, and does not run on the host.
-            schedule = schedule.image(&container.image);
+        if let Some(Kind::Container(container)) = stored.target.as_mut().and_then(|it| it.target.as_mut()) {
+            // Another command stays in the container with its options, and does not run on the host.
+            let mut options = std::mem::take(container);
+            container.command = options.command.take();
+            schedule = schedule.image(std::mem::take(&mut options.image)).of_container(|own| *own = options);
         }
         // An etag would be a precondition of the update.
         schedule.message = pb::Schedule { etag: String::new(), pause: None, status: None, ..stored };

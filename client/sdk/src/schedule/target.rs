@@ -65,6 +65,31 @@ impl Schedule {
         self.reset("target")
     }
 
+    /// Adds a volume to the container: `SOURCE:TARGET` or `SOURCE:TARGET:ro`. The executor must allow the source.
+    pub fn volume(self, volume: impl Into<String>) -> Self {
+        self.of_container(|container| container.volumes.push(volume.into()))
+    }
+
+    /// The network of the container: one that the executor allows, or `none`.
+    pub fn network(self, network: impl Into<String>) -> Self {
+        self.of_container(|container| container.network = network.into())
+    }
+
+    /// The most memory of the container, as in `512MiB`.
+    pub fn memory(self, size: impl Into<String>) -> Self {
+        self.of_container(|container| container.memory = size.into())
+    }
+
+    /// The most processors of the container, in steps of 0.01.
+    pub fn cpus(self, cpus: f64) -> Self {
+        self.of_container(|container| container.cpus = cpus.to_string())
+    }
+
+    /// Pulls the image anew for each attempt. The executor must allow it.
+    pub fn pull(self) -> Self {
+        self.of_container(|container| container.pull = true)
+    }
+
     /// Adds a variable to the environment of the command.
     pub fn env(self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.of_command(|command| drop(command.environment.insert(name.into(), value.into())))
@@ -125,6 +150,11 @@ impl Schedule {
         self
     }
 
+    pub(super) fn of_container(mut self, set: impl FnOnce(&mut pb::ContainerTarget)) -> Self {
+        set(self.details.container.get_or_insert_default());
+        self
+    }
+
     fn of_request(mut self, set: impl FnOnce(&mut pb::HttpTarget)) -> Self {
         set(self.details.request.get_or_insert_default());
         self
@@ -135,6 +165,7 @@ impl Schedule {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Details {
     image: Option<String>,
+    container: Option<pb::ContainerTarget>,
     command: Option<pb::CommandTarget>,
     request: Option<pb::HttpTarget>,
 }
@@ -144,7 +175,9 @@ impl Details {
     pub(super) fn add_to(self, target: &mut Option<pb::Target>, found: &mut Violations) {
         const FIELD: &str = "schedule.target";
         let target = &mut target.get_or_insert_default().target;
-        let container = |image, command| Some(Kind::Container(pb::ContainerTarget { image, command }));
+        let container = |image, command| {
+            Some(Kind::Container(pb::ContainerTarget { image, command, ..Default::default() }))
+        };
         match (self.image, &mut *target) {
             (None, _) => {}
             (Some(image), None) => *target = container(image, None),
@@ -152,6 +185,13 @@ impl Details {
             (Some(image), Some(Kind::Container(container))) => container.image = image,
             (Some(_), Some(Kind::Http(_) | Kind::Handler(_))) => {
                 found.add(FIELD, "only a command runs in a container: remove `.image(…)`");
+            }
+        }
+        match (self.container, &mut *target) {
+            (None, _) | (_, None) => {}
+            (Some(details), Some(Kind::Container(container))) => merge(container, &details),
+            (Some(_), Some(Kind::Command(_) | Kind::Http(_) | Kind::Handler(_))) => {
+                found.add(FIELD, "`volume`, `network`, `memory`, `cpus` and `pull` need an `.image(…)`");
             }
         }
         match (self.command, &mut *target) {

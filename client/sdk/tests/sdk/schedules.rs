@@ -224,6 +224,7 @@ fn settings_of_another_kind_of_target_are_refused() {
     let handled = || Schedule::cron("@daily").handler("h", &());
     for (schedule, words) in [
         (handled().image("backup:3"), "only a command runs in a container"),
+        (handled().command("date").named("n").pull(), "`volume`, `network`"),
         (handled().env("A", "b"), "only a command takes `env`"),
         (handled().command("date").named("n").header("A", "b"), "only an HTTP request takes"),
     ] {
@@ -242,12 +243,13 @@ fn a_header_replaces_the_content_type_of_a_post() {
 
 #[test]
 fn another_command_for_a_stored_container_stays_in_the_container() {
-    let (stored, _) = request(Schedule::cron("@daily").named("backup").image("backup:3"));
+    let (stored, _) = request(Schedule::cron("@daily").named("backup").image("backup:3").volume("a:/a"));
     let (schedule, _) = request(Schedule::from(belfry_sdk::StoredSchedule::from(stored)).command("date"));
     let Some(Target::Container(container)) = schedule.target.unwrap().target else {
         panic!("not a container")
     };
     assert_eq!((container.image.as_str(), container.command.unwrap().shell.as_str()), ("backup:3", "date"));
+    assert_eq!(container.volumes, ["a:/a"]);
 }
 
 #[test]

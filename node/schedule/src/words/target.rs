@@ -9,7 +9,7 @@ use pb::target::Target;
 pub fn short(target: Option<&pb::Target>) -> String {
     match target.and_then(|target| target.target.as_ref()) {
         Some(Target::Command(command)) => command_in_short(command),
-        Some(Target::Container(pb::ContainerTarget { image, command })) => {
+        Some(Target::Container(pb::ContainerTarget { image, command, .. })) => {
             let given = command.as_ref().filter(|own| !own.shell.is_empty() || !own.argv.is_empty());
             let command = given.map(|command| format!(": {}", command_in_short(command)));
             format!("image {image}{}", command.unwrap_or_default())
@@ -28,15 +28,26 @@ fn command_in_short(command: &pb::CommandTarget) -> String {
     }
 }
 
-/// The folder, user and variables of a command, where they are not the default, and the secrets of a target.
+/// The folder, user and variables of a command and the options of a container, where they are not the default, and
+/// the secrets of a target.
 pub fn circumstances(target: Option<&pb::Target>) -> Vec<String> {
-    let command = match target.and_then(|target| target.target.as_ref()) {
-        Some(Target::Command(command)) => Some(command),
-        Some(Target::Container(container)) => container.command.as_ref(),
-        Some(Target::Http(http)) => return secrets(&http.secret_headers).collect(),
-        Some(Target::Handler(_)) | None => None,
-    };
-    let Some(command) = command else { return Vec::new() };
+    match target.and_then(|target| target.target.as_ref()) {
+        Some(Target::Command(command)) => of_command(command),
+        Some(Target::Container(container)) => {
+            let pb::ContainerTarget { image: _, command, volumes, network, memory, cpus, pull } = container;
+            let volumes = volumes.iter().map(|volume| ("volume", volume));
+            let options = volumes.chain([("network", network), ("memory", memory), ("cpus", cpus)]);
+            let options = options.filter(|(_, value)| !value.is_empty());
+            let options = options.map(|(word, value)| format!("{word} {value}"));
+            let pull = pull.then(|| "pulled for each attempt".to_owned());
+            command.iter().flat_map(of_command).chain(options).chain(pull).collect()
+        }
+        Some(Target::Http(http)) => secrets(&http.secret_headers).collect(),
+        Some(Target::Handler(_)) | None => Vec::new(),
+    }
+}
+
+fn of_command(command: &pb::CommandTarget) -> Vec<String> {
     let named = [("in", &command.working_directory), ("as user", &command.user)];
     let named = named.iter().filter(|(_, value)| !value.is_empty());
     let mut parts: Vec<String> = named.map(|(word, value)| format!("{word} {value}")).collect();

@@ -74,8 +74,23 @@ fn targets_are_refused_with_field_and_way_out() {
         );
         assert_eq!(problem(Kind::Command(target)), expected);
     }
-    let option = pb::ContainerTarget { image: "--privileged".into(), command: None };
+    let option = pb::ContainerTarget { image: "--privileged".into(), ..Default::default() };
     assert!(problem(Kind::Container(option)).contains("container.image: is not the name of an image"));
+    let options = pb::ContainerTarget {
+        image: "backup".into(),
+        command: Some(pb::CommandTarget { working_directory: "~".into(), ..Default::default() }),
+        volumes: ["/a:/x", "b:/x/", "/a", "/a:x", "/a:/", "/a,b:/y", "/a/..:/z"].map(str::to_owned).into(),
+        network: "container:db".into(),
+        memory: "512m".into(),
+        cpus: "0.001".into(),
+        pull: true,
+    };
+    let refused = problem(Kind::Container(options));
+    let fields = refused.lines().map(|line| line.split(':').next().unwrap().rsplit('.').next().unwrap());
+    assert_eq!(
+        fields.collect::<Vec<_>>().join(" "),
+        "working_directory volumes[1] volumes[2] volumes[3] volumes[4] volumes[5] volumes[6] network memory cpus"
+    );
     let http = pb::HttpTarget {
         url: "example.com".into(),
         method: "P T".into(),

@@ -12,7 +12,7 @@ use belfry_core::definition::{
     Policies, Priority, Retry, Target, Timing, UnknownOutcomePolicy, WindowPolicy,
 };
 use belfry_proto::v1 as pb;
-use belfry_schedule::{COMMAND, CONTAINER, HTTP, handler_with_secrets, span};
+use belfry_schedule::{COMMAND, CONTAINER, HTTP, container, handler_with_secrets, span};
 use bytes::Bytes;
 use pb::target::Target as TargetKind;
 use prost::Message as _;
@@ -29,6 +29,9 @@ const QUARTZ_FROM: u32 = 7;
 
 /// The feature level from which on all members know which debts need a person.
 const OWES_FROM: u32 = 7;
+
+/// The feature level from which on all members keep containers with options from executors that would drop them.
+const CONTAINER_OPTIONS_FROM: u32 = 7;
 
 /// Limit on the bytes of cached definitions: some thousands of small ones, or a few large ones.
 const REMEMBERED_BYTES_MAX: usize = 256 << 10;
@@ -49,6 +52,13 @@ pub struct TooNew {
 
 /// Defines a schedule by its normal form. Refuses a field that members at this feature level do not know.
 pub fn define(schedule: pb::Schedule, level: u32) -> Result<Arc<Definition>, TooNew> {
+    if level < CONTAINER_OPTIONS_FROM
+        && let Some(pb::Target { target: Some(TargetKind::Container(target)) }) = &schedule.target
+        && container::has_options(target)
+    {
+        let what = "a container with volumes, network, memory, cpus or pull";
+        return Err(TooNew { what, needed: CONTAINER_OPTIONS_FROM });
+    }
     let mut all_rules =
         schedule.timing.iter().flat_map(|timing| timing.include.iter().chain(&timing.exclude));
     if level < QUARTZ_FROM && all_rules.any(|rule| matches!(rule.rule, Some(pb::rule::Rule::Quartz(_)))) {
@@ -199,6 +209,7 @@ fn target_of(target: TargetKind, declared: &Bytes) -> Target {
     match target {
         TargetKind::Command(_) => stock(secret.unwrap_or(COMMAND), 1),
         TargetKind::Http(_) => stock(secret.unwrap_or(HTTP), 2),
+        TargetKind::Container(target) if container::has_options(&target) => stock(container::WITH_OPTIONS, 4),
         TargetKind::Container(_) => stock(CONTAINER, 4),
         TargetKind::Handler(own) => {
             Target { handler: own.handler, payload: part(&part(declared, 3), PAYLOAD) }
@@ -416,7 +427,11 @@ mod tests {
             ..Default::default()
         };
         let http = pb::HttpTarget { url: "https://example.com/x?y=1".into(), ..Default::default() };
-        let container = pb::ContainerTarget { image: "backup:3".into(), command: Some(command.clone()) };
+        let container = pb::ContainerTarget {
+            image: "backup:3".into(),
+            command: Some(command.clone()),
+            ..Default::default()
+        };
         let own = pb::HandlerTarget { handler: "bill".into(), payload: Bytes::from_static(b"{}") };
         let payloads = [command.encode_to_vec(), http.encode_to_vec(), container.encode_to_vec()];
         let [command_bytes, http_bytes, container_bytes] = payloads;
@@ -503,6 +518,11 @@ mod tests {
         assert_eq!(
             newer,
             [
+                "ContainerTarget cpus",
+                "ContainerTarget memory",
+                "ContainerTarget network",
+                "ContainerTarget pull",
+                "ContainerTarget volumes",
                 "Liveness owes",
                 "Quartz allow_never",
                 "Quartz expression",
@@ -513,6 +533,15 @@ mod tests {
             ],
             "these came after feature level 6: let `define` refuse a new one below its level, and name it here"
         );
+    }
+
+    #[test]
+    fn the_options_of_a_container_need_feature_level_7_and_a_handler_that_older_executors_lack() {
+        let container = pb::ContainerTarget { image: "backup:3".into(), pull: true, ..Default::default() };
+        let target = Some(pb::Target { target: Some(TargetKind::Container(container)) });
+        let pulling = pb::Schedule { target, ..schedule(vec![at(1)]) };
+        assert_eq!(define(pulling.clone(), 6).unwrap_err().needed, 7);
+        assert_eq!(define(pulling, 7).unwrap().target.handler, "container+options");
     }
 
     #[test]

@@ -135,8 +135,8 @@ impl ExecutorMetrics {
 }
 
 fn of_handler(handler: &str) -> HandlerLabel {
-    // Runs with secrets have a handler of their own, which users never see.
-    [("handler", handler.strip_suffix("+secrets").unwrap_or(handler).to_owned())]
+    // Runs with secrets or options have a handler of their own, which users never see.
+    [("handler", handler.trim_end_matches("+secrets").trim_end_matches("+options").to_owned())]
 }
 
 fn with_result(handler: &str, result: RunResult) -> ResultLabels {

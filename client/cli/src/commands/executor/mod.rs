@@ -3,6 +3,7 @@
 //! Only the leader knows the executors. Each node passes `ListExecutors` on to it. Nodes of older releases do not know
 //! that call. Then, and for a drain, which has to notice a new leader, the commands find the leader themselves.
 
+mod containers;
 mod drain;
 pub(crate) mod files;
 pub(crate) mod init;

@@ -39,17 +39,10 @@ impl OutputArgs {
 const SIZE_MIN: u64 = 1 << 20;
 
 /// Reads a size, such as `500MiB`.
-fn size(text: &str) -> Result<u64, String> {
-    let units = [("KiB", 10), ("MiB", 20), ("GiB", 30), ("TiB", 40)];
-    let read = |(unit, shift): (&str, u32)| {
-        let number: u64 = text.strip_suffix(unit)?.trim_end().parse().ok()?;
-        number.checked_mul(1 << shift)
-    };
-    match units.into_iter().find_map(read) {
-        Some(bytes) if bytes >= SIZE_MIN => Ok(bytes),
-        Some(_) => Err("give 1MiB at least".to_owned()),
-        None => Err("write a whole number with its unit, as in 500MiB or 4GiB".to_owned()),
-    }
+fn size(text: &str) -> Result<u64, &'static str> {
+    Some(belfry_schedule::container::size(text)?)
+        .filter(|bytes| *bytes >= SIZE_MIN)
+        .ok_or("give 1MiB at least")
 }
 
 #[cfg(test)]

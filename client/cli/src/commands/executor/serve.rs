@@ -13,15 +13,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use belfry_executor::{
-    COMMAND, ClusterAccess, CommandHandler, ContainerHandler, CronJobHandler, HTTP, HttpHandler, JobHandler,
-    Offer, OutputFolder, ProgramHandler, Secrets,
+    COMMAND, CONTAINER, ClusterAccess, CommandHandler, ContainerHandler, CronJobHandler, HTTP, HttpHandler,
+    JobHandler, Offer, OutputFolder, ProgramHandler, Secrets,
 };
+use belfry_schedule::container::WITH_OPTIONS;
 use belfry_sdk::executor::{Executor, ExecutorBuilder, ExecutorError, Summary};
 use belfry_timing::parse_duration;
 use clap::{Args, ValueEnum};
 use nix::unistd::Uid;
 use tonic::Code;
 
+use super::containers::ContainerArgs;
 use super::metrics::{self, ExecutorMetrics};
 use super::outputs::OutputArgs;
 use super::{files, init};
@@ -90,9 +92,8 @@ pub(super) struct ServeArgs {
     /// Folder with the secrets that schedules name: the file NAMESPACE/SECRET has the value.
     #[arg(long, value_name = "DIR", conflicts_with = "jobs")]
     secrets: Option<PathBuf>,
-    /// Run containers, too: the runs of schedules with an image. PROGRAM is docker or podman.
-    #[arg(long, value_name = "PROGRAM", conflicts_with = "jobs")]
-    container: Option<String>,
+    #[command(flatten)]
+    containers: ContainerArgs,
     #[command(flatten)]
     outputs: OutputArgs,
     /// Answer probes and scrapes of metrics on this address: /healthz, /readyz and /metrics.
@@ -170,15 +171,19 @@ pub(super) fn run(context: &Context, args: ServeArgs) -> Result<(), Failure> {
     }
     files::make_room(args.slots, files::FILES_BESIDE);
     let jobs = if args.jobs { Some(job_handler(&args)?) } else { None };
+    let containers = args.containers.handler()?;
     let has_secrets = |name: &str| args.secrets.is_some() && matches!(name, COMMAND | HTTP);
     let limit = |builder: ExecutorBuilder, (name, slots): &(String, u32)| {
         let builder = builder.handler_slots(name, *slots);
-        // Runs with secrets have a handler of their own.
-        if has_secrets(name) { builder.handler_slots(format!("{name}+secrets"), *slots) } else { builder }
+        // Runs with secrets and containers with options have a handler of their own.
+        match name.as_str() {
+            CONTAINER if containers.is_some() => builder.handler_slots(WITH_OPTIONS, *slots),
+            name if has_secrets(name) => builder.handler_slots(format!("{name}+secrets"), *slots),
+            _ => builder,
+        }
     };
     let dialling = context.executor()?;
     let builder = args.handler_slots.iter().fold(describe(dialling, &args), limit);
-    let containers = args.container.as_ref().map(ContainerHandler::new);
     let outputs = args.outputs.open()?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(|error| cannot_start(&error))?;

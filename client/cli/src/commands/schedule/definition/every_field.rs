@@ -118,6 +118,10 @@ fn by_builder(name: &str) -> Schedule {
         "container-shell" => {
             hourly.image("backup:3").env("A", "b").command("date").workdir("/data").user("shop").stdin("text")
         }
+        "container-options" => {
+            let mounted = hourly.volume("/srv/in:/in:ro").volume("cache:/cache").image("backup:3");
+            mounted.network("shop").memory("512MiB").cpus(0.5).pull().argv(["id", "-u"])
+        }
         "container-program" => hourly.argv(["id", "-u"]).image("backup:3"),
         "request" => hourly
             .url("https://shop.example/")

@@ -381,6 +381,20 @@ mod tests {
     }
 
     #[test]
+    fn the_options_of_a_container_stay_until_a_flag_changes_them() {
+        let flags = ["--every", "1h", "--image", "a", "--volume", "/a:/a", "--memory", "1GiB", "--pull"];
+        let mut schedule = args(&flags).new_schedule().unwrap();
+        let mut options = |flags: &[&str]| {
+            args(flags).apply(&mut schedule).unwrap();
+            belfry_schedule::words::target::circumstances(schedule.target.as_ref()).join(", ")
+        };
+        let all = "volume /a:/a, network shop, memory 1GiB, pulled for each attempt";
+        assert_eq!(options(&["--image", "b", "--command", "date", "--network", "shop"]), all);
+        assert_eq!(options(&["--volume", "", "--memory", "", "--no-pull"]), "network shop");
+        assert!(args(&["--every", "1h", "--command", "date", "--cpus", "1"]).new_schedule().is_err());
+    }
+
+    #[test]
     fn an_image_puts_the_command_into_a_container_and_none_takes_it_out() {
         let mut schedule = nightly();
         let command = command_of(&schedule);
@@ -390,7 +404,7 @@ mod tests {
         };
         let container = |image: &str, command: &pb::CommandTarget| {
             let (image, command) = (image.to_owned(), Some(command.clone()));
-            pb::target::Target::Container(pb::ContainerTarget { image, command })
+            pb::target::Target::Container(pb::ContainerTarget { image, command, ..Default::default() })
         };
         assert_eq!(changed(&mut schedule, &["--image", "backup:3"]), container("backup:3", &command));
         let full = pb::CommandTarget { shell: "backup --full".to_owned(), ..command.clone() };
@@ -399,6 +413,7 @@ mod tests {
             payload: prost::Message::encode_to_vec(&pb::ContainerTarget {
                 image: "backup:3".to_owned(),
                 command: Some(command.clone()),
+                ..Default::default()
             })
             .into(),
         };

@@ -23,6 +23,8 @@ pub(super) struct TargetArgs {
     /// Image of the container that runs the command, or `none`. Without a command the container runs its own.
     #[arg(long, value_name = "IMAGE", conflicts_with_all = ["http_post", "url", "handler"])]
     image: Option<String>,
+    #[command(flatten)]
+    container: ContainerArgs,
     /// HTTP POST to this URL.
     #[arg(long, value_name = "URL", group = "what")]
     http_post: Option<String>,
@@ -66,6 +68,41 @@ pub(super) struct TargetArgs {
     /// Payload for the handler: text, or @FILE.
     #[arg(long, value_name = "TEXT|@FILE")]
     payload: Option<String>,
+}
+
+/// The options of a container.
+#[derive(Clone, Debug, Default, PartialEq, Args)]
+struct ContainerArgs {
+    /// Path of the host or named volume that the container mounts; repeatable; '' for none. The executor must allow it.
+    #[arg(long = "volume", value_name = "SOURCE:TARGET[:ro]")]
+    volumes: Vec<String>,
+    /// Network of the container: one that the executor allows, or `none`.
+    #[arg(long, value_name = "NETWORK")]
+    network: Option<String>,
+    /// Most memory of the container, as in 512MiB.
+    #[arg(long, value_name = "SIZE")]
+    memory: Option<String>,
+    /// Most processors of the container, as in 0.5.
+    #[arg(long, value_name = "N")]
+    cpus: Option<String>,
+    /// Pull the image anew for each attempt. The executor must allow it.
+    #[arg(long, overrides_with = "no_pull")]
+    pull: bool,
+    /// Pull the image only if the host lacks it, which is the default.
+    #[arg(long, overrides_with = "pull")]
+    no_pull: bool,
+}
+
+impl ContainerArgs {
+    fn apply(&self, container: &mut pb::ContainerTarget) {
+        if !self.volumes.is_empty() {
+            container.volumes = self.volumes.iter().filter(|volume| !volume.is_empty()).cloned().collect();
+        }
+        replace(&mut container.network, self.network.as_ref());
+        replace(&mut container.memory, self.memory.as_ref());
+        replace(&mut container.cpus, self.cpus.as_ref());
+        container.pull = self.pull || container.pull && !self.no_pull;
+    }
 }
 
 impl TargetArgs {
@@ -120,6 +157,7 @@ impl TargetArgs {
             || self.workdir.is_some()
             || self.user.is_some()
             || self.stdin.is_some()
+            || self.container != ContainerArgs::default()
     }
 
     fn has_http_details(&self) -> bool {
@@ -133,9 +171,12 @@ impl TargetArgs {
     /// Changes a command, on the host or in a container.
     fn command(&self, current: pb::target::Target) -> Result<pb::target::Target, Failure> {
         use pb::target::Target;
-        let (mut image, mut target) = match current {
-            Target::Command(command) => (String::new(), command),
-            Target::Container(container) => (container.image, container.command.unwrap_or_default()),
+        let (mut container, mut target) = match current {
+            Target::Command(command) => (pb::ContainerTarget::default(), command),
+            Target::Container(mut container) => {
+                let command = container.command.take();
+                (container, command.unwrap_or_default())
+            }
             Target::Http(_) | Target::Handler(_) => Default::default(),
         };
         if self.has_http_details() || self.payload.is_some() {
@@ -159,17 +200,20 @@ impl TargetArgs {
         if let Some(stdin) = &self.stdin {
             target.stdin = content(stdin)?.into();
         }
-        replace(&mut image, self.image.as_ref());
-        Ok(match image.as_str() {
-            "" | "none" => Target::Command(target),
-            _ => Target::Container(pb::ContainerTarget { image, command: Some(target) }),
-        })
+        replace(&mut container.image, self.image.as_ref());
+        self.container.apply(&mut container);
+        match container.image.as_str() {
+            "" | "none" if self.container == ContainerArgs::default() => Ok(Target::Command(target)),
+            "" | "none" => {
+                Err(Failure::usage("--volume, --network, --memory, --cpus and --pull need an --image"))
+            }
+            _ => Ok(Target::Container(pb::ContainerTarget { command: Some(target), ..container })),
+        }
     }
 
     fn http(&self, mut target: pb::HttpTarget) -> Result<pb::target::Target, Failure> {
         if self.has_command_details() || self.payload.is_some() {
-            let message =
-                "--env, --secret, --workdir, --user, --stdin and --payload mean nothing to an HTTP request";
+            let message = "--env, --secret, --workdir, --user, --stdin, --payload and the flags of containers mean nothing to an HTTP request";
             return Err(Failure::usage(message));
         }
         if let Some(url) = &self.http_post {
