@@ -231,3 +231,15 @@ fn mistakes_in_the_configuration() {
     check_refused(command, 2, &["cannot read ", "no.toml: No such file"]);
     assert!(!data.exists(), "a mistake is found before anything is made");
 }
+
+#[test]
+fn an_empty_configuration_gets_a_warning() {
+    let empty = tempfile::NamedTempFile::new().expect("a file can be made");
+    let mut node = Command::new(env!("CARGO_BIN_EXE_belfry"));
+    let output =
+        node.args(["node", "--print-config", "--config"]).arg(empty.path()).output().expect("it starts");
+    assert!(
+        output.status.success() && String::from_utf8_lossy(&output.stderr).contains("is empty"),
+        "{output:?}"
+    );
+}

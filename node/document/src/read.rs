@@ -293,7 +293,9 @@ impl Reader {
             _uint64 => (0, u64::MAX.into()),
         };
         let number = value.as_i64().map(i128::from).or(value.as_u64().map(i128::from));
-        match (number.or_else(|| value.as_str()?.parse().ok()), kind) {
+        // Spreadsheets and some encoders write 3 as 3.0. Below this bound a float is exact.
+        let float = value.as_f64().filter(|float| float.fract() == 0.0 && float.abs() < 1e15);
+        match (number.or(float.map(|float| float as i128)).or_else(|| value.as_str()?.parse().ok()), kind) {
             (None, _) => self.refuse("must be a whole number"),
             (Some(number), _) if number < min || number > max => {
                 self.refuse(format_args!("must be from {min} to {max}"))

@@ -214,14 +214,14 @@ fn decimals(rest: &mut &[u8]) -> Option<u32> {
     Some(digit(0) * 100 + digit(1) * 10 + digit(2))
 }
 
-/// Takes `Z`, `+hh:mm` or nothing.
+/// Takes `Z`, `+hh:mm`, `+hhmm` or nothing.
 fn offset(rest: &mut &[u8]) -> Option<Option<Offset>> {
     match sign(rest, b"Zz+-") {
         None => Some(None),
         Some(b'Z' | b'z') => Some(Some(Offset { is_west: false, hours: 0, minutes: 0 })),
         Some(direction) => {
             let hours = number(rest, 2)?;
-            sign(rest, b":")?;
+            sign(rest, b":");
             let minutes = number(rest, 2)?;
             Some(Some(Offset { is_west: direction == b'-', hours, minutes }))
         }
@@ -246,6 +246,7 @@ mod tests {
         for (text, expected) in [
             ("2026-11-23T02:00:00Z", "2026-11-23T02:00:00Z"),
             ("2026-11-23t02:00:00z", "2026-11-23T02:00:00Z"),
+            ("2026-11-23T02:00:00-0130", "2026-11-23T03:30:00Z"),
             ("2026-11-23T02:00Z", "2026-11-23T02:00:00Z"),
             ("2026-11-23T02:00:00+01:00", "2026-11-23T01:00:00Z"),
             ("2026-11-23 02:00:00-03:30", "2026-11-23T05:30:00Z"),

@@ -46,6 +46,10 @@ fn key_and_value(text: &str) -> Result<(String, String), String> {
 /// Runs a node until it is told to stop.
 pub(crate) fn run(context: &Context, args: NodeArgs) -> Result<(), Failure> {
     let print_config = args.print_config;
+    let is_empty = |file: &&PathBuf| file.metadata().is_ok_and(|file| file.is_file() && file.len() == 0);
+    if let Some(file) = args.config.as_ref().filter(is_empty) {
+        crate::output::warning(&format!("--config {} is empty, so it changes no default", file.display()));
+    }
     let (config, provenance) = Config::load(load_options(args)).map_err(config_failure)?;
     if print_config {
         return context.printer.text(&config.render_with_provenance(&provenance));
