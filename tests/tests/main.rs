@@ -23,5 +23,6 @@ mod rest;
 mod service;
 mod slow_link;
 mod strangers;
+mod timers;
 mod traces;
 mod watchers;

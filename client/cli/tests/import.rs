@@ -63,6 +63,11 @@ fn cron_jobs_are_reported() {
 }
 
 #[test]
+fn timers_are_reported() {
+    check("systemd", "timers.txt", &["--tz", "Europe/Berlin", "--instance", "dump@15-main"], "timers");
+}
+
+#[test]
 fn dkron_is_reported() {
     check("dkron", "dkron.json", &[], "dkron");
     check(
@@ -83,6 +88,7 @@ fn results(ended: &Ended) -> Vec<String> {
 fn a_repeated_import_changes_nothing() {
     for (source, file, flags, count) in [
         ("crontab", "cron.d", &["--tz", "Europe/Berlin"][..], 6),
+        ("systemd", "timers.txt", &[], 5),
         ("kubernetes", "cronjobs.yaml", &["--target", "command"], 4),
         ("kubernetes", "cronjobs.yaml", &["--target", "handler=k"], 5),
         ("kubernetes", "cronjobs.yaml", &[], 5),
@@ -360,6 +366,133 @@ fn a_crontab_that_is_still_a_template_has_a_changed_meaning() {
 }
 
 #[test]
+fn a_line_is_the_same_only_if_it_does_the_same() {
+    const LOCKS: &str = "@daily flock -n /run/a /srv/dump\n@daily /usr/bin/flock -w 5 /run/a /srv/load\n@daily flock /run/b c\n";
+    const BAD: &str = "@daily root /srv/a\n61 3 * * * root /srv/b\n";
+    for (name, text, flags, sum, words) in [
+        (
+            "a",
+            "@daily false &> /dev/null\n",
+            "",
+            "0 same, 1 with",
+            "`&>` needs bash, which is /bin/sh on Red Hat",
+        ),
+        ("a", "@daily false &> /dev/null\n", "--cron debian", "1 same", "/bin/sh is dash"),
+        ("a", "SHELL=/bin/bash\n@daily false &> /dev/null\n", "", "1 same", ""),
+        (
+            "a",
+            "@daily mirror /srv/sync\n@daily deploy cd /srv && a\n",
+            "",
+            "0 same, 2 with",
+            "`mirror` is read as",
+        ),
+        ("a", "@daily mirror /srv/sync\n", "--user anna", "1 same", "runs as anna"),
+        ("a", "@daily mirror /srv/sync\n", "--system", "1 same", "runs as mirror"),
+        ("a", "@daily mirror /srv/sync\n@daily /srv/b\n", "", "2 same", ""),
+        (
+            "a",
+            "0 */5 * * * * /a\n0 0 9 * * MON-FRI /b\n0 9 * * * 2027 /c\n0 9 * * * 7z a\n",
+            "",
+            "1 same, 0 with",
+            "a sixth time",
+        ),
+        ("a", "@daily ~/bin/a\n", "", "0 same, 1 with", "--user names the owner"),
+        ("a", "@daily ~/bin/a\n", "--user anna", "1 same", ""),
+        ("a", LOCKS, "", "1 same, 2 with", "/run/a keeps several lines apart"),
+        (
+            "cron.d/a",
+            BAD,
+            "--cron debian",
+            "0 same, 1 with",
+            "cannot read line 2, and so ignores the whole file",
+        ),
+        ("cron.d/a", BAD, "--cron cronie", "1 same, 0 with", ""),
+        (
+            "cron.d/a",
+            "@daily root /a\n0~9 3 * * * root /b\n",
+            "--cron debian",
+            "0 same, 2 with",
+            "cannot read line 2",
+        ),
+        ("cron.d/a", "@daily root /srv/a\n@reboot root /srv/b\n", "--cron debian", "1 same, 0 with", ""),
+        ("a", "#!/bin/sh\nset -e\nrm /tmp/*.old\n", "", "", "is a script, not a crontab"),
+    ] {
+        let flags = Vec::from_iter(flags.split_whitespace().chain(["--tz", "UTC"]));
+        let said = import_bytes(None, "crontab", name, text.as_bytes(), &flags).stderr;
+        assert!(said.contains(&format!(": {sum}")) && said.contains(words), "{text} {flags:?}: {said}");
+    }
+}
+
+#[test]
+fn bash_runs_a_line_of_cronie_that_needs_it() {
+    let node = StandIn::start();
+    let flags = ["--tz", "UTC", "--cron", "cronie", "--apply"];
+    let ended = import_bytes(Some(&node), "crontab", "a", b"@daily false &> /dev/null\n", &flags);
+    assert_eq!(ended.code, Some(0), "{}", ended.stderr);
+    let stored = stand_in::ok(&node, &["schedule", "list", "-o", "json"]);
+    assert!(stored.contains(r#""argv":["/bin/bash","--posix","-c","false &> /dev/null"]"#), "{stored}");
+}
+
+#[test]
+fn an_assumed_zone_is_held_against_a_fire_that_the_file_names() {
+    let job = r#"{"name": "a", "schedule": "0 0 17 * * *", "next": "2026-12-27T09:00:00Z", "tags": {"t": "v:1"},
+        "executor": "shell", "executor_config": {"command": "a"}}"#;
+    let cron_job = "{kind: CronJob, metadata: {name: a}, status: {lastScheduleTime: '2026-11-20T09:00:00Z'}, spec: {schedule: \
+        '0 17 * * *', jobTemplate: {spec: {template: {spec: {restartPolicy: Never, containers: [{name: c, image: i}]}}}}}}";
+    for (source, text) in [("dkron", job), ("kubernetes", cron_job)] {
+        for (zone, code) in [("UTC", 1), ("Asia/Shanghai", 0)] {
+            let ended = import_bytes(None, source, "a", text.as_bytes(), &["--assume-tz", zone]);
+            let said = (ended.code, ended.stderr.contains("--assume-tz is wrong"));
+            assert_eq!(said, (Some(code), code == 1), "{source} {zone}: {}", ended.stderr);
+        }
+    }
+}
+
+#[test]
+fn a_dry_run_refuses_what_a_node_would_refuse() {
+    let jobs = r#"{"name": "poke", "schedule": "@daily", "tags": {"t": "v:1"}, "executor": "http",
+        "executor_config": {"method": "GET", "url": "app.example/poke", "expectCode": "200"}}
+        {"name": "b", "schedule": "@daily", "tags": {"t": "v:1"}, "executor": "shell",
+        "executor_config": {"shell": "true", "command": "b &> log"}}"#;
+    let ended = import_bytes(None, "dkron", "a", jobs.as_bytes(), &["--tz", "UTC"]);
+    assert_eq!(ended.code, Some(1));
+    for words in [
+        "not imported: poke: schedule.target.http.url",
+        "`&>` needs bash",
+        "0 same, 1 with changed meaning, 1 not",
+    ] {
+        assert!(ended.stderr.contains(words), "{words}: {}", ended.stderr);
+    }
+}
+
+#[test]
+fn a_schedule_that_the_cluster_refuses_is_reported_as_failed() {
+    let node = StandIn::start();
+    let import = |text: &str| {
+        let flags = ["--tz", "UTC", "--apply", "--update", "-o", "json"];
+        import_bytes(Some(&node), "crontab", "a", text.as_bytes(), &flags)
+    };
+    assert_eq!(results(&import("@daily /a\n")), ["created"]);
+    // The stand-in refuses this description.
+    let ended = import("# refused\n@daily /a\n\n@daily /b\n");
+    assert_eq!((ended.code, results(&ended).join(" ")), (Some(1), "failed created".to_owned()));
+    assert!(ended.stderr.contains("1 same, 0 with changed meaning, 1 not imported"), "{}", ended.stderr);
+}
+
+#[test]
+fn cron_jobs_come_from_folders_and_from_several_files() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let all = std::fs::read_to_string(data("cronjobs.yaml")).expect("it is there");
+    std::fs::write(folder.path().join("more.yml"), all.replace("name: tokyo", "name: osaka"))
+        .expect("it can be written");
+    std::fs::write(folder.path().join("README.md"), "{").expect("it can be written");
+    let more = folder.path().display().to_string();
+    let ended = import(None, "kubernetes", "cronjobs.yaml", &[&more, "--only", "osaka"]);
+    assert_eq!(ended.code, Some(0), "{}", ended.stderr);
+    assert!(ended.stdout.contains("more.yml document"), "{}", ended.stdout);
+}
+
+#[test]
 fn a_name_of_the_table_chooses_its_cron_job() {
     let ended = import(None, "kubernetes", "cronjobs.yaml", &["--only", "ops/tokyo"]);
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
@@ -371,7 +504,9 @@ fn what_is_no_input_is_refused() {
     for (source, file, expected) in [
         ("dkron", "cronjobs.yaml", "is no JSON: "),
         ("dkron", "missing", "cannot read "),
-        ("kubernetes", "cron.d", "cannot read "),
+        ("kubernetes", "cron.d", "nothing to import"),
+        ("systemd", "dkron.json", "nothing to import: the input has no timer"),
+        ("systemd", "missing.timer", "cannot read "),
         ("crontab", "/dev/zero", "has more than 67108864 bytes: split it"),
         ("dkron", "dkron.json", "--only nothing: "),
     ] {

@@ -1,7 +1,7 @@
 //! The time fields of a line, as Belfry writes them.
 
 use super::command::first_word;
-use crate::{HashSeed, NeverFiring, TimeZone, Timing};
+use crate::{HashSeed, NeverFiring, TimeZone, Timing, Weekday};
 
 /// Splits a line into its time fields and the rest. The fields stay as they are, so that columns are those of
 /// the line.
@@ -19,6 +19,14 @@ pub(super) fn split_expression(line: &str) -> (&str, &str) {
         end = line.len() - rest.len();
     }
     (line[..end].trim_end_matches(blanks), rest)
+}
+
+/// Reports whether the word behind the time fields is another one: a weekday or a year.
+pub(super) fn is_sixth_field(word: &str) -> bool {
+    let is_value = |part: &str| {
+        part.bytes().all(|byte| b"*?0123456789".contains(&byte)) || Weekday::parse(part).is_some()
+    };
+    !word.starts_with(['-', '/']) && word.split([',', '-', '/', '#']).all(is_value)
 }
 
 /// The expression with single blanks between its fields.

@@ -25,8 +25,8 @@ mod user_column;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub use self::names::{names, program_name};
-pub use self::user_column::{Shown, shown};
+pub use self::names::{lock_file, names, program_name};
+pub use self::user_column::{Shown, likely_user, shown};
 
 /// A line that can become a schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]

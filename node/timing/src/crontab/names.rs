@@ -80,6 +80,15 @@ pub fn program_name(command: &str) -> String {
     if name.is_empty() { "command".to_owned() } else { name }
 }
 
+/// The file that a command locks with `flock`.
+pub fn lock_file(command: &str) -> Option<&str> {
+    let words = words(command);
+    let at = words.iter().position(|word| basename(word) == "flock")?;
+    let file = without_options(&words[at + 1..], &["-w", "-E", "--wait", "--timeout"]).first().copied();
+    // A number is a descriptor.
+    file.filter(|file| !file.starts_with(|first: char| first.is_ascii_digit()))
+}
+
 impl CrontabEntry {
     /// A name that follows from this entry alone, and that no other entry has.
     pub fn own_name(&self) -> String {
@@ -146,10 +155,12 @@ struct Described {
 
 impl Described {
     fn of(command: &str) -> Self {
-        let parts = command.split([';', '|', '&']).map(words);
-        let mut programs = parts.map(|words| unwrapped(&words).to_vec());
-        let words = programs.find(|words| !is_preparation(words)).unwrap_or_else(|| words(command));
-        let is_interpreter = INTERPRETERS.contains(&program(&words));
+        let command = &without_leading_substitutions(command);
+        let programs = || command.split([';', '|', '&']).map(|part| unwrapped(&words(part)).to_vec());
+        let is_sourced = |words: &Vec<&str>| matches!(program(words), "." | "source");
+        let main = programs().find(|words| !is_preparation(words)).or_else(|| programs().rfind(is_sourced));
+        let words = main.unwrap_or_else(|| words(command));
+        let is_interpreter = INTERPRETERS.contains(&program(&words)) || is_sourced(&words);
         let script =
             words.iter().skip(1).position(|word| !word.starts_with('-')).map(|index| &words[index + 1..]);
         let words = if is_interpreter { script.unwrap_or(&words) } else { &words[..] };
@@ -166,6 +177,19 @@ impl Described {
     }
 }
 
+/// Removes `$(…)` and `` `…` `` where they give values to variables: their programs are not the main one.
+fn without_leading_substitutions(command: &str) -> String {
+    let mut command = command.to_owned();
+    for (lead, open, close) in [("=", "$(", ')'), ("=", "`", '`'), ("env ", "$(", ')'), ("env ", "`", '`')] {
+        let mut parts = command.split(&[lead, open].concat()).map(str::to_owned).collect::<Vec<_>>();
+        for part in &mut parts[1..] {
+            part.drain(..part.find(close).map_or(0, |at| at + 1));
+        }
+        command = parts.join(lead);
+    }
+    command
+}
+
 /// The words of a command without quotes and brackets around them. A name needs no more of a shell than that.
 fn words(part: &str) -> Vec<&str> {
     let words = part.split_whitespace().map(|word| word.trim_matches(['"', '\'', '(', ')', '{', '}']));
@@ -176,7 +200,11 @@ fn words(part: &str) -> Vec<&str> {
 /// begin.
 fn is_preparation(words: &[&str]) -> bool {
     let program = program(words);
-    PREPARATIONS.contains(&program) || (program == "perl" && words.contains(&"-e"))
+    // A program such as /srv/export only has the name of one.
+    let is_own = words.first().is_some_and(|word| {
+        word.contains('/') && !word.starts_with("/bin/") && !word.starts_with("/usr/bin/")
+    });
+    (PREPARATIONS.contains(&program) && !is_own) || (program == "perl" && words.contains(&"-e"))
 }
 
 fn program<'a>(words: &[&'a str]) -> &'a str {
@@ -265,6 +293,9 @@ mod tests {
             ("/usr/bin/python3 -u /opt/reports/Weekly_Report.py", "weekly-report"),
             ("[ -x /usr/sbin/logrotate ] && /usr/sbin/logrotate /etc/logrotate.conf", "logrotate"),
             ("(cd / && run-parts --report /etc/cron.hourly)", "run-parts"),
+            (". /etc/profile; . /srv/backup.sh", "backup"),
+            ("T=`mktemp -d` && /srv/export", "export"),
+            ("env $(cat /srv/.env | xargs) /srv/feed", "feed"),
             ("echo", "echo"),
             ("&& ;", "command"),
             ("ünïcode", "n-code"),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::comment::Comment;
-use super::fields::{for_belfry, normalised, split_expression};
+use super::fields::{for_belfry, is_sixth_field, normalised, split_expression};
 use super::{Cron, Crontab, CrontabEntry, Form, Unsupported, command, settings, user_column};
 use crate::{HashSeed, NeverFiring, TimeZone, Timing};
 
@@ -157,6 +157,11 @@ impl Reader {
         let warnings = self.judged(&expression, &zone)?;
         if rest.is_empty() {
             return Err("the line has no command: add one after the time fields".to_owned());
+        }
+        if let Some(word) = Some(command::first_word(rest)).filter(|word| is_sixth_field(word)) {
+            return Err(format!(
+                "`{word}` looks like a sixth time field, but a crontab has five: remove the seconds or the year"
+            ));
         }
         let (user, rest) = user_column::split(rest, self.form)?;
         let (options, rest) = command::split_options(rest)?;

@@ -16,8 +16,31 @@ const ACCOUNTS: &[&str] = &[
 
 /// Words of the shell and programs that begin many commands, beside the wrappers that names leave out.
 const COMMANDS: &[&str] = &[
-    "aws", "cp", "curl", "date", "docker", "find", "for", "if", "kill", "ls", "mkdir", "mv", "pg_dump",
-    "printf", "rm", "rsync", "ssh", "tar", "touch", "wget", "while",
+    "aws",
+    "cat",
+    "cp",
+    "curl",
+    "date",
+    "docker",
+    "find",
+    "for",
+    "gzip",
+    "if",
+    "kill",
+    "logrotate",
+    "ls",
+    "mkdir",
+    "mv",
+    "pg_dump",
+    "printf",
+    "rm",
+    "rsync",
+    "run-parts",
+    "ssh",
+    "tar",
+    "touch",
+    "wget",
+    "while",
 ];
 
 /// The kind of crontab that the lines of a file show.
@@ -60,6 +83,13 @@ pub fn shown(text: &str) -> Shown {
         Some(line) => Shown::UserColumn { line },
         None => Shown::Nothing,
     }
+}
+
+/// The first word of a command, if it looks like a user: it is no known program, and a path or `cd` follows it.
+pub fn likely_user(command: &str) -> Option<&str> {
+    let mut words = command.split_ascii_whitespace();
+    let (first, next) = (words.next()?, words.next()?);
+    (may_be_user(first) && !first.contains('.') && (next.starts_with('/') || next == "cd")).then_some(first)
 }
 
 /// Splits off the user column, if the file has one.

@@ -48,6 +48,8 @@ pub(super) enum Outcome {
     /// The schedule exists, but the cluster did not keep all of it: an older node drops fields that it does
     /// not know.
     NotKept,
+    /// The call for the schedule failed, or an earlier one did.
+    Failed,
 }
 
 impl Outcome {
@@ -61,6 +63,7 @@ impl Outcome {
             Outcome::NameTaken => Cell::new("name taken", Tone::Bad),
             Outcome::LeftOut => Cell::new("left out", Tone::Open),
             Outcome::NotKept => Cell::new("not kept whole", Tone::Bad),
+            Outcome::Failed => Cell::new("failed", Tone::Bad),
         }
     }
 }
@@ -72,10 +75,10 @@ pub(super) fn run(
     args: &ImportArgs,
     plans: &mut [Plan],
 ) -> Result<(), Failure> {
-    converse(async {
+    let result = converse(async {
         let (client, actor) = (context.client()?, local_user());
         let (mut done, total) = (0, plans.len());
-        for mut call in in_calls(plans, |plan| plan.definition.encoded_len()) {
+        for mut call in in_calls(&mut *plans, |plan| plan.definition.encoded_len()) {
             Box::pin(import(&client, origin, args, &actor, &mut call)).await?;
             let before = done;
             done += call.len();
@@ -84,7 +87,11 @@ pub(super) fn run(
             }
         }
         Ok(())
-    })
+    });
+    for plan in plans {
+        plan.result.get_or_insert(Outcome::Failed);
+    }
+    result
 }
 
 async fn import(
@@ -129,7 +136,9 @@ async fn import(
         match kept {
             Ok(kept) => plan.result = Some(if_kept(&planned[index], &kept, origin, outcome)),
             Err(error) => {
-                failure.get_or_insert(error.about(&plan.place));
+                // Exit code 2 says that nothing was changed, but other schedules may have been.
+                let exit = if error.exit() == Exit::Usage { Exit::Failed } else { error.exit() };
+                failure.get_or_insert(error.about(&plan.place).with_exit(exit));
             }
         }
     }
@@ -232,6 +241,8 @@ fn declared(schedule: &pb::Schedule, origin: &Origin) -> pb::Schedule {
                 policies.overlap_policy = given.overlap_policy.max(1);
                 policies.overlap_limit = given.overlap_limit;
             }
+            "policies.misfire_policy" => policies.misfire_policy = given.misfire_policy.max(1),
+            "policies.misfire_window" => policies.misfire_window = given.misfire_window,
             "policies.start_deadline" => policies.start_deadline = given.start_deadline,
             "policies.attempt_timeout" => {
                 let unset = prost_types::Duration { seconds: ATTEMPT_TIMEOUT_SECONDS, nanos: 0 };

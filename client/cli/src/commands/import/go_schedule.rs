@@ -133,7 +133,7 @@ mod tests {
         let when = schedule.when(&Zone::Machine, "", &mut remarks).unwrap();
         match when.rule {
             Rule::Every { every, phase } => assert_eq!((every.as_secs(), phase.as_secs()), (5400, 61)),
-            Rule::Cron(_) | Rule::At(_) => panic!("not an interval"),
+            Rule::Cron(_) | Rule::At(_) | Rule::Declared(_) => panic!("not an interval"),
         }
         assert_eq!(remarks, Remarks::default());
     }

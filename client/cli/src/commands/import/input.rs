@@ -15,13 +15,14 @@ pub(super) fn files_of(folder: &str) -> Result<Option<Vec<PathBuf>>, Failure> {
     if folder == "-" || !path.is_dir() {
         return Ok(None);
     }
-    let cannot_read = |error: std::io::Error| Failure::usage(format!("cannot read {folder}: {error}"));
-    let entries = path.read_dir().map_err(cannot_read)?;
-    let mut files: Vec<PathBuf> = entries
-        .map(|entry| entry.map(|entry| entry.path()))
-        .collect::<Result<_, _>>()
-        .map_err(cannot_read)?;
-    files.retain(|file| file.is_file());
-    files.sort_unstable();
-    Ok(Some(files))
+    Ok(Some(entries_of(path)?.into_iter().filter(|file| file.is_file()).collect()))
+}
+
+/// Everything in a folder, in order of the names.
+pub(super) fn entries_of(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let entries = folder.read_dir().and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
+    let mut entries: Vec<PathBuf> =
+        entries.map_err(|error| Failure::usage(format!("cannot read {}: {error}", folder.display())))?;
+    entries.sort_unstable();
+    Ok(entries)
 }

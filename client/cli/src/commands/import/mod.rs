@@ -2,7 +2,7 @@
 //! guesses.
 //!
 //! ```text
-//! input ── crontab | kubernetes | dkron ──► drafts ── plan ──► compare ──► plans ── apply ──► report
+//! input ── crontab | systemd | … ─────────► drafts ── plan ──► compare ──► plans ── apply ──► report
 //!             the content of an entry, with     │ fires there      a cluster, with
 //!             remarks on lost or changed fields │ and here         --apply only
 //!                                               └ identity: the schedules of entries without names
@@ -30,6 +30,8 @@ mod kubernetes;
 mod mailto;
 mod plan;
 mod report;
+mod shell;
+mod systemd;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -50,6 +52,8 @@ pub(crate) enum ImportCommand {
     /// Import the crontab of a user, or the files of /etc/cron.d. Shows what would be created, unless --apply
     /// is given.
     Crontab(crontab::CrontabArgs),
+    /// Import timers of systemd with their services. Shows what would be created, unless --apply is given.
+    Systemd(systemd::SystemdArgs),
     /// Import CronJobs of Kubernetes. Shows what would be created, unless --apply is given.
     Kubernetes(kubernetes::KubernetesArgs),
     /// Import jobs of Dkron. Shows what would be created, unless --apply is given.
@@ -59,6 +63,7 @@ pub(crate) enum ImportCommand {
 pub(crate) fn run(context: &Context, command: ImportCommand) -> Result<(), Failure> {
     match command {
         ImportCommand::Crontab(args) => crontab::run(context, &args),
+        ImportCommand::Systemd(args) => systemd::run(context, &args),
         ImportCommand::Kubernetes(args) => kubernetes::run(context, &args),
         ImportCommand::Dkron(args) => dkron::run(context, &args),
     }

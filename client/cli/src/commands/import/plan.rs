@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use belfry_schedule::{Limits, Reader, Violations};
 use belfry_sdk::pb;
 use belfry_timing::{HashSeed, NeverFiring, TimeZone, Timing};
 use serde::Serialize;
@@ -53,8 +54,13 @@ pub(super) struct When {
 /// The rule of a draft.
 pub(super) enum Rule {
     Cron(String),
-    Every { every: std::time::Duration, phase: std::time::Duration },
+    Every {
+        every: std::time::Duration,
+        phase: std::time::Duration,
+    },
     At(i64),
+    /// Rules as the contract has them.
+    Declared(Vec<pb::rule::Rule>),
 }
 
 /// Remarks on an entry, from bad to good.
@@ -137,10 +143,21 @@ impl Plan {
                 remarks.notes.push(warning);
             }
         }
-        let (_, shown) = when.rule.proto(false);
         let mut definition = schedule;
         definition.name.clone_from(&name);
         definition.timing = Some(when.proto(next.is_empty()));
+        // A dry run refuses what a node would refuse, as far as that does not depend on its configuration.
+        let (seed, mut found) = (seed(&name), Violations::default());
+        let reader =
+            Reader { limits: Limits::UNKNOWN, seed, now: Some(now), stored: &pb::Schedule::default() };
+        reader.schedule((*definition).clone(), &mut found);
+        if let Err(refusal) = found.check() {
+            return Err(Rejected {
+                place,
+                text: text::short_name(&name).to_owned(),
+                reason: in_words(&refusal),
+            });
+        }
         let pause_reason = match pause {
             Some(why) => format!("{PAUSE_REASON}{origin}; {why}"),
             None => format!("{PAUSE_REASON}{origin}"),
@@ -149,7 +166,7 @@ impl Plan {
             place,
             name,
             expression,
-            timing: shown,
+            timing: when.shown(),
             time_zone: when.time_zone,
             command: what,
             next: next.into_iter().map(Instant).collect(),
@@ -186,7 +203,7 @@ type OutlookKey = (String, String, String, Option<i64>, Option<i64>, Option<bool
 impl Outlooks {
     fn of(&mut self, draft: &Draft, now: i64) -> Result<Outlook, String> {
         let when = &draft.when;
-        let (_, rule) = when.rule.proto(false);
+        let rule = when.shown();
         // Do not share rules with `H`: its value follows from the name.
         let is_shared = !rule.contains('H');
         let wall = when.source.as_ref().map(Source::follows_the_wall);
@@ -194,7 +211,7 @@ impl Outlooks {
         if let Some(known) = self.0.get(&key).filter(|_| is_shared) {
             return Ok(known.clone());
         }
-        let timing = when.timing(&draft.name)?;
+        let timing = when.timing(&draft.name, now)?;
         let warnings = timing.warnings().iter().map(ToString::to_string).collect();
         let fires = Fires { timing, start: when.start, end: when.end };
         let next =
@@ -212,11 +229,38 @@ impl Outlooks {
 }
 
 impl When {
+    /// A rule without a zone, bounds, or a source to compare it with.
+    pub(super) fn in_utc(rule: Rule) -> Self {
+        Self { rule, time_zone: "UTC".to_owned(), source: None, start: None, end: None, spread: None }
+    }
+
+    /// Holds an assumed zone against `seen`, a fire that the source has computed itself and names in `field`.
+    pub(super) fn check_zone(&self, field: &str, seen: Option<i64>, remarks: &mut Remarks) {
+        if let (Some(seen), Some(source @ Source::Robfig(..))) = (seen, &self.source)
+            && source.fires(seen - 1000, seen, 1).is_empty()
+        {
+            let (seen, zone) = (Instant(seen), &self.time_zone);
+            let meaning = format!(
+                "{field} is {seen}, and the schedule does not fire then in {zone}: --assume-tz is wrong, unless the schedule was changed since"
+            );
+            remarks.change("zone", meaning);
+        }
+    }
+
+    /// The rules as Belfry writes them.
+    fn shown(&self) -> String {
+        belfry_schedule::words::timing::short(&self.proto(false))
+    }
+
     /// The timing as the contract has it.
     pub(super) fn proto(&self, never_fires: bool) -> pb::Timing {
-        let (rule, _) = self.rule.proto(never_fires);
         pb::Timing {
-            include: vec![pb::Rule { rule: Some(rule) }],
+            include: self
+                .rule
+                .proto(never_fires)
+                .into_iter()
+                .map(|rule| pb::Rule { rule: Some(rule) })
+                .collect(),
             time_zone: self.time_zone.clone(),
             start_time: self.start.map(text::timestamp),
             end_time: self.end.map(text::timestamp),
@@ -225,46 +269,50 @@ impl When {
         }
     }
 
-    fn timing(&self, name: &str) -> Result<Timing, String> {
+    fn timing(&self, name: &str, now: i64) -> Result<Timing, String> {
         let zone = TimeZone::parse(&self.time_zone).map_err(|error| error.to_string())?;
         match &self.rule {
-            Rule::Cron(expression) => {
-                let seed = HashSeed::new(text::namespace_of(name), text::short_name(name));
-                Timing::parse_cron(expression, &zone, NeverFiring::Allow, &seed)
-                    .map_err(|error| error.to_string())
-            }
+            Rule::Cron(expression) => Timing::parse_cron(expression, &zone, NeverFiring::Allow, &seed(name))
+                .map_err(|error| error.to_string()),
             Rule::Every { every, phase } => Timing::every(*every, *phase).map_err(|error| error.to_string()),
             Rule::At(at) => Ok(Timing::at(*at)),
+            Rule::Declared(rules) => match rules[..] {
+                // Only the first instant is known in advance.
+                [pb::rule::Rule::FixedDelay(pb::FixedDelay { delay: Some(delay) })] => {
+                    Ok(Timing::at(now.saturating_add(delay.seconds.saturating_mul(1000))))
+                }
+                _ => belfry_schedule::compile_as_written(&self.proto(true), seed(name))
+                    .map_err(|found| in_words(&found)),
+            },
         }
     }
 }
 
+fn in_words(found: &Violations) -> String {
+    found.all().iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
+}
+
+fn seed(name: &str) -> HashSeed {
+    HashSeed::new(text::namespace_of(name), text::short_name(name))
+}
+
 impl Rule {
-    fn proto(&self, never_fires: bool) -> (pb::rule::Rule, String) {
+    fn proto(&self, allow_never: bool) -> Vec<pb::rule::Rule> {
+        use pb::rule::Rule as Kind;
         match self {
             Rule::Cron(expression) => {
-                let cron = pb::Cron {
+                vec![Kind::Cron(pb::Cron {
                     expression: expression.clone(),
-                    allow_never: never_fires,
-                    resolved_expression: String::new(),
-                };
-                (pb::rule::Rule::Cron(cron), expression.clone())
+                    allow_never,
+                    ..Default::default()
+                })]
             }
             Rule::Every { every, phase } => {
-                let is_shifted = !phase.is_zero();
-                let interval = pb::Interval {
-                    every: Some(text::proto_duration(*every)),
-                    phase: is_shifted.then(|| text::proto_duration(*phase)),
-                };
-                let shift = if is_shifted {
-                    format!(" + {}", belfry_timing::format_duration(*phase))
-                } else {
-                    String::new()
-                };
-                let shown = format!("every {}{shift}", belfry_timing::format_duration(*every));
-                (pb::rule::Rule::Interval(interval), shown)
+                let phase = (!phase.is_zero()).then(|| text::proto_duration(*phase));
+                vec![Kind::Interval(pb::Interval { every: Some(text::proto_duration(*every)), phase })]
             }
-            Rule::At(at) => (pb::rule::Rule::AtTime(text::timestamp(*at)), format!("at {}", Instant(*at))),
+            Rule::At(at) => vec![Kind::AtTime(text::timestamp(*at))],
+            Rule::Declared(rules) => rules.clone(),
         }
     }
 }

@@ -119,8 +119,9 @@ impl Report<'_> {
     }
 
     fn summary(&self) -> Summary {
-        let same = self.plans.iter().filter(|plan| plan.is_same()).count();
-        Summary { same, changed: self.plans.len() - same, not_imported: self.rejected.len() }
+        let planned = || self.plans.iter().filter(|plan| plan.result != Some(Outcome::Failed));
+        let (total, same) = (planned().count(), planned().filter(|plan| plan.is_same()).count());
+        Summary { same, changed: total - same, not_imported: self.rejected.len() + self.plans.len() - total }
     }
 
     /// The name of a plan for people: that of its schedule, or its place in the input.

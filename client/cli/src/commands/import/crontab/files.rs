@@ -7,11 +7,11 @@
 use std::path::Path;
 
 use belfry_files::Shape;
-use belfry_timing::crontab::{self, Cron, CrontabEntry, Form, Shown};
+use belfry_timing::crontab::{self, Cron, Crontab, CrontabEntry, Form, Shown};
 
-use super::super::plan::{Rejected, Remarks};
+use super::super::plan::{Change, Rejected, Remarks};
 use super::super::{Found, input};
-use super::{CrontabArgs, encoding};
+use super::{CrontabArgs, encoding, meaning};
 use crate::exit::Failure;
 
 /// A crontab with facts about its file.
@@ -34,6 +34,24 @@ impl CrontabFile {
             Some(name) => format!("{name} line {line}"),
             None => format!("line {line}"),
         }
+    }
+
+    /// A changed meaning that holds for all lines of the file.
+    pub(super) fn change(&self, crontab: &Crontab, cron: Option<Cron>, has_owner: bool) -> Option<Change> {
+        let meaning = if self.is_original {
+            let line = self.place(meaning::bad_line(crontab).filter(|_| cron != Some(Cron::Cronie))?);
+            format!(
+                "the cron of Debian and Ubuntu cannot read {line}, and so ignores the whole file; cronie runs the other lines"
+            )
+        } else {
+            let words: Option<Vec<_>> =
+                crontab.entries.iter().map(|entry| crontab::likely_user(&entry.command)).collect();
+            let word = *words.filter(|_| !has_owner)?.first()?;
+            format!(
+                "`{word}` is read as a program, but may be a user column: if it is, give --system; if not, name the crontab's owner with --user"
+            )
+        };
+        Some(Change { field: "file".to_owned(), meaning })
     }
 
     /// Adds remarks on an entry of a file that does not end with a line break.
@@ -154,6 +172,9 @@ fn refusal(text: &str, kind: Kind) -> Option<String> {
         (Shown::Anacrontab { line }, _) => Some(format!(
             "line {line} is one of an anacrontab, whose commands run some time after the machine was started: write schedules for them by hand"
         )),
+        (Shown::Nothing, _) if text.starts_with("#!") && crontab::parse(text).entries.is_empty() => {
+            Some("is a script, not a crontab: give it a schedule with `belfry schedule create NAME --cron … --command PATH`".to_owned())
+        }
         (Shown::UserColumn { line }, Kind::OneUser | Kind::PerUser) => Some(format!(
             "line {line} has a user before the command, as in /etc/crontab: import the file with --system; or take the user out, if no other line has one"
         )),

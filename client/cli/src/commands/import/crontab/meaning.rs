@@ -1,6 +1,6 @@
 //! The meaning of a crontab's line for its cron, and the differences from its meaning in Belfry.
 
-use belfry_timing::crontab::{Cron, CrontabEntry};
+use belfry_timing::crontab::{Cron, Crontab, CrontabEntry};
 
 use super::super::dialect::{self, Source, vixie};
 use super::super::plan::Remarks;
@@ -38,6 +38,45 @@ pub(super) fn source(
     let zone = dialect::zone(entry.time_zone.as_deref().or(machine_zone).unwrap_or("UTC"))?;
     let expression = if entry.time_zone.is_some() { expression.by_the_wall() } else { expression };
     Some(Source::Vixie(expression, zone))
+}
+
+/// The first piece of a line that /bin/sh knows only where it is bash.
+pub(super) fn needs_bash(entry: &CrontabEntry) -> Option<&'static str> {
+    let is_for_sh = entry.environment.get("SHELL").is_none_or(|shell| shell == "/bin/sh");
+    super::super::shell::needs_bash(&entry.command).filter(|_| is_for_sh)
+}
+
+/// Remarks on a command that depends on its shell or on its owner.
+pub(super) fn remark_on_the_command(entry: &CrontabEntry, cron: Option<Cron>, remarks: &mut Remarks) {
+    match (needs_bash(entry), cron) {
+        (None, _) => {}
+        (Some(piece), Some(Cron::Cronie)) => remarks.note(format!("`{piece}` needs bash, so /bin/bash runs the line")),
+        (Some(piece), Some(Cron::Debian)) => remarks.note(format!(
+            "`{piece}` needs bash, but /bin/sh is dash on Debian and Ubuntu: set SHELL=/bin/bash if the line should work"
+        )),
+        (Some(piece), None) => remarks.change(
+            "command",
+            format!("`{piece}` needs bash, which is /bin/sh on Red Hat but not on Debian and Ubuntu: {SAY_WHICH}"),
+        ),
+    }
+    let names_home = ["~/", "$HOME", "${HOME}"].iter().any(|home| entry.command.contains(home));
+    if names_home && entry.user.is_none() && !entry.environment.contains_key("HOME") {
+        remarks.change("command", "it names the home of the crontab's owner, here that of the executor's user: --user names the owner");
+    }
+}
+
+/// The first line whose time the cron of Debian and Ubuntu cannot read.
+pub(super) fn bad_line(crontab: &Crontab) -> Option<usize> {
+    let is_bad = |line: &str| {
+        let time: Vec<&str> =
+            line.split_whitespace().take(if line.starts_with('@') { 1 } else { 5 }).collect();
+        let is_setting = line.starts_with(|first: char| first.is_alphabetic() || "_'\"".contains(first))
+            && line.contains('=');
+        !is_setting && time != ["@reboot"] && vixie::Expression::parse(&time.join(" "), Cron::Debian).is_err()
+    };
+    let entries = crontab.entries.iter().map(|entry| (entry.line, &entry.written));
+    let lines = entries.chain(crontab.unsupported.iter().map(|line| (line.line, &line.text)));
+    lines.filter(|(_, text)| is_bad(text)).map(|(line, _)| line).min()
 }
 
 /// Remarks on differences between the crons, if the user named none.

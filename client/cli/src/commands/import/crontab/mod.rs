@@ -12,7 +12,7 @@ use self::files::CrontabFile;
 use super::identity::{self, Identity};
 use super::mailto::{self, Mailtos};
 use super::plan::{Draft, Rejected, Remarks, Rule, When};
-use super::{Found, ImportArgs, Origin, carry_out, zone};
+use super::{Found, ImportArgs, Origin, carry_out, shell, zone};
 use crate::commands::Context;
 use crate::exit::Failure;
 use crate::text;
@@ -42,6 +42,9 @@ pub(crate) struct CrontabArgs {
     /// folder.
     #[arg(long, conflicts_with = "system")]
     per_user: bool,
+    /// The user whose crontab it is, where neither the file's place nor its lines say so.
+    #[arg(long, value_name = "USER", conflicts_with_all = ["system", "per_user"])]
+    user: Option<String>,
     #[command(flatten)]
     import: ImportArgs,
 }
@@ -95,8 +98,12 @@ struct Reader<'a> {
 impl Reader<'_> {
     fn read(&self, files: &[CrontabFile], found: &mut Found) {
         let mut entries: Vec<(&CrontabFile, CrontabEntry)> = Vec::new();
+        // The change that holds for all lines of a file, for each entry.
+        let mut of_files = Vec::new();
         for file in files {
             let crontab = crontab::read(&file.text, file.form, self.cron);
+            let of_file = file.change(&crontab, self.cron, self.args.user.is_some());
+            of_files.extend(std::iter::repeat_n(of_file, crontab.entries.len()));
             let unsupported = crontab.unsupported.into_iter();
             found.rejected.extend(unsupported.map(|line| Rejected {
                 place: file.place(line.line),
@@ -104,18 +111,31 @@ impl Reader<'_> {
                 reason: line.reason,
             }));
             let owned = crontab.entries.into_iter().map(|mut entry| {
-                entry.user = entry.user.or_else(|| file.user.clone());
+                entry.user = entry.user.or_else(|| file.user.clone()).or_else(|| self.args.user.clone());
                 (file, entry)
             });
             entries.extend(owned);
         }
         if entries.iter().any(|(_, entry)| entry.user.is_none()) {
-            found.remarks.push("all: cron ran the commands as the owner of the crontab, in that user's home; here they run as the executor's user, in the home of that one".to_owned());
+            found.remarks.push("all: cron ran the commands as the owner of the crontab, in that user's home; here they run as the executor's user, in the home of that one; --user names the owner".to_owned());
         }
         let names = crontab::names(&entries.iter().map(|(_, entry)| entry).collect::<Vec<_>>());
-        for ((file, entry), name) in entries.iter().zip(names) {
+        let mut locks = std::collections::BTreeMap::new();
+        for lock in entries.iter().filter_map(|(_, entry)| crontab::lock_file(&entry.command)) {
+            *locks.entry(lock).or_insert(0_usize) += 1;
+        }
+        for (((file, entry), name), of_file) in entries.iter().zip(names).zip(of_files) {
             match self.draft(file, entry, &name, &mut found.mailtos) {
-                Ok(draft) => found.drafts.push(draft),
+                Ok(mut draft) => {
+                    draft.remarks.changes.extend(of_file);
+                    if let Some(lock) = crontab::lock_file(&entry.command).filter(|lock| locks[lock] > 1) {
+                        let meaning = format!(
+                            "{lock} keeps several lines apart, but only on one machine: give their schedules a pool with one slot (`belfry pool set NAME --slots 1`), or one executor"
+                        );
+                        draft.remarks.change("flock", meaning);
+                    }
+                    found.drafts.push(draft);
+                }
                 Err(reason) => {
                     let (place, text) = (file.place(entry.line), entry.command.clone());
                     found.rejected.push(Rejected { place, text, reason });
@@ -136,11 +156,11 @@ impl Reader<'_> {
         let mut remarks = Remarks { notes: entry.notes.clone(), ..Remarks::default() };
         let source = meaning::source(entry, self.cron, self.zone, &mut remarks);
         file.remark_on_its_end(entry, self.cron, &mut remarks);
-        let mut texts = std::iter::once(&entry.command).chain(entry.environment.values());
-        if let Some(name) = texts.find_map(|text| placeholder(text)) {
-            let advice = "looks like part of a template: import the file as it is on its machine";
-            remarks.change("command", format!("`{{{{ {name} }}}}` {advice}"));
-        }
+        shell::remark_on_templates(
+            std::iter::once(&entry.command).chain(entry.environment.values()),
+            &mut remarks,
+        );
+        meaning::remark_on_the_command(entry, self.cron, &mut remarks);
         let mut schedule = self.schedule(entry);
         let identity = Identity::of(&schedule, &self.args.import.prefix, named(&entry.own_name())?);
         schedule.labels.insert(identity::LABEL.to_owned(), identity.key.clone());
@@ -170,7 +190,7 @@ impl Reader<'_> {
         let timeout = text::proto_duration(self.args.import.attempt_timeout);
         pb::Schedule {
             description: entry.comment.clone().unwrap_or_default(),
-            target: Some(pb::Target { target: Some(pb::target::Target::Command(command(entry))) }),
+            target: Some(pb::Target { target: Some(pb::target::Target::Command(command(entry, self.cron))) }),
             pool: self.args.import.pool.clone(),
             policies: Some(pb::Policies { attempt_timeout: Some(timeout), ..Default::default() }),
             ..Default::default()
@@ -178,20 +198,9 @@ impl Reader<'_> {
     }
 }
 
-/// The first variable of a template as Ansible and Salt write it: `{{ app_dir }}`. The formats of docker and kubectl
-/// have dots in front of their names, and keywords.
-fn placeholder(text: &str) -> Option<&str> {
-    let inside = text.split("{{").skip(1).filter_map(|rest| Some(rest.split_once("}}")?.0));
-    inside.filter_map(|inside| inside.split('|').next()).map(str::trim).find(|name| {
-        name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
-            && !name.contains(' ')
-            && !matches!(*name, "end" | "else" | "println")
-    })
-}
-
 /// The command of a line. SHELL and HOME have the effect that they have in cron, and all settings reach the
 /// command.
-fn command(entry: &CrontabEntry) -> pb::CommandTarget {
+fn command(entry: &CrontabEntry, cron: Option<crontab::Cron>) -> pb::CommandTarget {
     let home = entry.environment.get("HOME").filter(|home| !home.is_empty());
     let mut command = pb::CommandTarget {
         environment: entry.environment.clone(),
@@ -202,6 +211,9 @@ fn command(entry: &CrontabEntry) -> pb::CommandTarget {
         ..Default::default()
     };
     match entry.environment.get("SHELL").map(String::as_str) {
+        _ if cron == Some(crontab::Cron::Cronie) && meaning::needs_bash(entry).is_some() => {
+            command.argv = ["/bin/bash", "--posix", "-c", &entry.command].map(str::to_owned).into();
+        }
         None | Some("/bin/sh") => command.shell.clone_from(&entry.command),
         Some(shell) => command.argv = vec![shell.to_owned(), "-c".to_owned(), entry.command.clone()],
     }
@@ -213,7 +225,7 @@ mod tests {
     use super::*;
 
     fn command_of(text: &str) -> pb::CommandTarget {
-        command(&crontab::parse(text).entries[0])
+        command(&crontab::parse(text).entries[0], None)
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! ```text
 //! text ── field ──► sets, stars ──┬─ vixie   days, then civil times: the rule of Debian's cron for odd days
 //!                                 └─ robfig  the search of Go's robfig/cron v3: Kubernetes, Dkron
+//! text ── systemd ──► sets           days, then civil times
 //! ```
 //!
 //! - DIALECT-1: fires lie strictly after the instant asked about, and every search is bounded.
@@ -11,6 +12,7 @@
 mod field;
 pub(super) mod go;
 pub(super) mod robfig;
+pub(super) mod systemd;
 pub(super) mod vixie;
 
 use jiff::Timestamp;
@@ -21,6 +23,7 @@ use jiff::tz::{TimeZone, TimeZoneDatabase};
 pub(super) enum Source {
     Vixie(vixie::Expression, TimeZone),
     Robfig(Box<robfig::Expression>, TimeZone),
+    Systemd(Vec<systemd::Event>, TimeZone),
     Every {
         every_millis: i64,
         /// One of its instants.
@@ -37,7 +40,7 @@ impl Source {
         match self {
             Source::Vixie(expression, _) => expression.follows_the_wall(),
             Source::Robfig(..) => true,
-            Source::Every { .. } | Source::At(_) | Source::Never => false,
+            Source::Systemd(..) | Source::Every { .. } | Source::At(_) | Source::Never => false,
         }
     }
 
@@ -52,6 +55,13 @@ impl Source {
             Source::Robfig(expression, zone) => {
                 let fires = expression.fires(after_seconds, zone).take(count);
                 fires.take_while(|fire| *fire <= until_seconds).map(|fire| fire * 1000).collect()
+            }
+            Source::Systemd(events, zone) => {
+                let fires = events
+                    .iter()
+                    .flat_map(|event| event.fires(after_seconds, until_seconds, zone).take(count));
+                let fires: std::collections::BTreeSet<i64> = fires.collect();
+                fires.into_iter().take(count).map(|fire| fire * 1000).collect()
             }
             Source::Every { every_millis, anchor } => {
                 let passed = (after - anchor).div_euclid(*every_millis);

@@ -181,14 +181,7 @@ impl Reader<'_> {
     }
 
     fn when(&self, job: &Node<'_>, name: &str, text: &str, remarks: &mut Remarks) -> Result<When, String> {
-        let plain = |rule: Rule, source: Source| When {
-            rule,
-            time_zone: "UTC".to_owned(),
-            source: Some(source),
-            start: None,
-            end: None,
-            spread: None,
-        };
+        let plain = |rule: Rule, source: Source| When { source: Some(source), ..When::in_utc(rule) };
         if text == "@manually" {
             remarks.note("@manually: runs only by hand, `belfry schedule trigger`");
             return Ok(plain(Rule::Cron("0 0 31 2 *".to_owned()), Source::Never));
@@ -209,11 +202,8 @@ impl Reader<'_> {
                 "Dkron does not apply timezone {zone} to `{text}`, which follows its servers' clocks"
             ));
         }
-        let zone = match (in_text, given) {
-            (Some(zone), _) => Zone::Known(zone),
-            (None, Some(zone)) if !is_word => Zone::Known(zone),
-            (None, _) => self.assumed.map_or(Zone::Machine, Zone::Known),
-        };
+        let named = in_text.or(given.filter(|_| !is_word));
+        let zone = named.or(self.assumed).map_or(Zone::Machine, Zone::Known);
         let unknown = "without timezone it is that of Dkron's servers, which no job says: read in UTC; --assume-tz gives it";
         let resolved = words::resolved(rest, name);
         if resolved != rest {
@@ -225,7 +215,9 @@ impl Reader<'_> {
         };
         let schedule =
             GoSchedule { field: "schedule", text: &resolved, seconds, anchor: instant(job, "next")? };
-        schedule.when(&zone, unknown, remarks)
+        let when = schedule.when(&zone, unknown, remarks)?;
+        when.check_zone("next", self.assumed.filter(|_| named.is_none()).and(schedule.anchor), remarks);
+        Ok(when)
     }
 }
 
@@ -317,7 +309,7 @@ fn completion(
             remarks.note("ephemeral: deleted after its run; its row stays");
             Ok((0, pb::CompletionAction::Delete))
         }
-        Rule::Cron(_) | Rule::Every { .. } => {
+        Rule::Cron(_) | Rule::Every { .. } | Rule::Declared(_) => {
             remarks.change(
                 "ephemeral",
                 "there it runs until a run succeeds and is then deleted; here it is deleted after its first run, however that ends",

@@ -93,6 +93,11 @@ fn shell(config: &Config, remarks: &mut Remarks) -> Result<(Target, String), Str
     };
     if has_shell {
         target.shell = command.to_owned();
+        if let Some(piece) = super::super::shell::needs_bash(command) {
+            let meaning =
+                format!("`{piece}` needs bash, and the executor's /bin/sh may be dash: write bash -c '…'");
+            remarks.change("executor_config.command", meaning);
+        }
     } else {
         target.argv = words::split(command).map_err(|why| format!("executor_config.command: {why}"))?;
         if target.argv.is_empty() {

@@ -50,8 +50,9 @@ const CONTROLLER_PERIOD_SECONDS: u64 = 10;
 
 #[derive(Debug, Args)]
 pub(crate) struct KubernetesArgs {
-    /// CronJobs in YAML or JSON, also lists and several documents; `-` for stdin.
-    file: String,
+    /// CronJobs in YAML or JSON, also lists and several documents: files, folders of them, or `-` for stdin.
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<String>,
     /// The handler of the runs: `job` creates a Job for each run, by `belfry executor --jobs`; `handler=NAME`
     /// gives the Job's manifest to a handler of yours; `command` runs the container's command on the
     /// executors' machines.
@@ -87,8 +88,22 @@ pub(super) fn run(context: &Context, args: &KubernetesArgs) -> Result<(), Failur
     let assumed = zone(args.assume_tz.as_deref())?;
     let reader =
         Reader { args, namespace: &context.global.namespace, assumed: assumed.as_ref().map(TimeZone::name) };
-    let found = reader.read(&input::read(&args.file)?);
-    let found = found.map_err(|excess| Failure::usage(format!("{}: {excess}", args.file)))?;
+    let mut files = Vec::new();
+    for given in &args.files {
+        let is_manifest = |file: &String| [".yaml", ".yml", ".json"].iter().any(|end| file.ends_with(end));
+        match input::files_of(given)? {
+            Some(inside) => {
+                files.extend(inside.iter().map(|file| file.display().to_string()).filter(is_manifest))
+            }
+            None => files.push(given.clone()),
+        }
+    }
+    let mut found = Found::default();
+    for file in &files {
+        let of = if files == args.files[..1] { String::new() } else { format!("{file} ") };
+        let read = reader.read(&input::read(file)?, &of, found);
+        found = read.map_err(|excess| Failure::usage(format!("{file}: {excess}")))?;
+    }
     carry_out(context, &ORIGIN, &args.import, found)
 }
 
@@ -101,10 +116,10 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn read(&self, text: &str) -> Result<Found, Excess> {
-        let mut found = Found::default();
+    /// Adds the CronJobs of a text. `of` stands in front of their places.
+    fn read(&self, text: &str, of: &str, mut found: Found) -> Result<Found, Excess> {
         for (index, document) in yaml::documents(text)?.enumerate() {
-            let place = format!("document {}", index + 1);
+            let place = format!("{of}document {}", index + 1);
             let (reason, is_last) = match document {
                 Ok(value) => {
                     self.object(&value, "", &place, &mut found);
@@ -178,6 +193,11 @@ impl Reader<'_> {
         }
         let unknown = "without spec.timeZone it is the controller manager's, which no CronJob says: read in UTC; --assume-tz gives it";
         let when = when(node, &spec, expression, (self.assumed, unknown), &mut remarks)?;
+        if self.assumed.is_some() && spec.non_empty("timeZone")?.or(split_zone(expression).0).is_none() {
+            let last = node.value()["status"]["lastScheduleTime"].as_str();
+            let last = last.and_then(|last| belfry_timing::parse_time(last, &TimeZone::utc()).ok());
+            when.check_zone("status.lastScheduleTime", last, &mut remarks);
+        }
         let template = Template::read(&spec, &mut remarks)?;
         let mut schedule = match &self.args.target {
             TargetChoice::Job => template.job(metadata.non_empty("namespace")?, short, &mut remarks)?,
@@ -355,7 +375,9 @@ mod tests {
 
     fn read(text: &str, flags: &[&str]) -> Found {
         let line = Line::parse_from([&["belfry", "-"], flags].concat());
-        Reader { args: &line.args, namespace: "default", assumed: Some("UTC") }.read(text).unwrap()
+        Reader { args: &line.args, namespace: "default", assumed: Some("UTC") }
+            .read(text, "", Found::default())
+            .unwrap()
     }
 
     fn draft(name: &str, flags: &[&str]) -> Draft {

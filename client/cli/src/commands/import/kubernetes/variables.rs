@@ -2,6 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Programs that scripts call without arguments, as in `$(date)`.
+const PROGRAMS: [&str; 9] = ["cat", "date", "hostname", "ls", "mktemp", "nproc", "pwd", "uuidgen", "whoami"];
+
 /// The variables of a container, as far as its manifest tells.
 #[derive(Default)]
 pub(super) struct Variables {
@@ -49,7 +52,8 @@ impl Variables {
                     Some(Some(value)) => expanded.push_str(value),
                     known => {
                         // The cluster itself sets variables about its services.
-                        let is_elsewhere = known.is_some() || self.has_others || name.contains("_SERVICE_");
+                        let may_be_other = self.has_others && !PROGRAMS.contains(&name);
+                        let is_elsewhere = known.is_some() || may_be_other || name.contains("_SERVICE_");
                         if is_elsewhere && is_name(name) {
                             self.missing.insert(name.to_owned());
                         }
@@ -89,7 +93,7 @@ mod tests {
         }
         assert_eq!(variables.missing(), ["TOKEN"]);
         let mut variables = Variables::with_others(true);
-        variables.expand("$(OTHER) $(date -Is)");
+        variables.expand("$(OTHER) $(date -Is) $(date)");
         assert_eq!(variables.missing(), ["OTHER"]);
     }
 }

@@ -1,0 +1,214 @@
+//! `belfry import systemd`: reads timers with their services as drafts.
+
+mod service;
+#[cfg(test)]
+mod tests;
+mod timer;
+mod units;
+
+use std::time::Duration;
+
+use belfry_schedule::defaults;
+use belfry_sdk::pb;
+use belfry_timing::TimeZone;
+use clap::Args;
+
+use self::service::Unit;
+use self::units::{Settings, Units};
+use super::plan::{Draft, Rejected, Remarks};
+use super::{Found, ImportArgs, Origin, apply, carry_out, shell, unlimited, zone};
+use crate::commands::Context;
+use crate::exit::Failure;
+use crate::text;
+
+const ORIGIN: Origin = Origin {
+    name: "systemd",
+    nothing: "the input has no timer: give files NAME.timer, their folder, or what `systemctl cat NAME.timer NAME.service` prints",
+    has_names: true,
+    paths: &[
+        "timing",
+        "target",
+        "description",
+        "policies.attempt_timeout",
+        "policies.misfire_policy",
+        "policies.misfire_window",
+    ],
+};
+
+/// The longest attempt that a node accepts.
+const LONGEST: Duration = Duration::from_secs(30 * 86_400);
+
+#[derive(Debug, Args)]
+pub(crate) struct SystemdArgs {
+    /// Timers, folders of units, or the output of `systemctl cat`; `-` for stdin. The units and drop-ins beside a timer are
+    /// read, too.
+    #[arg(required = true, value_name = "PATH")]
+    paths: Vec<String>,
+    /// Zone of the machine that the timers are from.
+    #[arg(long, visible_alias = "assume-tz", value_name = "ZONE")]
+    tz: Option<String>,
+    /// An instance of a template, as in pg_dump@15-main; repeatable.
+    #[arg(long, value_name = "NAME@INSTANCE")]
+    instance: Vec<String>,
+    /// The units are this user's own, as with `systemctl --user`.
+    #[arg(long, value_name = "USER")]
+    user: Option<String>,
+    #[command(flatten)]
+    import: ImportArgs,
+}
+
+pub(super) fn run(context: &Context, args: &SystemdArgs) -> Result<(), Failure> {
+    let assumed = zone(args.tz.as_deref())?;
+    let mut units = Units::default();
+    args.paths.iter().try_for_each(|path| units.add(path))?;
+    let reader =
+        Reader { args, namespace: &context.global.namespace, zone: assumed.as_ref().map(TimeZone::name) };
+    carry_out(context, &ORIGIN, &args.import, reader.read(units))
+}
+
+struct Reader<'a> {
+    args: &'a SystemdArgs,
+    namespace: &'a str,
+    /// The machine's zone, if it was given.
+    zone: Option<&'a str>,
+}
+
+impl Reader<'_> {
+    fn read(&self, mut units: Units) -> Found {
+        let instances =
+            self.args.instance.iter().map(|name| format!("{}.timer", name.trim_end_matches(".timer")));
+        units.timers.extend(instances);
+        let mut found = Found::default();
+        for timer in &units.timers {
+            let stem = timer.trim_end_matches(".timer");
+            if stem.ends_with('@')
+                && units.timers.iter().any(|other| other != timer && other.starts_with(stem))
+            {
+                continue;
+            }
+            let short = stem.replace(r"\x2d", "-").replace(['@', ':', '\\'], "-");
+            match self.draft(&units, timer, &short) {
+                Ok(Some(draft)) => found.drafts.push(draft),
+                Ok(None) => {
+                    found.remarks.push(format!("{timer}: passed over: it or its service is masked or empty"))
+                }
+                Err(reason) => {
+                    let text = format!("{}{}", self.args.import.prefix, short.trim_end_matches('-'));
+                    found.rejected.push(Rejected { place: timer.clone(), text, reason });
+                }
+            }
+        }
+        if !found.drafts.is_empty() {
+            found.remarks.push("all: a unit does not say whether it is enabled: `systemctl list-timers` does. Run `systemctl disable --now NAME.timer` before you resume its schedule".to_owned());
+        }
+        found
+    }
+
+    /// Returns `None` if the timer or its service is masked.
+    fn draft(&self, units: &Units, place: &str, short: &str) -> Result<Option<Draft>, String> {
+        let (stem, owner) = (place.trim_end_matches(".timer"), self.args.user.as_deref());
+        let Some(mut timer) = units.settings(place)? else { return Ok(None) };
+        if stem.ends_with('@') {
+            return Err(format!("is a template: name its instances with --instance {stem}NAME"));
+        } else if timer.is_of_a_user && owner.is_none() {
+            return Err("belongs to a user: name that user with --user".to_owned());
+        }
+        let name = self.args.import.name(self.namespace, short)?;
+        let mut remarks = Remarks::default();
+        let seed = u64::from_str_radix(&apply::hash(name.as_bytes()), 16).unwrap_or_default();
+        let (when, expression) = timer::when(&mut timer, self.zone, seed, &mut remarks)?;
+        let of_timer = Unit { name: place, owner };
+        let called =
+            timer.one("Timer.Unit").map_or(Ok(format!("{stem}.service")), |unit| of_timer.expand(&unit))?;
+        if !called.ends_with(".service") {
+            return Err(format!("Unit: {called} is not a service, and only a service has a command"));
+        }
+        let Some(mut service) = units.settings(&called)? else { return Ok(None) };
+        shell::remark_on_templates(service.all.iter().map(|(_, value)| value), &mut remarks);
+        let unit = Unit { name: &called, owner };
+        let kind = service.one("Service.Type").unwrap_or_default();
+        if !["", "oneshot", "simple", "exec", "idle"].contains(&kind.as_str()) {
+            remarks.change("Type", format!("is {kind} there; here a run ends when its command exits"));
+        }
+        let (command, what) = unit.command(&mut service, kind == "oneshot", &mut remarks)?;
+        // Persistent= has no effect on intervals, which begin anew after an outage.
+        let catches_up = timer.flag("Timer.Persistent")? || when.source.is_none();
+        if !catches_up {
+            remarks.note(
+                "without Persistent=true an instant that passes during an outage is skipped, here as there",
+            );
+        }
+        let misfire = if catches_up { pb::MisfirePolicy::Coalesce } else { pb::MisfirePolicy::Skip };
+        let policies = pb::Policies {
+            attempt_timeout: Some(text::proto_duration(self.timeout(&mut service, &kind, &mut remarks)?)),
+            misfire_policy: misfire.into(),
+            misfire_window: defaults::misfire_window(misfire).map(text::proto_duration),
+            ..Default::default()
+        };
+        let description =
+            service.one("Unit.Description").or(timer.one("Unit.Description")).unwrap_or_default();
+        for (name, _) in
+            timer.all.iter().chain(&service.all).filter(|(name, value)| matters(name, value, &called))
+        {
+            let key = name.split_once('.').map_or(name.as_str(), |(_, key)| key).to_owned();
+            if !remarks.not_carried.contains(&key) {
+                remarks.not_carried.push(key);
+            }
+        }
+        let schedule = Box::new(pb::Schedule {
+            description: unit.expand(&description).unwrap_or(description),
+            target: Some(pb::Target { target: Some(pb::target::Target::Command(command)) }),
+            pool: self.args.import.pool.clone(),
+            policies: Some(policies),
+            ..Default::default()
+        });
+        let (place, identity, pause) = (place.to_owned(), None, None);
+        Ok(Some(Draft { place, name, identity, expression, what, schedule, when, remarks, pause }))
+    }
+
+    /// The limit of an attempt. The start of a oneshot service lasts until its end.
+    fn timeout(&self, service: &mut Settings, kind: &str, remarks: &mut Remarks) -> Result<Duration, String> {
+        let start =
+            [service.spans("Service.TimeoutSec")?, service.spans("Service.TimeoutStartSec")?].concat();
+        let run = service.spans("Service.RuntimeMaxSec")?;
+        let Some(limit) = if kind == "oneshot" { start } else { run }.pop().flatten() else {
+            remarks.note(unlimited(self.args.import.attempt_timeout));
+            return Ok(self.args.import.attempt_timeout);
+        };
+        if limit > LONGEST {
+            remarks.change("timeout", "is longer than the 30 days possible here");
+        }
+        Ok(limit.min(LONGEST))
+    }
+}
+
+/// Returns true if a setting that is not carried has an effect on the runs of this service.
+fn matters(name: &str, value: &str, service: &str) -> bool {
+    // A machine with a running executor has reached these.
+    const BOOT: [&str; 9] = [
+        "basic",
+        "local-fs",
+        "multi-user",
+        "network",
+        "network-online",
+        "nss-lookup",
+        "syslog",
+        "time-set",
+        "time-sync",
+    ];
+    let is_given =
+        |unit: &str| unit == service || unit.strip_suffix(".target").is_some_and(|it| BOOT.contains(&it));
+    match name {
+        "Unit.After" | "Unit.Wants" | "Unit.Requires" => !value.split_whitespace().all(is_given),
+        "Unit.Description"
+        | "Unit.Documentation"
+        | "Unit.DefaultDependencies"
+        | "Service.SyslogIdentifier" => false,
+        "Unit.RefuseManualStart" | "Unit.RefuseManualStop" | "Timer.RemainAfterElapse" => false,
+        "Service.StandardOutput" | "Service.StandardError" => value.contains(':'),
+        "Service.Restart" | "Service.RemainAfterExit" | "Timer.WakeSystem" => {
+            !["no", "false"].contains(&value)
+        }
+        other => !other.starts_with("Install.") && !other.starts_with("X-") && !other.contains(".X-"),
+    }
+}
