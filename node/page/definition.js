@@ -40,6 +40,9 @@ const rule = (label) => [{
       { at: "calendar.times", label: "Times", type: words, attributes: required("09:00, 17:30") },
       { at: "calendar.weekdays", label: "Weekdays", type: weekdays, hint: "MON, or FRI#2 for the second Friday" },
       { at: "calendar.month_days", label: "Days of the month", type: numbers, hint: "-1 is the last day" },
+      { at: "calendar.workdays", label: "Working days of the month", type: numbers, hint: "-1 is the last working day" },
+      { at: "calendar.weeks", label: "Every how many weeks", type: number, hint: "2 for every second week. It needs weekdays" },
+      { at: "calendar.from_date", label: "First day of those weeks", attributes: { type: "date" } },
       { at: "calendar.months", label: "Months", type: numbers },
       { at: "calendar.years", label: "Years", type: numbers },
     ]],
@@ -97,12 +100,17 @@ export const SCHEDULE = [
   } },
   { at: "description", label: "Description", attributes: { class: "wide", placeholder: "Its purpose, and a link to its runbook" } },
   { at: "labels", label: "Labels", type: pairs },
-  { at: "timing", label: "Exceptions", hint: "calendars, start and end, spread", when: (timing) => timing.exclude || timing.calendars, fold: [
+  { at: "timing", label: "Exceptions", hint: "calendars, working days, start and end, spread", when: (timing) => timing.exclude || timing.calendars || timing.on_holiday, fold: [
     { at: "exclude", label: "Does not fire", item: [rule("Does not fire"), { cron: {} }, "A rule for times to leave out"] },
     { at: "calendars", label: "Calendars", item: [[
       { at: "calendar", label: "Calendar", attributes: required("holidays") },
       { at: "mode", label: "Its days", choices: { EXCLUDE: "are left out", INCLUDE: "are the only ones", FREEZE: "are a freeze" } },
     ], { mode: "EXCLUDE" }, "A calendar"] },
+    { at: "on_holiday", label: "Instants on weekends and holidays", choices: {
+      ON_HOLIDAY_UNSPECIFIED: "fire, unless a calendar leaves them out", ON_HOLIDAY_SKIP: "are left out",
+      ON_HOLIDAY_NEXT: "move to the next working day", ON_HOLIDAY_PREVIOUS: "move to the previous working day",
+    } },
+    { at: "workweek", label: "Workweek", attributes: { placeholder: "MON-FRI" } },
     { at: "start_time", label: "Not before", type: time, hint: "In your zone" },
     { at: "end_time", label: "Only before", type: time, hint: "In your zone" },
     { at: "spread", label: "Spread", type: duration, hint: "Runs begin up to this much later" },

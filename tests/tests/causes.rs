@@ -36,8 +36,8 @@ fn flags(cause: Cause) -> Option<&'static str> {
         Cause::Slow => "BY_HAND --warn-after 1s --command HANGS",
         // These lie with nodes, which the test kills at its end.
         Cause::NoLeader | Cause::NodeAway => return None,
-        // The tests of channels and of full disks have these.
-        Cause::ChannelFailing | Cause::TokenExpiring | Cause::DiskLow => return None,
+        // The tests of channels, of business days and of full disks have these.
+        Cause::ChannelFailing | Cause::CalendarEnding | Cause::TokenExpiring | Cause::DiskLow => return None,
         // These need another clock. The tests of the API move one.
         Cause::ClockOff | Cause::Ahead | Cause::LongPause | Cause::Unspecified => return None,
     })

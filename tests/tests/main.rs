@@ -3,6 +3,7 @@
 mod access;
 mod audit;
 mod backlog;
+mod business_days;
 mod causes;
 mod channel_commands;
 mod comments;

@@ -27,6 +27,10 @@ class ReminderSettings(TypedDict, total=False):
     calendar: str | list[str]
     exclude_calendar: str | list[str]
     freeze_calendar: str | list[str]
+    on_holiday: Literal["skip", "next", "previous"]
+    """The fate of an instant on a weekend, or on a day of an excluded calendar."""
+    workweek: str
+    """The days of the week that can be working days: ``SUN-THU``. Monday to Friday unless given."""
 
     overlap: Literal["hold-one", "skip", "buffer-all", "allow", "cancel-running"]
     overlap_limit: int

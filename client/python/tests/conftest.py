@@ -32,6 +32,7 @@ class Node:
         for line in self._process.stdout:
             if "belfry on http://" in line:
                 self.endpoint = line.split("http://")[1].split(": ")[0]
+                self.web = self._process.stdout.readline().split("http://")[1].strip()
                 break
         else:
             raise AssertionError((folder / "dev.log").read_text())

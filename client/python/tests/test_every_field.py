@@ -59,6 +59,19 @@ KEYWORDS: dict[str, Settings] = {
             freeze_calendar="frozen",
         )
     ),
+    "payday": Settings(
+        calendar_rule="weekdays=FRI weeks=2 from=2027-01-08 times=09:00",
+        on_holiday="previous",
+        workweek="SUN-THU",
+        handler="h",
+    ),
+    "closing": Settings(
+        calendar_rule="workdays=-1 times=18:00",
+        exclude_calendar_rule="weekdays=FRI workdays=-1 weeks=2 from=2027-01-08 times=18:00",
+        on_holiday="next",
+        handler="h",
+    ),
+    "working": Settings(cron="0 9 * * *", on_holiday="skip", handler="h"),
     "never": Settings(cron="0 0 30 2 *", quartz="0 0 0 30 2 ?", allow_never=True, handler="h"),
     "delay": Settings(delay=HOUR, handler="h", payload={"order": 7}),
     "shell": Settings(

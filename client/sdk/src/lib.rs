@@ -84,7 +84,7 @@ pub use credentials::{Credentials, CredentialsError};
 pub use error::{ClientError, FieldViolation, Refusal};
 pub use executor::{Executor, NonRetryable, Outcome, RunContext};
 pub use run::{Run, RunReason, RunState};
-pub use schedule::{Misfire, OnUnknown, Overlap, Owes, Rule, Schedule, Window};
+pub use schedule::{Misfire, OnHoliday, OnUnknown, Overlap, Owes, Rule, Schedule, Window};
 pub use signals::Signals;
 pub use stored::{ScheduleState, StoredSchedule};
 pub use time::UnixMillis;

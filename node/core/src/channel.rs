@@ -33,7 +33,14 @@ impl Channel {
     /// No real calendar has a slash in its name.
     pub fn disguise(&self) -> Calendar {
         let key = ScheduleKey::new(self.key.namespace.clone(), format!("channels/{}", self.key.name));
-        Calendar { key, time_zone: None, days: Vec::new(), periods: Vec::new(), description: String::new() }
+        Calendar {
+            key,
+            time_zone: None,
+            days: Vec::new(),
+            periods: Vec::new(),
+            complete_until: String::new(),
+            description: String::new(),
+        }
     }
 }
 

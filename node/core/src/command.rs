@@ -282,7 +282,7 @@ impl Action {
 }
 
 /// The next instant of a schedule, computed with its calendars as they are now.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Retimed {
     /// The schedule.
     pub schedule: ScheduleId,
@@ -292,6 +292,8 @@ pub struct Retimed {
     pub calendars: Revision,
     /// The first instant after the watermark and the change.
     pub next_fire_at: Option<UnixMillis>,
+    /// The new [occurrences](crate::schedule::Rare::occurrences) of the schedule. Empty below feature level 7.
+    pub occurrences: Vec<u8>,
 }
 
 /// The next instant of a schedule by newer time-zone data.

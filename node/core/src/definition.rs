@@ -127,6 +127,9 @@ pub struct Timing {
     pub calendars: Vec<String>,
     /// One of the calendars is a freeze calendar.
     pub can_freeze: bool,
+    /// A change of the working days can move its instants. The schedule is then stale after each row and each new
+    /// timing, so that the leader notes its [occurrences](crate::schedule::Rare::occurrences) before a calendar changes.
+    pub moves: bool,
     /// IANA name; `UTC` when the user gave none.
     pub time_zone: String,
     /// The earliest instant.
@@ -147,6 +150,7 @@ impl Timing {
             declared: declared.into(),
             calendars: Vec::new(),
             can_freeze: false,
+            moves: false,
             time_zone: "UTC".to_owned(),
             start_at: None,
             end_at: None,

@@ -69,8 +69,10 @@ pub const OLDEST_FEATURE_LEVEL: u32 = 5;
 ///   callers made.
 /// - 7: sessions, and the subject of a login in its changes;
 ///   rules in the dialect of Quartz; options of containers;
-///   a restored state names its origin; the state has the date of its last
-///   change; the account of each schedule, and holds; the holder of a lost lease is told its token; executors report
+/// a restored state names its origin; the state has the date of its last
+///   change; the account of each schedule, and holds;
+///   working days, the occurrences that have had their rows, and calendars that recur or end;
+/// the holder of a lost lease is told its token; executors report
 ///   work that could not begin, and work whose result they do not know; changes keep the rights before and after,
 ///   and retention drops single changes and former definitions; channels.
 pub const FEATURE_LEVEL: u32 = 7;

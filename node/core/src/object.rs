@@ -138,6 +138,8 @@ pub struct Calendar {
     pub days: Vec<String>,
     /// Half-open periods of civil or UTC times.
     pub periods: Vec<(String, String)>,
+    /// The last day for which it is complete, or nothing.
+    pub complete_until: String,
     /// For people.
     pub description: String,
 }

@@ -53,6 +53,8 @@ pub struct Schedule {
 pub struct Rare {
     /// Older definitions, from which open or waiting runs were made.
     pub retired: BTreeMap<Generation, Arc<Definition>>,
+    /// The occurrences that have passed, if its timing [moves](crate::definition::Timing::moves). Proposers alone read them.
+    pub occurrences: Vec<u8>,
     /// The account, if it has anything stored.
     pub coverage: Option<Arc<Coverage>>,
     /// Below feature level 7: the newest instant of the timing whose row was dropped.
@@ -100,6 +102,7 @@ impl Schedule {
     pub fn rare(&self) -> &Rare {
         const NOTHING: &Rare = &Rare {
             retired: BTreeMap::new(),
+            occurrences: Vec::new(),
             coverage: None,
             pruned_until: None,
             deleted_at: None,

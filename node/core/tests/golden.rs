@@ -327,6 +327,10 @@ impl World {
                     generation: self.state.schedule(schedule).unwrap().generation,
                     calendars: revision("calendars"),
                     next_fire_at: instant(words.options.get("next")),
+                    occurrences: words
+                        .options
+                        .get("occurrences")
+                        .map_or(Vec::new(), |it| it.as_bytes().to_vec()),
                 }])
             }
             // backfill NAME from=10 until=40 mode=missing
@@ -581,6 +585,7 @@ fn declared(words: &Words<'_>) -> Declared {
             memory: Default::default(),
         })),
         "calendar" => Declared::Calendar(Calendar {
+            complete_until: String::new(),
             key: key(name),
             time_zone: None,
             days: words.options.get("days").iter().map(ToString::to_string).collect(),
@@ -615,6 +620,7 @@ fn definition(words: &Words<'_>) -> Definition {
     let timing = Timing {
         end_at: instant(words.options.get("end")),
         calendars: words.options.get("freeze").iter().map(ToString::to_string).collect(),
+        moves: words.options.contains_key("moves"),
         can_freeze: words.options.contains_key("freeze"),
         fixed_delay: words.seconds("delay"),
         ..Timing::of(words.options.get("every").copied().unwrap_or("10").to_owned())

@@ -40,8 +40,14 @@ impl World {
         world.apply(0, Action::RaiseFeatureLevel(belfry_core::FEATURE_LEVEL));
         for name in &definition.timing.calendars {
             let (key, description) = (ScheduleKey::new("n", name.as_str()), String::new());
-            let calendar =
-                Calendar { key, time_zone: None, days: Vec::new(), periods: Vec::new(), description };
+            let calendar = Calendar {
+                complete_until: String::new(),
+                key,
+                time_zone: None,
+                days: Vec::new(),
+                periods: Vec::new(),
+                description,
+            };
             world.apply(0, Action::PutObject { declared: Declared::Calendar(calendar), expected: None });
         }
         let calendars = Revision(if definition.timing.calendars.is_empty() { 0 } else { world.index });

@@ -152,7 +152,7 @@ fn action() -> impl Strategy<Value = Action> {
         1 => (0..4u8).prop_map(|kind| Action::DeleteObject {
             name: declared(kind, 0).name(), expected: None,
         }),
-        2 => (1..4u64, 1..3u64).prop_map(|(schedule, generation)| Action::Retime(vec![Retimed {
+        2 => (1..4u64, 1..3u64).prop_map(|(schedule, generation)| Action::Retime(vec![Retimed { occurrences: Vec::new(),
             schedule: ScheduleId(schedule),
             generation: Generation(generation),
             calendars: Revision::default(),
@@ -271,6 +271,7 @@ fn proposed(state: &State, action: Action, now: UnixMillis) -> Action {
                 let changed_at = calendar.map_or(watermark, |(_, changed_at)| changed_at);
                 let second = watermark.max(changed_at.min(now)).0.div_euclid(SECOND) + 1;
                 Retimed {
+                    occurrences: Vec::new(),
                     calendars: state.calendars_revision(retimed.schedule),
                     next_fire_at: Some(UnixMillis(second * SECOND)),
                     ..retimed
@@ -294,6 +295,7 @@ fn proposed(state: &State, action: Action, now: UnixMillis) -> Action {
 fn declared(kind: u8, number: u32) -> Declared {
     match kind {
         0 => Declared::Calendar(Calendar {
+            complete_until: String::new(),
             key: ScheduleKey::new("default", "c"),
             time_zone: None,
             days: vec![number.to_string()],

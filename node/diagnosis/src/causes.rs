@@ -31,7 +31,7 @@ pub(crate) fn traits(cause: Cause) -> Traits {
         Cause::ClockOff => (12, true, false),
         Cause::DiskLow => (13, true, false),
         Cause::ChannelFailing => (14, true, false),
-        Cause::TokenExpiring => (15, true, false),
+        Cause::TokenExpiring | Cause::CalendarEnding => (15, true, false),
         Cause::LongPause => (16, true, false),
         Cause::Unspecified => (u8::MAX, false, false),
     };

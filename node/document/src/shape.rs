@@ -34,9 +34,9 @@ const SHAPES: [(&str, &str); 27] = [
          not_started_count begun_count consecutive_failures last_success_time last_failure_time warnings \
          freeze words?",
     ),
-    ("Timing", "include time_zone exclude? calendars?"),
+    ("Timing", "include time_zone exclude? calendars? workweek? on_holiday?"),
     ("Cron", "expression allow_never resolved_expression?"),
-    ("CalendarRule", "years? months? month_days? weekdays? times"),
+    ("CalendarRule", "years? months? month_days? weekdays? workdays? weeks? from_date? times"),
     ("Target", "command http container handler"),
     ("CommandTarget", "argv? shell? environment secrets? working_directory? user?"),
     ("HttpTarget", "url method headers secret_headers?"),
@@ -48,7 +48,7 @@ const SHAPES: [(&str, &str); 27] = [
          window_policy",
     ),
     ("Retry", "max_attempts initial_backoff max_backoff non_retryable_codes?"),
-    ("Calendar", "name etag- description? time_zone days periods update_time next-"),
+    ("Calendar", "name etag- description? time_zone days periods complete_until? update_time next-"),
     (
         "Channel",
         "name etag- description? slack pagerduty mail alertmanager webhook selector urgent_only remind every_run \

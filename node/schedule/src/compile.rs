@@ -8,7 +8,7 @@ use std::time::Duration;
 use belfry_proto::v1 as pb;
 use belfry_timing::{
     Calendar, CalendarField, CalendarMode, CalendarRule, CalendarRuleError, CalendarUse, Composition,
-    HashSeed, NeverFiring, TimeOfDay, TimeZone, Timing, Weekday, WeekdayRule,
+    HashSeed, NeverFiring, OnHoliday, TimeOfDay, TimeZone, Timing, Weekday, WeekdayRule,
 };
 use pb::rule::Rule as Kind;
 use thiserror::Error;
@@ -88,7 +88,18 @@ pub(crate) fn compose(
         let mode = found.take(format_args!("{FIELD}.calendars[{index}].mode"), mode(named))?;
         used.push(CalendarUse { calendar: calendar.clone(), mode });
     }
+    let workweek = Some(&timing.workweek).filter(|week| !week.is_empty()).map(|week| week.parse());
+    let workweek = found.take(format_args!("{FIELD}.workweek"), workweek.transpose())?;
+    let on_holiday = pb::OnHoliday::try_from(timing.on_holiday);
+    let on_holiday = match found.take(format_args!("{FIELD}.on_holiday"), on_holiday)? {
+        pb::OnHoliday::Unspecified => None,
+        pb::OnHoliday::Skip => Some(OnHoliday::Skip),
+        pb::OnHoliday::Next => Some(OnHoliday::Next),
+        pb::OnHoliday::Previous => Some(OnHoliday::Previous),
+    };
     let composition = Composition {
+        workweek,
+        on_holiday,
         include,
         exclude,
         calendars: used,
@@ -199,6 +210,7 @@ impl Rules<'_> {
             .map_err(|error| {
                 let name = match error.field() {
                     Some(CalendarField::MonthDays) => ".month_days".to_owned(),
+                    Some(CalendarField::From) => ".from_date".to_owned(),
                     Some(field) => format!(".{}", field.key()),
                     None => String::new(),
                 };
@@ -240,6 +252,9 @@ pub fn parse_calendar_rule(text: &str) -> Result<pb::CalendarRule, CalendarRuleE
         month_days: read.month_days.iter().map(|day| i32::from(*day)).collect(),
         weekdays: read.weekdays.iter().map(weekday).collect(),
         times: read.times.iter().map(ToString::to_string).collect(),
+        workdays: read.workdays.iter().map(|day| i32::from(*day)).collect(),
+        weeks: read.weeks.map_or(0, i32::from),
+        from_date: read.from.unwrap_or_default(),
     })
 }
 
@@ -249,6 +264,9 @@ pub fn calendar_rule(field: &str, rule: &pb::CalendarRule, found: &mut Violation
         years: narrow(field, "years", &rule.years, found),
         months: narrow(field, "months", &rule.months, found),
         month_days: narrow(field, "month_days", &rule.month_days, found),
+        workdays: narrow(field, "workdays", &rule.workdays, found),
+        weeks: narrow(field, "weeks", &[rule.weeks], found).pop().filter(|weeks| *weeks != 0),
+        from: Some(rule.from_date.clone()).filter(|from| !from.is_empty()),
         ..CalendarRule::default()
     };
     for day in &rule.weekdays {

@@ -39,6 +39,11 @@ pub fn read_calendar(
 ) -> Option<Calendar> {
     let max = limits.description_bytes_max;
     found.limit(format_args!("{field}.description"), given.description.len(), max, "bytes");
+    if !given.complete_until.is_empty() && belfry_timing::parse_date(&given.complete_until).is_none() {
+        let why =
+            format_args!("`{:.32}` is not a date from 1970 to 2100: write 2027-12-31", given.complete_until);
+        found.add(format_args!("{field}.complete_until"), why);
+    }
     match calendar(given) {
         Ok(valid) => return Some(valid),
         Err(CalendarProblem::Zone(error)) => found.add(format_args!("{field}.time_zone"), error),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use belfry_proto::v1 as pb;
 use belfry_timing::{
     COMPOSITION_CALENDARS_MAX, COMPOSITION_RULES_MAX, CompositionError, HORIZON_UNIX_MILLIS, NeverFiring,
-    TimeOfDay, TimeZone, Timing, Weekday, format_time,
+    TimeOfDay, TimeZone, Timing, Weekday, Workweek, format_time,
 };
 use pb::rule::Rule as Kind;
 
@@ -54,6 +54,9 @@ impl Reader<'_> {
         // Without a zone nothing else can be read; with it, everything that is wrong is said at once.
         let zone = zone?;
         timing.time_zone = zone.name().to_owned();
+        if let Ok(week) = timing.workweek.parse::<Workweek>() {
+            timing.workweek = week.to_string();
+        }
         let stored = stored.filter(|stored| stored.time_zone == timing.time_zone);
         let before = found.count();
         let rules = Rules { zone: &zone, seed: self.seed, never: NeverFiring::Refuse };
@@ -183,6 +186,9 @@ impl Reader<'_> {
                 let why = "has a fixed_delay with something beside it: it goes with no other rule, exclude or calendar";
                 found.add(format_args!("{FIELD}.include"), why);
             }
+            if has_business_days(timing) {
+                found.add(FIELD, CompositionError::NoDays);
+            }
             let bounds = [&timing.start_time, &timing.end_time].map(|at| at.as_ref().and_then(instant));
             if matches!(bounds, [Some(start), Some(end)] if end <= start) {
                 found.add(format_args!("{FIELD}.end_time"), "is not after start_time");
@@ -199,7 +205,11 @@ impl Reader<'_> {
             None => (i64::MIN, "", allows_never(timing)),
         };
         if compiled.is_some_and(|compiled| compiled.next(from).is_none()) && !may_be_empty {
-            let why = format_args!("has no instant{when}: loosen its excludes, its start or its end");
+            let days = match has_business_days(timing) {
+                true => "name days that exist in its workweek, or ",
+                false => "",
+            };
+            let why = format_args!("has no instant{when}: {days}loosen its excludes, its start or its end");
             found.add(FIELD, why);
         }
     }
@@ -209,6 +219,22 @@ impl Reader<'_> {
 /// pass.
 pub fn may_never_fire(timing: &pb::Timing) -> bool {
     allows_never(timing) || timing.include.iter().any(is_single)
+}
+
+/// Returns true if a timing counts weeks or working days.
+pub fn has_business_days(timing: &pb::Timing) -> bool {
+    let counts = |rule: &pb::Rule| matches!(&rule.rule, Some(Kind::Calendar(rule)) if rule.weeks != 0 || !rule.workdays.is_empty());
+    timing.on_holiday != 0
+        || !timing.workweek.is_empty()
+        || timing.include.iter().chain(&timing.exclude).any(counts)
+}
+
+/// Returns true if a change of the working days can move an instant of a timing to another day.
+pub fn moves(timing: &pb::Timing) -> bool {
+    let is_numbered =
+        |rule: &pb::Rule| matches!(&rule.rule, Some(Kind::Calendar(rule)) if !rule.workdays.is_empty());
+    matches!(timing.on_holiday(), pb::OnHoliday::Next | pb::OnHoliday::Previous)
+        || timing.include.iter().any(is_numbered)
 }
 
 /// Returns true if a timing is one single instant.

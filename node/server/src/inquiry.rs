@@ -10,7 +10,9 @@ use std::sync::Arc;
 use belfry_core::channel::Channel;
 use belfry_core::object::Object;
 use belfry_core::{Run, RunId, Schedule, ScheduleId, State, UnixMillis};
-use belfry_diagnosis::now::{self, Facts, FailingChannel, LastToken, Node, Suspect, Unsettled};
+use belfry_diagnosis::now::{
+    self, EndingCalendar, Facts, FailingChannel, LastToken, Node, Suspect, Unsettled,
+};
 use belfry_diagnosis::range::ROW_GRACE;
 use belfry_internal::ChannelMemoryHead;
 use prost::Message as _;
@@ -104,6 +106,19 @@ impl Inquiry {
             Some(namespace) => state.channels_in(namespace).filter_map(failing).collect(),
             None => state.channels().filter_map(failing).collect(),
         })
+    }
+
+    /// The calendars in use that have an end, in the namespaces that `sees` accepts.
+    pub(crate) fn ending_calendars(&self, sees: impl Fn(&str) -> bool) -> Vec<EndingCalendar> {
+        let ending = |calendar: &belfry_core::object::Calendar| {
+            let day = belfry_timing::parse_date(&calendar.complete_until)?;
+            sees(&calendar.key.namespace).then(|| EndingCalendar {
+                name: names::calendar_name(&calendar.key),
+                last_day: calendar.complete_until.clone(),
+                ends_at: UnixMillis((day + 1) * 86_400_000),
+            })
+        };
+        self.replica.read(|state| state.calendars_in_use().filter_map(ending).collect())
     }
 
     /// The token of each account that lasts longest, unless it never expires.

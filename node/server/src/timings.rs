@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use belfry_core::definition::Timing;
 use belfry_core::object::{Object, ObjectKind, ObjectName};
-use belfry_core::{DrawnId, ObjectId, Revision, ScheduleKey, State, UnixMillis};
-use belfry_timing::{Calendar, TimeZone};
+use belfry_core::{DrawnId, ObjectId, Revision, Schedule, ScheduleKey, State, UnixMillis};
+use belfry_timing::{Budget, Calendar, Occurrences, TimeZone};
 use bytes::Bytes;
 use thiserror::Error;
 
@@ -283,6 +283,17 @@ impl Timings {
         Ok(self.compile(timing, calendars)?.next(after.0).map(UnixMillis))
     }
 
+    /// Computes the first instant strictly after `after` whose occurrence has had no row.
+    pub fn next_open(
+        &self,
+        (timing, calendars): (&Timing, &Calendars),
+        occurrences: &Occurrences,
+        after: UnixMillis,
+    ) -> Result<Option<UnixMillis>, TimingFault> {
+        let next = occurrences.next(&self.compile(timing, calendars)?, after.0, &mut Budget::new(u32::MAX));
+        Ok(next.map_err(TimingFault::new)?.map(UnixMillis))
+    }
+
     /// Computes the last instant strictly before `before`.
     pub fn previous(
         &self,
@@ -294,6 +305,19 @@ impl Timings {
             return Ok(None);
         }
         Ok(self.compile(timing, calendars)?.previous(before.0).map(UnixMillis))
+    }
+}
+
+/// Reads the occurrences of a schedule that have passed, for its timing or for a new one. If none were noted and the
+/// timing moves, the rows so far were those of unmoved instants.
+pub fn occurrences(schedule: &Schedule, timing: &Timing) -> Occurrences {
+    let noted = &schedule.rare().occurrences;
+    let is_new = !schedule.definition.timing.moves || schedule.handed_until < schedule.watermark;
+    let has_unnoted_rows =
+        timing.moves && is_new && noted.is_empty() && schedule.handed_until > schedule.created_at;
+    match has_unnoted_rows.then(|| TimeZone::parse(&timing.time_zone)) {
+        Some(Ok(zone)) => Occurrences::unmoved_until(schedule.handed_until.0, &zone),
+        Some(Err(_)) | None => Occurrences::decode(noted),
     }
 }
 

@@ -76,13 +76,17 @@ pub(crate) fn wall_of(date: (i64, u32, u32), (hour, minute, second): (u32, u32, 
     exists.then(|| day * DAY_SECONDS + i64::from(hour * 3600 + minute * 60 + second))
 }
 
+/// Writes a day: `2026-11-23`.
+pub(crate) fn format_day(day: i64) -> String {
+    let (month, day) = Month::containing(day);
+    format!("{:04}-{:02}-{day:02}", month.year, month.number)
+}
+
 /// Writes a wall time: `2026-11-23T02:00:00`.
 pub(crate) fn format_wall(wall: i64) -> String {
-    let (month, day) = Month::containing(wall.div_euclid(DAY_SECONDS));
-    let (year, number) = (month.year, month.number);
     let second = wall.rem_euclid(DAY_SECONDS);
     let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
-    format!("{year:04}-{number:02}-{day:02}T{hour:02}:{minute:02}:{second:02}")
+    format!("{}T{hour:02}:{minute:02}:{second:02}", format_day(wall.div_euclid(DAY_SECONDS)))
 }
 
 fn first_day(year: i64, number: u32) -> i64 {

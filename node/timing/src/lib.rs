@@ -29,8 +29,9 @@
 //! - DST-3: several matching wall times on one instant are one fire.
 //! - DAY-1: day-of-month and day-of-week must both match if either text begins with `*` or `?`. Otherwise one
 //!   is enough.
-//! - COMP-1 to COMP-4 are in `composition`, RULE-1 to RULE-3 in `calendar_rule`, CAL-1 and CAL-2 in
-//!   `calendar`, SPREAD-1 and SPREAD-2 in `spread`, QUARTZ-1 to QUARTZ-3 in `cron::quartz`.
+//! - COMP-1 to COMP-5 are in `composition`, RULE-1 to RULE-4 in `calendar_rule`, CAL-1 and CAL-2 in
+//!   `calendar`, SPREAD-1 and SPREAD-2 in `spread`, QUARTZ-1 to QUARTZ-3 in `cron::quartz`, WORK-1 and
+//!   WORK-2 in `wall::working`, ONCE-1 and ONCE-2 in `occurrences`.
 
 mod budget;
 mod calendar;
@@ -44,6 +45,7 @@ mod duration_text;
 mod intern;
 mod interval;
 mod mark;
+mod occurrences;
 mod outlook;
 mod rule;
 mod spread;
@@ -55,7 +57,7 @@ mod zone;
 
 pub use self::{
     budget::{Budget, Spent},
-    calendar::{CALENDAR_DAYS_MAX, CALENDAR_PERIODS_MAX, Calendar, CalendarError, Coverage},
+    calendar::{CALENDAR_DAYS_MAX, CALENDAR_PERIODS_MAX, Calendar, CalendarError, Coverage, parse_date},
     calendar_rule::{
         CALENDAR_RULE_BYTES_MAX, CALENDAR_TIMES_MAX, CalendarField, CalendarRule, CalendarRuleError,
         TimeOfDay, Weekday, WeekdayRule,
@@ -69,8 +71,10 @@ pub use self::{
     duration_text::{DurationError, format_duration, parse_duration},
     interval::{EVERY_MAX, EVERY_MIN, TimingError},
     mark::Mark,
+    occurrences::Occurrences,
     spread::spread_offset_millis,
     timing::Timing,
+    wall::{OnHoliday, Workweek, WorkweekError},
     warning::Warning,
     zone::{Pass, TimeZone, UnknownTimeZone, tzdata_version},
 };

@@ -1,9 +1,9 @@
-//! Marks: the effect of a change of the clocks on one fire.
+//! Marks: the effect of a change of the clocks, or of a holiday, on one fire.
 
 use std::fmt;
 
 use crate::{
-    civil::format_wall,
+    civil::{DAY_SECONDS, format_day, format_wall},
     rule::{Kind, LocalTime, Rule},
     wall::WallRule,
     zone::{Pass, TimeZone},
@@ -17,6 +17,11 @@ pub enum Mark {
         /// The earliest matching time that no clock showed: `2026-03-29T02:30:00`.
         wall_time: String,
     },
+    /// It fires on another day, because its own is not a working day (WORK-2).
+    MovedByHoliday {
+        /// The day that its rule names: `2026-12-25`.
+        day: String,
+    },
     /// The clocks show its time twice.
     RepeatedHour {
         /// The pass of this fire.
@@ -28,6 +33,7 @@ impl fmt::Display for Mark {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Mark::MovedByGap { wall_time } => write!(f, "for {wall_time}, which the clocks jump over"),
+            Mark::MovedByHoliday { day } => write!(f, "for {day}, which is not a working day"),
             Mark::RepeatedHour { pass: Pass::First } => f.write_str("first of two passes of this hour"),
             Mark::RepeatedHour { pass: Pass::Second } => f.write_str("second pass of this hour"),
         }
@@ -46,7 +52,9 @@ impl Rule {
                 let rules = composed.include.iter().filter(|rule| rule.next(fire - 1) == Some(fire));
                 let mut marks: Vec<Option<Mark>> = rules.map(|rule| rule.mark(fire)).collect();
                 // A fire is on time if one of the rules fires there for the time that the clocks show.
-                let by_right = marks.iter().position(|mark| !matches!(mark, Some(Mark::MovedByGap { .. })));
+                let by_right = marks.iter().position(|mark| {
+                    !matches!(mark, Some(Mark::MovedByGap { .. } | Mark::MovedByHoliday { .. }))
+                });
                 let index = by_right.unwrap_or(0);
                 if index < marks.len() { marks.swap_remove(index) } else { None }
             }
@@ -55,6 +63,11 @@ impl Rule {
 }
 
 fn of_wall_rule(rule: &WallRule, second: i64) -> Option<Mark> {
+    let (days, day) = (&rule.walker.days, (second + rule.zone.offset_at(second)).div_euclid(DAY_SECONDS));
+    let unmoved = days.moves().map(|_| days.unmoved(day));
+    if let Some((oldest, _)) = unmoved.filter(|(oldest, newest)| ![*oldest, *newest].contains(&day)) {
+        return Some(Mark::MovedByHoliday { day: format_day(oldest) });
+    }
     if rule.shows(second) {
         return of_pass(&rule.zone, second);
     }

@@ -122,7 +122,8 @@ impl Timing {
             kind: Kind::Calendar(Box::new(kind())),
         });
         let mut warnings = Vec::new();
-        if rule.next(i64::MIN).is_none() {
+        // The working days depend on the composition that the rule becomes part of.
+        if written.workdays.is_empty() && rule.next(i64::MIN).is_none() {
             match never {
                 NeverFiring::Refuse => {
                     return Err(CalendarRuleError::NeverFires { rule: written.to_string() });

@@ -6,7 +6,7 @@ mod target;
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use belfry_sdk::{Misfire, OnUnknown, Overlap, Owes, Rule, Schedule, Window};
+use belfry_sdk::{Misfire, OnHoliday, OnUnknown, Overlap, Owes, Rule, Schedule, Window};
 use pyo3::exceptions::{PyTypeError, PyValueError};
 use pyo3::types::{PyAnyMethods as _, PyDict, PyDictMethods as _};
 use pyo3::{Bound, FromPyObject, PyAny, PyErr, PyResult};
@@ -84,6 +84,8 @@ fn set(schedule: Schedule, key: &str, value: &Bound<'_, PyAny>) -> PyResult<Sche
         "calendar" => texts(key, value)?.into_iter().fold(schedule, Schedule::calendar),
         "exclude_calendar" => texts(key, value)?.into_iter().fold(schedule, Schedule::exclude_calendar),
         "freeze_calendar" => texts(key, value)?.into_iter().fold(schedule, Schedule::freeze_calendar),
+        "workweek" => schedule.workweek(read::<String>(key, value)?),
+        "on_holiday" => schedule.on_holiday(named(key, value, OnHoliday::as_str_name)?),
         "overlap" => schedule.overlap(named(key, value, Overlap::as_str_name)?),
         "overlap_limit" => schedule.overlap_limit(read(key, value)?),
         "misfire" => schedule.misfire(named(key, value, Misfire::as_str_name)?),

@@ -2,7 +2,7 @@
 
 use belfry_schedule::words::timing::calendar_rule_in_short;
 use belfry_schedule::{allows_never, instant, span};
-use belfry_sdk::{Misfire, OnUnknown, Overlap, Owes, Window, pb};
+use belfry_sdk::{Misfire, OnHoliday, OnUnknown, Overlap, Owes, Window, pb};
 use pb::calendar_use::Mode;
 use pb::rule::Rule;
 use pb::target::Target;
@@ -58,6 +58,8 @@ impl<'py> Keywords<'py> {
                 Mode::Unspecified => self.set(UNKNOWN_RULE, true)?,
             }
         }
+        self.set("workweek", timing.workweek)?;
+        self.set("on_holiday", word_of(timing.on_holiday, OnHoliday::as_str_name))?;
         self.span("spread", timing.spread)
     }
 

@@ -21,6 +21,7 @@ use serde::Serialize;
 
 pub use policies::{Misfire, OnUnknown, Overlap, Owes, Window};
 pub use rule::Rule;
+pub use timing::OnHoliday;
 
 use crate::error::ClientError;
 use crate::names::resource_name;

@@ -8,6 +8,8 @@ use pb::calendar_use::Mode;
 use super::{Rule, Schedule};
 use crate::pb;
 
+pub use pb::OnHoliday;
+
 impl Schedule {
     /// Adds a rule: the schedule runs at the instants of all of them.
     pub fn and(self, rule: impl Into<Rule>) -> Self {
@@ -53,6 +55,17 @@ impl Schedule {
     /// Skips the instants inside this calendar, with a row that says so.
     pub fn freeze_calendar(self, name: impl Into<String>) -> Self {
         self.uses(name.into(), Mode::Freeze)
+    }
+
+    /// Skips or moves the instants that do not fall on a working day: a day of the [workweek](Self::workweek) that is in no
+    /// [excluded calendar](Self::exclude_calendar).
+    pub fn on_holiday(self, policy: OnHoliday) -> Self {
+        self.part("on_holiday", |timing| timing.set_on_holiday(policy))
+    }
+
+    /// The days of the week that can be working days, such as `SUN-THU`. Default: `MON-FRI`.
+    pub fn workweek(self, days: impl Into<String>) -> Self {
+        self.part("workweek", |timing| timing.workweek = days.into())
     }
 
     fn uses(self, calendar: String, mode: Mode) -> Self {

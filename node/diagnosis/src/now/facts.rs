@@ -44,6 +44,8 @@ pub struct Facts {
     pub unsettled: Vec<Unsettled>,
     /// The channels whose last message was not delivered.
     pub channels: Vec<FailingChannel>,
+    /// The calendars in use that have an end.
+    pub calendars: Vec<EndingCalendar>,
     /// The token of each account that lasts longest. Empty unless the reader may know of accounts.
     pub tokens: Vec<LastToken>,
 }
@@ -59,6 +61,17 @@ pub struct FailingChannel {
     pub is_refused: bool,
     /// The last error.
     pub error: String,
+}
+
+/// A calendar in use that has an end.
+#[derive(Clone, Debug, Default)]
+pub struct EndingCalendar {
+    /// Its resource name.
+    pub name: String,
+    /// The last day for which it is complete.
+    pub last_day: String,
+    /// The end of that day in UTC.
+    pub ends_at: UnixMillis,
 }
 
 /// The token of an account that lasts longest.

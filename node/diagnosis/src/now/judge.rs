@@ -35,6 +35,9 @@ const CHANNEL_GRACE: Duration = Duration::from_secs(60);
 /// end.
 const TOKEN_NOTICE: Duration = Duration::from_secs(7 * 24 * 3600);
 
+/// The end of a calendar is a cause from this long before it.
+const CALENDAR_NOTICE: Duration = Duration::from_secs(30 * 24 * 3600);
+
 /// A cause with what distinguishes it from others of its kind.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Why {
@@ -118,6 +121,11 @@ pub(super) enum Why {
     ChannelFailing {
         channel: String,
         error: String,
+    },
+    CalendarEnding {
+        calendar: String,
+        last_day: String,
+        has_ended: bool,
     },
     TokenExpiring {
         account: String,
@@ -204,6 +212,7 @@ impl Why {
             Why::ClockOff { .. } => Cause::ClockOff,
             Why::DiskLow { .. } => Cause::DiskLow,
             Why::ChannelFailing { .. } => Cause::ChannelFailing,
+            Why::CalendarEnding { .. } => Cause::CalendarEnding,
             Why::TokenExpiring { .. } => Cause::TokenExpiring,
             Why::LongPause { .. } => Cause::LongPause,
         }
@@ -250,6 +259,7 @@ impl Why {
                 node.to_string()
             }
             Why::ChannelFailing { channel, .. } => channel.clone(),
+            Why::CalendarEnding { calendar, .. } => calendar.clone(),
             Why::TokenExpiring { account, .. } => names::account_name(account),
         }
     }
@@ -283,7 +293,9 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
     if !facts.is_led {
         all.entry(Why::NoLeader).or_default();
     }
-    for (why, since) in of_nodes(facts).chain(of_channels(facts)).chain(of_tokens(facts)) {
+    for (why, since) in
+        of_nodes(facts).chain(of_channels(facts)).chain(of_calendars(facts)).chain(of_tokens(facts))
+    {
         all.entry(why).or_default().since = since;
     }
     let found = facts.suspects.iter().flat_map(|suspect| {
@@ -371,6 +383,15 @@ fn of_channels(facts: &Facts) -> impl Iterator<Item = (Why, Option<UnixMillis>)>
             )
         },
     )
+}
+
+fn of_calendars(facts: &Facts) -> impl Iterator<Item = (Why, Option<UnixMillis>)> {
+    facts.calendars.iter().filter_map(|it| {
+        let (since, has_ended) = (it.ends_at.minus(CALENDAR_NOTICE), it.ends_at <= facts.now);
+        let why =
+            || Why::CalendarEnding { calendar: it.name.clone(), last_day: it.last_day.clone(), has_ended };
+        (since <= facts.now).then(|| (why(), Some(since)))
+    })
 }
 
 fn of_tokens(facts: &Facts) -> impl Iterator<Item = (Why, Option<UnixMillis>)> {

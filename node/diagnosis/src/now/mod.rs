@@ -19,7 +19,8 @@ use belfry_proto::v1 as pb;
 
 pub use self::executors::{refusal_for, takes_namespace};
 pub use self::facts::{
-    Facts, FailingChannel, LastToken, Node, Suspect, Unsettled, has_majority, is_suspect, waits_since,
+    EndingCalendar, Facts, FailingChannel, LastToken, Node, Suspect, Unsettled, has_majority, is_suspect,
+    waits_since,
 };
 pub use self::findings::{Finding, Findings, findings};
 pub(crate) use self::judge::greatest_concern;

@@ -105,6 +105,13 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
         Why::ChannelFailing { channel, error } => {
             format!("Channel {} cannot deliver its messages: {error}", short(channel))
         }
+        Why::CalendarEnding { calendar, last_day, has_ended } => {
+            let ends = if *has_ended { "ended" } else { "ends" };
+            format!(
+                "Calendar {} {ends} on {last_day}: its schedules know none of its days after that",
+                short(calendar)
+            )
+        }
         Why::TokenExpiring { account, at, has_expired } => {
             let expires = if *has_expired { "expired" } else { "expires" };
             format!("The last token of account {account} {expires} at {}", time(*at))
@@ -203,6 +210,13 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
             let test = format!("belfry channel test {}", short(channel));
             vec![steps::advice("Fix the receiver or the channel, then test it", test)]
         }
+        Why::CalendarEnding { calendar, .. } => vec![
+            steps::advice("Import a newer file", format!("belfry calendar import {} FILE", short(calendar))),
+            steps::advice(
+                "Or add the days by hand",
+                format!("belfry calendar set {} --add-day DAY --until DATE", short(calendar)),
+            ),
+        ],
         Why::TokenExpiring { account, .. } => {
             let token = format!("belfry account token {account}");
             vec![steps::advice("If the account is still in use, give it a new token", token)]

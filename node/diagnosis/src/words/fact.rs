@@ -31,6 +31,7 @@ pub(crate) fn sentence(fact: &pb::Fact) -> String {
     };
     let said = match fact.kind() {
         Kind::Created => "The schedule was created.".to_owned(),
+        Kind::Nominal if !fact.text.is_empty() => format!("This instant stands in {}.", fact.text),
         Kind::Nominal => "Its timing names this instant.".to_owned(),
         Kind::Triggered => format!("{actor} triggered it by hand."),
         Kind::Resumed => format!("{actor} resumed the schedule and asked for one run for the pause."),

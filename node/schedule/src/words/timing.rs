@@ -13,6 +13,15 @@ pub fn short(timing: &pb::Timing) -> String {
     for excluded in timing.exclude.iter().map(rule_in_short) {
         text.push_str(&format!(" − {excluded}"));
     }
+    text.push_str(match timing.on_holiday() {
+        pb::OnHoliday::Unspecified => "",
+        pb::OnHoliday::Skip => ", on working days",
+        pb::OnHoliday::Next => ", or the next working day",
+        pb::OnHoliday::Previous => ", or the previous working day",
+    });
+    if !timing.workweek.is_empty() {
+        text.push_str(&format!(" ({})", timing.workweek));
+    }
     text
 }
 
@@ -64,6 +73,8 @@ pub fn calendar_rule_in_short(rule: &pb::CalendarRule) -> String {
         listed("months", &rule.months),
         listed("days", &rule.month_days),
         listed("weekdays", &weekdays),
+        listed("workdays", &rule.workdays),
+        (rule.weeks != 0).then(|| format!("weeks={} from={}", rule.weeks, rule.from_date)),
         listed("times", &rule.times),
     ];
     lists.into_iter().flatten().collect::<Vec<_>>().join(" ")

@@ -47,6 +47,8 @@ impl Api {
             let mut facts = self.facts(&question, suspects.ok_or(ApiError::NodeStopping)?, freshness);
             if selector.is_empty() {
                 facts.channels = inquiry.failing_channels(namespace, |namespace| caller.sees(namespace));
+                facts.calendars = inquiry
+                    .ending_calendars(|it| namespace.is_none_or(|asked| asked == it) && caller.sees(it));
             }
             if caller.administers().is_ok() {
                 facts.tokens = inquiry.last_tokens();

@@ -68,6 +68,11 @@ impl Uncompiled {
         Self { timings: timings.clone(), definition, calendars: calendars.ok() }
     }
 
+    /// The time of the last change to one of its calendars.
+    pub(super) fn calendars_changed_at(&self) -> Option<UnixMillis> {
+        self.calendars.as_ref().map(Calendars::changed_at)
+    }
+
     /// Returns `None` if this build cannot read the timing.
     pub(super) fn compile(&self) -> Option<CompiledTiming> {
         self.timings.compile(&self.definition.timing, self.calendars.as_ref()?).ok()
@@ -191,6 +196,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
     // A timing that this build cannot read has no further times to show, and neither has a fixed delay. A
     // paused schedule shows its next times, too: they become SKIPPED rows unless it is resumed before.
     let mut next = Vec::with_capacity(next_times);
+    let occurrences = crate::timings::occurrences(schedule, &schedule.definition.timing);
     let mut candidate = schedule.next_fire_at.filter(|_| next_times > 0);
     while let Some(at) = candidate {
         let Some(timing) = &compiled else {
@@ -199,11 +205,22 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         };
         let Some(open) = freeze::first_open(timing, at, &mut budget) else { break };
         next.push(open);
-        let following = (next.len() < next_times).then(|| budget.next(timing, open.0).ok().flatten());
+        let following =
+            (next.len() < next_times).then(|| occurrences.next(timing, open.0, &mut budget).ok().flatten());
         candidate = following.flatten().map(UnixMillis);
     }
     let freeze = compiled.as_ref().zip(schedule.next_fire_at);
     let warnings = compiled.as_ref().map_or(&[][..], |compiled| compiled.warnings());
+    let done = compiled.as_ref().filter(|_| !schedule.rare().occurrences.is_empty()).and_then(|timing| {
+        let first = budget.next(timing, now.max(schedule.watermark).0).ok()??;
+        let is_done = occurrences.next(timing, first - 1, &mut budget).ok()? != Some(first);
+        is_done.then(|| {
+            format!(
+                "{} does not fire: it has already fired on another day",
+                belfry_timing::format_time(first)
+            )
+        })
+    });
     let count = |size: usize| u32::try_from(size).unwrap_or(u32::MAX);
     pb::ScheduleStatus {
         next_times: next.into_iter().map(timestamp).collect(),
@@ -215,7 +232,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         not_started_count: counters.not_started.into(),
         last_success_time: counters.last_success.get().map(|(_, at)| timestamp(at)),
         last_failure_time: counters.last_failure.get().map(|(_, at)| timestamp(at)),
-        warnings: warnings.iter().map(ToString::to_string).collect(),
+        warnings: warnings.iter().map(ToString::to_string).chain(done).collect(),
         consecutive_failures: counters.consecutive_failures,
         begun_count: counters.begun,
         freeze: freeze.and_then(|(timing, next)| Freeze::around(timing, next)).map(Freeze::encoded),

@@ -146,7 +146,11 @@ impl Api {
         // A timing that this build cannot read has no other instants to show.
         let next_after = |at: UnixMillis| compiled.as_ref()?.next(at.0).map(UnixMillis);
         let Reading { time, next_fire_at, .. } = reading;
-        let is_instant = next_after(UnixMillis(time.0 - 1)) == Some(time) || next_fire_at == Some(time);
+        // An instant that has fired on another day is passed over.
+        let is_passed_over =
+            timing.moves && time > reading.watermark && next_fire_at.is_some_and(|next| time < next);
+        let is_named = next_after(UnixMillis(time.0 - 1)) == Some(time);
+        let is_instant = (is_named && !is_passed_over) || next_fire_at == Some(time);
         let has_row = reading.found.is_some();
         let finding = finding(&reading, is_instant, now);
         let mut explanation = pb::RunExplanation {
@@ -170,6 +174,17 @@ impl Api {
                 let is_paused = found.facts.iter().any(|fact| fact.kind() == Kind::Paused);
                 pause = pause.filter(|_| found.run.run.series() == Series::Timing && !is_paused);
                 explanation.facts = found.facts;
+                let nominal = explanation.facts.iter_mut().find(|fact| fact.kind() == Kind::Nominal);
+                if let Some(nominal) = nominal.filter(|_| timing.moves) {
+                    let at = found.run.run.nominal_at;
+                    nominal.text = match compiled.as_ref().and_then(|timing| timing.mark(at.0)) {
+                        Some(mark @ belfry_timing::Mark::MovedByHoliday { .. }) => mark.to_string(),
+                        _ if reading.timing.calendars_changed_at() == Some(at) => {
+                            "for one that a change of a calendar moved into the past".to_owned()
+                        }
+                        _ => String::new(),
+                    };
+                }
                 explanation.facts.extend(waits);
                 let froze = found.run.run.reason() == Some(Reason::Blackout);
                 let froze = compiled.as_ref().filter(|_| froze);
@@ -215,7 +230,7 @@ impl Api {
         explanation.facts = facts::in_order(explanation.facts);
         let before = reading.before.or_else(|| next_fire_at.filter(|next| *next < time));
         let after = reading.after.or_else(|| {
-            let next = next_after(time.max(reading.watermark));
+            let next = if is_passed_over { next_fire_at } else { next_after(time.max(reading.watermark)) };
             next.filter(|next| *next > time && reading.deleted_at.is_none() && completed.is_none())
         });
         if !has_row {

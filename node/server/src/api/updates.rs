@@ -18,7 +18,7 @@ use crate::access::{Caller, Permit};
 use crate::codec::definition::declared;
 use crate::errors::ApiError;
 use crate::names;
-use crate::timings::Assumed;
+use crate::timings::{Assumed, occurrences};
 
 /// Limit on repetitions after concurrent changes.
 const UPDATE_RACES_MAX: u32 = 10;
@@ -254,14 +254,31 @@ impl Api {
                     next = self.passed_instant(key, &definition.timing, update.past, assumed)?;
                 }
             }
-            (Retime::From(next), calendars)
+            (Retime::From(self.first_open(current, definition, next, assumed)?), calendars)
         } else if may_move(current, assumed) {
             // Accept calendars that leave no instant: this update did not cause that.
             let (next, _) = self.next_after(key, &definition.timing, after, assumed)?;
-            (Retime::From(next), Revision::default())
+            (Retime::From(self.first_open(current, definition, next, assumed)?), Revision::default())
         } else {
             (Retime::Keep, Revision::default())
         })
+    }
+
+    /// The first instant of a new timing from `next` on whose occurrence has had no row on another day.
+    fn first_open(
+        &self,
+        current: &Schedule,
+        Definition { timing, .. }: &Definition,
+        next: Option<UnixMillis>,
+        assumed: &Assumed,
+    ) -> Result<Option<UnixMillis>, ApiError> {
+        let occurrences = occurrences(current, timing);
+        let has_passed = occurrences != Default::default() && timing.fixed_delay.is_none();
+        let Some(before) = next.filter(|_| has_passed).map(|next| UnixMillis(next.0 - 1)) else {
+            return Ok(next);
+        };
+        let (_, calendars) = self.next_after(&current.key, timing, before, assumed)?;
+        Ok(self.0.timings.next_open((timing, &calendars), &occurrences, before)?)
     }
 
     /// Creates the row of a due instant whose timing this build cannot evaluate, for example one of a newer

@@ -197,6 +197,7 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
                     generation: retimed.generation.0,
                     calendars_revision: retimed.calendars.0,
                     next_fire_unix_ms: retimed.next_fire_at.map(|at| at.0),
+                    occurrences: retimed.occurrences.clone().into(),
                 })
                 .collect(),
         }),
@@ -382,6 +383,7 @@ fn decode_action(action: Wire, definitions: &mut DefinitionDecoder) -> Result<Ac
                 schedule: ScheduleId(item.schedule),
                 generation: Generation(item.generation),
                 calendars: Revision(item.calendars_revision),
+                occurrences: item.occurrences.into(),
                 next_fire_at: item.next_fire_unix_ms.map(UnixMillis),
             };
             Action::Retime(retime.items.into_iter().map(item).collect())

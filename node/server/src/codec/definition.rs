@@ -27,6 +27,9 @@ pub const DECLARED_FROM: u32 = 6;
 /// The feature level from which on all members read rules in the dialect of Quartz.
 const QUARTZ_FROM: u32 = 7;
 
+/// The feature level from which on all members count weeks and working days, and read calendars that recur or end.
+pub const BUSINESS_DAYS_FROM: u32 = 7;
+
 /// The feature level from which on all members know which debts need a person.
 const OWES_FROM: u32 = 7;
 
@@ -63,6 +66,10 @@ pub fn define(schedule: pb::Schedule, level: u32) -> Result<Arc<Definition>, Too
         schedule.timing.iter().flat_map(|timing| timing.include.iter().chain(&timing.exclude));
     if level < QUARTZ_FROM && all_rules.any(|rule| matches!(rule.rule, Some(pb::rule::Rule::Quartz(_)))) {
         return Err(TooNew { what: "a quartz rule", needed: QUARTZ_FROM });
+    }
+    if level < BUSINESS_DAYS_FROM && schedule.timing.as_ref().is_some_and(belfry_schedule::has_business_days)
+    {
+        return Err(TooNew { what: "a timing by weeks or working days", needed: BUSINESS_DAYS_FROM });
     }
     if level < OWES_FROM && schedule.liveness.is_some_and(|liveness| liveness.owes() == pb::Owes::Each) {
         return Err(TooNew { what: "liveness.owes", needed: OWES_FROM });
@@ -191,6 +198,7 @@ fn timing_of(timing: pb::Timing, declared: Bytes) -> Timing {
     };
     Timing {
         declared,
+        moves: belfry_schedule::moves(&timing),
         can_freeze: timing.calendars.iter().any(|used| used.mode() == pb::calendar_use::Mode::Freeze),
         calendars: timing.calendars.into_iter().map(|used| used.calendar).collect(),
         time_zone: timing.time_zone,
@@ -518,6 +526,9 @@ mod tests {
         assert_eq!(
             newer,
             [
+                "CalendarRule from_date",
+                "CalendarRule weeks",
+                "CalendarRule workdays",
                 "ContainerTarget cpus",
                 "ContainerTarget memory",
                 "ContainerTarget network",
@@ -527,6 +538,12 @@ mod tests {
                 "Quartz allow_never",
                 "Quartz expression",
                 "Rule quartz",
+                "Timing on_holiday",
+                "Timing workweek",
+                "on_holiday ON_HOLIDAY_NEXT",
+                "on_holiday ON_HOLIDAY_PREVIOUS",
+                "on_holiday ON_HOLIDAY_SKIP",
+                "on_holiday ON_HOLIDAY_UNSPECIFIED",
                 "owes OWES_EACH",
                 "owes OWES_LATEST",
                 "owes OWES_UNSPECIFIED"
@@ -550,6 +567,19 @@ mod tests {
         owing.liveness.get_or_insert_default().set_owes(pb::Owes::Each);
         assert_eq!(define(owing.clone(), 6).unwrap_err().needed, 7);
         assert_eq!(define(owing, 7).unwrap().liveness.owes, Owes::Each);
+    }
+
+    #[test]
+    fn business_days_need_feature_level_7() {
+        let rule = |text| pb::rule::Rule::Calendar(belfry_schedule::parse_calendar_rule(text).unwrap());
+        let mut moved = schedule(vec![rule("days=25 times=09:00")]);
+        moved.timing.as_mut().unwrap().set_on_holiday(pb::OnHoliday::Previous);
+        let numbered = schedule(vec![rule("workdays=-1 times=09:00")]);
+        let weeks = schedule(vec![rule("weekdays=FRI weeks=2 from=2027-01-08 times=09:00")]);
+        for (declared_as, moves) in [(moved, true), (numbered, true), (weeks, false)] {
+            assert_eq!(define(declared_as.clone(), 6).unwrap_err().needed, 7);
+            assert_eq!(define(declared_as, 7).unwrap().timing.moves, moves);
+        }
     }
 
     #[test]

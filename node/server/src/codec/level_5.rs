@@ -188,6 +188,7 @@ fn decode(definition: pb::Definition) -> Result<v1::Schedule, CodecError> {
             start_time: definition.start_unix_ms.map(timestamp),
             end_time: definition.end_unix_ms.map(timestamp),
             spread: definition.spread_ms.map(of_millis),
+            ..Default::default()
         }),
         target: Some(v1::Target { target: Some(decode_target(definition.handler, definition.payload)) }),
         policies: Some(decode_policies(required(definition.policies, "Definition", "policies")?)),
@@ -273,6 +274,7 @@ fn decode_calendar_rule(rule: pb::CalendarRule) -> Result<v1::CalendarRule, Code
         month_days: rule.month_days,
         weekdays: rule.weekdays.into_iter().map(weekday).collect::<Result<_, _>>()?,
         times: rule.times.into_iter().map(time).collect::<Result<_, _>>()?,
+        ..Default::default()
     })
 }
 

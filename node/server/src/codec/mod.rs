@@ -150,6 +150,7 @@ mod tests {
 
     fn calendar(day: &str) -> Declared {
         Declared::Calendar(Calendar {
+            complete_until: "2027-12-31".into(),
             key: ScheduleKey::new("default", "holidays"),
             time_zone: Some("Europe/Berlin".into()),
             days: vec![day.into()],
@@ -250,6 +251,7 @@ mod tests {
             reason: "why".into(),
         };
         let retimed = Retimed {
+            occurrences: vec![1, 2],
             schedule: ScheduleId(1),
             generation: Generation(1),
             calendars: Revision(21),

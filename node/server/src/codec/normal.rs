@@ -30,6 +30,7 @@ pub fn calendar(calendar: &Calendar) -> pb::Calendar {
         description: calendar.description.clone(),
         time_zone: calendar.time_zone.clone().unwrap_or_default(),
         days: calendar.days.clone(),
+        complete_until: calendar.complete_until.clone(),
         periods: calendar.periods.iter().map(period).collect(),
         ..Default::default()
     }
@@ -41,6 +42,7 @@ pub fn read_calendar(key: ScheduleKey, calendar: pb::Calendar) -> Calendar {
         key,
         time_zone: (!calendar.time_zone.is_empty()).then_some(calendar.time_zone),
         days: calendar.days,
+        complete_until: calendar.complete_until,
         periods: calendar.periods.into_iter().map(|period| (period.start, period.end)).collect(),
         description: calendar.description,
     }

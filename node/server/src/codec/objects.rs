@@ -239,6 +239,7 @@ fn encode_calendar(calendar: &Calendar) -> pb::Calendar {
         name: calendar.key.name.to_string(),
         time_zone: calendar.time_zone.clone().unwrap_or_default(),
         days: calendar.days.clone(),
+        complete_until: calendar.complete_until.clone(),
         periods: calendar.periods.iter().map(period).collect(),
         description: calendar.description.clone(),
     }
@@ -249,6 +250,7 @@ fn decode_calendar(calendar: pb::Calendar) -> Calendar {
         key: ScheduleKey::new(calendar.namespace, calendar.name),
         time_zone: Some(calendar.time_zone).filter(|zone| !zone.is_empty()),
         days: calendar.days,
+        complete_until: calendar.complete_until,
         periods: calendar.periods.into_iter().map(|period| (period.from, period.until)).collect(),
         description: calendar.description,
     }

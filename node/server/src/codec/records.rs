@@ -193,6 +193,7 @@ impl BlockDecoder {
         let created_at = UnixMillis(schedule.created_unix_ms);
         let rare = Rare {
             retired,
+            occurrences: schedule.occurrences.to_vec(),
             coverage: schedule.coverage.map(coverage::decode).transpose()?,
             pruned_until: schedule.pruned_until_unix_ms.map(UnixMillis),
             deleted_at: schedule.deleted_unix_ms.map(UnixMillis),
@@ -337,6 +338,7 @@ fn encode_schedule(schedule: &Schedule, definitions: &mut DefinitionEncoder) -> 
         timed_with_revision: schedule.timed_with.0,
         pruned_until_unix_ms: rare.pruned_until.map(|at| at.0),
         covered_until_unix_ms: rare.covered_until.map(|at| at.0),
+        occurrences: Bytes::copy_from_slice(&rare.occurrences),
         handed_after_ms: schedule.handed_until.0.wrapping_sub(schedule.watermark.0),
         coverage: schedule.coverage().map(coverage::encode),
     }
@@ -365,6 +367,7 @@ struct StoredSchedule<'a> {
     timed_with_revision: u64,
     pruned_until_unix_ms: Option<i64>,
     covered_until_unix_ms: Option<i64>,
+    occurrences: &'a [u8],
     handed_after_ms: i64,
     coverage: Option<pb::Coverage>,
 }
@@ -395,6 +398,7 @@ impl<'a> StoredSchedule<'a> {
                 19 => read.covered_until_unix_ms = Some(field.signed()?),
                 20 => read.declared = field.bytes()?,
                 21 => read.retired.push(read_retired(field.bytes()?, Stored::Declared)?),
+                65 => read.occurrences = field.bytes()?,
                 22 => read.handed_after_ms = field.signed()?,
                 23 => read.coverage = Some(field.message()?),
                 _ => {}

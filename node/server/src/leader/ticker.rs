@@ -11,14 +11,14 @@ use std::time::Duration;
 
 use belfry_core::command::{Action, Command, Fire, FireGroup, Freeze, Outcome, Retimed};
 use belfry_core::definition::Timing;
-use belfry_core::{Definition, DrawnId, Generation, Revision, ScheduleId, State, UnixMillis};
+use belfry_core::{Definition, DrawnId, Generation, Revision, Schedule, ScheduleId, State, UnixMillis};
 use bytes::Bytes;
 
 use self::searches::{Handover, Search};
 use super::{Shared, Watchdog, pace};
 use crate::names;
-use crate::timings::{Calendars, TimingFault, Timings, spread_for};
-use belfry_timing::Budget;
+use crate::timings::{Calendars, CompiledTiming, TimingFault, Timings, occurrences, spread_for};
+use belfry_timing::{Budget, Occurrences, Spent};
 
 /// Instants of one schedule in one batch while it catches up. The limit keeps a long
 /// backlog from delaying other schedules.
@@ -77,6 +77,45 @@ struct StaleSchedule {
     definition: Arc<Definition>,
     calendars: Calendars,
     watermark: UnixMillis,
+    occurrences: Occurrences,
+    cause: Staleness,
+}
+
+/// The event that made a schedule stale.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Staleness {
+    Calendar,
+    /// A timing that moves has fired at the watermark.
+    Row,
+    /// A timing that moves was given at the watermark.
+    Timing,
+}
+
+impl StaleSchedule {
+    /// The next instant after a change of the calendars at `after`, or after the watermark, and the occurrences to store.
+    fn retimed(
+        &self,
+        timing: &CompiledTiming,
+        after: UnixMillis,
+        budget: &mut Budget,
+    ) -> Result<Retimed, Spent> {
+        let (mut occurrences, watermark) = (self.occurrences.clone(), self.watermark.0);
+        let next = if self.cause != Staleness::Calendar {
+            occurrences.note(timing, watermark, self.cause == Staleness::Row, budget)?;
+            occurrences.next(timing, watermark, budget)?
+        } else if self.definition.timing.moves && occurrences.has_overdue(timing, after.0, budget)? {
+            Some(after.0.max(watermark + 1))
+        } else {
+            occurrences.next(timing, after.0, budget)?
+        };
+        Ok(Retimed {
+            schedule: self.id,
+            generation: self.generation,
+            calendars: self.calendars.revision(),
+            next_fire_at: next.map(UnixMillis),
+            occurrences: occurrences.encode(),
+        })
+    }
 }
 
 /// Proposes fires until the reign ends.
@@ -238,7 +277,23 @@ fn collect_stale(
         match timings.calendars(state, &schedule.key.namespace, &definition.timing) {
             Ok(calendars) => {
                 let (generation, watermark) = (schedule.generation, schedule.watermark);
-                stale.push(StaleSchedule { id, generation, definition, calendars, watermark });
+                let has_row =
+                    schedule.handed_until >= watermark && schedule.handed_until != schedule.created_at;
+                let cause = match definition.timing.moves && schedule.timed_with == Schedule::UNTIMED {
+                    true if has_row => Staleness::Row,
+                    true => Staleness::Timing,
+                    false => Staleness::Calendar,
+                };
+                let occurrences = occurrences(schedule, &definition.timing);
+                stale.push(StaleSchedule {
+                    id,
+                    generation,
+                    definition,
+                    calendars,
+                    watermark,
+                    occurrences,
+                    cause,
+                });
             }
             Err(fault) => give_up(id, schedule.generation, &fault, left_out),
         }
@@ -261,13 +316,11 @@ fn retime(
     for (index, schedule) in stale.into_iter().enumerate() {
         let after = schedule.watermark.max(schedule.calendars.changed_at().min(now));
         let timing = (&schedule.definition.timing, &schedule.calendars);
-        match evaluate(timings, timing, after, effort, index == 0) {
-            Ok(Some(instant)) => retimed.push(Retimed {
-                schedule: schedule.id,
-                generation: schedule.generation,
-                calendars: schedule.calendars.revision(),
-                next_fire_at: instant.next,
-            }),
+        let compiled = compile(timings, timing, effort, index == 0);
+        match compiled
+            .map(|it| it.and_then(|(timing, mut budget)| schedule.retimed(&timing, after, &mut budget).ok()))
+        {
+            Ok(Some(one)) => retimed.push(one),
             Ok(None) => costly.push(schedule),
             Err(fault) => give_up(schedule.id, schedule.generation, &fault, left_out),
         }
@@ -331,7 +384,8 @@ fn compute(
             let fire = Fire::new(schedule.id, schedule.generation, instant.next);
             groups.entry(nominal_at).or_default().push(Fire { spread_for, freeze: instant.freeze, ..fire });
             match instant.next {
-                Some(next) if next <= now => nominal_at = next,
+                // A timing that moves is retimed after each row.
+                Some(next) if next <= now && !schedule.definition.timing.moves => nominal_at = next,
                 _ => break,
             }
         }
@@ -346,7 +400,7 @@ struct Instant {
     freeze: Freeze,
 }
 
-/// Evaluates a timing. Returns `None` if that needs more effort. The first search of a turn is always made.
+/// Evaluates a timing. Returns `None` if that needs more effort.
 fn evaluate(
     timings: &Timings,
     (timing, calendars): (&Timing, &Calendars),
@@ -358,16 +412,27 @@ fn evaluate(
     if timing.fixed_delay.is_some() {
         return Ok(Some(Instant { next: None, freeze: Freeze::Open }));
     }
+    Ok(compile(timings, (timing, calendars), effort, is_first)?.and_then(|(compiled, mut budget)| {
+        let next = budget.next(&compiled, at.0).ok()?.map(UnixMillis);
+        let freeze = if compiled.frozen_by(at.0).is_some() { Freeze::Frozen } else { Freeze::Open };
+        Some(Instant { next, freeze })
+    }))
+}
+
+/// Compiles a timing, and gives the budget for its searches. Returns `None` if that needs more effort. The first search of
+/// a turn is always made.
+fn compile(
+    timings: &Timings,
+    (timing, calendars): (&Timing, &Calendars),
+    effort: Effort,
+    is_first: bool,
+) -> Result<Option<(CompiledTiming, Budget)>, TimingFault> {
     let (compiled, questions) = match effort {
         Effort::Quick => (timings.compile_quickly(timing, calendars)?, QUICK_QUESTIONS),
         Effort::Until(end) if !is_first && tokio::time::Instant::now() >= end => return Ok(None),
         Effort::Until(_) => (Some(timings.compile(timing, calendars)?), u32::MAX),
     };
-    Ok(compiled.and_then(|compiled| {
-        let next = Budget::new(questions).next(&compiled, at.0).ok()?.map(UnixMillis);
-        let freeze = if compiled.frozen_by(at.0).is_some() { Freeze::Frozen } else { Freeze::Open };
-        Some(Instant { next, freeze })
-    }))
+    Ok(compiled.map(|compiled| (compiled, Budget::new(questions))))
 }
 
 /// Proposes new next instants. Returns false if the proposal failed.

@@ -14,7 +14,8 @@ use belfry_core::{Definition, Schedule, ScheduleId, ScheduleKey, State, UnixMill
 
 use super::Shared;
 use crate::shares::pace;
-use crate::timings::{Calendars, Timings};
+use crate::timings::{Calendars, Timings, occurrences};
+use belfry_timing::Occurrences;
 
 /// Schedules checked under one lock.
 const SLICE: usize = 1024;
@@ -70,6 +71,7 @@ struct Zoned {
     unmoved: Rezoned,
     definition: Arc<Definition>,
     calendars: Calendars,
+    occurrences: Occurrences,
     after: UnixMillis,
 }
 
@@ -97,14 +99,15 @@ fn read(state: &State, timings: &Timings, now: UnixMillis, id: ScheduleId) -> Op
         unmoved,
         definition: schedule.definition.clone(),
         calendars,
+        occurrences: occurrences(schedule, timing),
         after: schedule.watermark.max(now),
     })
 }
 
 /// Finds the instants that move. It skips a timing that cannot be evaluated: the ticker reports that.
 fn moves(timings: &Timings, zoned: Vec<Zoned>) -> Vec<Rezoned> {
-    let move_of = |Zoned { unmoved, definition, calendars, after }| {
-        let next_fire_at = timings.next(&definition.timing, &calendars, after).ok()?;
+    let move_of = |Zoned { unmoved, definition, calendars, occurrences, after }| {
+        let next_fire_at = timings.next_open((&definition.timing, &calendars), &occurrences, after).ok()?;
         (next_fire_at != unmoved.next_fire_at).then_some(Rezoned { next_fire_at, ..unmoved })
     };
     zoned.into_iter().filter_map(move_of).collect()
@@ -189,6 +192,7 @@ mod tests {
     fn a_calendar_with_a_zone_of_its_own_moves_a_schedule_in_utc() {
         let mut state = State::default();
         let calendar = Calendar {
+            complete_until: String::new(),
             key: ScheduleKey::new("ns", "berlin"),
             time_zone: Some("Europe/Berlin".into()),
             days: vec!["2026-11-25".into()],

@@ -161,6 +161,7 @@ impl Line {
             facts.nodes.clear();
         }
         if selector.is_empty() {
+            facts.calendars = inquiry.ending_calendars(|it| it == namespace);
             facts.channels = inquiry.failing_channels(Some(namespace), |_| true);
             facts.channels.retain(|other| other.name != shown.name);
         }

@@ -1,15 +1,22 @@
 //! The coverage of a calendar in one zone. It consists of half-open spans, so that a search jumps over long
 //! periods.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+
+use crate::{
+    HORIZON_UNIX_MILLIS,
+    civil::{DAY_SECONDS, Month},
+    wall::month_index,
+    zone::TimeZone,
+};
 
 /// The instants inside a calendar, in milliseconds. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Coverage(Arc<Table>);
 
-/// Spans in order, not empty, with room between them.
+/// Spans in order, not empty, with room between them, and the whole days in them once they are asked for.
 #[derive(Debug)]
-pub(super) struct Table(Vec<(i64, i64)>);
+pub(super) struct Table(Vec<(i64, i64)>, OnceLock<Arc<[u32]>>);
 
 impl Table {
     pub(super) fn new(mut spans: Vec<(i64, i64)>) -> Table {
@@ -23,7 +30,7 @@ impl Table {
             }
         }
         joined.shrink_to_fit();
-        Table(joined)
+        Table(joined, OnceLock::new())
     }
 }
 
@@ -63,6 +70,26 @@ impl Coverage {
     /// The last instant up to `instant` that is outside.
     pub fn previous_outside(&self, instant: i64) -> i64 {
         self.around(instant).map_or(instant, |(start, _)| start - 1)
+    }
+
+    /// The days that it covers from midnight to midnight, as bits of each month. `zone` is the zone of its days.
+    pub(crate) fn whole_days(&self, zone: &TimeZone) -> Arc<[u32]> {
+        let months = || {
+            let mut months = Vec::new();
+            let wall = |instant: i64| {
+                zone.last_wall_passed((instant.clamp(0, HORIZON_UNIX_MILLIS) - 1).div_euclid(1000))
+            };
+            for (start, end) in &self.0.0 {
+                let days = wall(*start).div_euclid(DAY_SECONDS) + 1..(wall(*end) + 1).div_euclid(DAY_SECONDS);
+                for (month, day) in days.map(Month::containing) {
+                    let Some(index) = month_index(month) else { continue };
+                    months.resize(months.len().max(index + 1), 0);
+                    months[index] |= 1 << day;
+                }
+            }
+            months.into()
+        };
+        self.0.1.get_or_init(months).clone()
     }
 
     /// The span that contains an instant.

@@ -68,6 +68,14 @@ impl CalendarDay {
     }
 }
 
+/// Reads a date from 1970 to 2100, such as `2026-12-25`, as days since the epoch.
+pub fn parse_date(text: &str) -> Option<i64> {
+    match CalendarDay::parse(0, text) {
+        Ok(CalendarDay::Once(day)) => Some(day),
+        Ok(CalendarDay::Yearly { .. }) | Err(_) => None,
+    }
+}
+
 /// Greatest offset of any zone, with room to spare.
 pub(super) const OFFSET_MAX: i64 = 26 * 3600;
 

@@ -1,6 +1,6 @@
 //! Reasons to refuse a calendar. Every message names the entry, counted from 0 as in the API's lists.
 
-use super::{CALENDAR_DAYS_MAX, CALENDAR_PERIODS_MAX};
+use super::{CALENDAR_DAYS_MAX, CALENDAR_PERIODS_MAX, WEEKLY_MAX};
 use crate::TimeError;
 
 /// The reason to refuse a calendar.
@@ -23,6 +23,24 @@ pub enum CalendarError {
     TooManyPeriods {
         /// Number of periods.
         found: usize,
+    },
+    /// More periods that recur than a calendar takes.
+    #[error(
+        "the calendar has {found} periods that recur in each week: at most {WEEKLY_MAX} are accepted, join some of them"
+    )]
+    TooManyRecurring {
+        /// Number of periods in a week.
+        found: usize,
+    },
+    /// A period that recurs is written wrongly.
+    #[error(
+        "periods[{index}]: `{text}` is not a period that recurs: write two different times, as in `SAT 22:00/SUN 06:00` for each week or `22:00/06:00` for each day"
+    )]
+    Recurring {
+        /// Index of the entry.
+        index: usize,
+        /// The text, cut if it is long.
+        text: String,
     },
     /// A text that is no day.
     #[error("days[{index}]: `{text}` is not a day: write `2026-12-25`, or `*-12-25` for every year")]

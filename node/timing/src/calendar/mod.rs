@@ -12,6 +12,7 @@
 mod coverage;
 mod day;
 mod error;
+mod weekly;
 
 use std::{
     collections::BTreeMap,
@@ -21,10 +22,10 @@ use std::{
 
 use xxhash_rust::xxh3::xxh3_128;
 
-use self::day::CalendarDay;
+use self::{day::CalendarDay, weekly::Weekly};
 use crate::{clock_text::Written, zone::TimeZone};
 
-pub use self::{coverage::Coverage, error::CalendarError};
+pub use self::{coverage::Coverage, day::parse_date, error::CalendarError};
 
 /// Greatest number of days of one calendar: eleven years of nothing but holidays.
 pub const CALENDAR_DAYS_MAX: usize = 4096;
@@ -32,12 +33,16 @@ pub const CALENDAR_DAYS_MAX: usize = 4096;
 /// Greatest number of periods of one calendar: a freeze each week for twenty years.
 pub const CALENDAR_PERIODS_MAX: usize = 1024;
 
+/// Greatest number of periods of one calendar that recur in a week. Each takes 110 KB in each zone.
+const WEEKLY_MAX: usize = 28;
+
 /// A validated calendar. It is immutable, so an edit makes another calendar.
 pub struct Calendar {
     name: String,
     zone: Option<TimeZone>,
     days: Vec<CalendarDay>,
     periods: Vec<Period>,
+    weekly: Vec<Weekly>,
     digest: u128,
     /// Its coverage for each zone in use. The schedules of a zone share it.
     in_use: Mutex<BTreeMap<String, Weak<coverage::Table>>>,
@@ -61,7 +66,8 @@ enum Moment {
 
 impl Calendar {
     /// Reads a calendar: days such as `2026-12-25` or, every year, `*-12-25`; periods as pairs of a start and
-    /// an end, both civil (`2026-11-27T18:00`) or both instants (`2026-11-27T18:00Z`).
+    /// an end, both civil (`2026-11-27T18:00`) or both instants (`2026-11-27T18:00Z`), or both times of each
+    /// week (`SAT 22:00`) or of each day (`22:00`).
     pub fn parse(
         name: &str,
         zone: Option<TimeZone>,
@@ -76,14 +82,22 @@ impl Calendar {
         }
         let days = days.iter().enumerate().map(|(index, text)| CalendarDay::parse(index, text));
         let mut days = days.collect::<Result<Vec<_>, _>>()?;
-        let periods = periods.iter().enumerate().map(|(index, ends)| Period::parse(index, *ends));
-        let mut periods = periods.collect::<Result<Vec<_>, _>>()?;
+        let (given, mut periods, mut weekly) = (periods, Vec::new(), Vec::new());
+        for (index, ends) in given.iter().copied().enumerate() {
+            match Weekly::is_meant(ends) {
+                true => weekly.extend(Weekly::parse(index, ends)?),
+                false => periods.push(Period::parse(index, ends)?),
+            }
+        }
+        if weekly.len() > WEEKLY_MAX {
+            return Err(CalendarError::TooManyRecurring { found: weekly.len() });
+        }
         days.sort_unstable();
         days.dedup();
         periods.sort_unstable();
         periods.dedup();
-        let digest = xxh3_128(format!("{days:?} {periods:?}").as_bytes());
-        Ok(Calendar { name: name.to_owned(), zone, days, periods, digest, in_use: Mutex::default() })
+        let digest = xxh3_128(format!("{days:?} {periods:?} {weekly:?}").as_bytes());
+        Ok(Calendar { name: name.to_owned(), zone, days, periods, weekly, digest, in_use: Mutex::default() })
     }
 
     /// The name for messages.
@@ -96,10 +110,19 @@ impl Calendar {
         self.zone.as_ref()
     }
 
+    /// Reports whether it has a period that recurs.
+    pub fn recurs(&self) -> bool {
+        !self.weekly.is_empty()
+    }
+
     /// The instants that it covers for a schedule in `schedule_zone`. They are computed once per zone, while
     /// it is in use.
     pub fn coverage(&self, schedule_zone: &TimeZone) -> Coverage {
-        let zone = self.zone.as_ref().unwrap_or(schedule_zone);
+        self.coverage_by_date(self.zone.as_ref().unwrap_or(schedule_zone))
+    }
+
+    /// Its coverage if its days are the dates of `zone`. Its periods keep its own zone.
+    pub(crate) fn coverage_by_date(&self, zone: &TimeZone) -> Coverage {
         // A panic while holding the lock leaves the map whole, so poison means nothing.
         let mut in_use = self.in_use.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(table) = in_use.get(zone.name()).and_then(Weak::upgrade) {
@@ -121,7 +144,9 @@ impl Calendar {
             let is_near = (start - day::OFFSET_MAX * 1000..end + day::OFFSET_MAX * 1000).contains(&instant);
             is_near && (period.start.resolve(zone)..period.end.resolve(zone)).contains(&instant)
         };
-        days.any(|day| self.days.binary_search(&day).is_ok()) || self.periods.iter().any(has)
+        days.any(|day| self.days.binary_search(&day).is_ok())
+            || self.periods.iter().any(has)
+            || self.weekly.iter().any(|weekly| weekly.covers(zone, instant))
     }
 
     /// A text that identifies the name, and the meaning for a schedule in `schedule_zone`.
@@ -133,9 +158,9 @@ impl Calendar {
     /// All spans that it covers, in milliseconds, neither sorted nor joined.
     fn spans(&self, zone: &TimeZone) -> Vec<(i64, i64)> {
         let days = self.days.iter().flat_map(|day| day.dates()).flat_map(|date| day::instants(date, zone));
-        let periods =
-            self.periods.iter().map(|period| (period.start.resolve(zone), period.end.resolve(zone)));
-        days.chain(periods).collect()
+        let own = self.zone.as_ref().unwrap_or(zone);
+        let periods = self.periods.iter().map(|period| (period.start.resolve(own), period.end.resolve(own)));
+        days.chain(periods).chain(self.weekly.iter().flat_map(|weekly| weekly.spans(own))).collect()
     }
 }
 

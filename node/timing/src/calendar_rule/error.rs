@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::{CALENDAR_RULE_BYTES_MAX, range};
 
-/// One of the five lists of a calendar rule.
+/// One of the fields of a calendar rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names say it")]
 pub enum CalendarField {
@@ -12,16 +12,22 @@ pub enum CalendarField {
     Months,
     MonthDays,
     Weekdays,
+    Workdays,
+    Weeks,
+    From,
     Times,
 }
 
 impl CalendarField {
-    /// All five.
-    pub const ALL: [CalendarField; 5] = [
+    /// All of them.
+    pub const ALL: [CalendarField; 8] = [
         CalendarField::Years,
         CalendarField::Months,
         CalendarField::MonthDays,
         CalendarField::Weekdays,
+        CalendarField::Workdays,
+        CalendarField::Weeks,
+        CalendarField::From,
         CalendarField::Times,
     ];
 
@@ -32,8 +38,16 @@ impl CalendarField {
             CalendarField::Months => "months",
             CalendarField::MonthDays => "days",
             CalendarField::Weekdays => "weekdays",
+            CalendarField::Workdays => "workdays",
+            CalendarField::Weeks => "weeks",
+            CalendarField::From => "from",
             CalendarField::Times => "times",
         }
+    }
+
+    /// The end of a message about a value of a list.
+    fn separator(self) -> &'static str {
+        if matches!(self, CalendarField::Weeks | CalendarField::From) { "" } else { ", separated by commas" }
     }
 
     /// The accepted values, as a part of a message.
@@ -49,6 +63,11 @@ impl CalendarField {
                 "names such as MON, MON#1 for the first of the month or MON#-1 for the last, up to five"
                     .to_owned()
             }
+            CalendarField::Workdays => {
+                "1 to 31, or -1 to -31 counted from the month's end (-1 is its last working day)".to_owned()
+            }
+            CalendarField::Weeks => format!("one number from {first} to {last}"),
+            CalendarField::From => "one date such as 2027-01-08".to_owned(),
             CalendarField::Times => "times of day as HH:MM or HH:MM:SS, from 00:00 to 23:59:59".to_owned(),
         }
     }
@@ -73,7 +92,9 @@ pub enum CalendarRuleError {
         bytes: usize,
     },
     /// A word that is not `field=values`.
-    #[error("`{text}` is no field of a calendar rule: write years=, months=, days=, weekdays= or times=")]
+    #[error(
+        "`{text}` is no field of a calendar rule: write years=, months=, days=, weekdays=, workdays=, weeks=, from= or times="
+    )]
     UnknownField {
         /// The text, cut if it is long.
         text: String,
@@ -85,7 +106,7 @@ pub enum CalendarRuleError {
         field: CalendarField,
     },
     /// A text that is none of the field's values.
-    #[error("{field}: `{text}` is not a value: use {}, separated by commas", field.values())]
+    #[error("{field}: `{text}` is not a value: use {}{}", field.values(), field.separator())]
     NotAValue {
         /// The field.
         field: CalendarField,
@@ -110,6 +131,11 @@ pub enum CalendarRuleError {
         /// Greatest number of entries.
         max: usize,
     },
+    /// `weeks` without its first day or its weekdays, or a first day without `weeks`.
+    #[error(
+        "weeks and from go together, and need weekdays: write `weekdays=FRI weeks=2 from=2027-01-08` for every second Friday"
+    )]
+    WeeksAlone,
     /// No time of day.
     #[error("times: a calendar rule needs at least one time of day, as in times=09:00")]
     NoTimes,
@@ -131,6 +157,7 @@ impl CalendarRuleError {
             | CalendarRuleError::NotAValue { field, .. }
             | CalendarRuleError::OutOfRange { field, .. }
             | CalendarRuleError::TooMany { field, .. } => Some(*field),
+            CalendarRuleError::WeeksAlone => Some(CalendarField::Weeks),
             CalendarRuleError::NoTimes => Some(CalendarField::Times),
             CalendarRuleError::TooLong { .. }
             | CalendarRuleError::UnknownField { .. }

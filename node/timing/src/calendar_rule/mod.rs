@@ -9,6 +9,7 @@
 //!   [13], weekdays: [FRI]`. Cron's "one is enough" (DAY-1) does not apply. A composition of two rules says
 //!   that.
 //! - RULE-3: it is always a fixed rule (DST-1). Each of its times fires once a day.
+//! - RULE-4: `weeks` counts civil days from `from`, seven at a time. No day before `from` matches.
 
 mod error;
 mod text;
@@ -16,7 +17,8 @@ mod values;
 
 use crate::{
     cron::{Field, ValueSet},
-    wall::{Days, DstRule, Shape, Times, Walker, WallRule, YEAR_MAX, YEAR_MIN, Years},
+    parse_date,
+    wall::{Business, Days, DstRule, Shape, Times, Walker, WallRule, YEAR_MAX, YEAR_MIN, Years},
     zone::TimeZone,
 };
 
@@ -29,7 +31,7 @@ pub use self::{
 /// Greatest number of times of one rule: every five minutes of a day.
 pub const CALENDAR_TIMES_MAX: usize = 288;
 
-/// Days and times at which something fires (RULE-1 to RULE-3). It is checked when a timing is made of it.
+/// Days and times at which something fires (RULE-1 to RULE-4). It is checked when a timing is made of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct CalendarRule {
     /// Years, 1970 to 2100.
@@ -40,6 +42,12 @@ pub struct CalendarRule {
     pub month_days: Vec<i8>,
     /// Days of the week, each of them or the nth of the month.
     pub weekdays: Vec<WeekdayRule>,
+    /// Working days of the month, 1 to 31, or −1 (the last one) to −31.
+    pub workdays: Vec<i8>,
+    /// Only every nth week, 1 to 520. It needs `from` and `weekdays`.
+    pub weeks: Option<i16>,
+    /// The first day of the first of those weeks: `2027-01-08`.
+    pub from: Option<String>,
     /// Times of the day, at least one and at most [`CALENDAR_TIMES_MAX`].
     pub times: Vec<TimeOfDay>,
 }
@@ -47,7 +55,7 @@ pub struct CalendarRule {
 impl CalendarRule {
     /// Checks all values. Gives the rule with each list sorted and without repetitions.
     pub(crate) fn checked(&self) -> Result<CalendarRule, CalendarRuleError> {
-        use CalendarField::{MonthDays, Months, Times, Weekdays, Years};
+        use CalendarField::{MonthDays, Months, Times, Weekdays, Weeks, Workdays, Years};
         let nth = |rule: &WeekdayRule| rule.nth.map_or(1, i64::from);
         let checked = CalendarRule {
             years: check(Years, &self.years, |year| i64::from(*year))?,
@@ -55,7 +63,16 @@ impl CalendarRule {
             month_days: check(MonthDays, &self.month_days, |day| i64::from(*day))?,
             weekdays: check(Weekdays, &self.weekdays, nth)?,
             times: check(Times, &self.times, |_exists| 0)?,
+            workdays: check(Workdays, &self.workdays, |day| i64::from(*day))?,
+            weeks: check(Weeks, self.weeks.as_slice(), |weeks| i64::from(*weeks))?.pop(),
+            from: self.from.clone(),
         };
+        if let Some(from) = self.from.as_ref().filter(|from| parse_date(from).is_none()) {
+            return Err(CalendarRuleError::NotAValue { field: CalendarField::From, text: text::shown(from) });
+        }
+        if self.weeks.is_some() != self.from.is_some() || (self.weeks.is_some() && self.weekdays.is_empty()) {
+            return Err(CalendarRuleError::WeeksAlone);
+        }
         if checked.times.is_empty() { Err(CalendarRuleError::NoTimes) } else { Ok(checked) }
     }
 
@@ -71,7 +88,12 @@ impl CalendarRule {
                 .iter()
                 .fold(ValueSet::EMPTY, |set, month| set.union(ValueSet::single(u32::from(*month)))),
         };
-        let days = Days::new(years, months, |month| self.in_month(month));
+        let mut days = Days::new(years, months, |month| self.in_month(month));
+        let weeks = self.weeks.map(i64::from).zip(self.from.as_deref().and_then(parse_date));
+        if weeks.is_some() || !self.workdays.is_empty() {
+            days.business =
+                Some(Box::new(Business { weeks, numbers: self.workdays.clone(), ..Business::default() }));
+        }
         let times = Times::List(self.times.iter().map(|time| time.second_of_day()).collect());
         WallRule { walker: Walker { days, times }, dst: DstRule::Fixed, zone }
     }
@@ -102,9 +124,10 @@ fn range(field: CalendarField) -> (i64, i64) {
     match field {
         CalendarField::Years => (YEAR_MIN, YEAR_MAX),
         CalendarField::Months => (1, 12),
-        CalendarField::MonthDays => (-31, 31),
+        CalendarField::MonthDays | CalendarField::Workdays => (-31, 31),
+        CalendarField::Weeks => (1, 520),
         CalendarField::Weekdays => (-5, 5),
-        CalendarField::Times => (0, 0),
+        CalendarField::Times | CalendarField::From => (0, 0),
     }
 }
 
@@ -113,7 +136,8 @@ fn entries_max(field: CalendarField) -> usize {
     match field {
         CalendarField::Years => 131,
         CalendarField::Months => 12,
-        CalendarField::MonthDays => 62,
+        CalendarField::MonthDays | CalendarField::Workdays => 62,
+        CalendarField::Weeks | CalendarField::From => 1,
         CalendarField::Weekdays => 77,
         CalendarField::Times => CALENDAR_TIMES_MAX,
     }
@@ -129,7 +153,8 @@ fn check<T: Clone + Ord>(
         return Err(CalendarRuleError::TooMany { field, found: values.len(), max });
     }
     let (first, last) = range(field);
-    let counts_from_one = matches!(field, CalendarField::MonthDays | CalendarField::Weekdays);
+    let counts_from_one =
+        matches!(field, CalendarField::MonthDays | CalendarField::Weekdays | CalendarField::Workdays);
     let exists = |number: i64| (first..=last).contains(&number) && !(counts_from_one && number == 0);
     if let Some(value) = values.iter().map(number).find(|number| !exists(*number)) {
         return Err(CalendarRuleError::OutOfRange { field, value });

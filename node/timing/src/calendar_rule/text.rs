@@ -37,6 +37,12 @@ impl CalendarRule {
             CalendarField::Months => self.months = list(field, values, month)?,
             CalendarField::MonthDays => self.month_days = list(field, values, number)?,
             CalendarField::Weekdays => self.weekdays = list(field, values, weekday)?,
+            CalendarField::Workdays => self.workdays = list(field, values, number)?,
+            CalendarField::Weeks => {
+                let wrong = || CalendarRuleError::NotAValue { field, text: shown(values) };
+                self.weeks = Some(number(values).ok_or_else(wrong)?);
+            }
+            CalendarField::From => self.from = Some(values.to_owned()),
             CalendarField::Times => self.times = list(field, values, TimeOfDay::parse)?,
         }
         Ok(())
@@ -59,6 +65,9 @@ impl fmt::Display for CalendarRule {
             joined(CalendarField::Months, &self.months),
             joined(CalendarField::MonthDays, &self.month_days),
             joined(CalendarField::Weekdays, &self.weekdays),
+            joined(CalendarField::Workdays, &self.workdays),
+            joined(CalendarField::Weeks, self.weeks.as_slice()),
+            joined(CalendarField::From, self.from.as_slice()),
             joined(CalendarField::Times, &self.times),
         ];
         f.write_str(&lists.into_iter().flatten().collect::<Vec<_>>().join(" "))
@@ -109,6 +118,6 @@ fn weekday(text: &str) -> Option<WeekdayRule> {
     Some(WeekdayRule { weekday: Weekday::parse(name)?, nth })
 }
 
-fn shown(text: &str) -> String {
+pub(super) fn shown(text: &str) -> String {
     text.chars().take(32).collect()
 }

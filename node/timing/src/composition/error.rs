@@ -30,6 +30,21 @@ pub enum CompositionError {
     /// A composition inside a composition.
     #[error("a rule of a composition cannot be a composition itself: list its rules instead")]
     Nested,
+    /// A workweek that nothing uses.
+    #[error(
+        "the workweek has no effect: add --on-holiday or a calendar rule with workdays=, or remove the workweek"
+    )]
+    WorkweekUnused,
+    /// An interval or a single instant beside `on_holiday`.
+    #[error(
+        "--on-holiday needs rules that name days: replace intervals and single times with a cron expression or a calendar rule"
+    )]
+    NoDays,
+    /// A rhythm that is meant to move.
+    #[error(
+        "--on-holiday cannot move an expression whose minute or hour begins with `*`: name its times, or use --on-holiday skip"
+    )]
+    RhythmMoved,
     /// The start and the end leave no instant.
     #[error(
         "the end {} is not after the start {}: give a later end",

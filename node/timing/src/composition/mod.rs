@@ -10,6 +10,7 @@
 //! - COMP-3: instants inside a freeze calendar stay instants. They are shown and counted, and their runs are
 //!   skipped with a reason.
 //! - COMP-4: a composition of one include and nothing else is that include.
+//! - COMP-5: instants move to working days first. Excludes, calendars and bounds judge the moved instants.
 
 mod dense;
 mod error;
@@ -18,8 +19,9 @@ mod search;
 use std::sync::Arc;
 
 use crate::{
-    Calendar, Coverage, HORIZON_UNIX_MILLIS, Timing, format_time,
-    rule::{Kind, Rule},
+    Calendar, Coverage, HORIZON_UNIX_MILLIS, OnHoliday, Timing, Workweek, format_time,
+    rule::{self, Cron, Kind, Rule},
+    wall::{DstRule, WallRule, Working},
     zone::TimeZone,
 };
 
@@ -46,6 +48,10 @@ pub struct Composition {
     pub end_at: Option<i64>,
     /// The zone of the schedule. Calendars without a zone have their days there.
     pub zone: TimeZone,
+    /// The days of the week that can be working days. `None` is Monday to Friday.
+    pub workweek: Option<Workweek>,
+    /// The fate of instants on other days. `None` leaves them where they are.
+    pub on_holiday: Option<OnHoliday>,
 }
 
 /// A calendar and its effect on a timing.
@@ -71,15 +77,34 @@ pub enum CalendarMode {
 impl Composition {
     /// A composition of these rules alone, for a schedule in `zone`.
     pub fn of(include: Vec<Timing>, zone: TimeZone) -> Composition {
-        Composition { include, exclude: vec![], calendars: vec![], start_at: None, end_at: None, zone }
+        Composition {
+            include,
+            exclude: vec![],
+            calendars: vec![],
+            start_at: None,
+            end_at: None,
+            zone,
+            workweek: None,
+            on_holiday: None,
+        }
     }
 
     /// The only rule, if there is nothing else (COMP-4).
     pub(crate) fn plain(&self) -> Option<&Timing> {
         let (first, rest) = self.include.split_first()?;
-        let is_bare = self.exclude.is_empty() && self.calendars.is_empty();
+        let is_bare = self.exclude.is_empty()
+            && self.calendars.is_empty()
+            && self.workweek.is_none()
+            && self.on_holiday.is_none();
         let is_open = self.start_at.is_none() && self.end_at.is_none();
         (is_bare && is_open && rest.iter().all(|other| other == first)).then_some(first)
+    }
+
+    /// Reports whether its instants depend on working days.
+    fn has_working_days(&self) -> bool {
+        let mut rules =
+            self.include.iter().chain(&self.exclude).flat_map(|timing| timing.rule().wall_rules());
+        self.on_holiday.is_some() || rules.any(|rule| !rule.walker.days.numbers().is_empty())
     }
 
     /// Refuses a composition that breaks a limit.
@@ -98,6 +123,17 @@ impl Composition {
         if self.plain().is_none() && self.include.iter().chain(&self.exclude).any(is_composed) {
             return Err(CompositionError::Nested);
         }
+        if self.workweek.is_some() && !self.has_working_days() {
+            return Err(CompositionError::WorkweekUnused);
+        }
+        if let Some(on_holiday) = self.on_holiday {
+            for timing in &self.include {
+                let dst = timing.rule().wall_rules().first().ok_or(CompositionError::NoDays)?.dst;
+                if dst == DstRule::Wildcard && on_holiday != OnHoliday::Skip {
+                    return Err(CompositionError::RhythmMoved);
+                }
+            }
+        }
         match (self.start_at, self.end_at) {
             (Some(start_at), Some(end_at)) if start_at >= end_at => {
                 Err(CompositionError::EndBeforeStart { start_at, end_at })
@@ -115,6 +151,9 @@ pub(crate) struct Composed {
     pub(crate) start_at: Option<i64>,
     pub(crate) end_at: Option<i64>,
     pub(crate) zone: TimeZone,
+    /// The workweek, if its instants depend on working days.
+    pub(crate) workweek: Option<Workweek>,
+    pub(crate) on_holiday: Option<OnHoliday>,
 }
 
 /// A calendar in use.
@@ -128,18 +167,30 @@ pub(crate) struct Covered {
 impl Composed {
     pub(crate) fn new(composition: &Composition) -> Composed {
         let zone = composition.zone.clone();
+        let workweek = composition.has_working_days().then(|| composition.workweek.unwrap_or_default());
         let covered = |used: &CalendarUse| Covered {
             mode: used.mode,
             name: used.calendar.name().to_owned(),
-            coverage: used.calendar.coverage(&zone),
+            // A holiday is a date. In another zone it would take away a part of the working day beside it.
+            coverage: match workweek.is_some() && used.mode == CalendarMode::Exclude {
+                true => used.calendar.coverage_by_date(&zone),
+                false => used.calendar.coverage(&zone),
+            },
             canonical: format!("{:?} {}", used.mode, used.calendar.canonical(&zone)),
         };
         let mut calendars: Vec<Covered> = composition.calendars.iter().map(covered).collect();
         calendars.sort_by(|one, other| one.canonical.cmp(&other.canonical));
         calendars.dedup_by(|one, other| one.canonical == other.canonical);
-        let include = rules(&composition.include);
-        let (start_at, end_at) = (composition.start_at, composition.end_at);
-        Composed { include, exclude: rules(&composition.exclude), calendars, start_at, end_at, zone }
+        let (mut include, mut exclude) = (rules(&composition.include), rules(&composition.exclude));
+        let Composition { start_at, end_at, on_holiday, .. } = *composition;
+        if let Some(week) = workweek {
+            let excluded = calendars.iter().filter(|used| used.mode == CalendarMode::Exclude);
+            let holidays = excluded.map(|used| used.coverage.whole_days(&zone)).collect();
+            let working = Arc::new(Working { week, holidays });
+            include.iter_mut().for_each(|rule| *rule = on_working_days(rule, &working, on_holiday));
+            exclude.iter_mut().for_each(|rule| *rule = on_working_days(rule, &working, None));
+        }
+        Composed { include, exclude, calendars, start_at, end_at, zone, workweek, on_holiday }
     }
 
     /// A text that identifies the meaning.
@@ -149,14 +200,16 @@ impl Composed {
         };
         let calendars: Vec<&str> = self.calendars.iter().map(|used| used.canonical.as_str()).collect();
         let end = |at: Option<i64>| at.map_or_else(|| "..".to_owned(), format_time);
+        let working = self.workweek.map(|week| format!(" working {week} {:?}", self.on_holiday));
         format!(
-            "@compose {} [{}] minus [{}] calendars [{}] from {} until {}",
+            "@compose {} [{}] minus [{}] calendars [{}] from {} until {}{}",
             self.zone,
             rules(&self.include),
             rules(&self.exclude),
             calendars.join(" | "),
             end(self.start_at),
             end(self.end_at),
+            working.unwrap_or_default(),
         )
     }
 
@@ -173,6 +226,27 @@ impl Composed {
         let start = self.start_at.map_or(0, |at| at.max(0));
         (start, self.end_at.map_or(HORIZON_UNIX_MILLIS, |at| at.min(HORIZON_UNIX_MILLIS)))
     }
+}
+
+/// A rule with the working days of its composition.
+fn on_working_days(rule: &Arc<Rule>, working: &Arc<Working>, on_holiday: Option<OnHoliday>) -> Arc<Rule> {
+    let bound = |rule: &WallRule| {
+        let mut rule = rule.clone();
+        let business = rule.walker.days.business.get_or_insert_default();
+        (business.working, business.on_holiday) = (working.clone(), on_holiday);
+        rule
+    };
+    let kind = match &rule.kind {
+        Kind::Cron(cron) => {
+            Kind::Cron(Box::new(Cron { expression: cron.expression.clone(), rule: bound(&cron.rule) }))
+        }
+        Kind::Calendar(calendar) => Kind::Calendar(Box::new(rule::Calendar {
+            written: calendar.written.clone(),
+            rule: bound(&calendar.rule),
+        })),
+        Kind::Every(_) | Kind::At(_) | Kind::AtLocal(_) | Kind::Composed(_) => return rule.clone(),
+    };
+    Arc::new(Rule { canonical: rule.canonical.clone(), kind })
 }
 
 /// The rules sorted and without repetitions, because their order has no meaning.

@@ -4,11 +4,19 @@
 //! shapes, each computed once. The answer for a month is then one look-up, and a search over all years until
 //! the horizon looks at 1572 months (TIMING-2).
 
-use crate::{civil::Month, cron::ValueSet};
+use super::{Business, Direction, OnHoliday, Working};
+use crate::{
+    HORIZON_SECONDS,
+    civil::{DAY_SECONDS, Month},
+    cron::ValueSet,
+};
 
 /// The first and the last year that a rule can match (TIMING-3).
 pub(crate) const YEAR_MIN: i64 = 1970;
 pub(crate) const YEAR_MAX: i64 = 2100;
+
+/// The last day of [`YEAR_MAX`], in days since the epoch.
+const DAY_MAX: i64 = HORIZON_SECONDS / DAY_SECONDS - 1;
 
 /// Number of lengths of a month, 28 to 31, and number of weekdays of day 1.
 const LENGTHS: usize = 4;
@@ -21,6 +29,7 @@ pub(crate) struct Days {
     months: ValueSet,
     /// Matching days by length and by weekday of day 1. Bit `n` is day `n`.
     shapes: [[u32; WEEKDAYS]; LENGTHS],
+    pub(crate) business: Option<Box<Business>>,
 }
 
 /// The matching years.
@@ -52,47 +61,80 @@ impl Days {
                 pick(shape) & shape.days()
             })
         });
-        Days { years, months, shapes }
+        Days { years, months, shapes, business: None }
     }
 
     pub(crate) fn contains(&self, day: i64) -> bool {
+        if self.moves().is_some() {
+            return self.from(day) == Some(day);
+        }
         let (month, of_month) = Month::containing(day);
         self.in_month(month) >> of_month & 1 == 1
     }
 
     /// The first matching day from `day` on.
     pub(crate) fn from(&self, day: i64) -> Option<i64> {
-        let (mut month, mut of_month) = Month::containing(day);
-        if month.year < YEAR_MIN {
-            (month, of_month) = (Month::new(YEAR_MIN, 1), 1);
-        }
-        let mut mask = u32::MAX << of_month;
-        while month.year <= YEAR_MAX {
-            let days = self.in_month(month) & mask;
-            if days != 0 {
-                return Some(month.first_day + i64::from(days.trailing_zeros()) - 1);
+        let named = |day| first(day, |month| self.in_month(month));
+        match self.moves() {
+            None => named(day),
+            Some((Direction::Forward, working)) => {
+                working.from(named(working.until(day - 1).map_or(0, |before| before + 1))?)
             }
-            (month, mask) = (month.next(), u32::MAX);
+            Some((Direction::Backward, working)) => working.until(named(working.from(day)?)?),
         }
-        None
     }
 
     /// The last matching day up to `day`.
     pub(crate) fn until(&self, day: i64) -> Option<i64> {
-        let (mut month, mut of_month) = Month::containing(day);
-        if month.year > YEAR_MAX {
-            (month, of_month) = (Month::new(YEAR_MAX, 12), 31);
-        }
-        // Shift right, because a mask up to day 31 would need `1 << 32`.
-        let mut mask = u32::MAX >> (31 - of_month);
-        while month.year >= YEAR_MIN {
-            let days = self.in_month(month) & mask;
-            if days != 0 {
-                return Some(month.first_day + i64::from(31 - days.leading_zeros()) - 1);
+        let named = |day| last(day, |month| self.in_month(month));
+        match self.moves() {
+            None => named(day),
+            Some((Direction::Forward, working)) => working.from(named(working.until(day)?)?),
+            Some((Direction::Backward, working)) => {
+                working.until(named(working.from(day + 1).map_or(DAY_MAX, |after| after - 1))?)
             }
-            (month, mask) = (month.previous(), u32::MAX);
         }
-        None
+    }
+
+    /// The way on which days move to working days (WORK-2). Numbered working days never move.
+    pub(crate) fn moves(&self) -> Option<(Direction, &Working)> {
+        let business = self.business.as_deref().filter(|business| business.numbers.is_empty())?;
+        match business.on_holiday? {
+            OnHoliday::Skip => None,
+            OnHoliday::Next => Some((Direction::Forward, &business.working)),
+            OnHoliday::Previous => Some((Direction::Backward, &business.working)),
+        }
+    }
+
+    /// The oldest and the newest day for which a matching day stands. A numbered working day stands for its month.
+    pub(crate) fn unmoved(&self, day: i64) -> (i64, i64) {
+        let (from, until) = match self.moves() {
+            Some((Direction::Forward, working)) => (working.until(day - 1).map_or(0, |it| it + 1), day),
+            Some((Direction::Backward, working)) => (day, working.from(day + 1).map_or(DAY_MAX, |it| it - 1)),
+            None if self.numbers().is_empty() => return (day, day),
+            None => return (Month::containing(day).0.first_day, Month::containing(day).0.first_day),
+        };
+        let named = |month| self.in_month(month);
+        (first(from, named).unwrap_or(day), last(until, named).unwrap_or(day))
+    }
+
+    /// The numbers of its working days.
+    pub(crate) fn numbers(&self) -> &[i8] {
+        self.business.as_ref().map_or(&[], |business| &business.numbers)
+    }
+
+    /// The days of each number of a working day, or all days with the number 0.
+    pub(crate) fn by_number(&self) -> Vec<(i8, Days)> {
+        let only = |number: &i8| {
+            let mut days = self.clone();
+            days.business.get_or_insert_default().numbers = vec![*number];
+            (*number, days)
+        };
+        if self.numbers().is_empty() {
+            vec![(0, self.clone())]
+        } else {
+            self.numbers().iter().map(only).collect()
+        }
     }
 
     fn in_month(&self, month: Month) -> u32 {
@@ -101,11 +143,57 @@ impl Days {
             Years::These(years) => years.binary_search(&month.year).is_ok(),
         };
         if is_year && self.months.contains(month.number) {
-            self.shapes[(month.length - 28) as usize][month.first_weekday() as usize]
+            let days = self.shapes[(month.length - 28) as usize][month.first_weekday() as usize];
+            self.business.as_ref().map_or(days, |business| days & business.in_month(month))
         } else {
             0
         }
     }
+}
+
+impl Working {
+    fn from(&self, day: i64) -> Option<i64> {
+        first(day, |month| self.in_month(month))
+    }
+
+    fn until(&self, day: i64) -> Option<i64> {
+        last(day, |month| self.in_month(month))
+    }
+}
+
+/// The first day from `day` on among those that `in_month` gives.
+fn first(day: i64, in_month: impl Fn(Month) -> u32) -> Option<i64> {
+    let (mut month, mut of_month) = Month::containing(day);
+    if month.year < YEAR_MIN {
+        (month, of_month) = (Month::new(YEAR_MIN, 1), 1);
+    }
+    let mut mask = u32::MAX << of_month;
+    while month.year <= YEAR_MAX {
+        let days = in_month(month) & mask;
+        if days != 0 {
+            return Some(month.first_day + i64::from(days.trailing_zeros()) - 1);
+        }
+        (month, mask) = (month.next(), u32::MAX);
+    }
+    None
+}
+
+/// The last day up to `day` among those that `in_month` gives.
+fn last(day: i64, in_month: impl Fn(Month) -> u32) -> Option<i64> {
+    let (mut month, mut of_month) = Month::containing(day);
+    if month.year > YEAR_MAX {
+        (month, of_month) = (Month::new(YEAR_MAX, 12), 31);
+    }
+    // Shift right, because a mask up to day 31 would need `1 << 32`.
+    let mut mask = u32::MAX >> (31 - of_month);
+    while month.year >= YEAR_MIN {
+        let days = in_month(month) & mask;
+        if days != 0 {
+            return Some(month.first_day + i64::from(31 - days.leading_zeros()) - 1);
+        }
+        (month, mask) = (month.previous(), u32::MAX);
+    }
+    None
 }
 
 impl Shape {

@@ -13,10 +13,13 @@ mod days;
 mod rule;
 mod times;
 mod walker;
+mod working;
 
+pub use self::working::{OnHoliday, Workweek, WorkweekError};
 pub(crate) use self::{
     days::{Days, Shape, YEAR_MAX, YEAR_MIN, Years},
     rule::{Direction, DstRule, WallRule},
     times::Times,
     walker::Walker,
+    working::{Business, Working, month_index},
 };

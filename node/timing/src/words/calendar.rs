@@ -18,17 +18,25 @@ pub(super) fn words(rule: &CalendarRule) -> String {
         }
         times => format!("at {}", and(times)),
     };
-    let days = match (month_days(&rule.month_days), weekdays(&rule.weekdays)) {
-        (None, None) => " every day".to_owned(),
-        (Some(days), None) | (None, Some(days)) => format!(" on {days}"),
+    let days = [
+        month_days("working day", &rule.workdays),
+        month_days("day", &rule.month_days),
+        weekdays(&rule.weekdays),
+    ];
+    let days = match days.into_iter().flatten().collect::<Vec<_>>().as_slice() {
+        [] => " every day".to_owned(),
         // RULE-2.
-        (Some(month_days), Some(weekdays)) => format!(" on {month_days} if that is {weekdays}"),
+        [first, others @ ..] => format!(" on {first}{}", named(" if that is ", &others.join(" and "))),
     };
+    let weeks = rule.weeks.zip(rule.from.as_ref()).map(|(weeks, from)| match weeks.unsigned_abs() {
+        1 => format!(" of every week from {from}"),
+        weeks => format!(" of every {} week from {from}", ordinal(weeks.into())),
+    });
     let months = rule.months.iter().map(|month| u32::from(*month));
     let months = named(" in ", &ranges(set(months), month));
     let years: Vec<String> = rule.years.iter().map(ToString::to_string).collect();
     let years = named(if months.is_empty() { " in " } else { " of " }, &and(&years));
-    format!("{times}{days}{months}{years}")
+    format!("{times}{days}{}{months}{years}", weeks.unwrap_or_default())
 }
 
 fn set(values: impl Iterator<Item = u32>) -> ValueSet {
@@ -39,13 +47,13 @@ fn named(before: &str, words: &str) -> String {
     if words.is_empty() { String::new() } else { format!("{before}{words}") }
 }
 
-fn month_days(days: &[i8]) -> Option<String> {
+fn month_days(noun: &str, days: &[i8]) -> Option<String> {
     let from_start = set(days.iter().filter(|day| **day > 0).map(|day| u32::from(day.unsigned_abs())));
     let from_end = days.iter().rev().filter(|day| **day < 0).map(|day| match day {
-        -1 => "the last day".to_owned(),
-        day => format!("the {} day from the end", ordinal(u32::from(day.unsigned_abs()))),
+        -1 => format!("the last {noun}"),
+        day => format!("the {} {noun} from the end", ordinal(u32::from(day.unsigned_abs()))),
     });
-    let from_start = (!from_start.is_empty()).then(|| counted("day", from_start));
+    let from_start = (!from_start.is_empty()).then(|| counted(noun, from_start));
     let parts: Vec<String> = from_start.into_iter().chain(from_end).collect();
     (!parts.is_empty()).then(|| format!("{} of the month", and(&parts)))
 }

@@ -16,7 +16,7 @@ use crate::{
     duration_text::format_duration,
     format_local, format_time,
     rule::{Kind, LocalTime, Rule},
-    wall::{DstRule, WallRule},
+    wall::{DstRule, OnHoliday, WallRule},
     zone::TimeZone,
 };
 
@@ -83,6 +83,16 @@ fn describe_composed(composed: &Composed) -> String {
         [only] => sentences.push(format!("{}.", capital(&only.clause()))),
         several => sentences.push(format!("Each of: {}.", told(several))),
     }
+    sentences.extend(composed.on_holiday.map(|on_holiday| match on_holiday {
+        OnHoliday::Skip => "Only on working days.".to_owned(),
+        OnHoliday::Next => "An instant on a day off moves to the next working day.".to_owned(),
+        OnHoliday::Previous => "An instant on a day off moves to the previous working day.".to_owned(),
+    }));
+    sentences.extend(
+        composed
+            .workweek
+            .map(|week| format!("Working days are {week}, without the days of excluded calendars.")),
+    );
     if !composed.exclude.is_empty() {
         sentences.push(format!("Except {}.", told(&composed.exclude)));
     }

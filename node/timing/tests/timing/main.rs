@@ -3,6 +3,7 @@
 // Clippy does not take the functions that tests share for tests.
 #![allow(clippy::unwrap_used)]
 
+mod business_days;
 mod calendar_rules;
 mod calendars;
 mod compositions;

@@ -1,6 +1,8 @@
 //! `belfry calendar`: days and periods that many schedules share.
 
 mod file;
+mod ics;
+mod import;
 mod set;
 
 use belfry_sdk::{Client, pb};
@@ -25,6 +27,8 @@ pub(crate) enum CalendarCommand {
     Get(GetArgs),
     /// Create a calendar, or change its given fields and keep the others.
     Set(set::SetArgs),
+    /// Replace the days and periods of a calendar with the events of an .ics file.
+    Import(import::ImportArgs),
     /// Apply documents in files: `belfry apply` for calendars alone.
     Apply(file::ApplyArgs),
     /// Delete calendars that no schedule uses.
@@ -46,6 +50,7 @@ pub(crate) fn run(context: &Context, command: CalendarCommand) -> Result<(), Fai
             CalendarCommand::List => list(context).await,
             CalendarCommand::Get(args) => get(context, &args).await,
             CalendarCommand::Set(args) => set::run(context, &args).await,
+            CalendarCommand::Import(args) => import::run(context, &args).await,
             CalendarCommand::Apply(args) => file::run(context, &args).await,
             CalendarCommand::Delete(args) => delete(context, &args).await,
         }

@@ -26,7 +26,7 @@ pub(crate) struct SetArgs {
     #[arg(long, value_name = "DAY", value_delimiter = ',', conflicts_with = "day")]
     remove_day: Vec<String>,
     /// Exactly these periods: 2026-11-27T18:00/2026-11-30T06:00 by the clocks of its zone, or two instants,
-    /// or none.
+    /// or 'SAT 22:00/SUN 06:00' for each week, or 22:00/06:00 for each day, or none.
     #[arg(long, value_name = "START/END", value_delimiter = ',')]
     period: Vec<Period>,
     /// Add this period.
@@ -38,6 +38,9 @@ pub(crate) struct SetArgs {
     /// Time zone of the days and periods, or none for that of each schedule that uses the calendar.
     #[arg(long, value_name = "ZONE")]
     tz: Option<String>,
+    /// The last day for which the calendar is complete, or none. Its end is reported 30 days ahead.
+    #[arg(long, value_name = "DATE")]
+    until: Option<String>,
     /// Description for people.
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
@@ -74,7 +77,7 @@ impl SetArgs {
     fn is_empty(&self) -> bool {
         let days = self.day.len() + self.add_day.len() + self.remove_day.len();
         let periods = self.period.len() + self.add_period.len() + self.remove_period.len();
-        days + periods == 0 && self.tz.is_none() && self.description.is_none()
+        days + periods == 0 && self.tz.is_none() && self.until.is_none() && self.description.is_none()
     }
 
     fn apply(&self, calendar: &mut pb::Calendar) -> Result<(), Failure> {
@@ -95,6 +98,9 @@ impl SetArgs {
         }
         if let Some(zone) = &self.tz {
             calendar.time_zone = if zone == "none" { String::new() } else { zone.clone() };
+        }
+        if let Some(until) = &self.until {
+            calendar.complete_until = if until == "none" { String::new() } else { until.clone() };
         }
         if let Some(description) = &self.description {
             calendar.description.clone_from(description);
@@ -127,7 +133,17 @@ pub(super) async fn run(context: &Context, args: &SetArgs) -> Result<(), Failure
             "nothing to change: give at least one flag, see `belfry calendar set --help`",
         ));
     }
-    let (name, client, change) = (context.calendar(&args.name)?, context.client()?, &args.change);
+    change(context, &args.name, &args.change, |calendar| args.apply(calendar)).await
+}
+
+/// Changes a calendar or creates it, and shows it.
+pub(super) async fn change(
+    context: &Context,
+    name: &str,
+    change: &ChangeArgs,
+    apply: impl Fn(&mut pb::Calendar) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let (name, client) = (context.calendar(name)?, context.client()?);
     let read = async || read(&client, &name).await;
     let write = async |calendar: pb::Calendar| {
         let calendar = pb::Calendar { etag: change.etag(&calendar.etag), ..calendar };
@@ -138,7 +154,7 @@ pub(super) async fn run(context: &Context, args: &SetArgs) -> Result<(), Failure
         };
         client.put_calendar(request).await
     };
-    let calendar = documents::change(change, read, |calendar| args.apply(calendar), write).await?;
+    let calendar = documents::change(change, read, apply, write).await?;
     show(context, calendar, &TimeZone::utc())
 }
 

@@ -33,7 +33,7 @@ struct Explanation {
 #[derive(Debug, Serialize)]
 struct Fire {
     time: Instant,
-    /// The effect of a clock change on this fire, if any.
+    /// The effect of a clock change or a holiday on this fire, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     clocks: Option<String>,
 }

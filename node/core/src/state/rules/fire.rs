@@ -7,6 +7,7 @@ use crate::coverage::{Kind, Window};
 use crate::definition::{MisfirePolicy, OverlapPolicy};
 use crate::ids::{RunId, ScheduleId, UnixMillis};
 use crate::run::{Ending, Reason, Run, RunEvent, RunState, Trigger};
+use crate::schedule::Schedule;
 use crate::state::indexes::start_deadline_of;
 use crate::state::step::Step;
 use crate::state::tables::Slot;
@@ -90,6 +91,12 @@ impl Step<'_> {
         // A trigger may have taken the time beyond an instant that got its row late.
         let start = schedule.handed_until.min(nominal_at);
         schedule.handed_until = schedule.handed_until.max(nominal_at);
+        if schedule.definition.timing.moves {
+            schedule.timed_with = Schedule::UNTIMED;
+            self.state.stale.insert(fire.schedule);
+        } else if !schedule.rare().occurrences.is_empty() {
+            schedule.change_rare(|rare| rare.occurrences = Vec::new());
+        }
         start
     }
 

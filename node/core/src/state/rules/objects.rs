@@ -163,7 +163,11 @@ impl Step<'_> {
             let next = retimed.next_fire_at.filter(|_| !schedule.is_exhausted());
             moved += u32::from(schedule.next_fire_at != next);
             self.move_next(id, next);
-            self.state.slot_mut(id).schedule.timed_with = retimed.calendars;
+            let schedule = &mut self.state.slot_mut(id).schedule;
+            schedule.timed_with = retimed.calendars;
+            if schedule.rare().occurrences != retimed.occurrences {
+                schedule.change_rare(|rare| rare.occurrences = retimed.occurrences);
+            }
             self.state.stale.remove(&id);
             // A schedule that deletes itself may have waited for this.
             self.settle(id);
@@ -299,6 +303,11 @@ impl State {
     /// Objects in order of name, from `from` on.
     pub fn objects_from<'a>(&'a self, from: &ObjectName) -> impl Iterator<Item = &'a Object> + use<'a> {
         self.object_ids.range(from.clone()..).filter_map(|(_, id)| self.objects.get(id))
+    }
+
+    /// The calendars that schedules use.
+    pub fn calendars_in_use(&self) -> impl Iterator<Item = &Calendar> {
+        self.calendar_users.keys().filter_map(|key| Some(self.calendar(key)?.0))
     }
 
     /// Schedules whose calendars changed since their next instant was computed.

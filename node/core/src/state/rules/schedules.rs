@@ -37,7 +37,7 @@ impl Step<'_> {
         schedule.revision = self.revision();
         schedule.next_fire_at = next_fire_at;
         schedule.pause = pause.map(|pause| Box::new(Pause { paused_at: now, skipped: 0, ..pause }));
-        schedule.timed_with = calendars;
+        schedule.timed_with = if schedule.definition.timing.moves { Schedule::UNTIMED } else { calendars };
         self.state.touch(BlockId::of_schedule(id));
         self.state.names.insert(&schedule.key, id);
         if let Some(next) = next_fire_at {
@@ -112,7 +112,8 @@ impl Step<'_> {
             schedule.change_rare(|rare| rare.covered_until = None);
         }
         if let Retime::From(_) = retime {
-            schedule.timed_with = calendars;
+            schedule.timed_with =
+                if schedule.definition.timing.moves { Schedule::UNTIMED } else { calendars };
         }
         self.state.weigh(Sign::Plus, id);
         self.state.watch_calendars(id);

@@ -123,6 +123,7 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                 schedule.handed_until.0.wrapping_sub(schedule.watermark.0),
                 Canonical::signed,
             )
+            .unless_default(65, schedule.rare().occurrences.as_slice(), Canonical::bytes)
             .unless_default(71, schedule.coverage(), |out, coverage| out.option(coverage, write_coverage))
             .unless_default(72, holds, |out, holds| {
                 out.each(holds.iter(), |out, hold| {
@@ -139,6 +140,9 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                 .unless_default(71, [failed, partial, owed_only], |out, scope| {
                     out.bytes(&scope.map(u8::from))
                 })
+            }
+            ObjectKind::Calendar(calendar) => {
+                out.unless_default(65, calendar.complete_until.as_str(), Canonical::text)
             }
             ObjectKind::Token(token) => out.unless_default(120, token.session.as_deref(), |out, session| {
                 out.option(session, write_session)

@@ -15,6 +15,7 @@ use crate::access::Caller;
 use crate::api::encode::timestamp;
 use crate::api::propose::request_key;
 use crate::api::{Api, Freshness};
+use crate::codec::definition::BUSINESS_DAYS_FROM;
 use crate::codec::normal;
 use crate::errors::ApiError;
 use crate::names;
@@ -36,9 +37,15 @@ impl CalendarService for Api {
         let validate_only = request.validate_only;
         let given = request.calendar.unwrap_or_default();
         let expected = Expected::read("calendar.etag", &given.etag, &mut found);
-        let declared = self.read_calendar("calendar", given, &mut found).map(|(declared, _)| declared);
-        let declared = found.or(declared).map_err(ApiError::from)?;
+        let read = self.read_calendar("calendar", given, &mut found);
+        let (declared, compiled) = found.or(read).map_err(ApiError::from)?;
         let permit = caller.may(Right::Edit, &declared.key.namespace).map_err(ApiError::from)?;
+        let (level, needed) = (self.0.replica.read(|state| state.feature_level()), BUSINESS_DAYS_FROM);
+        if level < needed && (compiled.is_some_and(|it| it.recurs()) || !declared.complete_until.is_empty()) {
+            return Err(
+                ApiError::FeatureLevel { what: "a calendar that recurs or ends", level, needed }.into()
+            );
+        }
         let declared = Declared::Calendar(declared);
         let putting = Putting { permit, declared, expected, request: request_key, validate_only };
         Ok(Response::new(encode(&self.put(putting).await?)?))

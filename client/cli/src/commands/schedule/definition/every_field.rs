@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use belfry_schedule::{Mask, Violations};
-use belfry_sdk::{Misfire, OnUnknown, Overlap, Owes, Rule, Schedule, StoredSchedule, UnixMillis, Window, pb};
+use belfry_sdk::{
+    Misfire, OnHoliday, OnUnknown, Overlap, Owes, Rule, Schedule, StoredSchedule, UnixMillis, Window, pb,
+};
 use prost::Message as _;
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value};
 
@@ -103,6 +105,15 @@ fn by_builder(name: &str) -> Schedule {
             .calendar("open")
             .exclude_calendar("closed")
             .freeze_calendar("frozen"),
+        "payday" => Schedule::on(Rule::calendar_rule("weekdays=FRI weeks=2 from=2027-01-08 times=09:00"))
+            .on_holiday(OnHoliday::Previous)
+            .workweek("SUN-THU")
+            .handler("h", &()),
+        "closing" => Schedule::on(Rule::calendar_rule("workdays=-1 times=18:00"))
+            .exclude(Rule::calendar_rule("weekdays=FRI workdays=-1 weeks=2 from=2027-01-08 times=18:00"))
+            .on_holiday(OnHoliday::Next)
+            .handler("h", &()),
+        "working" => Schedule::cron("0 9 * * *").on_holiday(OnHoliday::Skip).handler("h", &()),
         "never" => Schedule::on(Rule::cron("0 0 30 2 *").allow_never())
             .and(Rule::quartz("0 0 0 30 2 ?").allow_never())
             .handler("h", &()),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use belfry_sdk::pb;
 use belfry_timing::{TimeZone, parse_duration, parse_time};
-use clap::Args;
+use clap::{Args, ValueEnum};
 
 use crate::commands::values::{Limit, Named};
 use crate::exit::Failure;
@@ -32,7 +32,7 @@ pub(crate) struct TimingArgs {
     #[arg(long, value_name = "CIVIL")]
     at_local: Vec<String>,
     /// Calendar rule: `months=1,7 days=-1 weekdays=MON#1 times=09:00,18:00`; days and weekdays must both
-    /// match.
+    /// match. `workdays=-1` is the last working day, `weekdays=FRI weeks=2 from=2027-01-08` every second Friday.
     #[arg(long, value_name = "RULE")]
     calendar_rule: Vec<String>,
     /// Delay after the end of the last run. Cannot be combined with other rules.
@@ -74,6 +74,12 @@ pub(crate) struct TimingArgs {
     /// Skip instants inside this calendar, with a row that says so, or `none`; repeatable.
     #[arg(long, value_name = "NAME")]
     freeze_calendar: Vec<Named>,
+    /// Skip or move instants that do not fall on a working day: weekends, and the days of excluded calendars.
+    #[arg(long, value_enum, value_name = "POLICY")]
+    on_holiday: Option<OnHolidayArg>,
+    /// Days of the week that can be working days, such as SUN-THU, or `none` for MON-FRI.
+    #[arg(long, value_name = "DAYS")]
+    workweek: Option<Named>,
     /// No instant before this time, or `none`.
     #[arg(long, value_name = "TIME")]
     start: Option<Named>,
@@ -83,6 +89,19 @@ pub(crate) struct TimingArgs {
     /// Delay runs by a fixed offset of up to this long, or `none`.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     spread: Option<Limit>,
+}
+
+/// Values of `--on-holiday`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum OnHolidayArg {
+    /// Leave them out.
+    Skip,
+    /// Move them to the next working day.
+    Next,
+    /// Move them to the previous working day.
+    Previous,
+    /// Fire on weekends, and leave out the days of excluded calendars. This is the default.
+    None,
 }
 
 impl TimingArgs {
@@ -114,6 +133,17 @@ impl TimingArgs {
                     None => None,
                 };
             }
+        }
+        if let Some(week) = &self.workweek {
+            changed.workweek = week.get().unwrap_or_default().to_owned();
+        }
+        if let Some(policy) = self.on_holiday {
+            changed.set_on_holiday(match policy {
+                OnHolidayArg::Skip => pb::OnHoliday::Skip,
+                OnHolidayArg::Next => pb::OnHoliday::Next,
+                OnHolidayArg::Previous => pb::OnHoliday::Previous,
+                OnHolidayArg::None => pb::OnHoliday::Unspecified,
+            });
         }
         if let Some(spread) = self.spread {
             changed.spread = spread.proto();

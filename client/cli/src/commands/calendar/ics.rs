@@ -1,0 +1,420 @@
+//! Reads the events of an iCalendar file (RFC 5545) as days and periods.
+//!
+//! `calcard` parses the file, expands recurrence rules and maps the names of zones. It passes over much that it cannot
+//! read, so this module checks each value that it uses. A lost holiday would go unnoticed.
+
+use calcard::common::PartialDateTime;
+use calcard::common::timezone::Tz;
+use calcard::icalendar::timezone::TzResolver;
+use calcard::icalendar::{
+    ICalendar, ICalendarComponent, ICalendarComponentType, ICalendarEntry, ICalendarParameterName,
+    ICalendarProperty as Property, ICalendarRecurrenceRule, ICalendarStatus, ICalendarValue as Value,
+};
+use calcard::{Entry, Parser};
+use jiff::civil::{Date, DateTime, Time};
+use jiff::tz::TimeZone;
+use jiff::{SignedDuration, Timestamp};
+
+/// Limit on the occurrences of one rule: every day for more than a century.
+const OCCURRENCES_MAX: usize = 50_000;
+
+/// The parts of a rule in RFC 5545. The parser would ignore any other.
+const RULE_PARTS: &str = "FREQ UNTIL COUNT INTERVAL BYSECOND BYMINUTE BYHOUR BYDAY BYMONTHDAY BYYEARDAY BYWEEKNO BYMONTH BYSETPOS WKST";
+
+const DAY: SignedDuration = SignedDuration::from_hours(24);
+
+/// An event, with its occurrences between two days.
+#[derive(Debug)]
+pub(super) struct Event {
+    pub(super) name: String,
+    pub(super) description: String,
+    pub(super) days: Vec<Date>,
+    /// The start and the end of each period, as a calendar takes them.
+    pub(super) periods: Vec<(String, String)>,
+    /// The last day that it touches, also before the range. `None` if its rule goes on after the range.
+    pub(super) last_day: Option<Date>,
+}
+
+/// A date or a time, as it was written.
+#[derive(Clone)]
+struct Written {
+    civil: DateTime,
+    is_date: bool,
+    /// The name of a zone that is not known is an error only where the zone matters.
+    zone: Result<Option<TimeZone>, String>,
+}
+
+/// Reads the events of a file. Their occurrences are those that touch the days from `first` to `last`.
+pub(super) fn read(bytes: Vec<u8>, (first, last): (Date, Date)) -> Result<Vec<Event>, String> {
+    let text = unfolded(bytes)?;
+    let (mut parser, mut events) = (Parser::new(&text), Vec::new());
+    loop {
+        let calendar = match parser.entry() {
+            Entry::ICalendar(calendar) => calendar,
+            Entry::Eof => return Ok(events),
+            _text_around_it => continue,
+        };
+        let is_event = |it: &&ICalendarComponent| it.component_type == ICalendarComponentType::VEvent;
+        let all = || calendar.components.iter().filter(is_event);
+        let replacements = all().filter(|it| it.has_property(&Property::RecurrenceId)).collect();
+        let reader = Reader { zones: calendar.build_tz_resolver(), replacements, first, last };
+        for event in all().filter(|event| event.status() != Some(&ICalendarStatus::Cancelled)) {
+            let name = || text_of(event, &Property::Summary);
+            events.push(reader.event(event).map_err(|why| format!("event `{:.80}`: {why}", name()))?);
+        }
+    }
+}
+
+/// The text with whole lines. Refuses a file whose BEGIN and END lines do not match, or whose rules have unknown parts.
+fn unfolded(bytes: Vec<u8>) -> Result<String, String> {
+    // A fold may lie inside a letter.
+    let joined = || {
+        let mut lines =
+            bytes.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
+        let mut joined = lines.next().unwrap_or_default().to_vec();
+        lines.for_each(|line| match line {
+            [b' ' | b'\t', rest @ ..] => joined.extend(rest),
+            _ => joined.extend(b"\n".iter().chain(line)),
+        });
+        joined
+    };
+    let text =
+        belfry_files::decode(bytes.clone()).or_else(|fault| belfry_files::decode(joined()).or(Err(fault)));
+    let text = text.map_err(|(line, fault)| format!("line {line} {fault}"))?;
+    let text = text.replace("\r\r\n", "\n").replace("\r\n", "\n").replace('\r', "\n");
+    let (mut open, mut has_calendar) = (Vec::new(), false);
+    for (line, number) in text.to_ascii_uppercase().lines().map(str::trim_end).zip(1..) {
+        match line.split_once(':') {
+            Some(("BEGIN", name)) => {
+                has_calendar |= name == "VCALENDAR";
+                open.push(name.to_owned());
+            }
+            Some(("END", name)) if open.pop().is_none_or(|begun| begun != name) => {
+                return Err(format!(
+                    "line {number}: `{line:.40}` does not match its BEGIN: export the file again"
+                ));
+            }
+            _other => {}
+        }
+    }
+    if !has_calendar {
+        return Err(
+            "it has no line BEGIN:VCALENDAR: give a calendar in the iCalendar format (.ics)".to_owned()
+        );
+    }
+    if let Some(name) = open.pop() {
+        return Err(format!(
+            "END:{name:.40} is missing, so the file is cut off: download or export it again"
+        ));
+    }
+    let text = text.replace("\n ", "").replace("\n\t", "");
+    for rule in text.to_ascii_uppercase().lines().filter_map(|line| line.strip_prefix("RRULE:")) {
+        let mut names = rule.split(';').filter_map(|part| part.split('=').next()).map(str::trim);
+        if let Some(name) = names.find(|name| !RULE_PARTS.split(' ').chain([""]).any(|known| known == *name))
+        {
+            return Err(format!(
+                "the RRULE `{rule:.80}` has the unknown part `{name:.40}`: correct or remove it"
+            ));
+        }
+    }
+    Ok(text.lines().flat_map(|line| [line.trim_end(), "\n"]).collect())
+}
+
+/// Reads the events of one VCALENDAR.
+struct Reader<'a> {
+    zones: TzResolver<&'a str>,
+    /// The events that replace one occurrence of another.
+    replacements: Vec<&'a ICalendarComponent>,
+    first: Date,
+    last: Date,
+}
+
+impl Reader<'_> {
+    fn event(&self, event: &ICalendarComponent) -> Result<Event, String> {
+        let start = self.times(event, &Property::Dtstart)?.pop().ok_or("DTSTART is missing")?;
+        let length = self.length(event, &start)?;
+        // Some programs end a whole day at 23:59.
+        let is_whole = !length.is_zero() && (length.as_secs() + 60) % DAY.as_secs() <= 60;
+        let is_days = start.is_date || (start.civil.time() == Time::midnight() && is_whole);
+        let (starts, goes_on) = self.starts(event, &start, is_days)?;
+        let (mut days, mut periods, mut last_day) = (Vec::new(), Vec::new(), start.civil.date());
+        for begin in starts {
+            let end = begin.saturating_add(length);
+            let until = end.saturating_sub(SignedDuration::from_secs(1)).max(begin).date();
+            last_day = last_day.max(until);
+            if is_days {
+                let from = begin.date().max(self.first).series(jiff::Span::new().days(1));
+                days.extend(from.take_while(|day| *day <= until.min(self.last)));
+            } else if begin < end && until >= self.first && begin.date() <= self.last {
+                periods.push((start.text_of(begin)?, start.text_of(end)?));
+            }
+            if days.len() > OCCURRENCES_MAX {
+                return Err(
+                    "it covers too many days: import a shorter range with --from and --until".to_owned()
+                );
+            }
+        }
+        let (name, description) =
+            (text_of(event, &Property::Summary), text_of(event, &Property::Description));
+        Ok(Event { name, description, days, periods, last_day: (!goes_on).then_some(last_day) })
+    }
+
+    /// The length of an event on the clock of its start.
+    fn length(&self, event: &ICalendarComponent, start: &Written) -> Result<SignedDuration, String> {
+        let duration = event.property(&Property::Duration).and_then(|entry| entry.values.first());
+        let length = match (self.times(event, &Property::Dtend)?.pop(), duration) {
+            (Some(end), _) => end.beside(start)?.duration_since(start.civil),
+            (None, Some(Value::Duration(duration))) => SignedDuration::from_secs(duration.as_seconds()),
+            (None, Some(other)) => return Err(unreadable(&Property::Duration, other, "P1D or PT2H")),
+            (None, None) => SignedDuration::ZERO,
+        };
+        if length.is_negative() {
+            Err("it ends before it starts: correct DTEND".to_owned())
+        } else {
+            Ok(length)
+        }
+    }
+
+    /// The starts of all occurrences, and whether a rule goes on after the last day.
+    fn starts(
+        &self,
+        event: &ICalendarComponent,
+        start: &Written,
+        is_days: bool,
+    ) -> Result<(Vec<DateTime>, bool), String> {
+        let place =
+            |time: &Written| if is_days { Ok(time.day_beside(start).into()) } else { time.beside(start) };
+        let id = event.property(&Property::RecurrenceId);
+        if event.has_property(&Property::Exrule)
+            || id.is_some_and(|id| id.has_parameter(&ICalendarParameterName::Range))
+        {
+            return Err(
+                "EXRULE and RANGE are not supported: export the calendar with single events".to_owned()
+            );
+        }
+        let (mut starts, mut goes_on) = (vec![start.civil], false);
+        if id.is_some() {
+            return Ok((starts, false));
+        }
+        for value in event.properties(&Property::Rrule).flat_map(|entry| &entry.values) {
+            let rule = match value {
+                Value::RecurrenceRule(rule) => rule,
+                Value::Text(text) if text.is_empty() => continue,
+                other => return Err(unreadable(&Property::Rrule, other, "FREQ=YEARLY;BYMONTH=5;BYDAY=-1MO")),
+            };
+            let horizon = self.last.to_datetime(Time::MAX);
+            let until = match rule.until.as_ref().map(|until| self.written(until, None)) {
+                Some(Some(until)) if until.is_date => until.civil.date().to_datetime(Time::MAX),
+                Some(Some(until)) => place(&until)?,
+                Some(None) => return Err("UNTIL is not a date: write 20261225".to_owned()),
+                None => DateTime::MAX,
+            };
+            let found = expand(rule, start.civil, until.min(horizon))?;
+            goes_on |= until > horizon && rule.count.is_none_or(|count| found.len() < count as usize);
+            starts.extend(found);
+        }
+        for time in self.times(event, &Property::Rdate)? {
+            starts.push(if time.is_date {
+                time.civil.date().to_datetime(start.civil.time())
+            } else {
+                place(&time)?
+            });
+        }
+        let mut removed = self.times(event, &Property::Exdate)?;
+        for other in self.replacements.iter().filter(|other| other.uid() == event.uid()) {
+            removed.extend(self.times(other, &Property::RecurrenceId)?);
+        }
+        for time in removed {
+            let at = place(&time)?;
+            starts.retain(|start| if time.is_date { start.date() != at.date() } else { *start != at });
+        }
+        Ok((starts, goes_on))
+    }
+
+    /// All values of a property that holds dates or times.
+    fn times(&self, event: &ICalendarComponent, property: &Property) -> Result<Vec<Written>, String> {
+        let values =
+            event.properties(property).flat_map(|entry| entry.values.iter().map(move |it| (entry, it)));
+        let read = |(entry, value): (&ICalendarEntry, &Value)| {
+            let time = value.as_partial_date_time().and_then(|time| self.written(time, entry.tz_id()));
+            time.ok_or_else(|| unreadable(property, value, "20261225 or 20261225T180000"))
+        };
+        values.map(read).collect()
+    }
+
+    fn written(&self, time: &PartialDateTime, zone: Option<&str>) -> Option<Written> {
+        let small = |part: Option<u8>| i8::try_from(part.unwrap_or(0)).ok();
+        let date = Date::new(time.year?.try_into().ok()?, small(time.month)?, small(time.day)?).ok()?;
+        let civil =
+            date.to_datetime(Time::new(small(time.hour)?, small(time.minute)?, small(time.second)?, 0).ok()?);
+        let named = |name: &str| match self.zones.resolve(name) {
+            Some(Tz::Tz(zone)) => TimeZone::get(zone.name()).ok(),
+            Some(Tz::Fixed(_) | Tz::Floating) | None => None,
+        };
+        let zone = match ((time.tz_hour, time.tz_minute), zone) {
+            ((Some(0), Some(0)), _) => Ok(Some(TimeZone::UTC)),
+            ((Some(_), _), _) => return None,
+            (_, Some(name)) => named(name).map(Some).ok_or_else(|| {
+                format!("unknown time zone `{name:.80}`: replace it with a name such as Europe/Berlin")
+            }),
+            (_, None) => Ok(None),
+        };
+        Some(Written { civil, is_date: time.hour.is_none(), zone })
+    }
+}
+
+impl Written {
+    /// This time on the clock of an event's start.
+    fn beside(&self, start: &Written) -> Result<DateTime, String> {
+        if self.is_date || start.is_date || self.zone == start.zone {
+            return Ok(self.civil);
+        }
+        let Some((own, other)) = self.zone.clone()?.zip(start.zone.clone()?) else { return Ok(self.civil) };
+        Ok(other.to_datetime(own.to_timestamp(self.civil).map_err(|error| error.to_string())?))
+    }
+
+    /// The day that this time names in an event of whole days. Exchange writes local midnight in UTC without naming the
+    /// zone. East of Greenwich, that is a full or half hour in the second half of the day before.
+    fn day_beside(&self, start: &Written) -> Date {
+        let (civil, is_utc) = (self.civil, self.zone == Ok(Some(TimeZone::UTC)));
+        if start.is_date && is_utc && civil.hour() >= 11 && civil.minute() % 30 == 0 {
+            return civil.saturating_add(DAY).date();
+        }
+        self.beside(start).unwrap_or(civil).date()
+    }
+
+    /// A time on this clock as the end of a period: an instant, or a civil time if there is no zone.
+    fn text_of(&self, civil: DateTime) -> Result<String, String> {
+        let Some(zone) = self.zone.clone()? else { return Ok(civil.to_string()) };
+        zone.to_timestamp(civil).map(|instant| instant.to_string()).map_err(|error| error.to_string())
+    }
+}
+
+/// The starts that a rule gives up to `until`. The rule is expanded without a zone, so they keep their time of day.
+fn expand(rule: &ICalendarRecurrenceRule, start: DateTime, until: DateTime) -> Result<Vec<DateTime>, String> {
+    if until < start {
+        return Ok(Vec::new());
+    }
+    let floating =
+        |time: DateTime| PartialDateTime::from_naive_timestamp(time.duration_since(EPOCH).as_secs());
+    let entry = |name, value| ICalendarEntry { name, params: Vec::new(), values: vec![value] };
+    let rule = ICalendarRecurrenceRule { until: Some(floating(until)), ..rule.clone() };
+    let entries = vec![
+        entry(Property::Dtstart, Value::PartialDateTime(Box::new(floating(start)))),
+        entry(Property::Rrule, Value::RecurrenceRule(Box::new(rule))),
+    ];
+    let event = ICalendarComponent {
+        component_type: ICalendarComponentType::VEvent,
+        entries,
+        component_ids: Vec::new(),
+    };
+    let found = ICalendar { components: vec![event] }.expand_dates(Tz::Floating, OCCURRENCES_MAX);
+    if let Some(error) = found.errors.first() {
+        return Err(format!("its RRULE is invalid: {}", error.error));
+    }
+    if found.events.len() == OCCURRENCES_MAX {
+        return Err(
+            "it recurs too often: remove it, and give the calendar a period such as 22:00/06:00".to_owned()
+        );
+    }
+    let civil = |second| Timestamp::from_second(second).map(|instant| TimeZone::UTC.to_datetime(instant));
+    found
+        .events
+        .iter()
+        .map(|event| civil(event.start.timestamp()).map_err(|error| error.to_string()))
+        .collect()
+}
+
+const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
+
+fn text_of(event: &ICalendarComponent, property: &Property) -> String {
+    let values = event.properties(property).flat_map(|entry| &entry.values).filter_map(Value::as_text);
+    values.flat_map(str::split_whitespace).collect::<Vec<_>>().join(" ")
+}
+
+fn unreadable(property: &Property, value: &Value, example: &str) -> String {
+    let text = match value {
+        Value::PartialDateTime(time) => {
+            let [month, day] = [time.month, time.day].map(Option::unwrap_or_default);
+            format!(" `{:04}{month:02}{day:02}`", time.year.unwrap_or_default())
+        }
+        other => other.as_text().map(|text| format!(" `{text:.80}`")).unwrap_or_default(),
+    };
+    format!("cannot read {}{text}: write it like {example}", property.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use jiff::civil::date;
+
+    use super::*;
+
+    const HOLIDAYS: &str = include_str!("../../../tests/data/calendars/holidays.ics");
+    const COMPANY: &str = include_str!("../../../tests/data/calendars/company.ics");
+
+    /// One line for each event of 2027 and 2028.
+    fn lines(file: impl Into<Vec<u8>>) -> Result<Vec<String>, String> {
+        let line = |event: Event| {
+            let periods = event.periods.iter().map(|(start, end)| format!("{start}/{end}"));
+            let all: Vec<_> = event.days.iter().map(ToString::to_string).chain(periods).collect();
+            format!("{}: {}", event.name, BTreeSet::from_iter(all).into_iter().collect::<Vec<_>>().join(" "))
+        };
+        Ok(read(file.into(), (date(2027, 1, 1), date(2028, 12, 31)))?.into_iter().map(line).collect())
+    }
+
+    #[test]
+    fn whole_days_are_read_however_they_end_recur_and_move() {
+        let expected = [
+            "Christmas Day: 2028-12-25",
+            "Christmas Day: 2027-12-27",
+            "Spring holiday: 2027-05-31",
+            "Fête du village, été: 2027-07-14",
+            "Mother's Day: 2027-05-09",
+        ];
+        assert_eq!(lines(HOLIDAYS).unwrap(), expected);
+        let (before, after) = HOLIDAYS.as_bytes().split_at(HOLIDAYS.find('ê').unwrap() + 1);
+        assert_eq!(lines([before, b"\r\n\t", after].concat()).unwrap(), expected, "a fold inside a letter");
+        for end in ["\r\n", "\r", " \n", "\r\r\n"] {
+            assert_eq!(
+                lines(format!("\u{feff}{}", HOLIDAYS.replace('\n', end))).unwrap(),
+                expected,
+                "{end:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn times_follow_their_zones() {
+        let expected = [
+            "Founding day: 2027-03-02 2028-03-02",
+            "Stocktaking: 2027-01-04 2027-01-05",
+            "Patches: 2027-03-06T21:00:00Z/2027-03-07T01:00:00Z 2027-04-03T20:00:00Z/2027-04-04T00:00:00Z",
+            "Move: 2027-06-01T08:00:00/2027-06-01T09:30:00",
+        ];
+        assert_eq!(lines(COMPANY).unwrap(), expected);
+    }
+
+    #[test]
+    fn a_file_that_would_lose_a_day_is_refused_with_the_cause() {
+        for (right, wrong, cause) in [
+            ("DATE:20260302", "DATE:20260230", "event `Founding day`: cannot read DTSTART `20260230`"),
+            ("DTSTART:20270601T080000", "DTSTART:01.06.2027", "event `Move`: cannot read DTSTART"),
+            ("DTSTART:20270601T080000\n", "", "DTSTART is missing"),
+            ("DATE:20260303", "DATE:20260301", "it ends before it starts"),
+            ("PT90M", "90 minutes", "cannot read DURATION"),
+            ("FREQ=YEARLY", "FREQ=ANNUALLY", "cannot read RRULE"),
+            ("FREQ=YEARLY", "FREQ=YEARLY;BYEASTER=1", "unknown part `BYEASTER`"),
+            ("FREQ=YEARLY", "FREQ=YEARLY;BYMONTH=13", "RRULE"),
+            ("FREQ=YEARLY", "FREQ=MINUTELY", "recurs too often"),
+            ("W. Europe", "Middle Earth", "unknown time zone `Middle Earth Standard Time`"),
+            ("Founding day\nEND:VEVENT", "Founding day", "line 22: `END:VCALENDAR` does not match"),
+            ("Move\nEND:VEVENT\nEND:VCALENDAR", "Mo", "END:VEVENT is missing"),
+            (COMPANY, "<html>Please sign in</html>", "no line BEGIN:VCALENDAR"),
+        ] {
+            let refusal = lines(COMPANY.replace(right, wrong)).unwrap_err();
+            assert!(refusal.contains(cause), "{wrong}: {refusal}");
+        }
+    }
+}

@@ -1,0 +1,206 @@
+//! The occurrences of a schedule that are done with, so that a changed calendar neither repeats nor loses one.
+//!
+//! An occurrence has an identity that no calendar changes: its unmoved day, or the month and the number of its working
+//! day, and its time of day. A move keeps the order of days and the time of day (WORK-2). So when an occurrence has
+//! passed, all others of its series have passed whose day and time of day are both not later. A few points cover them all.
+//!
+//! - ONCE-1: an instant does not fire if all of its occurrences have had a row.
+//! - ONCE-2: an occurrence that a calendar moves into the past is overdue, unless it meets one that has passed there.
+
+use crate::{
+    Budget, Spent, Timing,
+    civil::DAY_SECONDS,
+    rule::{Kind, Rule},
+    wall::{DstRule, Walker},
+    zone::TimeZone,
+};
+
+/// Older points that are kept. Only edits leave more behind than two for each rule and number of a working day.
+const KEPT_MAX: usize = 256;
+
+/// Limit on the rounds of one search. Each passes at least one instant that has had its row, or that is excluded.
+const ROUNDS_MAX: usize = 4096;
+
+/// The newest occurrences that have passed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Occurrences(Vec<Point>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Point {
+    /// The unmoved day, or the first day of the month of a working day.
+    day: i64,
+    second: i64,
+    /// The number of the working day, or 0.
+    number: i8,
+    /// False if it only lies before the creation or an edit of the schedule.
+    has_row: bool,
+}
+
+/// The occurrences of one rule, or of one number of its working days.
+struct Series<'a> {
+    number: i8,
+    walker: Walker,
+    zone: &'a TimeZone,
+}
+
+impl Occurrences {
+    /// Reads the stored form.
+    pub fn decode(bytes: &[u8]) -> Occurrences {
+        let point = |bytes: &[u8; 8]| {
+            let packed = i64::from_le_bytes(*bytes);
+            let (day, second) = split(packed >> 16);
+            Point { day, second, number: bytes[1].cast_signed(), has_row: bytes[0] == 1 }
+        };
+        Occurrences(bytes.as_chunks().0.iter().map(point).collect())
+    }
+
+    /// Writes the stored form: eight bytes for each point.
+    pub fn encode(&self) -> Vec<u8> {
+        let packed = |point: &Point| {
+            let number = i64::from(point.number.cast_unsigned());
+            (point.day * DAY_SECONDS + point.second) << 16 | number << 8 | i64::from(point.has_row)
+        };
+        self.0.iter().flat_map(|point| packed(point).to_le_bytes()).collect()
+    }
+
+    /// The occurrences of a schedule whose instants up to `instant` have fired without being moved.
+    pub fn unmoved_until(instant: i64, zone: &TimeZone) -> Occurrences {
+        let (day, second) = split(zone.last_wall_passed(instant.div_euclid(1000)));
+        let point = |day, second| Point { day, second, number: 0, has_row: true };
+        Occurrences(vec![point(day, second), point(day - 1, DAY_SECONDS - 1)])
+    }
+
+    /// Notes that the instants up to `until` have passed. `has_row` is false if the schedule was created or edited then.
+    pub fn note(
+        &mut self,
+        timing: &Timing,
+        until: i64,
+        has_row: bool,
+        budget: &mut Budget,
+    ) -> Result<(), Spent> {
+        let all = movable(timing, budget)?;
+        self.0.retain(|point| point.has_row);
+        self.0.truncate(KEPT_MAX);
+        for series in all {
+            self.0.extend(series.latest(until).map(|wall| Point { has_row, ..series.at(wall).1 }));
+        }
+        self.0.sort_unstable_by(|one, other| other.cmp(one));
+        for point in std::mem::take(&mut self.0) {
+            if !self.covers(point) {
+                self.0.push(point);
+            }
+        }
+        Ok(())
+    }
+
+    /// Reports whether an occurrence is overdue at `until` (ONCE-2).
+    pub fn has_overdue(&self, timing: &Timing, until: i64, budget: &mut Budget) -> Result<bool, Spent> {
+        let all = movable(timing, budget)?;
+        for series in &all {
+            for wall in series.latest(until).filter(|wall| !self.covers(series.at(*wall).1)) {
+                let meets = |other: &Series<'_>| other.walker.contains(wall) && self.covers(other.at(wall).0);
+                let instant = series.zone.first_instant(wall) * 1000;
+                if !all.iter().any(meets) && budget.next(timing, instant - 1)? == Some(instant) {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    /// The first instant strictly after `after` that has an occurrence without a row (ONCE-1).
+    pub fn next(&self, timing: &Timing, after: i64, budget: &mut Budget) -> Result<Option<i64>, Spent> {
+        let mut next = budget.next(timing, after)?;
+        if self.0.is_empty() {
+            return Ok(next);
+        }
+        for _ in 0..ROUNDS_MAX {
+            let Some(instant) = next else { break };
+            budget.pay(includes(timing).len())?;
+            match includes(timing).iter().filter_map(|rule| self.next_of(rule, instant - 1)).min() {
+                Some(open) if open == instant => break,
+                Some(open) => next = budget.next(timing, open - 1)?,
+                None => next = None,
+            }
+        }
+        Ok(next)
+    }
+
+    fn next_of(&self, rule: &Rule, after: i64) -> Option<i64> {
+        let all = series_of(rule);
+        if all.is_empty() {
+            return rule.next(after);
+        }
+        let first = |series: &Series<'_>| {
+            let mut wall = series.zone.last_wall_passed(after.div_euclid(1000));
+            loop {
+                wall = series.walker.from(wall + 1)?;
+                let point = Point { has_row: true, ..series.at(wall).1 };
+                match self.covering(point).map(|known| known.second).max() {
+                    Some(second) => wall += second - point.second,
+                    None => return Some(series.zone.first_instant(wall) * 1000),
+                }
+            }
+        };
+        all.iter().filter_map(first).min()
+    }
+
+    fn covers(&self, point: Point) -> bool {
+        self.covering(point).next().is_some()
+    }
+
+    /// The points that stand for another one. Only a point with a row stands for a point with a row.
+    fn covering(&self, point: Point) -> impl Iterator<Item = &Point> {
+        self.0.iter().filter(move |known| {
+            let is_later = known.day >= point.day && known.second >= point.second;
+            is_later && known.number == point.number && (known.has_row || !point.has_row)
+        })
+    }
+}
+
+impl Series<'_> {
+    /// The oldest and the newest occurrence that fire at a matching wall time.
+    fn at(&self, wall: i64) -> (Point, Point) {
+        let (day, second) = split(wall);
+        let (oldest, newest) = self.walker.days.unmoved(day);
+        let point = |day| Point { day, second, number: self.number, has_row: false };
+        (point(oldest), point(newest))
+    }
+
+    /// The wall times of the last instant up to `until`, and of the last one before that day. They cover all others.
+    fn latest(&self, until: i64) -> impl Iterator<Item = i64> + use<> {
+        let last = self.walker.until(self.zone.last_wall_passed(until.div_euclid(1000)));
+        last.into_iter().chain(last.and_then(|last| self.walker.until(last - split(last).1 - 1)))
+    }
+}
+
+fn includes(timing: &Timing) -> &[std::sync::Arc<Rule>] {
+    match &timing.rule().kind {
+        Kind::Composed(composed) => &composed.include,
+        _single => std::slice::from_ref(timing.rule()),
+    }
+}
+
+/// The series of a rule. Only fixed wall times have any.
+fn series_of(rule: &Rule) -> Vec<Series<'_>> {
+    let mut all = Vec::new();
+    for rule in rule.wall_rules().into_iter().filter(|rule| rule.dst == DstRule::Fixed) {
+        all.extend(rule.walker.days.by_number().into_iter().map(|(number, days)| Series {
+            number,
+            walker: Walker { days, times: rule.walker.times.clone() },
+            zone: &rule.zone,
+        }));
+    }
+    all
+}
+
+/// The series that a calendar can move.
+fn movable<'a>(timing: &'a Timing, budget: &mut Budget) -> Result<Vec<Series<'a>>, Spent> {
+    let mut all = series_of(timing.rule());
+    all.retain(|series| series.number != 0 || series.walker.days.moves().is_some());
+    budget.pay(8 * all.len()).map(|()| all)
+}
+
+fn split(wall: i64) -> (i64, i64) {
+    (wall.div_euclid(DAY_SECONDS), wall.rem_euclid(DAY_SECONDS))
+}
