@@ -115,6 +115,14 @@ export const SCHEDULE = [
     { at: "end_time", label: "Only before", type: time, hint: "In your zone" },
     { at: "spread", label: "Spread", type: duration, hint: "Runs begin up to this much later" },
   ] },
+  { label: "Parameters", hint: "values that a run by hand may set", when: (schedule) => schedule.params, fold: [
+    { at: "params", label: "Parameters", item: [[
+      { at: "name", label: "Name", attributes: required("region") },
+      { at: "default_value", label: "Default" },
+      { at: "choices", label: "Allowed values", type: lines, hint: "One in each line. Empty: any" },
+      { at: "required", label: "It has no default", type: flag },
+    ], {}, "A parameter"] },
+  ] },
   { at: "policies", label: "Failures", hint: "timeout, retries, lost executors", fold: [
     { at: "attempt_timeout", label: "Timeout", type: duration, hint: "Of each attempt, as in 1h30m" },
     { at: "retry.max_attempts", label: "Attempts", type: number },
@@ -146,6 +154,7 @@ export const SCHEDULE = [
   { at: "liveness", label: "Alerts", hint: "overdue, slow, owed", fold: [
     { at: "start_grace", label: "A run is overdue after", type: duration },
     { at: "warn_after", label: "A run is slow after", type: duration },
+    { at: "done_within", label: "A run must be done within", type: duration, hint: "From its instant. The warning comes early" },
     { at: "success_within", label: "A success is expected within", type: duration },
     { at: "owes", label: "A lost period needs attention", choices: { OWES_LATEST: "until a later run succeeds", OWES_EACH: "until it is served or dismissed" } },
     { at: "disabled", label: "Turn these alerts off", type: flag },

@@ -315,7 +315,7 @@ async function changeEach(verb, schedules, bodyOf, id, progress) {
 
 /** @param {Schedule} schedule */
 export async function trigger(schedule) {
-  const { name, pool, status = {} } = schedule;
+  const { name, pool, params = [], status = {} } = schedule;
   /** @type {[Attention, { executors?: Executor[] }, { runs?: Run[] }]} */
   const [{ concerns = [] }, { executors = [] }, { runs = [] }] =
     await Promise.all([readLatest(`v1/${name}:attention`), readLatest("v1/executors"), readLatest(`v1/${name}/runs?page_size=${NAMED}`)]);
@@ -323,17 +323,23 @@ export async function trigger(schedule) {
   const before = runs.find((run) => run.trigger === "MANUAL");
   ask({
     title: `Run ${short(name)} now`,
+    fields: params.map(({ name: label, default_value: value = "", required = false, choices = [] }) => ({
+      name: `params.${label}`, label, value, isOpen: required, attributes: { required, maxlength: 4096 },
+      choices: choices.length ? choices.map((choice) => [choice, choice]) : undefined,
+    })),
     button: has("UNKNOWN_OUTCOME") || isStopped(schedule) ? "Run it anyway" : "Run now",
     isGrave: has("UNKNOWN_OUTCOME") || isStopped(schedule),
     about: () => [
       h("p", {}, status.running_count ? "It is running at the moment. The new run waits until that one has ended." : "This starts one extra run. The timing stays as it is."),
+      params.some(({ required }) => !required) && h("p", {}, "With other values than the defaults, it makes up for no lost run."),
       before && h("p", {}, "It was run by hand before: ", whoRan(before)),
       stops(schedule),
       concerns.filter(({ can_wait }) => !can_wait).map(({ text }) => h("p.notice.wait", {}, text)),
       !has("NO_EXECUTOR") && !executors.some((one) => one.pool === pool && !one.draining) && h("p.notice.wait", {}, `Pool ${pool} has no executor, so the run will wait.`),
     ],
-    async send({ actor }, request_id) {
-      return started(await change("POST", `v1/${name}:trigger`, { actor, request_id }));
+    async send({ actor, ...given }, request_id) {
+      const values = params.length ? Object.fromEntries(params.map((one) => [one.name, given[`params.${one.name}`].trim()])) : undefined;
+      return started(await change("POST", `v1/${name}:trigger`, { actor, request_id, params: values }));
     },
   });
 }

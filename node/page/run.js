@@ -64,6 +64,8 @@ export function runPage({ path: name, redraw, reload }) {
         doubts(why),
         h("div.steps", {}, advice((why.steps ?? []).filter((step) => !isAtHand(step, name)))),
         run.progress && h("p.notice", { dir: "auto" }, run.progress),
+        run.params && [h("h2", {}, "Parameters"),
+          h("dl.ids", {}, Object.entries(run.params).map(([label, value]) => [h("dt", {}, label), h("dd", { dir: "auto" }, value)]))],
         h("h2", {}, "What happened"),
         h("ol.facts", {}, facts.filter((fact) => !isToCome(fact)).map((fact) => line(fact, name)),
           facts.some(isToCome) && h("li.present", {}, h("span", {}, moment(now())), h("span", {}, "now")),

@@ -30,6 +30,7 @@ export interface Run {
   output_file?: { host: string; path: string };
   idempotency_key?: string;
   fencing_token?: number;
+  params?: Record<string, string>;
   actor?: string;
   progress?: string;
   repeats?: string;
@@ -121,6 +122,7 @@ export interface Schedule {
   description?: string;
   timing: Timing;
   target: Target;
+  params?: { name: string; default_value?: string; required?: boolean; choices?: string[] }[];
   pool?: string;
   policies?: { attempt_timeout?: string };
   liveness?: { warn_after?: string };

@@ -34,6 +34,9 @@ fn flags(cause: Cause) -> Option<&'static str> {
             "--every 1s --max-runs 1 --success-within 1s --start-grace 1s --command HANGS"
         }
         Cause::Slow => "BY_HAND --warn-after 1s --command HANGS",
+        Cause::NotDone => "--every 2s --max-runs 1 --done-within 1s --start-grace 1h --command HANGS",
+        // It needs five successes. The tests of channels have them.
+        Cause::AtRisk => return None,
         // These lie with nodes, which the test kills at its end.
         Cause::NoLeader | Cause::NodeAway => return None,
         // The tests of channels, of business days and of full disks have these.

@@ -306,6 +306,10 @@ fn headers(target: &pb::HttpTarget, run: &RunContext) -> Result<HeaderMap, HttpE
     set(&mut headers, "Belfry-Deadline", &run.deadline.to_string())?;
     set(&mut headers, "Belfry-Trigger", if run.manual { "manual" } else { "timer" })?;
     set(&mut headers, "Belfry-Backfill", if run.backfill { "true" } else { "false" })?;
+    for (name, value) in &run.params {
+        // Proxies drop headers with `_` in their names.
+        set(&mut headers, &format!("Belfry-Param-{}", name.replace('_', "-")), value)?;
+    }
     Ok(headers)
 }
 

@@ -35,7 +35,7 @@ impl Handler for ProgramHandler {
     async fn run(&self, run: RunContext) -> Outcome {
         let mut command = Command::new(&self.program);
         clean_environment(&mut command);
-        command.envs(run.environment());
+        command.envs(run.variables());
         let outcome = supervise_as(&self.users, command, &run).await;
         outcome.unwrap_or_else(|cause| {
             if is_without_room(&cause) {

@@ -7,7 +7,7 @@ import itertools
 import select
 import selectors
 import weakref
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from types import BuiltinFunctionType
@@ -80,12 +80,15 @@ class Client(_Base):
         """Deletes many schedules, in batches. Gives back an error or None for each, in their order."""
         return list(_wait(self._client.forget_all(list(names))))
 
-    def trigger(self, name: str, *, request_id: str | None = None) -> Triggered:
-        """Runs a schedule once, now. The answer can be waited for.
+    def trigger(
+        self, name: str, *, params: Mapping[str, str] | None = None, request_id: str | None = None
+    ) -> Triggered:
+        """Runs a schedule once, now, with these values for its parameters. The answer can be waited for.
 
         Triggers with the same ``request_id`` make one run, for as long as the cluster remembers the id (1 hour).
         """
-        return result_of(Triggered, _wait(self._client.trigger(name, _request_id(request_id))) | {"client": self})
+        run = _wait(self._client.trigger(name, _request_id(request_id), dict(params or {})))
+        return result_of(Triggered, run | {"client": self})
 
     def wait(self, run: str, timeout: float | None = None) -> RunInfo:
         """Waits until a run has ended, by its name. After ``timeout`` seconds it raises :class:`belfry.NotEnded`."""
@@ -197,9 +200,11 @@ class AsyncClient(_Base):
         """Deletes many schedules, in batches. Gives back an error or None for each, in their order."""
         return list(await _answer(self._client.forget_all(list(names))))
 
-    async def trigger(self, name: str, *, request_id: str | None = None) -> RunInfo:
+    async def trigger(
+        self, name: str, *, params: Mapping[str, str] | None = None, request_id: str | None = None
+    ) -> RunInfo:
         """Runs a schedule once, now, and once for each ``request_id``. :meth:`wait` waits for its end."""
-        return run_of(await _answer(self._client.trigger(name, _request_id(request_id))))
+        return run_of(await _answer(self._client.trigger(name, _request_id(request_id), dict(params or {}))))
 
     async def wait(self, run: str, timeout: float | None = None) -> RunInfo:
         """Waits until a run has ended, by its name. After ``timeout`` seconds it raises :class:`belfry.NotEnded`."""

@@ -84,6 +84,11 @@ class RunInfo(_Result):
         return str(self._get("progress", ""))
 
     @property
+    def params(self) -> dict[str, str]:
+        """The values of its parameters."""
+        return dict(self._get("params", {}))
+
+    @property
     def succeeded(self) -> bool:
         return self.state == "SUCCEEDED"
 

@@ -6,6 +6,7 @@ import asyncio
 import concurrent.futures
 import threading
 import uuid
+from collections.abc import Mapping
 from contextvars import ContextVar
 from datetime import datetime, timedelta, timezone
 from typing import Any
@@ -52,6 +53,7 @@ class Run:
         nominal_time: datetime | None = None,
         window_start: datetime | None = None,
         merged_count: int = 0,
+        params: Mapping[str, str] | None = None,
         attempt: int = 1,
         max_attempts: int | None = None,
         idempotency_key: str | None = None,
@@ -75,6 +77,7 @@ class Run:
             "nominal_time": nominal,
             "window_start": start,
             "merged_count": merged_count,
+            "params": dict(params or {}),
             "attempt": attempt,
             "max_attempts": max_attempts,
             "idempotency_key": idempotency_key or f"trial-{uuid.uuid4()}",
@@ -122,6 +125,11 @@ class Run:
     def merged_count(self) -> int:
         """The number of older instants that were merged into this run."""
         return self._attempt.merged_count
+
+    @property
+    def params(self) -> dict[str, str]:
+        """The values of the schedule's parameters: those that a trigger gave, and the defaults of the others."""
+        return self._attempt.params
 
     @property
     def attempt(self) -> int:

@@ -62,8 +62,14 @@ class ReminderSettings(TypedDict, total=False):
     """The longest time between two successes."""
     warn_after: Span
     """Raises an alert when an attempt takes longer."""
+    done_within: Span
+    """Raises an alert when a run is not done this long after its instant, or is not expected to be."""
     no_liveness: bool
     """Raises no alert about missed, late or slow runs."""
+    params: Mapping[str, str | None]
+    """Parameters that a trigger may set, with their defaults. With None each trigger must set it."""
+    param_choices: Mapping[str, list[str]]
+    """The allowed values of parameters."""
     pool: str
     labels: Mapping[str, str]
     executor_labels: Mapping[str, str]
@@ -153,7 +159,7 @@ class Settings(ReminderSettings, total=False):
 def for_rust(settings: Mapping[str, Any]) -> dict[str, Any]:
     """The settings without those that are None, with mappings as dicts, and what is sent to the target as bytes."""
     given = {key: value for key, value in settings.items() if value is not None}
-    for key in ("env", "secrets", "headers", "secret_headers", "labels", "executor_labels"):
+    for key in ("env", "secrets", "headers", "secret_headers", "labels", "executor_labels", "params", "param_choices"):
         if isinstance(given.get(key), Mapping):
             given[key] = dict(given[key])
     if isinstance(given.get("tz"), tzinfo):

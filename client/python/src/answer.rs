@@ -64,6 +64,7 @@ fn run_fields<'py>(py: Python<'py>, run: &Run) -> PyResult<Bound<'py, PyDict>> {
     fields.set("end_time", millis(run.end_time()))?;
     fields.set("attempt", run.attempt())?;
     fields.set("executor_name", run.executor_name())?;
+    fields.set("params", run.params())?;
     fields.set("progress", run.progress())?;
     fields.set("reason_text", run.reason_text())?;
     Ok(fields.0)

@@ -5,6 +5,7 @@
 //!      └──────given up────┴──────────────► GIVEN UP: its code is interrupted, and reported once it has ended
 //! ```
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -124,6 +125,7 @@ struct TrialFacts {
     nominal_time: i64,
     window_start: i64,
     merged_count: u32,
+    params: BTreeMap<String, String>,
     attempt: u32,
     max_attempts: u32,
     idempotency_key: String,
@@ -146,6 +148,7 @@ impl Attempt {
         run.scheduled_time = run.nominal_time;
         run.window_start = UnixMillis(facts.window_start);
         run.merged_count = facts.merged_count;
+        run.params = facts.params;
         run.attempt = facts.attempt;
         run.max_attempts = facts.max_attempts;
         run.idempotency_key = facts.idempotency_key;
@@ -202,6 +205,11 @@ impl Attempt {
     #[getter]
     fn window_start(&self) -> PyResult<i64> {
         self.run().map(|run| run.window_start.0)
+    }
+
+    #[getter]
+    fn params(&self) -> PyResult<BTreeMap<String, String>> {
+        self.run().map(|run| run.params.clone())
     }
 
     #[getter]

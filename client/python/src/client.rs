@@ -1,5 +1,6 @@
 //! The client of the Rust SDK.
 
+use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -135,9 +136,22 @@ impl Client {
         Ok(Call::new(async move { client.resume_schedule(request).await.map(of_schedule) }))
     }
 
-    fn trigger(&self, py: Python<'_>, schedule: String, request_id: String) -> PyResult<Call> {
+    fn trigger(
+        &self,
+        py: Python<'_>,
+        schedule: String,
+        request_id: String,
+        params: BTreeMap<String, String>,
+    ) -> PyResult<Call> {
         let client = self.client(py)?;
-        Ok(Call::new(async move { client.trigger(schedule).request_id(request_id).await.map(of_run) }))
+        Ok(Call::new(async move {
+            client
+                .trigger(schedule)
+                .request_id(request_id)
+                .with(|request| request.params = params)
+                .await
+                .map(of_run)
+        }))
     }
 
     fn resolve(&self, py: Python<'_>, run: String, outcome: &str, reason: String) -> PyResult<Call> {

@@ -88,9 +88,15 @@ impl Memory {
         self.answer(|kept| kept.hold(schedule, None))
     }
 
-    fn trigger(&self, py: Python<'_>, schedule: &str, request_id: String) -> PyResult<Call> {
+    fn trigger(
+        &self,
+        py: Python<'_>,
+        schedule: &str,
+        request_id: String,
+        params: BTreeMap<String, String>,
+    ) -> PyResult<Call> {
         let now = now(py)?;
-        Ok(self.answer(|kept| kept.trigger(schedule, request_id, now)))
+        Ok(self.answer(|kept| kept.trigger(schedule, request_id, &params, now)))
     }
 
     fn find_run(&self, name: &str) -> Call {
@@ -134,8 +140,8 @@ struct Kept {
     schedules: BTreeMap<String, pb::Schedule>,
     /// The oldest first.
     runs: Vec<pb::Run>,
-    /// The place in `runs` for each request id.
-    answered: BTreeMap<String, usize>,
+    /// The place in `runs` for each request id, and the values that the request gave.
+    answered: BTreeMap<String, (usize, BTreeMap<String, String>)>,
 }
 
 impl Kept {
@@ -199,19 +205,27 @@ impl Kept {
         Ok(Answer::Schedules(fitting.cloned().map(Into::into).collect()))
     }
 
-    fn trigger(&mut self, schedule: &str, request_id: String, now: i64) -> Answered {
+    fn trigger(
+        &mut self,
+        schedule: &str,
+        request_id: String,
+        params: &BTreeMap<String, String>,
+        now: i64,
+    ) -> Answered {
         let mut found = Violations::default();
         found.limit("request_id", request_id.len(), Limits::REQUEST_ID_BYTES_MAX, "bytes");
+        belfry_schedule::params::check_values(params, &mut found);
         found.check().map_err(ClientError::invalid)?;
         let name = names::schedule(&self.namespace, schedule)?;
-        if let Some(run) = self.answered.get(&request_id).map(|place| &self.runs[*place]) {
+        if let Some((place, given)) = self.answered.get(&request_id) {
+            let run = &self.runs[*place];
             let why = format!("the request id {request_id} was used for another request: give each its own");
-            return match is_of(run, &name) {
+            return match is_of(run, &name) && given == params {
                 true => Ok(of_run(run.clone())),
                 false => Err(ClientError::InvalidArgument(refusal("REQUEST_ID_REUSED", why))),
             };
         }
-        self.existing(&name)?;
+        let values = values(&self.existing(&name)?.params, params)?;
         // The instant is the id of a run, so no two may share it.
         let latest = self.runs.last().and_then(|run| run.nominal_time).map(UnixMillis::from);
         let at = latest.map_or(now, |latest| now.max(latest.0 + 1));
@@ -219,12 +233,13 @@ impl Kept {
         let run = pb::Run {
             name: format!("{name}/runs/{id}-manual"),
             state: RunState::Due.into(),
+            params: values,
             nominal_time: Some(timestamp(at)),
             scheduled_time: Some(timestamp(at)),
             ..Default::default()
         };
         if !request_id.is_empty() {
-            self.answered.insert(request_id, self.runs.len());
+            self.answered.insert(request_id, (self.runs.len(), params.clone()));
         }
         self.runs.push(run.clone());
         Ok(of_run(run))
@@ -244,6 +259,28 @@ fn next_time(timing: &pb::Timing, now: i64) -> Option<i64> {
         Some(pb::rule::Rule::FixedDelay(fixed)) => Some(UnixMillis(now).after(span(fixed.delay?)).0),
         _other => compile(timing, &[]).ok()?.next(now),
     }
+}
+
+/// The values of a run. A node decides this in its state machine, which the SDK does not have.
+fn values(
+    declared: &[pb::Param],
+    given: &BTreeMap<String, String>,
+) -> Result<BTreeMap<String, String>, ClientError> {
+    let defaults = declared.iter().filter(|param| !param.required);
+    let mut values: BTreeMap<_, _> =
+        defaults.map(|param| (param.name.clone(), param.default_value.clone())).collect();
+    values.extend(given.clone());
+    let fits = |param: &pb::Param| {
+        values.get(&param.name).is_some_and(|value| param.choices.is_empty() || param.choices.contains(value))
+    };
+    if values.len() == declared.len() && declared.iter().all(fits) {
+        return Ok(values);
+    }
+    let why = format!(
+        "the values {given:?} do not fit the parameters: {}",
+        belfry_schedule::params::words(declared)
+    );
+    Err(ClientError::InvalidArgument(refusal("INVALID_PARAMS", why)))
 }
 
 fn is_of(run: &pb::Run, schedule: &str) -> bool {

@@ -124,8 +124,22 @@ KEYWORDS: dict[str, Settings] = {
             pause_after_failures=3,
         )
     ),
+    "params": Settings(
+        cron="0 0 30 2 *",
+        allow_never=True,
+        handler="h",
+        params={"region": "eu", "customer": None},
+        param_choices={"region": ["eu", "us"]},
+    ),
     "upkeep": hourly(
-        Settings(keep_for=2 * HOUR, keep_count=50, start_grace=MINUTE, success_within=3 * HOUR, warn_after=4 * MINUTE)
+        Settings(
+            keep_for=2 * HOUR,
+            keep_count=50,
+            start_grace=MINUTE,
+            success_within=3 * HOUR,
+            warn_after=4 * MINUTE,
+            done_within=5 * HOUR,
+        )
     ),
     "defaults": hourly(
         Settings(

@@ -47,6 +47,22 @@ def first_run(client: belfry.Client, name: str) -> belfry.RunInfo:
     return client.wait(runs[0].name, 60)
 
 
+def test_a_repeat_has_the_values_of_its_trigger(node: Node, client: belfry.Client) -> None:
+    seen: list[dict[str, str]] = []
+    executor = belfry.Executor(node.endpoint)
+
+    @executor.handler("regional")
+    def export(run: belfry.Run) -> None:
+        seen.append(run.params)
+
+    export(belfry.Run.trial(params={"region": "us", "dry_run": "no"}))
+    client.ensure("regional", handler=export, params={"region": "eu", "dry_run": "no"})
+    with serving(executor):
+        run = client.trigger("regional", params={"region": "us"}).wait(60)
+        client.repeat(run.name, "once more", force=True).wait(60)
+    assert seen == [{"region": "us", "dry_run": "no"}] * 3
+
+
 def refusal(client: belfry.Client, run: belfry.RunInfo) -> str | None:
     with pytest.raises(belfry.FailedPrecondition) as refused:
         client.repeat(run.name, "again")

@@ -37,6 +37,22 @@ def found(client: belfry.Client, name: str) -> belfry.ScheduleInfo:
     return schedule
 
 
+def test_a_trigger_gives_declared_parameters_only(client: belfry.Client) -> None:
+    settings = belfry.Settings(
+        handler="nobody", params={"region": "eu", "customer": None}, param_choices={"region": ["eu", "us"]}
+    )
+    client.ensure("export", **settings)
+    assert settings.items() <= found(client, "export").settings.items()
+    run = client.trigger("export", params={"customer": "7"}, request_id="export-7")
+    assert run.params == {"region": "eu", "customer": "7"}
+    assert [listed.params for listed in client.runs("export")] == [run.params]
+    for wrong in ({}, {"customer": "7", "region": "mars"}, {"customer": "7", "colour": "red"}, {"customer": "7\n"}):
+        with pytest.raises(belfry.InvalidArgument):
+            client.trigger("export", params=wrong)
+    with pytest.raises(belfry.InvalidArgument):
+        client.trigger("export", params={"customer": "8"}, request_id="export-7")
+
+
 def test_a_reminder_is_read_back_moved_and_forgotten(client: belfry.Client) -> None:
     @belfry.Executor().handler("send-reminder")
     def send(_: belfry.Run, order: dict[str, int]) -> None: ...

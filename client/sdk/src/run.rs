@@ -1,6 +1,7 @@
 //! Runs as the ledger has them.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
@@ -92,6 +93,12 @@ impl Run {
     #[must_use]
     pub fn output(&self) -> Cow<'_, str> {
         String::from_utf8_lossy(&self.0.output_tail)
+    }
+
+    /// The values of its parameters.
+    #[must_use]
+    pub fn params(&self) -> &BTreeMap<String, String> {
+        &self.0.params
     }
 
     /// The instant that the run stands for.

@@ -1,5 +1,6 @@
 //! Commands, which go into the state machine, and their outcomes, effects and changes, which come out.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use crate::ids::{
     UnixMillis,
 };
 use crate::object::{Declared, Object, ObjectName};
+use crate::params::ParamError;
 use crate::run::{AttemptResult, Ending, Reason, Report, Resolution, Run};
 use crate::schedule::{HOLDS_MAX, Pause, Schedule};
 use crate::zones::LastPart;
@@ -117,6 +119,8 @@ pub enum Action {
         key: ScheduleKey,
         /// The caller.
         actor: ArcStr,
+        /// Values for its parameters. Feature level 7.
+        params: BTreeMap<String, String>,
         /// The choice if a run of the schedule is running already.
         overlap: TriggerOverlap,
     },
@@ -681,6 +685,14 @@ pub enum Rejection {
     Busy {
         /// The name.
         key: ScheduleKey,
+    },
+    /// A run cannot get the values of its parameters.
+    #[error("{key}: {error}")]
+    Params {
+        /// The name.
+        key: ScheduleKey,
+        /// The cause.
+        error: ParamError,
     },
     /// No such run.
     #[error("no run {run}: the ledger has dropped it")]

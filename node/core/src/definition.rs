@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use crate::digest::Canonical;
 use crate::ids::UnixMillis;
+use crate::params::Param;
 
 /// The definition of a schedule: its declaration, and the rules by which the cluster decides. All rules follow
 /// from the declaration.
@@ -20,6 +21,8 @@ pub struct Definition {
     pub timing: Timing,
     /// The work.
     pub target: Target,
+    /// The values that a trigger may give.
+    pub params: Vec<Param>,
     /// The rules for its runs.
     pub policies: Policies,
     /// Name of the pool whose executors run it.
@@ -47,6 +50,7 @@ impl Definition {
             declaration,
             timing,
             target,
+            params: Vec::new(),
             policies: Policies::default(),
             pool: "default".to_owned(),
             executor_labels: BTreeMap::new(),
@@ -63,6 +67,7 @@ impl Definition {
     pub fn runs_like(&self, other: &Definition) -> bool {
         self.timing == other.timing
             && self.target == other.target
+            && self.params == other.params
             && self.policies == other.policies
             && self.pool == other.pool
             && self.executor_labels == other.executor_labels
@@ -75,6 +80,7 @@ impl Definition {
         let has = |(key, value): (&String, &String)| other.executor_labels.get(key) == Some(value);
         self.pool == other.pool
             && self.target.handler == other.target.handler
+            && (self.params.is_empty() || !other.params.is_empty())
             && self.executor_labels.iter().all(has)
     }
 }
@@ -221,6 +227,8 @@ pub struct Liveness {
     pub disabled: bool,
     /// Time after which an attempt counts as slow. `None`: none does.
     pub warn_after: Option<Duration>,
+    /// Time from an instant to the latest end of its run. `None`: there is no limit.
+    pub done_within: Option<Duration>,
     /// The debts that need a person.
     pub owes: Owes,
 }

@@ -33,6 +33,7 @@ pub mod ids;
 pub mod ledger;
 pub mod liveness;
 pub mod object;
+pub mod params;
 pub mod retention;
 pub mod run;
 pub mod schedule;
@@ -68,11 +69,12 @@ pub const OLDEST_FEATURE_LEVEL: u32 = 5;
 ///   or namespace that was full; accounts and tokens; the pools that a namespace may use; the changes that
 ///   callers made.
 /// - 7: sessions, and the subject of a login in its changes;
+///   parameters; limits for the end of runs, and usual durations;
 ///   rules in the dialect of Quartz; options of containers;
-/// a restored state names its origin; the state has the date of its last
+///   a restored state names its origin; the state has the date of its last
 ///   change; the account of each schedule, and holds;
 ///   working days, the occurrences that have had their rows, and calendars that recur or end;
-/// the holder of a lost lease is told its token; executors report
+///   the holder of a lost lease is told its token; executors report
 ///   work that could not begin, and work whose result they do not know; changes keep the rights before and after,
 ///   and retention drops single changes and former definitions; channels.
 pub const FEATURE_LEVEL: u32 = 7;

@@ -211,7 +211,7 @@ fn running_longest(state: &State, schedule: &Schedule, looked_at: &mut usize) ->
 
 /// The scheduled time of the first instant that a run stands for. Behind a run that is stuck, the row that
 /// waits is always new, so its own time says little. Merged instants count as evenly spaced.
-fn wanted_at(state: &State, run: &Run, looked_at: &mut usize) -> UnixMillis {
+pub fn wanted_at(state: &State, run: &Run, looked_at: &mut usize) -> UnixMillis {
     let schedule = state.schedule(run.schedule);
     let policy = schedule.map(|schedule| schedule.definition_of(run.generation).policies.window);
     if run.merged_count > 0 && policy == Some(WindowPolicy::SinceSuccess) {

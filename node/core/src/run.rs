@@ -17,6 +17,7 @@ use thiserror::Error;
 
 use crate::coverage::Window;
 use crate::ids::{AttemptNo, BackfillId, FencingToken, Generation, RunId, ScheduleId, UnixMillis};
+use crate::params::Values;
 use crate::schedule::Schedule;
 
 /// A row of the ledger.
@@ -46,6 +47,8 @@ pub struct Run {
     pub attempt: AttemptNo,
     /// It runs beside other runs of its schedule.
     pub beside: bool,
+    /// The values of its parameters.
+    pub params: Values,
     /// The request to cancel it, if there was one.
     pub cancel: Option<Box<Cancellation>>,
     /// The word of the operator who settled it after it was UNKNOWN.
@@ -79,6 +82,7 @@ impl Run {
             merged_count: 0,
             attempt: AttemptNo(0),
             beside: false,
+            params: Values::default(),
             cancel: None,
             resolution: None,
             repeats: None,

@@ -57,6 +57,8 @@ pub struct Rare {
     pub occurrences: Vec<u8>,
     /// The account, if it has anything stored.
     pub coverage: Option<Arc<Coverage>>,
+    /// The durations of the last successes in milliseconds, oldest first. See [`State::usual_duration`](crate::State::usual_duration).
+    pub took_ms: Vec<u32>,
     /// Below feature level 7: the newest instant of the timing whose row was dropped.
     pub pruned_until: Option<UnixMillis>,
     /// Instant of its deletion. It stays for the rows and answers that name it.
@@ -104,6 +106,7 @@ impl Schedule {
             retired: BTreeMap::new(),
             occurrences: Vec::new(),
             coverage: None,
+            took_ms: Vec::new(),
             pruned_until: None,
             deleted_at: None,
             covered_until: None,

@@ -183,7 +183,12 @@ impl World {
             }
             Step::Trigger(name, overlap) => {
                 let overlap = [TriggerOverlap::Wait, TriggerOverlap::Allow, TriggerOverlap::Refuse][overlap];
-                self.apply(Action::TriggerSchedule { key: key(name), actor: "ops".into(), overlap });
+                self.apply(Action::TriggerSchedule {
+                    params: Default::default(),
+                    key: key(name),
+                    actor: "ops".into(),
+                    overlap,
+                });
             }
             Step::Begin(view, executor, from, count) => self.begin(view, executor, from, count),
             Step::Complete(which, result, view) => self.complete(which, result, view),

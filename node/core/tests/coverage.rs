@@ -174,7 +174,12 @@ impl Life {
             }
             19 => {
                 self.pass();
-                self.apply(Action::TriggerSchedule { key: key(), actor, overlap: TriggerOverlap::Wait });
+                self.apply(Action::TriggerSchedule {
+                    params: Default::default(),
+                    key: key(),
+                    actor,
+                    overlap: TriggerOverlap::Wait,
+                });
             }
             20 => {
                 if let Some(run) = self.some_run(|run| matches!(run.state, RunState::Due { .. })) {

@@ -30,6 +30,7 @@ use belfry_core::definition::{
     Target, Timing, UnknownOutcomePolicy, WindowPolicy,
 };
 use belfry_core::object::{Calendar, Declared, Namespace, Object, ObjectKind, Pool};
+use belfry_core::params::Param;
 use belfry_core::run::{AttemptResult, Ending, Reason, Report, Resolution, Run, RunState, Trigger, Verdict};
 use belfry_core::schedule::{LastRun, Pause, Schedule};
 use belfry_core::state::{BlockId, Record, Restoration};
@@ -377,6 +378,7 @@ impl World {
             },
             "end-pauses" => Action::EndPauses(vec![self.schedules[name]]),
             "trigger" => Action::TriggerSchedule {
+                params: pairs(words, "with").filter_map(|(name, value)| Some((name, value?))).collect(),
                 key: key(name),
                 actor: "ops".into(),
                 overlap: match words.options.get("beside") {
@@ -630,6 +632,9 @@ fn definition(words: &Words<'_>) -> Definition {
     let description = words.options.get("description").copied().unwrap_or_default();
     let declaration = Declaration { bytes: description.to_owned().into(), former: None };
     Definition {
+        params: pairs(words, "params")
+            .map(|(name, default)| Param { name, default, choices: vec![] })
+            .collect(),
         policies: policies(words),
         pool: words.options.get("in-pool").copied().unwrap_or("default").to_owned(),
         liveness: Liveness {
@@ -644,6 +649,14 @@ fn definition(words: &Words<'_>) -> Definition {
         },
         ..Definition::new(declaration, timing, target)
     }
+}
+
+/// An option such as `params=region:eu,customer`.
+fn pairs<'a>(words: &Words<'a>, option: &str) -> impl Iterator<Item = (String, Option<String>)> + use<'a> {
+    let pairs = words.options.get(option).copied().unwrap_or_default().split_terminator(',');
+    pairs.map(|pair| {
+        pair.split_once(':').map_or((pair.into(), None), |(name, value)| (name.into(), Some(value.into())))
+    })
 }
 
 fn policies(words: &Words<'_>) -> Policies {
@@ -859,6 +872,9 @@ fn render_run(run: &Run) -> String {
     }
     if let RunState::Due { retry: Some(retry), .. } = &run.state {
         write!(out, ", again from {}", show(retry.not_before)).unwrap();
+    }
+    if run.has_own_values() {
+        write!(out, ", with {:?}", run.params.by_name(&[])).unwrap();
     }
     if let Some(cancel) = &run.cancel {
         write!(out, ", cancelled by {} ({})", cancel.verdict.actor, cancel.verdict.reason).unwrap();

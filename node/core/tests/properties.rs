@@ -19,6 +19,7 @@ use belfry_core::definition::{
     UnknownOutcomePolicy,
 };
 use belfry_core::object::{Calendar, Declared, Namespace, ObjectName, Pool};
+use belfry_core::params::Param;
 use belfry_core::run::{AttemptResult, Reason, Report, Resolution, RunState, Series};
 use belfry_core::schedule::Pause;
 use belfry_core::{
@@ -52,6 +53,10 @@ fn definition() -> impl Strategy<Value = Arc<Definition>> {
                 ..Policies::default()
             },
             pool: if payload == 1 { "other".into() } else { "default".into() },
+            params: (payload > 0)
+                .then(|| Param { name: "p".into(), default: Some("a".into()), choices: vec![] })
+                .into_iter()
+                .collect(),
             max_runs,
             completion: if delete { CompletionAction::Delete } else { CompletionAction::Keep },
             ..Definition::new(Declaration::default(), timing, target)
@@ -136,7 +141,8 @@ fn action() -> impl Strategy<Value = Action> {
             actor: "a".into(),
         }),
         2 => (1..4u64).prop_map(|id| Action::EndPauses(vec![ScheduleId(id)])),
-        2 => (name(), 0..3usize).prop_map(|(key, overlap)| Action::TriggerSchedule {
+        2 => (name(), 0..3usize, prop::option::weighted(0.3, "[ab]")).prop_map(|(key, overlap, value)| Action::TriggerSchedule {
+            params: value.map(|value| ("p".to_owned(), value)).into_iter().collect(),
             key,
             actor: "a".into(),
             overlap: [TriggerOverlap::Wait, TriggerOverlap::Allow, TriggerOverlap::Refuse][overlap],

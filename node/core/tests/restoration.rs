@@ -107,7 +107,12 @@ fn restore_1_what_waited_and_what_came_since_does_not_begin() {
     let other = world.create("by-hand", 1000);
     world.act(
         11,
-        Action::TriggerSchedule { key: key("by-hand"), actor: "a".into(), overlap: TriggerOverlap::Wait },
+        Action::TriggerSchedule {
+            params: Default::default(),
+            key: key("by-hand"),
+            actor: "a".into(),
+            overlap: TriggerOverlap::Wait,
+        },
     );
     let manual = world.state.runs_from(RunId(0)).last().unwrap().id;
 

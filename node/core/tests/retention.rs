@@ -255,7 +255,12 @@ fn a_row_that_is_an_answer_is_not_chosen() {
     world.apply(
         1,
         Some("r1"),
-        Action::TriggerSchedule { key: key.clone(), actor: "".into(), overlap: Default::default() },
+        Action::TriggerSchedule {
+            params: Default::default(),
+            key: key.clone(),
+            actor: "".into(),
+            overlap: Default::default(),
+        },
     );
     world.apply(2, None, Action::DeleteSchedule { dismiss: false, key, expected: None });
     let few = Retention { rows_max: 0, ..keep() };

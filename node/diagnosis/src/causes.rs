@@ -27,6 +27,7 @@ pub(crate) fn traits(cause: Cause) -> Traits {
         Cause::SuccessMissed => (9, false, false),
         Cause::Ahead => (9, false, true),
         Cause::Slow => (10, false, true),
+        Cause::NotDone | Cause::AtRisk => (9, false, false),
         Cause::NodeAway => (11, true, false),
         Cause::ClockOff => (12, true, false),
         Cause::DiskLow => (13, true, false),

@@ -344,6 +344,7 @@ impl Tally {
 #[derive(Clone, Debug, Default)]
 pub struct WrongNow {
     ahead: Option<pb::Discrepancy>,
+    /// A run that is late for its limit, or else one that is slow.
     slow: Option<pb::Discrepancy>,
     /// An overdue start or a missed success, which an instant of the range may show already.
     beyond_range: Option<pb::Discrepancy>,
@@ -361,8 +362,13 @@ impl WrongNow {
         (now, freeze): (UnixMillis, Freeze),
         looked_at: &mut usize,
     ) -> Self {
+        let late = now::Late::of(state, schedule, (now, freeze), looked_at).and_then(|late| {
+            let run = state.run(late.id)?;
+            let open = discrepancy(state, schedule, run, run, Kind::Open, None);
+            Some(pb::Discrepancy { message: late.text, cause: late.cause.into(), steps: late.steps, ..open })
+        });
         if judgement.is_well() {
-            return Self::default();
+            return Self { slow: late, ..Self::default() };
         }
         let concern =
             now::greatest_concern(&Suspect::of(state, schedule, (now, freeze), looked_at), executors, now);
@@ -384,7 +390,7 @@ impl WrongNow {
                 ..discrepancy(state, schedule, run, run, Kind::Open, None)
             }
         });
-        Self { ahead, slow, beyond_range: overdue.or(missed), concern }
+        Self { ahead, slow: late.or(slow), beyond_range: overdue.or(missed), concern }
     }
 }
 

@@ -20,13 +20,15 @@ pub const BASE64: &str = "_base64";
 ///
 /// Names that the contract does not have are values that the command line computes. REST uses nothing of this
 /// table.
-const SHAPES: [(&str, &str); 27] = [
+const SHAPES: [(&str, &str); 29] = [
     (
         "Schedule",
-        "name uid etag- generation labels description? timing target policies pool priority \
+        "name uid etag- generation labels description? timing target params? policies pool priority \
          executor_labels max_runs completion_action history liveness state pause create_time update_time \
          status",
     ),
+    ("Param", "name default_value required? choices?"),
+    ("Liveness", "start_grace success_within disabled warn_after owes done_within?"),
     ("Pause", "reason actor pause_time until skipped_count"),
     (
         "ScheduleStatus",
@@ -71,7 +73,7 @@ const SHAPES: [(&str, &str); 27] = [
         "name schedule_uid schedule_generation state reason? trigger nominal_time scheduled_time \
          create_time begin_time end_time lateness window_start_time merged_count merged_into? attempt \
          executor? executor_name? fencing_token exit_code message? output_tail output_dropped? \
-         output_file? idempotency_key actor? cancel resolution next_attempt_time backfill? progress? \
+         output_file? idempotency_key params? actor? cancel resolution next_attempt_time backfill? progress? \
          reason_text? output_note?",
     ),
     (

@@ -24,6 +24,7 @@ pub mod defaults;
 pub mod filter;
 mod mask;
 pub mod names;
+pub mod params;
 mod policies;
 mod reader;
 mod resources;

@@ -88,6 +88,7 @@ impl Reader<'_> {
             status: None,
             ..given
         };
+        crate::params::check(&schedule, found);
         if schedule.pool.is_empty() {
             defaults::POOL.clone_into(&mut schedule.pool);
         }
@@ -135,6 +136,7 @@ impl Reader<'_> {
             ("liveness.start_grace", liveness.start_grace, second),
             ("liveness.success_within", liveness.success_within, second),
             ("liveness.warn_after", liveness.warn_after, second),
+            ("liveness.done_within", liveness.done_within, second),
         ] {
             if let Some(value) = value {
                 check_duration(format_args!("schedule.{field}"), value, (min, year), found);

@@ -68,6 +68,8 @@ pub struct Inner {
     pub starts: Vec<Start>,
     /// Runs that were ended before they began or between two attempts, with the time of the acknowledgement.
     pub cancelled: BTreeMap<String, Duration>,
+    /// The values of parameters that were seen first, by the name of a trigger without its suffix.
+    pub values: BTreeMap<(String, &'static str), String>,
     /// Ends of user code, by the token of its lease.
     pub ends: BTreeMap<u64, End>,
     /// The number of the last process on each host of a node or an executor, from 1 on.

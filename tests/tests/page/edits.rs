@@ -30,6 +30,27 @@ impl Site {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_parameter_is_declared_in_the_form_and_given_in_the_dialog() {
+    let Some(site) = Site::start("the dashboard's parameters", 1).await else { return };
+    let params = ["--param", "region=eu", "--param", "actor=none", "--param-choices", "region=eu,us"];
+    let rules = ["--cron", "30 2 1 1 *", "--command", "echo $BELFRY_PARAM_REGION/$BELFRY_PARAM_NOTE"];
+    site.schedule("export", &[&params[..], &rules].concat()).await;
+    site.open(1, "#/namespaces/default/schedules/export/edit").await;
+    site.press("+ A parameter").await;
+    site.write("params[2].name", "note").await;
+    site.press("Save").await;
+    site.see("default/export is saved").await;
+    site.press("Run now…").await;
+    site.browser.fill("'params.note'", "<b>rush</b>").await.unwrap();
+    site.run("document.querySelector('dialog [name=\"params.region\"]').value = 'us'").await;
+    site.submit().await;
+    site.press("See how it goes").await;
+    site.see_in(".story dl", "<b>rush</b>").await;
+    site.see_in(".story dl", "us").await;
+    site.see_in(".story dl", "none").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_edit_keeps_the_rest_outlasts_a_conflict_and_is_taken_back() {
     let Some(site) = Site::start("the dashboard's form", 1).await else { return };
     let description = "see https://wiki.example/a?b=1, not javascript:alert(1)";

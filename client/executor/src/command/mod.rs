@@ -238,7 +238,7 @@ impl Invocation {
             identity.assume(&mut command);
         }
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
-        command.envs(run.environment());
+        command.envs(run.variables());
         if let Some(folder) = &self.folder {
             command.current_dir(folder);
         }

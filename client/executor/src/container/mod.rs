@@ -335,7 +335,7 @@ impl Wanted {
         arguments.extend(options);
         let given = command.environment.iter().map(|(name, value)| format!("--env={name}={value}"));
         arguments.extend(given);
-        arguments.extend(run.environment().iter().map(|(name, value)| format!("--env={name}={value}")));
+        arguments.extend(run.variables().iter().map(|(name, value)| format!("--env={name}={value}")));
         let mut option = |name: &str, value: &str| {
             if !value.is_empty() {
                 arguments.push(format!("--{name}={value}"));

@@ -277,10 +277,11 @@ fn tell(container: &mut Value, path: &str, run: &RunContext) -> Result<(), Manif
         Some(Value::Array(variables)) => variables,
         Some(_other) => return Err(field(&format!("{path}.env"), "is not a list")),
     };
-    let told = run.environment();
+    let told = run.variables();
     let is_ours = |variable: &Value| told.iter().any(|(name, _)| variable["name"] == *name);
     let given: Vec<_> = given.into_iter().filter(|variable| !is_ours(variable)).collect();
-    let variables = told.iter().map(|(name, value)| json!({"name": name, "value": value}));
+    // Kubernetes replaces `$(NAME)` in a value, also by a secret, and reads `$$` as `$`.
+    let variables = told.iter().map(|(name, value)| json!({"name": name, "value": value.replace('$', "$$")}));
     container.insert("env".to_owned(), variables.chain(given).collect());
     Ok(())
 }
@@ -481,10 +482,14 @@ mod tests {
         let env = json!([{"name": "WHEN", "value": "$(BELFRY_NOMINAL_TIME)"}, {"name": "BELFRY_RUN", "value": "forged"}]);
         own["spec"]["template"]["spec"]["containers"][0]["env"] = env;
         own["spec"]["template"]["spec"]["initContainers"] = json!([{"name": "before"}]);
-        let run = run("report", &own);
+        let run = run("report", &own).with_param("note", "$(PASSWORD)");
         let job = Manifest::of(&run, &apps()).unwrap().job;
         let pod = &job["spec"]["template"]["spec"];
-        let told = run.environment().len();
+        let told = run.variables().len();
+        assert_eq!(
+            pod["containers"][0]["env"][told - 1],
+            json!({"name": "BELFRY_PARAM_NOTE", "value": "$$(PASSWORD)"})
+        );
         assert_eq!(pod["initContainers"][0]["env"].as_array().unwrap().len(), told);
         let env = pod["containers"][0]["env"].as_array().unwrap();
         assert_eq!((env.len(), &env[0]["value"]), (told + 1, &json!(run.run.as_str())));

@@ -57,6 +57,14 @@ fn message(outcome: &Outcome) -> &str {
 }
 
 #[tokio::test]
+async fn a_parameter_is_a_variable_and_no_part_of_the_command() {
+    let docker = Docker::install();
+    let run =
+        in_image("backup:3", shell("echo \"$BELFRY_PARAM_DRY_RUN\"")).with_param("dry_run", "$(id); a=b");
+    assert_eq!(docker.outcome(run).await.1, "$(id); a=b\n");
+}
+
+#[tokio::test]
 async fn exit_code_and_output_are_those_of_the_container() {
     let docker = Docker::install();
     let command = pb::CommandTarget {

@@ -78,7 +78,7 @@ async fn tells_the_server_which_run_it_is() {
         body: "the body".into(),
         ..Default::default()
     };
-    let mut run = run(&target);
+    let mut run = run(&target).with_param("dry_run", "für nichts");
     run.nominal_time = UnixMillis(0);
     run.scheduled_time = UnixMillis(1_000);
     run.window_start = UnixMillis(-60_000);
@@ -94,6 +94,7 @@ async fn tells_the_server_which_run_it_is() {
     );
     for header in [
         "x-own: mine",
+        "belfry-param-dry-run: für nichts",
         "idempotency-key: key",
         "belfry-run: namespaces/n/schedules/s/runs/r",
         "belfry-nominal-time: 1970-01-01T00:00:00Z",

@@ -16,6 +16,7 @@ pub(crate) use self::stored::keywords;
 /// Keywords that name instants. Several add up. With [`EXCLUDE`] before them they leave instants out.
 const RULES: [&str; 7] = ["cron", "quartz", "every", "at", "at_local", "calendar_rule", "delay"];
 const EXCLUDE: &str = "exclude_";
+const CHOICES: &str = "param_choices";
 
 /// Reads a schedule. Its payload, body and standard input are bytes already.
 pub(crate) fn schedule(name: &str, settings: &Bound<'_, PyDict>) -> PyResult<Schedule> {
@@ -32,9 +33,21 @@ pub(crate) fn schedule(name: &str, settings: &Bound<'_, PyDict>) -> PyResult<Sch
     for (key, value) in settings {
         let key: String = key.extract()?;
         let bare = key.strip_prefix(EXCLUDE).unwrap_or(&key);
-        if !RULES.contains(&bare) && bare != "phase" && key != "allow_never" && !target::has(&key) {
+        if !RULES.contains(&bare)
+            && bare != "phase"
+            && key != "allow_never"
+            && key != CHOICES
+            && !target::has(&key)
+        {
             schedule = set(schedule, &key, &value)?;
         }
+    }
+    // Choices come last, so that they do not decide the order of the parameters.
+    if let Some(choices) = settings.get_item(CHOICES)? {
+        let choices = read::<BTreeMap<String, Vec<String>>>(CHOICES, &choices)?;
+        schedule = choices
+            .into_iter()
+            .fold(schedule, |schedule, (name, choices)| schedule.param_choices(&name, choices));
     }
     Ok(schedule)
 }
@@ -105,6 +118,7 @@ fn set(schedule: Schedule, key: &str, value: &Bound<'_, PyAny>) -> PyResult<Sche
         "start_grace" => schedule.start_grace(span(key, value)?),
         "success_within" => schedule.success_within(span(key, value)?),
         "warn_after" => schedule.warn_after(span(key, value)?),
+        "done_within" => schedule.done_within(span(key, value)?),
         "no_liveness" if read::<bool>(key, value)? => schedule.no_liveness(),
         "no_liveness" => schedule.liveness(),
         "attempt_timeout" => schedule.attempt_timeout(span(key, value)?),
@@ -120,6 +134,17 @@ fn set(schedule: Schedule, key: &str, value: &Bound<'_, PyAny>) -> PyResult<Sche
         "executor_labels" => read::<BTreeMap<String, String>>(key, value)?
             .into_iter()
             .fold(schedule.reset(key), |schedule, (key, value)| schedule.executor_label(key, value)),
+        // The order of the dict is the order of the form.
+        "params" => read::<Bound<'_, PyDict>>(key, value)?.iter().try_fold(
+            schedule.reset(key),
+            |schedule, (name, default)| {
+                let name: String = read(key, &name)?;
+                PyResult::Ok(match read::<Option<String>>(key, &default)? {
+                    Some(default) => schedule.param(&name, default),
+                    None => schedule.required_param(&name),
+                })
+            },
+        )?,
         "description" => schedule.description(read::<String>(key, value)?),
         "priority" => schedule.priority(read(key, value)?),
         "max_runs" => schedule.max_runs(read(key, value)?),

@@ -9,7 +9,7 @@ use pb::target::Target;
 use pyo3::types::{PyAnyMethods as _, PyDict, PyDictMethods as _, PyList};
 use pyo3::{Bound, IntoPyObject, IntoPyObjectExt as _, PyResult, Python};
 
-use super::{EXCLUDE, word_of};
+use super::{CHOICES, EXCLUDE, word_of};
 
 /// The keyword for a rule of a newer release. `ensure` refuses it: without the rule the schedule would have other instants.
 pub(super) const UNKNOWN_RULE: &str = "unknown_rule";
@@ -22,6 +22,13 @@ pub(crate) fn keywords(py: Python<'_>, schedule: pb::Schedule) -> PyResult<Bound
     keywords.timing(schedule.timing.unwrap_or_default())?;
     keywords.target(schedule.target.and_then(|target| target.target))?;
     keywords.policies(schedule.policies.unwrap_or_default())?;
+    let (defaults, choices) = (PyDict::new(py), Keywords(PyDict::new(py)));
+    for param in schedule.params {
+        defaults.set_item(&param.name, (!param.required).then_some(param.default_value))?;
+        choices.set(&param.name, param.choices)?;
+    }
+    keywords.set("params", defaults)?;
+    keywords.set(CHOICES, choices.0)?;
     keywords.set("pool", schedule.pool)?;
     keywords.set("labels", schedule.labels)?;
     keywords.set("executor_labels", schedule.executor_labels)?;
@@ -34,6 +41,7 @@ pub(crate) fn keywords(py: Python<'_>, schedule: pb::Schedule) -> PyResult<Bound
     keywords.span("start_grace", liveness.start_grace)?;
     keywords.span("success_within", liveness.success_within)?;
     keywords.span("warn_after", liveness.warn_after)?;
+    keywords.span("done_within", liveness.done_within)?;
     keywords.set("no_liveness", liveness.disabled)?;
     keywords.set("owes", word_of(liveness.owes, Owes::as_str_name))?;
     Ok(keywords.0)

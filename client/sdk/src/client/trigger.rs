@@ -27,6 +27,11 @@ impl<'a> Trigger<'a> {
         self.with(|request| request.request_id = id.into())
     }
 
+    /// Gives a parameter of the schedule another value than its default.
+    pub fn param(self, name: impl Into<String>, value: impl Into<String>) -> Self {
+        self.with(|request| _ = request.params.insert(name.into(), value.into()))
+    }
+
     /// Changes the request: its actor, or its behaviour beside other runs.
     ///
     /// ```no_run

@@ -24,7 +24,7 @@ pub struct Claim {
     pub(super) run: RunName,
     pub(super) fencing_token: u64,
     pub(super) deadline: UnixMillis,
-    /// The grant without its payload.
+    /// The grant without its payload and its parameters.
     pub(super) grant: pb::Grant,
 }
 

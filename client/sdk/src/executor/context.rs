@@ -1,5 +1,6 @@
 //! The context of a run, which its handler receives.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -133,6 +134,8 @@ pub struct RunContext {
     pub(super) trace_parent: String,
     /// The payload in the schedule's target. For the stock handlers it is the encoded target.
     pub payload: Bytes,
+    /// The values of the schedule's parameters: those that a trigger gave, and the defaults of the others.
+    pub params: BTreeMap<String, String>,
     /// The output of the run, for people to read.
     pub output: OutputTail,
     /// Fires when the run is to end: it was cancelled, its attempt timeout passed, or the executor's grace
@@ -221,6 +224,7 @@ impl RunContext {
             alone: true,
             trace_parent: String::new(),
             payload: payload.into(),
+            params: BTreeMap::new(),
             output: OutputTail::new(),
             cancelled: told.stop.token(),
             told: Arc::new(told),
@@ -248,6 +252,18 @@ impl RunContext {
         let name = "namespaces/default/schedules/trial/runs/trial".to_owned();
         let idempotency_key = crate::random::ulid().to_string();
         Self { idempotency_key, ..Self::for_trial(RunName(name), Bytes::new()) }
+    }
+
+    /// Gives a trial the value of a parameter.
+    ///
+    /// ```
+    /// let run = belfry_sdk::RunContext::trial().with_param("region", "us");
+    /// assert_eq!(run.params["region"], "us");
+    /// ```
+    #[must_use]
+    pub fn with_param(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
+        self.params.insert(name.into(), value.into());
+        self
     }
 
     /// The payload, read as JSON. No payload stands for `null`. An input that cannot be read is an error that names the
@@ -292,6 +308,7 @@ impl RunContext {
             alone: grant.alone,
             trace_parent: grant.trace_parent,
             payload: grant.payload,
+            params: grant.params,
             output,
             cancelled: told.stop.token(),
             told,
@@ -532,6 +549,14 @@ impl RunContext {
         ];
         variables.extend(self.trace_parent().map(|parent| ("TRACEPARENT", parent.to_owned())));
         variables
+    }
+
+    /// All variables for a process: [`RunContext::environment`], and `BELFRY_PARAM_{NAME}` for each parameter.
+    #[must_use]
+    pub fn variables(&self) -> Vec<(String, String)> {
+        let context = self.environment().into_iter().map(|(name, value)| (name.to_owned(), value));
+        let named = |name: &String| format!("BELFRY_PARAM_{}", name.to_ascii_uppercase());
+        context.chain(self.params.iter().map(|(name, value)| (named(name), value.clone()))).collect()
     }
 }
 

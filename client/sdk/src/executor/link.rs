@@ -360,6 +360,7 @@ fn hello(config: &Config, leases: &Leases) -> pb::Hello {
         held: leases.named_in_hello(Instant::now()),
         labels: config.labels.clone(),
         handler_slots: config.handler_slots.clone(),
+        takes_params: true,
         sends_output: true,
         namespaces: config.namespaces.iter().cloned().collect(),
     }

@@ -5,6 +5,7 @@
 //! - DECLARE-2: mistakes that need no cluster are found before a call, by the code and in the words of the cluster.
 
 mod changed;
+mod params;
 mod policies;
 mod rule;
 mod target;

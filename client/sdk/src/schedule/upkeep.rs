@@ -33,6 +33,11 @@ impl Schedule {
         self.alert("warn_after", |liveness| liveness.warn_after = time.into().map(duration))
     }
 
+    /// Raises an alert when a run is not done this long after its instant, or is not expected to be. Default: never.
+    pub fn done_within(self, time: impl Into<Option<Duration>>) -> Self {
+        self.alert("done_within", |liveness| liveness.done_within = time.into().map(duration))
+    }
+
     /// The debts that need a person. Default: [`Owes::Latest`].
     pub fn owes(self, debts: Owes) -> Self {
         self.alert("owes", |liveness| liveness.set_owes(debts))

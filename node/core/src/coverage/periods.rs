@@ -71,7 +71,8 @@ impl Periods {
         for run in active {
             let held = run.window().within(handed);
             stretch::replace(&mut spans, held, |_| vec![Stretch::one(held, Kind::Open, never)]);
-            is_running |= run.attempt.0 > 0 && matches!(run.series(), Series::Timing | Series::Manual);
+            let may_serve = matches!(run.series(), Series::Timing | Series::Manual) && !run.has_own_values();
+            is_running |= run.attempt.0 > 0 && may_serve;
         }
         Self { spans, owes: schedule.definition.liveness.owes, is_running }
     }

@@ -69,7 +69,8 @@ impl Usage {
         let is_asked_for = matches!(run.trigger, Trigger::Manual | Trigger::Resume | Trigger::Repeat);
         if is_asked_for && run.state.ended_at().is_none() {
             let reason = run.repeats.as_ref().map_or(0, |repeated| repeated.reason.len() as u64);
-            sign.count(&mut self.bytes, &slots[&run.schedule].schedule.key.namespace, ROW_BYTES + reason);
+            let bytes = ROW_BYTES + reason + run.params.0.len() as u64;
+            sign.count(&mut self.bytes, &slots[&run.schedule].schedule.key.namespace, bytes);
         }
     }
 

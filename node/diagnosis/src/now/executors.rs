@@ -14,6 +14,7 @@ pub fn takes_namespace(executor: &pb::ExecutorStatus, namespace: &str) -> bool {
 pub(super) fn can_run(executor: &pb::ExecutorStatus, need: &Need) -> bool {
     executor.pool == need.pool
         && executor.handlers.contains(&need.handler)
+        && (executor.takes_params || !need.has_params)
         && need.labels.iter().all(|(key, value)| executor.labels.get(key) == Some(value))
 }
 

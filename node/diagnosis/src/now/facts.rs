@@ -10,6 +10,7 @@ use belfry_core::run::{RunState, Series};
 use belfry_core::{Definition, Run, Schedule, ScheduleId, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
+use super::done::Late;
 use crate::range::{USUAL_RANGE, is_overdue};
 use crate::words::clipped;
 use crate::{Unserved, account, names};
@@ -133,6 +134,7 @@ pub struct Suspect {
     /// True if that report counts a run or a success as late.
     pub(super) is_late: bool,
     pub(super) slow: Option<Slow>,
+    pub(super) late: Option<Late>,
     pub(super) success_missed_at: Option<UnixMillis>,
     pub(super) ahead_until: Option<UnixMillis>,
     pub(super) doubts: Doubts,
@@ -147,6 +149,8 @@ pub(super) struct Doubts {
     pub(super) work: bool,
     /// The result of a run is unknown.
     pub(super) outcome: bool,
+    /// Its last run ended without doing its work, so it is not done although it is over.
+    pub(super) done: bool,
 }
 
 /// The executors that can run a schedule.
@@ -154,6 +158,7 @@ pub(super) struct Doubts {
 pub(super) struct Need {
     pub(super) pool: String,
     pub(super) handler: String,
+    pub(super) has_params: bool,
     pub(super) labels: BTreeMap<String, String>,
 }
 
@@ -221,8 +226,14 @@ pub struct Unsettled {
 
 impl Need {
     pub(super) fn of(definition: &Definition) -> Self {
-        let Definition { pool, target, executor_labels, .. } = definition;
-        Self { pool: pool.clone(), handler: target.handler.clone(), labels: executor_labels.clone() }
+        let Definition { pool, target, params, executor_labels, .. } = definition;
+        let has_params = !params.is_empty();
+        Self {
+            pool: pool.clone(),
+            handler: target.handler.clone(),
+            has_params,
+            labels: executor_labels.clone(),
+        }
     }
 }
 
@@ -269,7 +280,8 @@ impl Suspect {
                 && now.since(waits_since(state, run)) >= super::GRACE
         };
         let outcome = state.unknown_runs(schedule.id).next().is_some();
-        let mut doubts = Doubts { waits: false, work: outcome && was_troubled, outcome };
+        let mut doubts =
+            Doubts { waits: false, work: outcome && was_troubled, outcome, done: outcome || was_troubled };
         for run in state.active_runs(schedule.id).take(ROWS_MAX) {
             doubts.waits |= is_kept_waiting(run) || state.blocked(run.id).is_some();
             doubts.work |= was_troubled || run.is_remedy();
@@ -295,6 +307,7 @@ impl Suspect {
             failures_in_a_row: schedule.counters.consecutive_failures,
             is_late,
             slow,
+            late: Late::of(state, schedule, (now, freeze), looked_at),
             success_missed_at: judgement.get(Fault::SuccessMissed).map(|missed| missed.at),
             ahead_until: judgement.get(Fault::Ahead).map(|ahead| ahead.at),
             doubts,

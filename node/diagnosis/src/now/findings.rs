@@ -46,6 +46,7 @@ impl Findings {
 fn family(cause: Cause) -> Cause {
     match cause {
         Cause::PausedByFailures | Cause::NotServed | Cause::SuccessMissed => Cause::Failing,
+        Cause::AtRisk => Cause::NotDone,
         cause if traits(cause).holds_up && cause != Cause::Slow => Cause::NoExecutor,
         cause => cause,
     }
@@ -88,9 +89,14 @@ pub fn findings(facts: &Facts) -> Option<Findings> {
         }
     };
     let doubts = facts.suspects.iter().flat_map(|suspect| {
-        let Doubts { waits, work, outcome } = suspect.doubts;
+        let Doubts { waits, work, outcome, done } = suspect.doubts;
         let work = work || suspect.unserved.is_some() || suspect.success_missed_at.is_some();
-        let all = [(waits, Cause::NoExecutor), (work, Cause::Failing), (outcome, Cause::UnknownOutcome)];
+        let all = [
+            (waits, Cause::NoExecutor),
+            (work, Cause::Failing),
+            (outcome, Cause::UnknownOutcome),
+            (done, Cause::NotDone),
+        ];
         all.into_iter().filter(|(holds, _)| *holds).map(|(_, cause)| (cause, suspect.id.0))
     });
     Some(Findings::new(judge::judge(facts).into_iter().map(finding).collect(), doubts))

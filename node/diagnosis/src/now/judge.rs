@@ -1,7 +1,7 @@
 //! Judges what needs a person now. A pure function of the [`Facts`].
 //!
 //! - ATTENTION-1: a schedule is named under its greatest cause. If no executor takes its runs, it is not overdue as well.
-//!   Only a run that is slow, or that has an unknown outcome, is a matter of its own.
+//!   Only a run that is slow, late for its limit, or of an unknown outcome, is a matter of its own.
 //! - ATTENTION-2: one cause is one concern, however many schedules it affects.
 
 use std::cmp::Reverse;
@@ -100,6 +100,11 @@ pub(super) enum Why {
         schedule: String,
     },
     Ahead,
+    /// A run is not done in time, or is expected not to be.
+    Late {
+        cause: Cause,
+        schedule: String,
+    },
     Slow {
         schedule: String,
         expected: Duration,
@@ -200,7 +205,7 @@ impl Why {
             }
             Why::Vanished { .. } => Cause::UnknownOutcome,
             Why::PausedByFailures { .. } => Cause::PausedByFailures,
-            Why::Alike { cause, .. } | Why::Unserved { cause, .. } => *cause,
+            Why::Alike { cause, .. } | Why::Unserved { cause, .. } | Why::Late { cause, .. } => *cause,
             Why::CannotStart { .. } => Cause::CannotStart,
             Why::Limit { limit: Limit::PoolPaused { .. }, .. } => Cause::PoolPaused,
             Why::Limit { limit: Limit::PoolSlots(_), .. } | Why::ExecutorsBusy { .. } => Cause::NoSlot,
@@ -254,6 +259,7 @@ impl Why {
             | Why::CannotStart { schedule }
             | Why::Overdue { schedule, .. }
             | Why::SuccessMissed { schedule }
+            | Why::Late { schedule, .. }
             | Why::Slow { schedule, .. } => schedule.clone(),
             Why::NodeAway { node, .. } | Why::ClockOff { node, .. } | Why::DiskLow { node, .. } => {
                 node.to_string()
@@ -299,7 +305,8 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
         all.entry(why).or_default().since = since;
     }
     let found = facts.suspects.iter().flat_map(|suspect| {
-        let found = slow(suspect).into_iter().chain(greatest(suspect, executors, facts.now));
+        let found =
+            slow(suspect).into_iter().chain(late(suspect)).chain(greatest(suspect, executors, facts.now));
         found.map(move |found| (suspect, alike(&found.0, suspect), found))
     });
     let found: Vec<_> = found.collect();
@@ -407,6 +414,15 @@ fn slow(suspect: &Suspect) -> Option<Found> {
     let slow = suspect.slow.as_ref()?;
     let why = Why::Slow { schedule: suspect.name.clone(), expected: slow.expected };
     Some((why, Some(slow.run.clone()), slow.since))
+}
+
+fn late(suspect: &Suspect) -> Option<Found> {
+    let late = suspect.late.as_ref()?;
+    Some((
+        Why::Late { cause: late.cause, schedule: suspect.name.clone() },
+        Some(late.run.clone()),
+        late.since,
+    ))
 }
 
 /// The greatest cause from which a schedule suffers (ATTENTION-1).
@@ -522,6 +538,8 @@ fn alike(why: &Why, suspect: &Suspect) -> Option<Why> {
         Why::Unserved { can_wait: false, .. } => {
             format!("their runs are {}", words::fate(suspect.unserved.as_ref()?)?)
         }
+        Why::Late { cause: Cause::NotDone, .. } => "are not done in time".to_owned(),
+        Why::Late { .. } => "are expected to end too late".to_owned(),
         Why::CannotStart { .. } => suspect.not_started.as_ref()?.message.clone(),
         _other => return None,
     };

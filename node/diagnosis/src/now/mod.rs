@@ -3,6 +3,7 @@
 //! - CLEAR-1: all is clear only if the leader judged everything in question, no concern is urgent, and the report of the
 //!   last day is clean.
 
+mod done;
 pub mod event;
 mod executors;
 mod facts;
@@ -17,6 +18,7 @@ use std::cmp::Reverse;
 
 use belfry_proto::v1 as pb;
 
+pub use self::done::Late;
 pub use self::executors::{refusal_for, takes_namespace};
 pub use self::facts::{
     EndingCalendar, Facts, FailingChannel, LastToken, Node, Suspect, Unsettled, has_majority, is_suspect,

@@ -38,6 +38,7 @@ fn suspect(name: &str) -> Suspect {
         failures_in_a_row: 0,
         is_late: false,
         slow: None,
+        late: None,
         success_missed_at: None,
         ahead_until: None,
         doubts: Default::default(),
@@ -103,6 +104,23 @@ fn told(facts: &Facts) -> Vec<String> {
         format!("{} {subject:?} {schedule_count}: {text}", concern.cause().as_str_name())
     };
     judge(facts).iter().map(line).collect()
+}
+
+#[test]
+fn late_schedules_share_one_cause_and_a_failure_does_not_end_it() {
+    let late = |name: &str| {
+        let (id, text) = (belfry_core::RunId(1), format!("{name} is late"));
+        let late = super::Late { cause: Cause::NotDone, id, run: run(name), since: NOW, text, steps: vec![] };
+        Suspect { late: Some(late), ..suspect(name) }
+    };
+    let failed =
+        Suspect { doubts: super::facts::Doubts { done: true, ..Default::default() }, ..suspect("c") };
+    let (id, suspects) = (failed.id.0, vec![late("a"), late("b"), failed]);
+    let seen =
+        findings(&Facts { is_led: true, executors: Some(vec![]), suspects, ..Facts::default() }).unwrap();
+    let texts: Vec<_> = seen.found.iter().map(|finding| finding.concern.text.as_str()).collect();
+    assert_eq!(texts, ["2 schedules are not done in time. For example, a is late"]);
+    assert!(seen.is_unwell("AT_RISK", id) && seen.is_unwell("NOT_DONE", id));
 }
 
 #[test]

@@ -21,6 +21,9 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
         None => counted(count, "schedule waits", "schedules wait"),
     };
     let suspect = affected.named().find_map(|(_, suspect)| suspect);
+    let late = || {
+        suspect.and_then(|suspect| suspect.late.as_ref()).map(|late| late.text.clone()).unwrap_or_default()
+    };
     match why {
         Why::NoLeader => format!("No leader is known: {NOTHING_FIRES}"),
         Why::NoRow => {
@@ -32,9 +35,10 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
         Why::NoExecutor { pool } => {
             format!("{} for an executor: none takes runs of pool {pool}", wait())
         }
-        Why::NoFittingExecutor { need: Need { pool, handler, labels } } => {
+        Why::NoFittingExecutor { need: Need { pool, handler, has_params, labels } } => {
             let labels: String = labels.iter().map(|(key, value)| format!(" and {key}={value}")).collect();
-            format!("{} for an executor with {handler}{labels}: pool {pool} has none", wait())
+            let params = if *has_params { crate::words::TAKES_PARAMS } else { "" };
+            format!("{} for an executor with {handler}{labels}{params}: pool {pool} has none", wait())
         }
         Why::NoExecutorOfNamespace { pool, namespace } => {
             format!("{} for an executor: those of pool {pool} take no runs of namespace {namespace}", wait())
@@ -50,6 +54,10 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
         }
         Why::Alike { cause: Cause::CannotStart, message } => {
             format!("{count} schedules cannot start: {message}")
+        }
+        Why::Late { .. } => late(),
+        Why::Alike { cause: Cause::NotDone | Cause::AtRisk, message } => {
+            format!("{count} schedules {message}. For example, {}", late())
         }
         Why::Alike { message, .. } => format!("{count} schedules have unserved periods: {message}"),
         Why::Unserved { .. } => suspect
@@ -169,6 +177,11 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
         }
         Why::CannotStart { .. } | Why::Alike { cause: Cause::CannotStart, .. } => {
             return runs().map(|run| vec![steps::inspect(run, steps::REMOVE_OBSTACLE, "why")]).collect();
+        }
+        Why::Late { .. } | Why::Alike { cause: Cause::NotDone | Cause::AtRisk, .. } => {
+            return each(&|_, suspect| {
+                suspect.and_then(|it| Some(it.late.as_ref()?.steps.clone())).unwrap_or_default()
+            });
         }
         Why::Unserved { .. } | Why::Alike { .. } => {
             let mut groups: Vec<Vec<_>> = each(&|_, suspect| serve(suspect));

@@ -10,6 +10,9 @@ use pb::run::Reason;
 /// The consequence of a missing leader.
 pub const NOTHING_FIRES: &str = "nothing fires until most nodes are up and reach each other";
 
+/// Follows the description of an executor that a run with parameters needs.
+pub const TAKES_PARAMS: &str = " that takes parameters (those of older releases do not)";
+
 /// Characters of a message or a reason in the sentence of a cause.
 const TOLD_CHARS_MAX: usize = 120;
 

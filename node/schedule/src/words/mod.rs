@@ -29,7 +29,9 @@ pub fn of(schedule: &pb::Schedule) -> pb::ScheduleWords {
 /// The settings beside timing and target, each with its label.
 pub fn settings(schedule: &pb::Schedule) -> Vec<(&'static str, String)> {
     let own = schedule.policies.clone().unwrap_or_default();
-    vec![
+    let params =
+        (!schedule.params.is_empty()).then(|| ("Parameters", crate::params::words(&schedule.params)));
+    let always = [
         ("Where", placement(schedule)),
         ("Overlap", policies::overlap(&own)),
         ("Missed", policies::misfire(&own)),
@@ -40,7 +42,8 @@ pub fn settings(schedule: &pb::Schedule) -> Vec<(&'static str, String)> {
         ("Life", life(schedule)),
         ("History", policies::history(&schedule.history.unwrap_or_default())),
         ("Liveness", policies::liveness(&schedule.liveness.unwrap_or_default())),
-    ]
+    ];
+    params.into_iter().chain(always).collect()
 }
 
 /// Labels as flags write them: `team=billing,tier=1`.

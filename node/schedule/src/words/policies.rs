@@ -131,11 +131,16 @@ pub fn liveness(liveness: &pb::Liveness) -> String {
         ""
     };
     let slow = liveness.warn_after.as_ref().map(|after| format!("; a run is slow after {}", duration(after)));
+    let done = liveness
+        .done_within
+        .as_ref()
+        .map(|within| format!("; done within {} of its instant", duration(within)));
     format!(
-        "overdue {} after its time; a success is expected every {}{}{owes}",
+        "overdue {} after its time; a success is expected every {}{}{}{owes}",
         duration_or(liveness.start_grace, defaults::START_GRACE),
         success.unwrap_or_else(|| format!("two periods{MARK}")),
         slow.unwrap_or_default(),
+        done.unwrap_or_default(),
     )
 }
 

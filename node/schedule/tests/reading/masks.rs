@@ -43,6 +43,7 @@ fn other() -> pb::Schedule {
         executor_labels: [("gpu".into(), "yes".into())].into(),
         history: Some(pb::History { keep_for: seconds(7200), keep_count: 3 }),
         liveness: Some(pb::Liveness {
+            done_within: seconds(6),
             start_grace: seconds(3),
             success_within: seconds(4),
             disabled: true,

@@ -268,6 +268,8 @@ pub(super) fn run(view: RunView, output: Output) -> pb::Run {
     let is_outdated = |report: &Report| report.blocked.is_some() && matches!(run.state, RunState::Running(_));
     let report = report.filter(|report| !is_outdated(report)).unwrap_or_default();
     let next_try_at = report.blocked().map(|blocked| blocked.next_try_at);
+    let present = (run.generation == schedule.generation).then_some(&schedule.definition);
+    let known = present.or(schedule.rare().retired.get(&run.generation));
     let mut encoded = pb::Run {
         name: names::run_name(&schedule.key, &run),
         schedule_uid: schedule.uid.to_string(),
@@ -294,6 +296,7 @@ pub(super) fn run(view: RunView, output: Output) -> pb::Run {
             Output::LeftOut => Default::default(),
         },
         idempotency_key: names::idempotency_key(&schedule, &run),
+        params: run.params.by_name(known.map_or(&[], |definition| &definition.params)),
         actor: run.actor.to_string(),
         cancel: run.cancel.as_ref().map(|cancel| verdict(&cancel.verdict)),
         resolution: run.resolution.as_deref().map(verdict),

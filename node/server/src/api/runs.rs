@@ -191,7 +191,10 @@ impl Api {
         }
         let progress = self.progress(&view.run);
         let period = self.0.replica.read(|state| periods::of_run(state, state.run(view.run.id)?));
-        Ok(pb::Run { progress, period, ..encode::run(view, Output::Included) })
+        let belfry_core::Run { schedule, generation, created_at, .. } = view.run;
+        let then = self.0.replica.read(|state| state.definition_then(schedule, generation, created_at));
+        let params = view.run.params.by_name(then.as_ref().map_or(&[], |then| &then.params));
+        Ok(pb::Run { progress, period, params, ..encode::run(view, Output::Included) })
     }
 
     /// The latest note of a running attempt. Only the leader hears it.

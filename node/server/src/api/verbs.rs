@@ -4,6 +4,7 @@ use arcstr::ArcStr;
 use belfry_core::account::Right;
 use belfry_core::command::{ResumeMissed, TriggerOverlap};
 use belfry_core::definition::MisfirePolicy;
+use belfry_core::params::Values;
 use belfry_core::run::Trigger;
 use belfry_core::schedule::{Hold, Pause};
 use belfry_core::state::MANUAL_WAITING_MAX;
@@ -113,9 +114,14 @@ impl Api {
         let mut found = Violations::default();
         let request_key = request_key(&mut request, caller, &mut found);
         found.limit("actor", request.actor.len(), self.name_max(), "bytes");
+        belfry_schedule::params::check_values(&request.params, &mut found);
         let key = found.take("name", names::parse_schedule(&request.name, self.name_max()));
         let key = found.or(key)?;
         let permit = caller.may(Right::Run, &key.namespace)?;
+        if !request.params.is_empty() {
+            self.barrier(&permit, Freshness::Linearizable).await?;
+            self.needs_accounts("a parameter")?;
+        }
         use pb::trigger_schedule_request::Overlap as Wire;
         let overlap = match request.overlap() {
             Wire::Unspecified | Wire::Wait => TriggerOverlap::Wait,
@@ -127,6 +133,8 @@ impl Api {
         if request.validate_only {
             self.barrier(&permit, Freshness::Linearizable).await?;
             let view = self.view(&key)?;
+            let params = Values::resolve(&view.schedule.definition.params, &request.params)
+                .map_err(|error| Rejection::Params { key: key.clone(), error })?;
             let waiting = self.0.replica.read(|state| state.waiting_triggers(view.schedule.id));
             if waiting >= MANUAL_WAITING_MAX {
                 return Err(Rejection::TooManyWaiting { key, waiting }.into());
@@ -134,10 +142,10 @@ impl Api {
             if overlap == TriggerOverlap::Refuse && view.due + view.running > 0 {
                 return Err(Rejection::Busy { key }.into());
             }
-            let run = manual_run(&view.schedule, actor, now);
+            let run = Run { params, ..manual_run(&view.schedule, actor, now) };
             return Ok(encode::run(RunView::preview(run, view.schedule), Output::LeftOut));
         }
-        let action = Action::TriggerSchedule { key, actor, overlap };
+        let action = Action::TriggerSchedule { key, actor, params: request.params, overlap };
         let Outcome::Run(run) = self.propose(&permit, now, request_key, action).await? else {
             return Err(ApiError::WrongOutcome);
         };

@@ -139,15 +139,18 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
         Action::EndPauses(schedules) => {
             Wire::EndPauses(pb::EndPauses { schedules: schedules.iter().map(|id| id.0).collect() })
         }
-        Action::TriggerSchedule { key, actor, overlap } => Wire::TriggerSchedule(pb::TriggerSchedule {
-            key: encode_key(key),
-            actor: actor.to_string(),
-            // The default is 0 here, too.
-            overlap: match overlap {
-                TriggerOverlap::Wait => 0,
-                TriggerOverlap::Allow | TriggerOverlap::Refuse => *overlap as u32,
-            },
-        }),
+        Action::TriggerSchedule { key, actor, params, overlap } => {
+            Wire::TriggerSchedule(pb::TriggerSchedule {
+                params: params.clone(),
+                key: encode_key(key),
+                actor: actor.to_string(),
+                // The default is 0 here, too.
+                overlap: match overlap {
+                    TriggerOverlap::Wait => 0,
+                    TriggerOverlap::Allow | TriggerOverlap::Refuse => *overlap as u32,
+                },
+            })
+        }
         Action::CancelRun { run, actor, reason } => Wire::CancelRun(pb::CancelRun {
             run: run.0,
             actor: actor.to_string(),
@@ -326,6 +329,7 @@ fn decode_action(action: Wire, definitions: &mut DefinitionDecoder) -> Result<Ac
         Wire::TriggerSchedule(trigger) => Action::TriggerSchedule {
             key: decode_key(trigger.key)?,
             actor: trigger.actor.into(),
+            params: trigger.params,
             overlap: match trigger.overlap {
                 0 | 1 => TriggerOverlap::Wait,
                 2 => TriggerOverlap::Allow,

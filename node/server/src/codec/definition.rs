@@ -11,6 +11,7 @@ use belfry_core::definition::{
     CompletionAction, Declaration, Definition, History, Liveness, MisfirePolicy, OverlapPolicy, Owes,
     Policies, Priority, Retry, Target, Timing, UnknownOutcomePolicy, WindowPolicy,
 };
+use belfry_core::params::Param;
 use belfry_proto::v1 as pb;
 use belfry_schedule::{COMMAND, CONTAINER, HTTP, container, handler_with_secrets, span};
 use bytes::Bytes;
@@ -35,6 +36,12 @@ const OWES_FROM: u32 = 7;
 
 /// The feature level from which on all members keep containers with options from executors that would drop them.
 const CONTAINER_OPTIONS_FROM: u32 = 7;
+
+/// The feature level from which on all members keep usual durations.
+const DONE_WITHIN_FROM: u32 = 7;
+
+/// The feature level from which on all members know parameters.
+const PARAMS_FROM: u32 = 7;
 
 /// Limit on the bytes of cached definitions: some thousands of small ones, or a few large ones.
 const REMEMBERED_BYTES_MAX: usize = 256 << 10;
@@ -70,6 +77,12 @@ pub fn define(schedule: pb::Schedule, level: u32) -> Result<Arc<Definition>, Too
     if level < BUSINESS_DAYS_FROM && schedule.timing.as_ref().is_some_and(belfry_schedule::has_business_days)
     {
         return Err(TooNew { what: "a timing by weeks or working days", needed: BUSINESS_DAYS_FROM });
+    }
+    if level < PARAMS_FROM && !schedule.params.is_empty() {
+        return Err(TooNew { what: "a parameter", needed: PARAMS_FROM });
+    }
+    if level < DONE_WITHIN_FROM && schedule.liveness.is_some_and(|liveness| liveness.done_within.is_some()) {
+        return Err(TooNew { what: "liveness.done_within", needed: DONE_WITHIN_FROM });
     }
     if level < OWES_FROM && schedule.liveness.is_some_and(|liveness| liveness.owes() == pb::Owes::Each) {
         return Err(TooNew { what: "liveness.owes", needed: OWES_FROM });
@@ -149,6 +162,7 @@ fn rules(schedule: pb::Schedule, declaration: Declaration) -> Result<Definition,
     let (history, liveness) = (schedule.history.unwrap_or_default(), schedule.liveness.unwrap_or_default());
     let priority = CodecError::Unknown { field: "priority", value: schedule.priority.into() };
     Ok(Definition {
+        params: schedule.params.into_iter().map(param_of).collect(),
         policies: policies_of(&schedule.policies.unwrap_or_default())?,
         pool: schedule.pool,
         executor_labels: schedule.executor_labels,
@@ -167,6 +181,7 @@ fn rules(schedule: pb::Schedule, declaration: Declaration) -> Result<Definition,
             success_within: liveness.success_within.map(span),
             disabled: liveness.disabled,
             warn_after: liveness.warn_after.map(span),
+            done_within: liveness.done_within.map(span),
             owes: match known("owes", liveness.owes)? {
                 pb::Owes::Unspecified | pb::Owes::Latest => Owes::Latest,
                 pb::Owes::Each => Owes::Each,
@@ -223,6 +238,10 @@ fn target_of(target: TargetKind, declared: &Bytes) -> Target {
             Target { handler: own.handler, payload: part(&part(declared, 3), PAYLOAD) }
         }
     }
+}
+
+fn param_of(pb::Param { name, default_value, required, choices }: pb::Param) -> Param {
+    Param { name, default: (!required).then_some(default_value), choices }
 }
 
 /// Reads a choice. A newer release may have written one that this release does not know (CODEC-3).
@@ -534,7 +553,12 @@ mod tests {
                 "ContainerTarget network",
                 "ContainerTarget pull",
                 "ContainerTarget volumes",
+                "Liveness done_within",
                 "Liveness owes",
+                "Param choices",
+                "Param default_value",
+                "Param name",
+                "Param required",
                 "Quartz allow_never",
                 "Quartz expression",
                 "Rule quartz",
@@ -544,6 +568,7 @@ mod tests {
                 "on_holiday ON_HOLIDAY_PREVIOUS",
                 "on_holiday ON_HOLIDAY_SKIP",
                 "on_holiday ON_HOLIDAY_UNSPECIFIED",
+                "Schedule params",
                 "owes OWES_EACH",
                 "owes OWES_LATEST",
                 "owes OWES_UNSPECIFIED"
@@ -580,6 +605,23 @@ mod tests {
             assert_eq!(define(declared_as.clone(), 6).unwrap_err().needed, 7);
             assert_eq!(define(declared_as, 7).unwrap().timing.moves, moves);
         }
+    }
+
+    #[test]
+    fn a_limit_for_the_end_needs_feature_level_7() {
+        let mut limited = schedule(vec![at(1)]);
+        limited.liveness.get_or_insert_default().done_within =
+            Some(prost_types::Duration { seconds: 60, nanos: 0 });
+        assert_eq!(define(limited.clone(), 6).unwrap_err().needed, 7);
+        assert!(define(limited, 7).unwrap().liveness.done_within.is_some());
+    }
+
+    #[test]
+    fn parameters_need_feature_level_7() {
+        let params = vec![pb::Param { name: "region".into(), ..Default::default() }];
+        let declared_as = pb::Schedule { params, ..schedule(vec![at(1)]) };
+        assert_eq!(define(declared_as.clone(), 6).unwrap_err().needed, 7);
+        assert_eq!(define(declared_as, 7).unwrap().params[0].default.as_deref(), Some(""));
     }
 
     #[test]

@@ -204,7 +204,7 @@ mod tests {
     }
 
     fn trigger(key: ScheduleKey, overlap: TriggerOverlap) -> Action {
-        Action::TriggerSchedule { key, actor: "ops".into(), overlap }
+        Action::TriggerSchedule { params: Default::default(), key, actor: "ops".into(), overlap }
     }
 
     fn resume(key: ScheduleKey, missed: ResumeMissed) -> Action {

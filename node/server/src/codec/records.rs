@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use arcstr::ArcStr;
 use belfry_core::answer::{Answer, Subject};
+use belfry_core::params::Values;
 use belfry_core::run::{
     Blocked, Cancellation, Ending, Lease, OutputFile, Reason, Repeated, Report, Retrying, Run, RunState,
     Series, Trigger, Verdict,
@@ -195,6 +196,7 @@ impl BlockDecoder {
             retired,
             occurrences: schedule.occurrences.to_vec(),
             coverage: schedule.coverage.map(coverage::decode).transpose()?,
+            took_ms: schedule.took_ms,
             pruned_until: schedule.pruned_until_unix_ms.map(UnixMillis),
             deleted_at: schedule.deleted_unix_ms.map(UnixMillis),
             covered_until: schedule.covered_until_unix_ms.map(UnixMillis),
@@ -339,6 +341,7 @@ fn encode_schedule(schedule: &Schedule, definitions: &mut DefinitionEncoder) -> 
         pruned_until_unix_ms: rare.pruned_until.map(|at| at.0),
         covered_until_unix_ms: rare.covered_until.map(|at| at.0),
         occurrences: Bytes::copy_from_slice(&rare.occurrences),
+        took_ms: rare.took_ms.clone(),
         handed_after_ms: schedule.handed_until.0.wrapping_sub(schedule.watermark.0),
         coverage: schedule.coverage().map(coverage::encode),
     }
@@ -368,6 +371,7 @@ struct StoredSchedule<'a> {
     pruned_until_unix_ms: Option<i64>,
     covered_until_unix_ms: Option<i64>,
     occurrences: &'a [u8],
+    took_ms: Vec<u32>,
     handed_after_ms: i64,
     coverage: Option<pb::Coverage>,
 }
@@ -375,6 +379,7 @@ struct StoredSchedule<'a> {
 impl<'a> StoredSchedule<'a> {
     fn read(message: &'a [u8]) -> Result<Self, CodecError> {
         let (mut read, mut fields) = (Self::default(), Fields::of("Schedule", message));
+        let mut has_took = false;
         while let Some(field) = fields.next()? {
             match field.number {
                 1 => read.id = field.unsigned()?,
@@ -399,6 +404,10 @@ impl<'a> StoredSchedule<'a> {
                 20 => read.declared = field.bytes()?,
                 21 => read.retired.push(read_retired(field.bytes()?, Stored::Declared)?),
                 65 => read.occurrences = field.bytes()?,
+                // Few schedules have this list, so prost may read the message once more.
+                45 if !std::mem::replace(&mut has_took, true) => {
+                    read.took_ms = pb::Schedule::decode(message)?.took_ms
+                }
                 22 => read.handed_after_ms = field.signed()?,
                 23 => read.coverage = Some(field.message()?),
                 _ => {}
@@ -527,6 +536,7 @@ fn encode_run(run: &Run) -> pb::Run {
             Trigger::Timer | Trigger::CatchUp | Trigger::Manual | Trigger::Resume | Trigger::Repeat => 0,
         },
         beside: run.beside,
+        params: run.params.0.to_string(),
         repeats: run.repeats.as_deref().map(encode_repeated),
     }
 }
@@ -608,6 +618,7 @@ fn decode_run(run: pb::Run) -> Result<Run, CodecError> {
         merged_count: run.merged_count,
         attempt: AttemptNo(run.attempt),
         beside: run.beside,
+        params: Values(run.params.into()),
         cancel,
         resolution: run.resolution.map(decode_verdict).map(Box::new),
         repeats: run.repeats.map(decode_repeated).transpose()?.map(Box::new),

@@ -418,6 +418,9 @@ fn rejection_row(rejection: &Rejection) -> Row {
             .with("waiting", waiting)
             .retry(RETRY_LIMIT),
         Rejection::Busy { key } => schedule_row("SCHEDULE_BUSY", key),
+        Rejection::Params { key, .. } => {
+            Row::new(Code::InvalidArgument, "INVALID_PARAMS").with("name", names::schedule_name(key))
+        }
         Rejection::RunNotFound { run } => Row::new(Code::NotFound, "RUN_NOT_FOUND").with("run", run),
         Rejection::NotUnknown { state } => {
             Row::new(Code::FailedPrecondition, "RUN_NOT_UNKNOWN").with("state", state)

@@ -269,7 +269,12 @@ pub(super) mod tests {
             calendars: Default::default(),
             pause: None,
         });
-        let trigger = Action::TriggerSchedule { key, actor: "ann".into(), overlap: TriggerOverlap::Wait };
+        let trigger = Action::TriggerSchedule {
+            params: Default::default(),
+            key,
+            actor: "ann".into(),
+            overlap: TriggerOverlap::Wait,
+        };
         let Outcome::Run(run) = apply(trigger) else { panic!("a run was made") };
         let begins = vec![Begin { run: run.id, attempt: AttemptNo(1) }];
         let Outcome::Begun(results) = apply(Action::Begin(vec![BeginGroup {

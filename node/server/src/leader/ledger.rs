@@ -52,8 +52,9 @@ impl Needs {
         {
             return need.clone();
         }
-        let Definition { pool, target, executor_labels, .. } = &**definition;
-        let need = self.intern(pool, &target.handler, executor_labels);
+        let Definition { pool, target, params, executor_labels, .. } = &**definition;
+        let need =
+            Need { has_params: !params.is_empty(), ..self.intern(pool, &target.handler, executor_labels) };
         self.last.insert((definition.clone(), need)).1.clone()
     }
 
@@ -61,7 +62,7 @@ impl Needs {
         if !labels.is_empty() {
             let selector = labels.iter().map(|(key, value)| (key.as_str().into(), value.as_str().into()));
             let selector = Arc::new(selector.collect());
-            return Need { pool: pool.into(), handler: handler.into(), selector };
+            return Need { pool: pool.into(), handler: handler.into(), selector, has_params: false };
         }
         if self.known.len() >= NEEDS_MAX {
             self.known.clear();
@@ -72,6 +73,7 @@ impl Needs {
                 pool: pool.into(),
                 handler: handler.into(),
                 selector: self.no_labels.clone(),
+                has_params: false,
             })
             .clone()
     }
@@ -117,7 +119,8 @@ impl Ledger for Ledgered<'_> {
             return None;
         }
         let grant = grant(self.state, schedule, run, &mut self.ids.borrow_mut());
-        let bytes = grant.payload.len() + grant.handler.len() + GRANT_BYTES;
+        let params: usize = grant.params.iter().map(|(name, value)| name.len() + value.len()).sum();
+        let bytes = grant.payload.len() + params + grant.handler.len() + GRANT_BYTES;
         Some((grant, bytes))
     }
 
@@ -228,6 +231,7 @@ fn grant(state: &State, schedule: &Schedule, run: &Run, ids: &mut RunIds) -> pb:
         idempotency_key: ids.idempotency_key(schedule, run),
         handler: definition.target.handler.clone(),
         payload: definition.target.payload.clone(),
+        params: run.params.by_name(&definition.params),
         nominal_unix_ms: run.nominal_at.0,
         scheduled_unix_ms: run.scheduled_at.0,
         window_start_unix_ms: state.window_start_of(run).0,

@@ -175,7 +175,7 @@ async fn hello(
         note_refusal(reign, caller, pb::ExecutorStatus { pool: pool.into(), ..Default::default() }, &denied);
         return Err(ApiError::from(denied).into());
     }
-    let executor = Executor::new(
+    let mut executor = Executor::new(
         // An id belongs to its account: it is shown to others, and they could say it.
         caller.executor_id(pool, hello.executor_id).into(),
         clipped(hello.display_name, NAME_BYTES_MAX),
@@ -189,6 +189,7 @@ async fn hello(
     .with_handler_slots(
         hello.handler_slots.into_iter().map(|(handler, slots)| (handler.into(), slots)).collect(),
     );
+    executor.takes_params = hello.takes_params;
     Ok(Greeting { executor, held: hello.held, sends_output: hello.sends_output })
 }
 

@@ -123,7 +123,9 @@ pub(super) fn judge_slice(state: &State, timings: &Timings, from: ScheduleId, no
         if let Some(owed) = liveness::owing(state, schedule, now, &mut looked_at) {
             slice.owing.insert(id, (Condition::of(schedule, Vec::new(), now), owed));
         }
-        if belfry_diagnosis::now::is_suspect(state, schedule, now) {
+        if belfry_diagnosis::now::is_suspect(state, schedule, now)
+            || belfry_diagnosis::now::Late::of(state, schedule, moment, &mut looked_at).is_some()
+        {
             slice.noted.push((id, schedule.key.namespace.clone()));
         }
         if judgement.is_well() {

@@ -435,8 +435,12 @@ pub(super) mod tests {
     fn prepared_with(form: fn(Command) -> Command) -> Arc<Shared> {
         let shared = Shared::new(Replicated::default(), usize::MAX);
         shared.effects.start();
-        let trigger =
-            Action::TriggerSchedule { key: key("d"), actor: "test".into(), overlap: Default::default() };
+        let trigger = Action::TriggerSchedule {
+            params: Default::default(),
+            key: key("d"),
+            actor: "test".into(),
+            overlap: Default::default(),
+        };
         for (index, command) in (1..).zip([create("c"), create("d"), command(trigger)]) {
             apply(&shared, index, &form(command));
         }

@@ -16,6 +16,7 @@ mod lead_2;
 mod lease;
 mod ledger_1;
 mod ledger_2;
+pub mod params_1;
 pub mod period_1;
 pub mod period_2;
 mod pool_1;

@@ -242,7 +242,8 @@ impl User {
         let (request, answered) = self.ask(request).await;
         match answered {
             Ok(answer) => {
-                if let Answer::Run(run) = &answer {
+                if let (Answer::Run(run), Request::Trigger(asked)) = (&answer, &request) {
+                    crate::invariants::params_1::triggered(&self.record, run, &asked.params);
                     self.book.triggered(run);
                 }
                 self.remember(request, answer);

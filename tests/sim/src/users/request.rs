@@ -6,6 +6,7 @@ use prost_types::{Duration, FieldMask};
 
 use crate::chance::Chance;
 use crate::executor::HANDLER;
+use crate::invariants::params_1;
 
 /// The pool that all schedules are in.
 pub const POOL: &str = "pools/default";
@@ -72,6 +73,7 @@ impl Request {
         let schedule = pb::Schedule {
             timing: Some(timing(chance)),
             target: Some(pb::Target { target: Some(pb::target::Target::Handler(handler)) }),
+            params: params_1::declared(chance),
             policies: Some(unpausing_policies(chance)),
             priority: u32::try_from(chance.within(1..10)).expect("small"),
             ..pb::Schedule::default()
@@ -145,6 +147,7 @@ impl Request {
         Self::Trigger(pb::TriggerScheduleRequest {
             name: name.to_owned(),
             actor: "user".to_owned(),
+            params: params_1::given(chance),
             overlap: i32::try_from(chance.within(0..4)).expect("small"),
             ..pb::TriggerScheduleRequest::default()
         })

@@ -93,6 +93,9 @@ enum MissedArg {
 pub(crate) struct TriggerArgs {
     /// The schedule, as NAME or NAMESPACE/NAME.
     name: String,
+    /// Value for a parameter of the schedule; repeatable.
+    #[arg(long = "param", value_name = "NAME=VALUE", value_parser = text::Pair::parse_equals)]
+    params: Vec<text::Pair>,
     /// If a run of the schedule is already running: wait for it, run beside it, or refuse.
     #[arg(long, value_enum, default_value_t)]
     overlap: OverlapArg,
@@ -350,6 +353,7 @@ pub(crate) async fn trigger(context: &Context, args: &TriggerArgs) -> Result<(),
         actor: args.actor.name(),
         request_id: args.request.id(),
         validate_only: args.check.dry_run,
+        params: text::Pair::map(&args.params),
         overlap: overlap.into(),
     };
     let client = context.client()?;

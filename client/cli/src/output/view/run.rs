@@ -193,6 +193,7 @@ impl RunView {
                     actor => format!("{} by {actor}", self.trigger_name()),
                 }),
             ),
+            ("Parameters", some(&belfry_schedule::words::pairs(&self.params))),
             ("Repeats", some(&names::shown(&self.repeats))),
             ("Repeated because", some(&text::shortened(&self.repeat_reason, 1024))),
             ("Repeated by", some(&names::shown(&self.repeated_by))),

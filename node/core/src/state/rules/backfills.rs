@@ -10,6 +10,7 @@ use crate::command::{Outcome, Rejection};
 use crate::coverage::{Kind, Window};
 use crate::ids::{BackfillId, ObjectId, RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::object::{Object, ObjectKind};
+use crate::params::have_defaults;
 use crate::run::{Ending, Reason, Run, RunEvent, Trigger, Verdict};
 use crate::state::rules::BELFRY;
 use crate::state::step::Step;
@@ -216,6 +217,7 @@ impl State {
     ) -> Result<(), Rejection> {
         self.no_backfill_is_open(schedule)?;
         let declared = &self.slots[&schedule].schedule;
+        have_defaults(&declared.key, &declared.definition)?;
         let unknown_until = match (mode, self.knows_level_7()) {
             (BackfillMode::Reprocess, _) => None,
             (BackfillMode::Missing, false) => declared.rare().pruned_until.filter(|until| from_at <= *until),

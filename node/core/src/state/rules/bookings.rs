@@ -54,6 +54,9 @@ impl Step<'_> {
     fn book_run(&mut self, id: RunId, after: UnixMillis) {
         let run = &self.state.runs[&id];
         let Some(ending) = run.state.ending().filter(|_| self.state.knows_level_7()) else { return };
+        if run.has_own_values() {
+            return;
+        }
         let (schedule, window, booking) = (run.schedule, run.window(), booking_of(run, ending));
         let declared = &self.state.slots[&schedule].schedule;
         if booking == Some(Kind::Served)

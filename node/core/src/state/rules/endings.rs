@@ -21,10 +21,11 @@ impl Step<'_> {
         // A repeat that succeeds mends the schedule. One that fails says nothing of how the timing is doing.
         let mends = run.trigger == Trigger::Repeat && ending == Ending::Succeeded;
         let (by_end, is_past) = (self.state.knows_level_6(), self.state.is_past(run.trigger) && !mends);
+        let is_aside = self.state.is_aside(run);
         if let Trigger::Backfill(backfill) = run.trigger {
             self.count_backfilled(backfill, &ending);
         }
-        let in_a_row = if is_past {
+        let in_a_row = if is_past || is_aside {
             self.state.slots[&schedule].schedule.counters.consecutive_failures
         } else {
             self.state.failures_with(schedule, ending, ended_at)
@@ -32,10 +33,10 @@ impl Step<'_> {
         self.state.touch(BlockId::of_schedule(schedule));
         let counters = &mut self.state.slot_mut(schedule).schedule.counters;
         counters.consecutive_failures = in_a_row;
-        add(counters, (id, ended_at), ending, |last| !by_end || ended_by(last, ended_at));
+        add(counters, (id, ended_at), ending, |last| !is_aside && (!by_end || ended_by(last, ended_at)));
         self.book_ending(id);
         match ending {
-            Ending::Succeeded if self.state.knows_level_7() => {}
+            Ending::Succeeded if self.state.knows_level_7() => self.note_duration(id),
             Ending::Succeeded => self.state.note_success(id),
             // The outcome policy PAUSE applies to any run that may have been left half done, also one of a
             // backfill.
@@ -58,6 +59,7 @@ impl Step<'_> {
         let run = &self.state.runs[&id];
         let RunState::Ended { ending, at, .. } = &run.state else { return };
         let (ending, ended_at, schedule, trigger) = (*ending, *at, run.schedule, run.trigger);
+        let is_aside = self.state.is_aside(run);
         if let Trigger::Backfill(backfill) = trigger {
             self.uncount_backfilled(backfill);
         }
@@ -77,6 +79,9 @@ impl Step<'_> {
         let counters = &self.state.slots[&schedule].schedule.counters;
         let in_a_row = if self.state.is_past(trigger) {
             counters.consecutive_failures
+        } else if is_aside {
+            // The run leaves the row of failures as one that never began does, and the others stay.
+            self.state.failures_without(schedule, Ending::Expired, ended_at, since)
         } else if by_end {
             self.state.failures_without(schedule, ending, ended_at, since)
         } else if was_known(counters.last_success) {
@@ -91,7 +96,7 @@ impl Step<'_> {
         counters.consecutive_failures = in_a_row;
         counters.last_failure = last_failure.unwrap_or(counters.last_failure);
         add(counters, (id, ended_at), ending, |last| {
-            if by_end { ended_by(last, ended_at) } else { was_known(last) }
+            if by_end { !is_aside && ended_by(last, ended_at) } else { was_known(last) }
         });
         self.book_settled(id);
         if ending == Ending::Succeeded && !self.state.knows_level_7() {
@@ -139,6 +144,16 @@ impl State {
     /// repeats say nothing of how the timing is doing.
     fn is_past(&self, trigger: Trigger) -> bool {
         self.knows_level_6() && matches!(trigger, Trigger::Backfill(_) | Trigger::Repeat)
+    }
+
+    /// Reports whether a run has succeeded with values of its own while the latest work of its schedule is owed. Such a
+    /// success must not end an alert (PARAMS-2).
+    fn is_aside(&self, run: &Run) -> bool {
+        let coverage = self.slots[&run.schedule].schedule.coverage();
+        let mut stretches = coverage.into_iter().flat_map(|coverage| &coverage.stretches);
+        run.has_own_values()
+            && run.state.ending() == Some(Ending::Succeeded)
+            && stretches.any(|stretch| stretch.kind.is_debt() && stretch.is_latest)
     }
 
     /// Failures in a row, with one more run that ended.

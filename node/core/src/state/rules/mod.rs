@@ -7,6 +7,7 @@ mod attempts;
 mod backfills;
 mod bookings;
 mod channels;
+mod durations;
 mod endings;
 mod fire;
 mod first_account;
@@ -61,7 +62,9 @@ impl Step<'_> {
                 self.resume_schedule(key, expected, reason.as_deref(), missed, actor)
             }
             Action::EndPauses(schedules) => Ok(self.end_pauses(schedules)),
-            Action::TriggerSchedule { key, actor, overlap } => self.trigger_schedule(key, actor, overlap),
+            Action::TriggerSchedule { key, actor, params, overlap } => {
+                self.trigger_schedule(key, actor, &params, overlap)
+            }
             Action::CancelRun { run, actor, reason } => {
                 self.cancel_run(run, Verdict { actor, reason, at: now })
             }

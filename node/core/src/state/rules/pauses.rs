@@ -8,6 +8,7 @@ use crate::backfill::{BackfillMode, BackfillRequest, BackfillScope};
 use crate::command::{Outcome, Rejection, ResumeMissed, ScheduleChange};
 use crate::coverage::{Kind, Window};
 use crate::ids::{Revision, ScheduleId, ScheduleKey, UnixMillis};
+use crate::params::{Values, have_defaults};
 use crate::run::{Series, Trigger};
 use crate::schedule::{HOLDS_MAX, Hold, Pause};
 use crate::state::rules::BELFRY;
@@ -84,6 +85,10 @@ impl Step<'_> {
         let wanted: Vec<_> =
             self.state.periods(id).ending_in(inside).filter(|span| is_wanted(span.kind)).collect();
         let paused = || wanted.iter().filter(|span| span.kind == Kind::Paused);
+        if paused().next().is_some() {
+            let schedule = &self.state.slots[&id].schedule;
+            have_defaults(&schedule.key, &schedule.definition)?;
+        }
         if let ResumeMissed::FireAll { from_at, expected } = missed {
             let newest =
                 paused().flat_map(|span| span.periods()).rev().take_while(|period| period.end >= from_at);
@@ -130,7 +135,7 @@ impl Step<'_> {
 
     /// Adds one run for some instants of a pause.
     pub(super) fn add_resume(&mut self, id: ScheduleId, window: Window, instants: u64, actor: ArcStr) {
-        let run = self.add_manual(window.end, id, Trigger::Resume, actor);
+        let run = self.add_manual(window.end, id, Trigger::Resume, actor, Values::default());
         let run = self.state.runs.get_mut(&run).expect("it was just added");
         run.window_start_at = window.start;
         run.merged_count = u32::try_from(instants).unwrap_or(u32::MAX);

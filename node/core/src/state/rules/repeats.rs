@@ -12,6 +12,7 @@ use crate::command::{Outcome, Rejection};
 use crate::coverage::{Kind, Window};
 use crate::definition::Definition;
 use crate::ids::{Generation, RunId, ScheduleId, ScheduleKey, UnixMillis};
+use crate::params::have_defaults;
 use crate::run::{Ending, Repeated, Run, Series, Trigger, Verdict};
 use crate::schedule::Schedule;
 use crate::state::rules::triggers::MANUAL_WAITING_MAX;
@@ -113,6 +114,7 @@ impl State {
             last.generation = schedule.generation;
             schedule.definition.clone()
         });
+        have_defaults(key, &definition)?;
         Ok(Repeats { last, earlier: Vec::new(), definition })
     }
 
@@ -152,13 +154,13 @@ impl State {
 
     /// The definition of a generation: the present one, one that waiting runs need, or one that a change since
     /// `made_at` replaced and the list of changes still has.
-    fn definition_then(
+    pub fn definition_then(
         &self,
         id: ScheduleId,
         generation: Generation,
         made_at: UnixMillis,
     ) -> Option<Arc<Definition>> {
-        let schedule = &self.slots[&id].schedule;
+        let schedule = self.schedule(id)?;
         if generation == schedule.generation {
             return Some(schedule.definition.clone());
         }
@@ -188,6 +190,7 @@ fn repeat(schedule: &Schedule, run: Option<&Run>, window: Window, asked: &Verdic
         window_start_at: window.start,
         merged_count: run.filter(|run| run.window() == window).map_or(0, |run| run.merged_count),
         actor: asked.actor.clone(),
+        params: run.map(|run| run.params.clone()).unwrap_or_default(),
         repeats: Some(Box::new(Repeated { series, reason: asked.reason.clone() })),
         ..Run::due(RunId::default(), schedule, window.end, Trigger::Repeat, asked.at)
     }

@@ -6,6 +6,7 @@ use crate::command::{Outcome, Rejection, Retime, ScheduleChange};
 use crate::coverage::{Kind, Window};
 use crate::definition::{CompletionAction, Definition, Owes, WindowPolicy};
 use crate::ids::{DrawnId, Revision, ScheduleId, ScheduleKey, UnixMillis};
+use crate::params::have_defaults;
 use crate::run::{Ending, Reason, Run, RunEvent, RunState, Series};
 use crate::schedule::{Pause, Schedule};
 use crate::state::step::Step;
@@ -83,6 +84,9 @@ impl Step<'_> {
             return Ok(self.state.schedule_outcome(id));
         }
         self.state.check_calendars(&key, &definition)?;
+        if self.state.open_backfill(id).is_some() {
+            have_defaults(&key, &definition)?;
+        }
         if let Retime::From(next) = retime {
             self.caught_up(id)?;
             let passed = self.passed(&key, next)?;

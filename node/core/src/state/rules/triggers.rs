@@ -1,9 +1,12 @@
 //! Runs that a person or a program asks for, beside the timing.
 
+use std::collections::BTreeMap;
+
 use arcstr::ArcStr;
 
 use crate::command::{Outcome, Rejection, TriggerOverlap};
 use crate::ids::{RunId, ScheduleId, ScheduleKey, UnixMillis};
+use crate::params::Values;
 use crate::run::{Run, Series, Trigger};
 use crate::state::step::Step;
 
@@ -16,10 +19,13 @@ impl Step<'_> {
         &mut self,
         key: ScheduleKey,
         actor: ArcStr,
+        params: &BTreeMap<String, String>,
         overlap: TriggerOverlap,
     ) -> Result<Outcome, Rejection> {
         let schedule = self.state.find(&key)?;
         let slot = &self.state.slots[&schedule];
+        let params = Values::resolve(&slot.schedule.definition.params, params)
+            .map_err(|error| Rejection::Params { key: key.clone(), error })?;
         let waiting = slot.lanes().manual.len();
         if waiting >= MANUAL_WAITING_MAX {
             return Err(Rejection::TooManyWaiting { key, waiting });
@@ -27,7 +33,7 @@ impl Step<'_> {
         if overlap == TriggerOverlap::Refuse && slot.is_active() {
             return Err(Rejection::Busy { key });
         }
-        let id = self.add_manual(self.now, schedule, Trigger::Manual, actor);
+        let id = self.add_manual(self.now, schedule, Trigger::Manual, actor, params);
         self.state.runs.get_mut(&id).expect("it was just added").beside = overlap == TriggerOverlap::Allow;
         self.take_unsent_period(id);
         self.state.watch_deadline(id);
@@ -42,13 +48,14 @@ impl Step<'_> {
         schedule: ScheduleId,
         trigger: Trigger,
         actor: ArcStr,
+        params: Values,
     ) -> RunId {
         while self.state.run_at(schedule, nominal_at, Series::Manual).is_some() {
             nominal_at.0 += 1;
         }
         let id = self.state.next_run_id();
         let due = Run::due(id, &self.state.slots[&schedule].schedule, nominal_at, trigger, self.now);
-        self.add_row(Run { actor, ..due });
+        self.add_row(Run { actor, params, ..due });
         self.state.take_place(id);
         id
     }

@@ -100,12 +100,15 @@ impl Step<'_> {
 impl State {
     pub(super) fn covers_since_success(&self, run: &Run) -> bool {
         let policies = &self.slots[&run.schedule].schedule.definition_of(run.generation).policies;
-        policies.window == WindowPolicy::SinceSuccess && !run.is_remedy() && !run.beside
+        policies.window == WindowPolicy::SinceSuccess
+            && !run.is_remedy()
+            && !run.beside
+            && !run.has_own_values()
     }
 
     fn unsent_period(&self, run: &Run) -> Option<Window> {
         let schedule = &self.slots[&run.schedule].schedule;
-        if schedule.next_fire_at.is_some() || schedule.coverage().is_none() {
+        if schedule.next_fire_at.is_some() || schedule.coverage().is_none() || run.has_own_values() {
             return None;
         }
         let periods = self.periods(run.schedule);

@@ -125,6 +125,9 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
             )
             .unless_default(65, schedule.rare().occurrences.as_slice(), Canonical::bytes)
             .unless_default(71, schedule.coverage(), |out, coverage| out.option(coverage, write_coverage))
+            .unless_default(45, &schedule.rare().took_ms[..], |out, all| {
+                out.each(all.iter(), |out, took| out.number((*took).into()))
+            })
             .unless_default(72, holds, |out, holds| {
                 out.each(holds.iter(), |out, hold| {
                     instant(out.text(&hold.reason).text(&hold.actor).signed(hold.since.0), hold.until)
@@ -173,7 +176,8 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                     out.signed(it.since.0).number(it.tries.into()).signed(it.next_try_at.0)
                 })
             }),
-        Record::Run(_) | Record::Answer(..) => out,
+        Record::Run(run) => out.unless_default(60, run.params.0.as_str(), Canonical::text),
+        Record::Answer(..) => out,
     }
 }
 

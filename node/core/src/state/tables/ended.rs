@@ -8,6 +8,7 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{AttemptNo, FencingToken, Generation, RunId, ScheduleId, UnixMillis};
+use crate::params::Values;
 use crate::run::{
     Cancellation, Ending, Endings, Lease, Reason, Repeated, Run, RunState, StateSet, Trigger, Verdict,
 };
@@ -49,6 +50,7 @@ struct PackedRun {
     merged_count: u32,
     attempt: AttemptNo,
     beside: bool,
+    params: Values,
     cancel: Option<Box<Cancellation>>,
     resolution: Option<Box<Verdict>>,
     repeats: Option<Box<Repeated>>,
@@ -201,6 +203,7 @@ impl PackedRun {
             merged_count: run.merged_count,
             attempt: run.attempt,
             beside: run.beside,
+            params: run.params.clone(),
             cancel: run.cancel.clone(),
             resolution: run.resolution.clone(),
             repeats: run.repeats.clone(),
@@ -236,6 +239,7 @@ impl PackedRun {
             merged_count: self.merged_count,
             attempt: self.attempt,
             beside: self.beside,
+            params: self.params,
             cancel: self.cancel,
             resolution: self.resolution,
             repeats: self.repeats,

@@ -278,6 +278,9 @@ mod tests {
                 beside: numbers.4,
                 cancel: cancel
                     .map(|verdict| Box::new(Cancellation { cause: Reason::CancelRequested, verdict })),
+                params: crate::params::Values(
+                    resolution.as_ref().map(|it| it.actor.clone()).unwrap_or_default(),
+                ),
                 repeats: resolution.as_ref().map(|verdict| {
                     Box::new(Repeated { series: Series::Repeat(RunId(7)), reason: verdict.reason.clone() })
                 }),
@@ -364,6 +367,7 @@ mod tests {
             beside: false,
             cancel: None,
             resolution: None,
+            params: Default::default(),
             repeats: None,
             state: RunState::Ended {
                 ending: Ending::Succeeded,

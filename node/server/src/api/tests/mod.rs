@@ -22,6 +22,7 @@ mod logins;
 mod metrics;
 mod notify;
 mod outage;
+mod params;
 mod previews;
 mod repeats;
 mod report;

@@ -134,6 +134,82 @@ async fn a_channel_hears_its_own_schedules_until_their_work_is_done() {
     alone.stop().await;
 }
 
+/// The durations outlast the rows and a restart. DONE-1: the run goes on.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_channel_hears_that_a_run_will_be_late_and_that_it_is() {
+    let (mut alone, name) = (start().await, "namespaces/team/schedules/invoices");
+    let seconds = |seconds| Some(prost_types::Duration { seconds, nanos: 0 });
+    let mut schedule = minutely(&alone, "team", "invoices", &[]).await;
+    let Some(pb::rule::Rule::Interval(interval)) = &mut schedule.timing.as_mut().unwrap().include[0].rule
+    else {
+        panic!()
+    };
+    interval.every = seconds(86_400);
+    schedule.timing.as_mut().unwrap().time_zone = "Asia/Tokyo".into();
+    let policies = schedule.policies.as_mut().unwrap();
+    (policies.lease_duration, policies.attempt_timeout) = (seconds(3600), seconds(36_000));
+    schedule.liveness =
+        Some(pb::Liveness { done_within: seconds(7200), start_grace: seconds(36_000), ..Default::default() });
+    let request = pb::UpdateScheduleRequest { schedule: Some(schedule), ..Default::default() };
+    alone.schedules().update_schedule(request).await.unwrap();
+    let minutes = Duration::from_mins;
+    let into_next_day = async |alone: &Alone, minute| {
+        let since_midnight = alone.clock.now().0.rem_euclid(86_400_000).unsigned_abs();
+        pass(alone, minutes(1440 + minute) - Duration::from_millis(since_midnight)).await;
+    };
+    let causes = async |alone: &Alone| {
+        let request = pb::GetAttentionRequest { parent: name.into(), ..Default::default() };
+        let concerns = alone.runs().get_attention(request).await.unwrap().into_inner().concerns;
+        concerns.iter().map(pb::Concern::cause).collect::<Vec<_>>()
+    };
+    let mut hand = Hand::dial(&alone, "bill", 1).await;
+    for took in [30, 5, 30, 50, 30] {
+        into_next_day(&alone, 100).await;
+        assert_eq!(causes(&alone).await, [], "fewer than five successes allow no guess");
+        let grants = hand.take(1).await;
+        let leases = hand.begin(&grants).await;
+        pass(&alone, minutes(took)).await;
+        hand.succeed(&leases).await;
+    }
+    drop(hand);
+    let runs =
+        alone.replica().read(|state| state.runs_from(Default::default()).map(|run| run.id).take(4).collect());
+    let action = belfry_core::Action::Prune(belfry_core::command::Prune { runs, ..Default::default() });
+    let command = belfry_core::Command { now: alone.clock.now(), request: None, note: None, action };
+    alone.replica().propose(&command).await.unwrap().1.outcome.unwrap();
+    alone = alone.be_away_for(0).await;
+    let ((hook, url), mut hand) = (listener().await, Hand::dial(&alone, "bill", 1).await);
+    put(&alone, webhook("own", &url)).await.unwrap();
+
+    into_next_day(&alone, 80).await;
+    assert_eq!(causes(&alone).await, []);
+    pass(&alone, minutes(20)).await;
+    let opened = event(&hook).await;
+    let text = opened["text"].as_str().unwrap();
+    assert!(
+        text.ends_with("11:00:00 JST and will end about 10m later: it has yet to run, and usually takes 30m"),
+        "{opened}"
+    );
+    let why = pb::ExplainRunRequest { name: opened["run"].as_str().unwrap().into(), ..Default::default() };
+    assert_eq!(alone.runs().explain_run(why).await.unwrap().into_inner().concerns[0].cause(), Cause::AtRisk);
+    let report = pb::ReportRunsRequest { parent: name.into(), ..Default::default() };
+    let report = alone.runs().report_runs(report).await.unwrap().into_inner();
+    assert_eq!(report.schedules[0].discrepancies[0].cause(), Cause::AtRisk);
+
+    let grants = hand.take(1).await;
+    let leases = hand.begin(&grants).await;
+    pass(&alone, minutes(25)).await;
+    let late = event(&hook).await;
+    assert!(
+        late["text"].as_str().unwrap().ends_with("is not done: it has run for 25m, usually 30m"),
+        "{late}"
+    );
+    assert_eq!(late["incident"], opened["incident"]);
+    hand.succeed(&leases).await;
+    assert_eq!(event(&hook).await["event"], "incident.resolved");
+    alone.stop().await;
+}
+
 /// LINE-1.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_run_with_output_is_sent_once_whatever_order_they_end_in() {

@@ -24,6 +24,8 @@ pub(crate) struct Executor {
     pub(crate) pool: ArcStr,
     pub(crate) handlers: BTreeSet<ArcStr>,
     pub(crate) labels: BTreeMap<ArcStr, ArcStr>,
+    /// True if it passes parameters on to its handlers.
+    pub(crate) takes_params: bool,
     /// The namespaces whose runs it takes. Empty: all.
     pub(crate) namespaces: BTreeSet<ArcStr>,
     /// The reason why it may begin no runs. Empty if it may.
@@ -62,6 +64,7 @@ impl Executor {
             pool,
             handlers,
             labels: BTreeMap::new(),
+            takes_params: false,
             namespaces: BTreeSet::new(),
             refusal: String::new(),
             slots,
@@ -99,6 +102,7 @@ impl Executor {
             draining: self.draining,
             labels: self.labels.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect(),
             handler_slots: self.handler_slots().collect(),
+            takes_params: self.takes_params,
             namespaces: self.namespaces.iter().map(ToString::to_string).collect(),
             refusal: self.refusal.clone(),
         }
@@ -127,7 +131,10 @@ impl Executor {
     }
 
     pub(super) fn has_handler(&self, need: &Need) -> bool {
-        !self.draining && self.pool == need.pool && self.handlers.contains(&need.handler)
+        !self.draining
+            && self.pool == need.pool
+            && self.handlers.contains(&need.handler)
+            && (self.takes_params || !need.has_params)
     }
 
     pub(super) fn has_labels(&self, need: &Need) -> bool {

@@ -224,6 +224,7 @@ impl Book {
                 let run = ReadyRun {
                     id,
                     need: Need {
+                        has_params: false,
                         pool: POOLS[pool].into(),
                         handler: HANDLERS[handler].into(),
                         selector: Arc::new(label.into_iter().collect()),

@@ -18,6 +18,8 @@ pub(crate) const AGING_STEP: Duration = Duration::from_secs(30);
 pub(crate) struct Need {
     pub(crate) pool: ArcStr,
     pub(crate) handler: ArcStr,
+    /// True if the executor must pass parameters on.
+    pub(crate) has_params: bool,
     /// Labels that an executor must have. Most runs need none and share one empty map.
     pub(crate) selector: Arc<BTreeMap<ArcStr, ArcStr>>,
 }

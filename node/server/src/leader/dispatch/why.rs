@@ -48,7 +48,7 @@ impl Waiting {
     /// The reason as part of a sentence: "it waits …", or "it is offered …". `need` belongs to the run;
     /// `name` names the executor of a session.
     pub(crate) fn in_words(&self, need: &Need, now: Instant, name: impl Fn(SessionId) -> String) -> String {
-        let Need { pool, handler, selector } = need;
+        let Need { pool, handler, selector, has_params } = need;
         let within = |until: Instant| {
             belfry_timing::format_duration(Duration::from_secs(
                 until.saturating_duration_since(now).as_secs().max(1),
@@ -73,7 +73,10 @@ impl Waiting {
                 format!("waits for its namespace: {in_use} of {max} runs are running")
             }
             Waiting::NoExecutorWithHandler => {
-                format!("waits for an executor of pool {pool} with handler {handler}: none is connected")
+                let params = if *has_params { belfry_diagnosis::words::TAKES_PARAMS } else { "" };
+                format!(
+                    "waits for an executor of pool {pool} with handler {handler}{params}: none is connected"
+                )
             }
             Waiting::NoExecutorWithLabels { others } => {
                 let labels: Vec<_> = selector.iter().map(|(key, value)| format!("{key}={value}")).collect();

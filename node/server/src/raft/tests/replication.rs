@@ -226,8 +226,12 @@ async fn the_leader_collects_effects() {
     let (_, leader) = cluster.leader().await;
     cluster.write(&create("x")).await;
     leader.effects().start();
-    let trigger =
-        command(Action::TriggerSchedule { key: key("x"), actor: "test".into(), overlap: Default::default() });
+    let trigger = command(Action::TriggerSchedule {
+        params: Default::default(),
+        key: key("x"),
+        actor: "test".into(),
+        overlap: Default::default(),
+    });
     let (at, applied) = leader.propose(&trigger).await.unwrap();
     applied.outcome.unwrap();
     assert!(at > LogPosition::default());

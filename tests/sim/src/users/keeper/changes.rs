@@ -14,12 +14,12 @@ use crate::users::request::Request;
 const REASONS: [&str; 2] = ["incident", "maintenance"];
 
 impl Keeper {
-    /// Changes the timing or the policies.
+    /// Changes the timing or the policies, and the parameters.
     pub(super) async fn edit(&mut self) {
         let path = if self.plan.once_at.is_some() || self.chance.one_in(3) { "policies" } else { "timing" };
         let request = pb::UpdateScheduleRequest {
             schedule: Some(pb::Schedule { name: self.name.clone(), ..self.plan.schedule(&mut self.chance) }),
-            update_mask: Some(FieldMask { paths: vec![path.to_owned()] }),
+            update_mask: Some(FieldMask { paths: vec![path.to_owned(), "params".to_owned()] }),
             ..Default::default()
         };
         self.intend(format!("edit its {path}"));

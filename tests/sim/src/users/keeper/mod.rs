@@ -29,13 +29,14 @@ use crate::witness::Page;
 pub const KEEPERS: usize = 7;
 
 /// Everything that these operators must have done in a set of seeds.
-pub const DEEDS: [&str; 16] = [
+pub const DEEDS: [&str; 17] = [
     "edit",
     "hold",
     "lift",
     "make_up_pause",
     "cancel_own",
     "trigger_own",
+    "own_values",
     "make_up",
     "repeat_unserved",
     "repeat_named",

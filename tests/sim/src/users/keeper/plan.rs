@@ -59,6 +59,7 @@ impl Plan {
         pb::Schedule {
             timing: Some(self.timing(chance)),
             target: Some(pb::Target { target: Some(pb::target::Target::Handler(handler)) }),
+            params: crate::invariants::params_1::declared(chance),
             policies: Some(self.policies(chance)),
             history: Some(pb::History { keep_count: self.keep_count, keep_for: None }),
             liveness: Some(pb::Liveness { owes: self.owes.into(), ..Default::default() }),

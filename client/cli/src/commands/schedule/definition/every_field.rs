@@ -141,6 +141,11 @@ fn by_builder(name: &str) -> Schedule {
             .secret_header("Authorization", "shop")
             .body("text")
             .success_code(204),
+        "params" => Schedule::on(Rule::cron("0 0 30 2 *").allow_never())
+            .handler("h", &())
+            .param("region", "eu")
+            .required_param("customer")
+            .param_choices("region", ["eu", "us"]),
         "placement" => handled
             .pool("mail")
             .executor_label("zone", "eu")
@@ -165,7 +170,8 @@ fn by_builder(name: &str) -> Schedule {
             .keep_count(50)
             .start_grace(minutes(1))
             .success_within(hours(3))
-            .warn_after(minutes(4)),
+            .warn_after(minutes(4))
+            .done_within(hours(5)),
         "defaults" => by_builder("no-defaults")
             .overlap(Overlap::HoldOne)
             .misfire(Misfire::Coalesce)

@@ -5,6 +5,7 @@
 
 #[cfg(test)]
 mod every_field;
+mod params;
 mod placement;
 mod policies;
 mod target;
@@ -14,6 +15,7 @@ mod upkeep;
 use belfry_sdk::pb;
 use clap::Args;
 
+use self::params::ParamArgs;
 use self::placement::PlacementArgs;
 use self::policies::PolicyArgs;
 use self::target::TargetArgs;
@@ -28,6 +30,8 @@ pub(crate) struct DefinitionArgs {
     timing: TimingArgs,
     #[command(flatten)]
     target: TargetArgs,
+    #[command(flatten)]
+    params: ParamArgs,
     #[command(flatten)]
     placement: PlacementArgs,
     #[command(flatten)]
@@ -67,6 +71,9 @@ impl DefinitionArgs {
         }
         if self.target.apply(&mut schedule.target)? {
             paths.push("target");
+        }
+        if self.params.apply(&mut schedule.params)? {
+            paths.push("params");
         }
         paths.extend(self.placement.apply(schedule));
         paths.extend(self.policies.apply(schedule));

@@ -23,6 +23,9 @@ pub(super) struct UpkeepArgs {
     /// Raise an alarm when an attempt takes longer, or `none` for never. It goes on.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     warn_after: Option<Limit>,
+    /// Raise an alarm when a run is not done this long after its instant, or is not expected to be; or `none`. It goes on.
+    #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
+    done_within: Option<Limit>,
     /// Choose the owed periods that need a person.
     #[arg(long, value_enum)]
     owes: Option<OwesArg>,
@@ -59,7 +62,9 @@ impl UpkeepArgs {
         let switch = self.no_liveness || self.liveness;
         if switch
             || self.owes.is_some()
-            || [self.start_grace, self.success_within, self.warn_after].iter().any(Option::is_some)
+            || [self.start_grace, self.success_within, self.warn_after, self.done_within]
+                .iter()
+                .any(Option::is_some)
         {
             let liveness = schedule.liveness.get_or_insert_default();
             if let Some(grace) = self.start_grace {
@@ -70,6 +75,9 @@ impl UpkeepArgs {
             }
             if let Some(after) = self.warn_after {
                 liveness.warn_after = after.proto();
+            }
+            if let Some(within) = self.done_within {
+                liveness.done_within = within.proto();
             }
             if let Some(owes) = self.owes {
                 liveness.set_owes(if owes == OwesArg::Each { pb::Owes::Each } else { pb::Owes::Latest });
