@@ -22,7 +22,7 @@ const BYTES_MAX: usize = 1024 * 1024;
 /// applied by itself.
 pub type Made = Result<Option<(Option<Document>, Document)>, Arc<ClientError>>;
 
-/// Splits documents of schedules into batches of one call each.
+/// Splits documents of schedules into batches of one call each. A schedule comes after those that it names.
 pub fn batches(documents: Vec<Document>, mode: &Mode) -> Vec<Vec<Document>> {
     let assumed = |schedule: &pb::Schedule| -> usize {
         mode.assumed(schedule).iter().map(prost::Message::encoded_len).sum()
@@ -30,7 +30,8 @@ pub fn batches(documents: Vec<Document>, mode: &Mode) -> Vec<Vec<Document>> {
     let bytes = |document: &Document| {
         document.schedule().map_or(0, |schedule| schedule.encoded_len() + assumed(schedule))
     };
-    in_calls(documents, bytes)
+    let rounds = belfry_schedule::after::in_rounds(documents, Document::schedule);
+    rounds.into_iter().flat_map(|round| in_calls(round, bytes)).collect()
 }
 
 /// Splits items, each about one schedule, into groups that fit into one call.

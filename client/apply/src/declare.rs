@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use belfry_schedule::after;
 use belfry_schedule::names::{last, namespace_of};
 use belfry_sdk::{Client, ClientError, pb};
 
@@ -23,6 +24,8 @@ pub enum Mode {
     Check {
         /// By name.
         calendars: BTreeMap<String, pb::Calendar>,
+        /// The names of the schedules among the documents. `after` may name them.
+        schedules: BTreeSet<String>,
     },
 }
 
@@ -42,14 +45,24 @@ impl Mode {
             | Document::Channel(_)
             | Document::Schedule(_) => None,
         });
-        Self::Check { calendars: calendars.collect() }
+        let schedules = documents.iter().filter_map(Document::schedule).map(|schedule| schedule.name.clone());
+        Self::Check { calendars: calendars.collect(), schedules: schedules.collect() }
+    }
+
+    /// The schedules that a schedule names, and that will be written before it.
+    fn assumed_schedules(&self, schedule: &pb::Schedule) -> Vec<String> {
+        let Self::Check { schedules, .. } = self else { return Vec::new() };
+        after::named(schedule)
+            .filter(|name| schedules.contains(name))
+            .map(|name| last(&name).to_owned())
+            .collect()
     }
 
     /// The assumed calendars that a schedule uses.
     pub fn assumed(&self, schedule: &pb::Schedule) -> Vec<pb::Calendar> {
         match self {
             Self::Write => Vec::new(),
-            Self::Check { calendars } => {
+            Self::Check { calendars, .. } => {
                 let used = calendars_of(schedule).collect::<BTreeSet<_>>();
                 used.iter().filter_map(|name| calendars.get(name)).cloned().collect()
             }
@@ -64,11 +77,14 @@ pub fn calendars_of(schedule: &pb::Schedule) -> impl Iterator<Item = String> {
     used.map(move |used| format!("namespaces/{namespace}/calendars/{}", used.calendar))
 }
 
-/// Resource names of all objects that a schedule uses: its namespace, pool and calendars.
+/// Resource names of all objects that a schedule uses: its namespace, pool and calendars, and the schedules before it.
 pub fn uses(schedule: &pb::Schedule) -> impl Iterator<Item = String> {
     let namespace = format!("namespaces/{}", namespace_of(&schedule.name));
     let pool = if schedule.pool.is_empty() { "default" } else { &schedule.pool };
-    [namespace, format!("pools/{pool}")].into_iter().chain(calendars_of(schedule))
+    [namespace, format!("pools/{pool}")]
+        .into_iter()
+        .chain(calendars_of(schedule))
+        .chain(after::named(schedule))
 }
 
 /// Applies a document and returns the object before and after. A check returns the object as it would become.
@@ -195,6 +211,7 @@ pub fn creation(schedule: pb::Schedule, mode: &Mode) -> pb::CreateScheduleReques
         schedule_id: last(&schedule.name).to_owned(),
         validate_only: mode.is_check(),
         assumed_calendars: mode.assumed(&schedule),
+        assumed_schedules: mode.assumed_schedules(&schedule),
         schedule: Some(pb::Schedule { name: String::new(), ..schedule }),
         ..Default::default()
     }
@@ -207,6 +224,7 @@ pub fn update(schedule: pb::Schedule, mode: &Mode) -> pb::UpdateScheduleRequest 
         allow_missing: true,
         validate_only: mode.is_check(),
         assumed_calendars: mode.assumed(&schedule),
+        assumed_schedules: mode.assumed_schedules(&schedule),
         schedule: Some(schedule),
         ..Default::default()
     }

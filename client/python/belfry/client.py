@@ -80,14 +80,13 @@ class Client(_Base):
         """Deletes many schedules, in batches. Gives back an error or None for each, in their order."""
         return list(_wait(self._client.forget_all(list(names))))
 
-    def trigger(
-        self, name: str, *, params: Mapping[str, str] | None = None, request_id: str | None = None
-    ) -> Triggered:
+    def trigger(self, name: str, *, params: Mapping[str, str] | None = None, request_id: str | None = None, downstream: bool = False) -> Triggered:
         """Runs a schedule once, now, with these values for its parameters. The answer can be waited for.
 
         Triggers with the same ``request_id`` make one run, for as long as the cluster remembers the id (1 hour).
+        With ``downstream`` its followers run after it.
         """
-        run = _wait(self._client.trigger(name, _request_id(request_id), dict(params or {})))
+        run = _wait(self._client.trigger(name, _request_id(request_id), dict(params or {}), downstream))
         return result_of(Triggered, run | {"client": self})
 
     def wait(self, run: str, timeout: float | None = None) -> RunInfo:
@@ -200,11 +199,9 @@ class AsyncClient(_Base):
         """Deletes many schedules, in batches. Gives back an error or None for each, in their order."""
         return list(await _answer(self._client.forget_all(list(names))))
 
-    async def trigger(
-        self, name: str, *, params: Mapping[str, str] | None = None, request_id: str | None = None
-    ) -> RunInfo:
+    async def trigger(self, name: str, *, params: Mapping[str, str] | None = None, request_id: str | None = None, downstream: bool = False) -> RunInfo:
         """Runs a schedule once, now, and once for each ``request_id``. :meth:`wait` waits for its end."""
-        return run_of(await _answer(self._client.trigger(name, _request_id(request_id), dict(params or {}))))
+        return run_of(await _answer(self._client.trigger(name, _request_id(request_id), dict(params or {}), downstream)))
 
     async def wait(self, run: str, timeout: float | None = None) -> RunInfo:
         """Waits until a run has ended, by its name. After ``timeout`` seconds it raises :class:`belfry.NotEnded`."""

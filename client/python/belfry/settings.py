@@ -88,7 +88,7 @@ class ReminderSettings(TypedDict, total=False):
 class Settings(ReminderSettings, total=False):
     """Keywords of :meth:`belfry.Client.ensure`, with the names of the flags of ``belfry schedule create``.
 
-    A schedule without a rule runs only when it is triggered. Of several rules all instants count.
+    A schedule without a rule or ``after`` runs only when it is triggered. Of several rules all instants count.
     """
 
     cron: str | list[str]
@@ -108,6 +108,9 @@ class Settings(ReminderSettings, total=False):
     """Times on matching days: ``days=-1 times=09:00`` is the last day of each month at 9."""
     delay: Span
     """So long after the end of the last run."""
+    after: str | list[str]
+    """Schedules whose success each run waits for; ``NAME:ended`` takes any result, and ``NAME:failed`` a failure.
+    Without a rule, the schedule has the instants of the first one."""
     exclude_cron: str | list[str]
     """A cron expression whose instants are left out."""
     exclude_quartz: str | list[str]

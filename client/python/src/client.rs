@@ -142,15 +142,13 @@ impl Client {
         schedule: String,
         request_id: String,
         params: BTreeMap<String, String>,
+        downstream: bool,
     ) -> PyResult<Call> {
         let client = self.client(py)?;
         Ok(Call::new(async move {
-            client
-                .trigger(schedule)
-                .request_id(request_id)
-                .with(|request| request.params = params)
-                .await
-                .map(of_run)
+            let trigger =
+                client.trigger(schedule).request_id(request_id).with(|request| request.params = params);
+            if downstream { trigger.downstream() } else { trigger }.await.map(of_run)
         }))
     }
 

@@ -44,7 +44,7 @@ impl StoredSchedule {
     /// The rules of its timing for people: `0 9 * * 1-5`, `every 1h`. The wording may change between releases.
     #[must_use]
     pub fn timing(&self) -> String {
-        self.0.timing.as_ref().map(belfry_schedule::words::timing::short).unwrap_or_default()
+        belfry_schedule::words::when(&self.0)
     }
 
     /// The zone of its timing, such as `Europe/Berlin` or `UTC`.

@@ -80,7 +80,7 @@ impl BackfillScope {
     pub fn takes(self, kind: Kind) -> bool {
         kind == Kind::Missed
             || (kind == Kind::Failed && self.failed)
-            || (matches!(kind, Kind::Paused | Kind::Frozen) && !self.owed_only)
+            || (matches!(kind, Kind::Paused | Kind::Frozen | Kind::Upstream) && !self.owed_only)
     }
 }
 

@@ -9,6 +9,7 @@ use thiserror::Error;
 
 use crate::account::TOKENS_MAX;
 use crate::backfill::{BackfillRequest, BackfillVerb, LastInstants};
+use crate::chain::ChainProblem;
 use crate::change::{Change, Note};
 use crate::channel::{Amendment, CHANNELS_MAX};
 use crate::coverage::{Kind, Window};
@@ -124,6 +125,8 @@ pub enum Action {
         /// The choice if a run of the schedule is running already.
         overlap: TriggerOverlap,
     },
+    /// Carries out a trigger or a backfill for the followers of its schedule, too. Feature level 7.
+    Downstream(Box<Action>),
     /// Ends a run, or has its executor end it.
     CancelRun {
         /// The run.
@@ -261,6 +264,7 @@ impl Action {
             | Action::ResumeSchedule { .. }
             | Action::EndPauses(_)
             | Action::TriggerSchedule { .. }
+            | Action::Downstream(_)
             | Action::CancelRun { .. }
             | Action::ResolveRun { .. }
             | Action::RepeatRun { .. }
@@ -736,6 +740,14 @@ pub enum Rejection {
         key: ScheduleKey,
         /// Number of the periods.
         count: u64,
+    },
+    /// The change would break a chain.
+    #[error("{key}: {problem}")]
+    Chain {
+        /// The schedule.
+        key: ScheduleKey,
+        /// The obstacle.
+        problem: ChainProblem,
     },
     /// The schedule has as many holds as it may.
     #[error("{key} is paused for {HOLDS_MAX} reasons already: lift one of them first")]

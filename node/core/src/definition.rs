@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use crate::chain::{Chain, Link};
 use crate::digest::Canonical;
 use crate::ids::UnixMillis;
 use crate::params::Param;
@@ -19,6 +20,8 @@ pub struct Definition {
     pub declaration: Declaration,
     /// The instants at which it fires.
     pub timing: Timing,
+    /// The schedules that its runs wait for. Waiting runs follow the present definition, not their own.
+    pub chain: Option<Box<Chain>>,
     /// The work.
     pub target: Target,
     /// The values that a trigger may give.
@@ -49,6 +52,7 @@ impl Definition {
         Self {
             declaration,
             timing,
+            chain: None,
             target,
             params: Vec::new(),
             policies: Policies::default(),
@@ -61,6 +65,16 @@ impl Definition {
             liveness: Liveness::default(),
             labels: BTreeMap::new(),
         }
+    }
+
+    /// The schedules that its runs wait for.
+    pub fn links(&self) -> &[Link] {
+        self.chain.as_ref().map_or(&[], |chain| &chain.links)
+    }
+
+    /// The name of the schedule whose instants it has, if it is a follower.
+    pub fn leader(&self) -> Option<&str> {
+        Some(&self.chain.as_ref().filter(|chain| chain.follows)?.links.first()?.schedule)
     }
 
     /// Reports whether `other` makes equal runs. An edit needs no new generation then.

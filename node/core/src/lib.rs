@@ -23,6 +23,7 @@
 pub mod account;
 pub mod answer;
 pub mod backfill;
+pub mod chain;
 pub mod change;
 pub mod channel;
 pub mod command;
@@ -70,6 +71,7 @@ pub const OLDEST_FEATURE_LEVEL: u32 = 5;
 ///   callers made.
 /// - 7: sessions, and the subject of a login in its changes;
 ///   parameters; limits for the end of runs, and usual durations;
+///   chains of schedules;
 ///   rules in the dialect of Quartz; options of containers;
 ///   a restored state names its origin; the state has the date of its last
 ///   change; the account of each schedule, and holds;

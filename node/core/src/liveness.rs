@@ -180,7 +180,8 @@ fn counted_overdue_at(
     let makes_up = matches!(run.trigger, Trigger::Backfill(_) | Trigger::Resume | Trigger::Repeat);
     // A one-off of the past is wanted since it was asked for.
     let created_at = state.schedule(run.schedule)?.created_at;
-    (waits && !makes_up).then(|| wanted_at(state, run, looked_at).max(created_at).plus(grace))
+    (waits && !makes_up && !state.is_waiting_well(run))
+        .then(|| state.released_at(run, wanted_at(state, run, looked_at)).max(created_at).plus(grace))
 }
 
 /// The run that has waited longest for its first begin.
@@ -243,7 +244,7 @@ fn success_missed(
         return None;
     }
     // A fixed delay has no next instant while its run is under way.
-    let is_over = schedule.next_fire_at.is_none() && state.active_counts(schedule.id) == (0, 0);
+    let is_over = state.next_instant(schedule).is_none() && state.active_counts(schedule.id) == (0, 0);
     let within = definition.liveness.success_within.map(|within| since.plus(within));
     // The instant of a one-off may lie before the creation.
     let after = if last.is_some() { since } else { since.min(UnixMillis(schedule.watermark.0 - 1)) };
@@ -301,11 +302,15 @@ fn first_unserved(
     let mut unserved: Vec<_> = ended.collect();
     let open = state.active_runs(schedule.id).take(LOOKED_AT_MAX);
     for run in open.filter(|run| !run.window().is_empty() && run.nominal_at > after) {
+        if !state.waits_of(run).is_empty() {
+            continue;
+        }
         // The row that waits is always new. The instants that were merged into it count by their own times, from the
         // time on at which the ledger had caught up.
         let first = wanted_at(state, run, looked_at).max(after);
         let gap = run.scheduled_at.since(first) / run.merged_count.max(1);
         let made_at = if run.trigger == Trigger::Timer { first } else { run.created_at };
+        let made_at = state.released_at(run, made_at);
         unserved.push((first, made_at));
         unserved.extend((run.merged_count > 0).then_some((first.plus(gap), made_at)));
     }

@@ -131,6 +131,11 @@ impl Run {
         }
     }
 
+    /// Reports whether it waits for the accounts of the schedules that its own names. A trigger does not, nor its repeat.
+    pub fn is_guarded(&self) -> bool {
+        self.trigger != Trigger::Manual && !self.window().is_empty()
+    }
+
     /// Reports whether a person had it made for an instant of the timing, beside the row of the timing.
     pub fn is_for_instant(&self) -> bool {
         match self.trigger {
@@ -260,6 +265,12 @@ pub enum Reason {
     PoolPaused = 20,
     /// Its namespace had reached its limit of running runs.
     NamespaceFull = 21,
+    /// It waited for a schedule that its own names. Feature level 7, like the next two.
+    After = 40,
+    /// The work that it waited for will not be done.
+    AfterExcused = 41,
+    /// It runs only after a failure, and there was none.
+    NotNeeded = 42,
 }
 
 /// State of a run. Each variant carries exactly the data that the state has.
@@ -535,6 +546,8 @@ impl RunState {
         let ended = |ending, lease| RunState::Ended { ending, at: now, lease };
         match (self, event) {
             (RunState::Due { held, retry }, RunEvent::Hold(reason)) => {
+                // The guard of a chain outlasts other obstacles, so its reason goes first.
+                let held = held.filter(|_| *reason != Reason::After);
                 Ok(RunState::Due { held: held.or(Some(*reason)), retry: retry.clone() })
             }
             (RunState::Due { .. }, RunEvent::Begin(lease)) => Ok(RunState::Running(lease.clone())),
@@ -721,6 +734,21 @@ impl RunEvent {
 }
 
 impl Reason {
+    /// The reason that stands for it where readers of feature level 6 look.
+    #[must_use]
+    pub fn of_level_6(self) -> Reason {
+        match self {
+            Reason::After => Reason::Overlap,
+            Reason::AfterExcused | Reason::NotNeeded => Reason::Paused,
+            older => older,
+        }
+    }
+
+    /// The reason, unless feature level 6 has it.
+    pub fn if_newer(self) -> Option<Reason> {
+        (self != self.of_level_6()).then_some(self)
+    }
+
     /// The reason of a number on the wire.
     pub fn from_number(number: u32) -> Option<Reason> {
         [
@@ -745,6 +773,9 @@ impl Reason {
             Reason::PoolFull,
             Reason::PoolPaused,
             Reason::NamespaceFull,
+            Reason::After,
+            Reason::AfterExcused,
+            Reason::NotNeeded,
         ]
         .into_iter()
         .find(|reason| *reason as u32 == number)

@@ -127,6 +127,11 @@ impl Schedule {
         self.rare.as_ref()?.coverage.as_deref()
     }
 
+    /// The instant of another schedule that one of its runs waits for, if that is noted.
+    pub(crate) fn awaited(&self, run: RunId, other: ScheduleId) -> Option<UnixMillis> {
+        self.coverage()?.awaited.get(&(run, other)).copied()
+    }
+
     pub(crate) fn change_coverage(&mut self, change: impl FnOnce(&mut Coverage)) {
         self.change_rare(|rare| {
             let mut coverage = rare.coverage.take().unwrap_or_default();

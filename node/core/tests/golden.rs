@@ -17,6 +17,7 @@ use std::time::Duration;
 use belfry_core::backfill::{
     BackfillMode, BackfillRequest, BackfillScope, BackfillState, BackfillVerb, LastInstants,
 };
+use belfry_core::chain::{Chain, Link, When};
 use belfry_core::change::Note;
 use belfry_core::channel::{Amendment, Channel, Secrets};
 use belfry_core::command::{
@@ -223,7 +224,10 @@ impl World {
             _ => {}
         }
         let now = at(words.words[0]);
-        let action = self.action(&words);
+        let action = match self.action(&words) {
+            action if words.options.contains_key("downstream") => Action::Downstream(Box::new(action)),
+            action => action,
+        };
         let request = words.options.get("request").map(|id| RequestKey {
             id: (*id).into(),
             fingerprint: words.options.get("fingerprint").map_or(1, |value| value.parse().unwrap()),
@@ -631,10 +635,19 @@ fn definition(words: &Words<'_>) -> Definition {
     let target = Target { handler: "command".into(), payload: payload.as_bytes().to_vec().into() };
     let description = words.options.get("description").copied().unwrap_or_default();
     let declaration = Declaration { bytes: description.to_owned().into(), former: None };
+    // after=a,b:ended follows a, unless it has a timing by every=.
+    let link = |word: &str| match word.split_once(':') {
+        Some((name, "ended")) => Link { schedule: name.into(), when: When::Ended },
+        Some((name, _)) => Link { schedule: name.into(), when: When::Failed },
+        None => Link { schedule: word.into(), when: When::Succeeded },
+    };
+    let follows = !words.options.contains_key("every");
     Definition {
         params: pairs(words, "params")
             .map(|(name, default)| Param { name, default, choices: vec![] })
             .collect(),
+        chain: (words.options.get("after"))
+            .map(|after| Box::new(Chain { links: after.split(',').map(link).collect(), follows })),
         policies: policies(words),
         pool: words.options.get("in-pool").copied().unwrap_or("default").to_owned(),
         liveness: Liveness {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use belfry_core::backfill::{BackfillMode, BackfillRequest, BackfillVerb, LastInstants};
+use belfry_core::chain::{Chain, Link, When};
 use belfry_core::change::Note;
 use belfry_core::channel::{Amendment, Channel, Secrets};
 use belfry_core::command::{
@@ -15,8 +16,8 @@ use belfry_core::command::{
 };
 use belfry_core::coverage::Window;
 use belfry_core::definition::{
-    CompletionAction, Declaration, Definition, MisfirePolicy, OverlapPolicy, Policies, Retry, Target, Timing,
-    UnknownOutcomePolicy,
+    CompletionAction, Declaration, Definition, Liveness, MisfirePolicy, OverlapPolicy, Owes, Policies, Retry,
+    Target, Timing, UnknownOutcomePolicy,
 };
 use belfry_core::object::{Calendar, Declared, Namespace, ObjectName, Pool};
 use belfry_core::params::Param;
@@ -35,11 +36,15 @@ const SECOND: i64 = 1000;
 fn definition() -> impl Strategy<Value = Arc<Definition>> {
     let plain = (0..3u8, prop::option::of(1..5u64));
     let rules = (overlap(), misfire(), unknown_outcome(), 1..4u32, prop::option::weighted(0.3, 1..4u32));
-    let rest = (prop::option::weighted(0.2, 1..4u64), any::<bool>());
-    (plain, rules, rest).prop_map(|((payload, deadline), rules, (max_runs, delete))| {
+    let rest = (prop::option::weighted(0.2, 1..4u64), any::<bool>(), chain(), any::<bool>());
+    (plain, rules, rest).prop_map(|((payload, deadline), rules, (max_runs, delete, chain, owes_each))| {
         let (overlap, misfire, unknown_outcome, max_attempts, pause_after_failures) = rules;
         let every = Duration::from_secs(1);
-        let calendars = if payload == 2 { vec!["c".to_owned()] } else { vec![] };
+        let calendars = if payload == 2 && !chain.as_ref().is_some_and(|chain| chain.follows) {
+            vec!["c".to_owned()]
+        } else {
+            vec![]
+        };
         let timing = Timing { calendars, ..Timing::of("every second") };
         let target = Target { handler: "h".into(), payload: vec![payload].into() };
         Arc::new(Definition {
@@ -58,10 +63,28 @@ fn definition() -> impl Strategy<Value = Arc<Definition>> {
                 .into_iter()
                 .collect(),
             max_runs,
+            chain,
+            liveness: Liveness {
+                owes: if owes_each { Owes::Each } else { Owes::Latest },
+                ..Liveness::default()
+            },
             completion: if delete { CompletionAction::Delete } else { CompletionAction::Keep },
             ..Definition::new(Declaration::default(), timing, target)
         })
     })
+}
+
+/// Links to any schedules: also to missing ones, and in circles.
+fn chain() -> impl Strategy<Value = Option<Box<Chain>>> {
+    let when = prop::sample::select(vec![When::Succeeded, When::Succeeded, When::Ended, When::Failed]);
+    let links = prop::collection::btree_map(0..3u8, when, 1..3);
+    prop::option::weighted(
+        0.4,
+        (links, any::<bool>()).prop_map(|(links, follows)| {
+            let links = links.into_iter().map(|(n, when)| Link { schedule: format!("s{n}"), when });
+            Box::new(Chain { links: links.collect(), follows })
+        }),
+    )
 }
 
 fn overlap() -> impl Strategy<Value = OverlapPolicy> {
@@ -264,7 +287,8 @@ fn proposed(state: &State, action: Action, now: UnixMillis) -> Action {
         }
         Action::UpdateSchedule { key, expected, definition, retime, .. } => {
             let timing = state.schedule_named(&key).map(|schedule| &schedule.definition.timing);
-            let is_kept = retime == Retime::Keep && timing == Some(&definition.timing);
+            let was_led = state.schedule_named(&key).is_some_and(|it| it.definition.leader().is_some());
+            let is_kept = retime == Retime::Keep && timing == Some(&definition.timing) && !was_led;
             let retime = if is_kept { Retime::Keep } else { Retime::From(Some(next)) };
             let calendars = calendars_of(state, &definition);
             Action::UpdateSchedule { key, expected, definition, calendars, retime }
@@ -365,7 +389,8 @@ fn check_ledger(state: &State, pruned: bool, were_over: &mut BTreeSet<ScheduleId
     }
     for id in state.schedule_ids_from(ScheduleId(0)) {
         let schedule = state.schedule(id).unwrap();
-        if schedule.is_exhausted() {
+        // A follower has the holes of its leader.
+        if schedule.is_exhausted() || schedule.definition.leader().is_some() {
             were_over.insert(id);
         }
         if were_over.contains(&id) {
@@ -428,6 +453,10 @@ fn level() -> impl Strategy<Value = u32> {
     prop::sample::select(vec![2, 6, FEATURE_LEVEL, FEATURE_LEVEL])
 }
 
+fn has_chains(state: &State) -> bool {
+    state.schedule_ids_from(ScheduleId(0)).any(|id| state.dependents(id).next().is_some())
+}
+
 /// The state after a restart of the node.
 fn restarted(state: &State) -> State {
     let records: Vec<_> = state.blocks().into_iter().flat_map(|block| state.block(block)).collect();
@@ -458,6 +487,8 @@ proptest! {
                 id: format!("r{request}").into(), fingerprint: u64::from(request % 2),
             });
             let note = (index % 3 > 0).then(|| Note { caller: "anna".into(), ..Note::default() });
+            let goes_on = index % 2 == 0 && matches!(action, Action::TriggerSchedule { .. } | Action::CreateBackfill { .. });
+            let action = if goes_on { Action::Downstream(Box::new(action)) } else { action };
             let command = Command { now, request, note, action };
             let at = LogPosition { term: 1, index: index as u64 + 1 };
             let before = Seen::of(&state);
@@ -470,7 +501,8 @@ proptest! {
             }
             prop_assert_eq!(&replica.apply(at, command.clone()), &applied);
             prop_assert_eq!(replica.digest(), state.digest());
-            if matches!(command.action, Action::RaiseFeatureLevel(_)) {
+            // AFTER-2: a restart judges every waiting run anew.
+            if matches!(command.action, Action::RaiseFeatureLevel(_)) || has_chains(&state) {
                 prop_assert!(restarted(&state).ready() == state.ready(), "APPLY-1: ready after a restart");
             }
 

@@ -250,6 +250,9 @@ pub fn reason(reason: Reason) -> pb::run::Reason {
         Reason::PoolFull => pb::run::Reason::PoolFull,
         Reason::PoolPaused => pb::run::Reason::PoolPaused,
         Reason::NamespaceFull => pb::run::Reason::NamespaceFull,
+        Reason::After => pb::run::Reason::After,
+        Reason::AfterExcused => pb::run::Reason::AfterExcused,
+        Reason::NotNeeded => pb::run::Reason::NotNeeded,
     }
 }
 

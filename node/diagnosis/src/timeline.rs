@@ -295,9 +295,9 @@ fn outcome(row: Row, window: Option<Kind>) -> Option<Outcome> {
         Some(Kind::Unknown) => Some(Outcome::Unknown),
         Some(Kind::Open) => Some(Outcome::Open),
         Some(Kind::Served) => Some(if has_failed { Outcome::MadeUp } else { Outcome::Succeeded }),
-        Some(Kind::Paused | Kind::Frozen | Kind::Cancelled | Kind::Dismissed | Kind::Before) => {
-            Some(if has_failed { Outcome::Dismissed } else { Outcome::Excused })
-        }
+        Some(
+            Kind::Paused | Kind::Frozen | Kind::Cancelled | Kind::Dismissed | Kind::Upstream | Kind::Before,
+        ) => Some(if has_failed { Outcome::Dismissed } else { Outcome::Excused }),
     }
 }
 

@@ -18,6 +18,7 @@
 //!   instant may have passed.
 //! - NORMAL-3: all violations are noted, not the first one alone, each with its field and a way out.
 
+pub mod after;
 mod compile;
 pub mod container;
 pub mod defaults;

@@ -7,7 +7,7 @@ use belfry_proto::v1 as pb;
 use belfry_timing::HashSeed;
 
 use crate::time::check_duration;
-use crate::{Violations, defaults, is_one_off, names};
+use crate::{Violations, after, defaults, is_one_off, names};
 
 /// The part of a cluster's configuration that declarations are checked against (`limits`).
 #[derive(Clone, Copy, Debug)]
@@ -69,7 +69,10 @@ impl Reader<'_> {
     /// Reads a whole schedule.
     pub fn schedule(&self, given: pb::Schedule, found: &mut Violations) -> pb::Schedule {
         let stored = self.stored;
-        let timing = self.timing(given.timing, found);
+        let timing = match after::leader(&given) {
+            Some(_) => Some(after::timing_of_follower(given.timing, found)),
+            None => self.timing(given.timing, found),
+        };
         let target = self.target(given.target, found);
         let policies = Some(self.policies(given.policies, found));
         let mut schedule = pb::Schedule {
@@ -89,6 +92,7 @@ impl Reader<'_> {
             ..given
         };
         crate::params::check(&schedule, found);
+        self.after(&mut schedule.after, found);
         if schedule.pool.is_empty() {
             defaults::POOL.clone_into(&mut schedule.pool);
         }

@@ -38,7 +38,7 @@ impl Reader<'_> {
             return None;
         };
         let stored = self.stored.timing.as_ref();
-        if stored == Some(&timing) {
+        if stored == Some(&timing) && !timing.include.is_empty() {
             return Some(timing);
         }
         let zone = compile::zone(&timing, found);

@@ -222,7 +222,7 @@ impl Inquiry {
                 let rows = ids.iter().filter_map(|id| state.run(*id));
                 let rows = rows.filter_map(|run| Some((state.schedule(run.schedule)?, run)));
                 let rows = rows.filter(|(schedule, _)| (question.is_about)(schedule));
-                found.extend(rows.filter_map(|(schedule, run)| Unsettled::of(schedule, run)));
+                found.extend(rows.filter_map(|(schedule, run)| Unsettled::of(state, schedule, run)));
                 ids
             });
             let Some(last) = slice.last() else { break };

@@ -57,7 +57,7 @@ impl Timings {
         own.map(text::duration_millis).or_else(|| self.spreads.get(&namespace).copied()).unwrap_or(0)
     }
 
-    /// Compiles the timing of a schedule. A fixed delay cannot be compiled: see [`fixed_delay`].
+    /// Compiles the timing of a schedule. A fixed delay cannot be compiled: see [`lacks_instants`].
     pub(crate) fn compile(&mut self, schedule: &pb::Schedule) -> Result<Timing, Failure> {
         let unset = pb::Timing::default();
         let declared = schedule.timing.as_ref().unwrap_or(&unset);
@@ -93,8 +93,10 @@ pub(crate) fn scheduled(uid: &str, timing: &Timing, window: i64, nominal: i64) -
     nominal + spread_offset_millis(uid, window, gap)
 }
 
-/// Returns true if the schedule runs at a fixed delay after its last run.
-pub(crate) fn fixed_delay(schedule: &pb::Schedule) -> bool {
+/// Returns true if the schedule has no instants of its own: it runs at a fixed delay after its last run, or follows
+/// another one.
+pub(crate) fn lacks_instants(schedule: &pb::Schedule) -> bool {
     let rules = schedule.timing.iter().flat_map(|timing| &timing.include);
     rules.into_iter().any(|rule| matches!(rule.rule, Some(pb::rule::Rule::FixedDelay(_))))
+        || belfry_schedule::after::leader(schedule).is_some()
 }

@@ -24,7 +24,17 @@ pub(crate) fn schedule(name: &str, settings: &Bound<'_, PyDict>) -> PyResult<Sch
         settings.get_item("allow_never")?.map_or(Ok(false), |value| read("allow_never", &value))?;
     let mut included =
         rules(settings, "")?.into_iter().map(|rule| if allow_never { rule.allow_never() } else { rule });
-    let first = included.next().map_or_else(Schedule::by_hand, Schedule::on).named(name);
+    let after = settings.get_item("after")?.map(|value| texts("after", &value)).transpose()?;
+    let mut others = after.iter().flatten();
+    let first = match (included.next(), &after) {
+        (Some(rule), Some(_)) => Schedule::on(rule).reset("after"),
+        (Some(rule), None) => Schedule::on(rule),
+        (None, Some(_)) => {
+            others.next().map_or_else(|| Schedule::by_hand().reset("after"), Schedule::following)
+        }
+        (None, None) => Schedule::by_hand(),
+    };
+    let first = others.fold(first, Schedule::after).named(name);
     let mut schedule =
         rules(settings, EXCLUDE)?.into_iter().fold(included.fold(first, Schedule::and), Schedule::exclude);
     if let Some(target) = target::target(settings)? {
@@ -37,6 +47,7 @@ pub(crate) fn schedule(name: &str, settings: &Bound<'_, PyDict>) -> PyResult<Sch
             && bare != "phase"
             && key != "allow_never"
             && key != CHOICES
+            && key != "after"
             && !target::has(&key)
         {
             schedule = set(schedule, &key, &value)?;

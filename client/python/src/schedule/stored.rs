@@ -19,6 +19,7 @@ pub(super) const UNKNOWN_RULE: &str = "unknown_rule";
 pub(crate) fn keywords(py: Python<'_>, schedule: pb::Schedule) -> PyResult<Bound<'_, PyDict>> {
     let keywords = Keywords(PyDict::new(py));
     keywords.set("then_delete", schedule.completion_action() == pb::CompletionAction::Delete)?;
+    keywords.set("after", schedule.after.iter().map(belfry_schedule::after::text).collect::<Vec<_>>())?;
     keywords.timing(schedule.timing.unwrap_or_default())?;
     keywords.target(schedule.target.and_then(|target| target.target))?;
     keywords.policies(schedule.policies.unwrap_or_default())?;

@@ -44,7 +44,7 @@ impl Client {
     }
 
     /// Stores many schedules as [`Client::ensure`] does, in batches. Answers for each one, in order. If the call fails as a whole, call it
-    /// again: what was stored already stays as it is.
+    /// again: what was stored already stays as it is. A schedule that [`Schedule::after`] names must exist before the call.
     ///
     /// ```no_run
     /// # use std::time::SystemTime;

@@ -32,6 +32,11 @@ impl<'a> Trigger<'a> {
         self.with(|request| _ = request.params.insert(name.into(), value.into()))
     }
 
+    /// Also runs the followers of the schedule, each after the runs of this trigger that it names.
+    pub fn downstream(self) -> Self {
+        self.with(|request| request.downstream = true)
+    }
+
     /// Changes the request: its actor, or its behaviour beside other runs.
     ///
     /// ```no_run

@@ -4,6 +4,7 @@
 //!   names. So a rule that is deleted from the program ends, and an update keeps a freeze that people added by hand.
 //! - DECLARE-2: mistakes that need no cluster are found before a call, by the code and in the words of the cluster.
 
+mod after;
 mod changed;
 mod params;
 mod policies;

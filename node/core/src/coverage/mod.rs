@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 pub use periods::{Debts, Owed, Periods};
 pub use stretch::{Kind, Stretch, Window};
 
-use crate::ids::{RunId, UnixMillis};
+use crate::ids::{RunId, ScheduleId, UnixMillis};
 
 /// Number of stretches in one account: 40 KiB.
 pub const STRETCHES_MAX: usize = 1024;
@@ -33,6 +33,8 @@ pub struct Coverage {
     pub stretches: Vec<Stretch>,
     /// Runs under way whose windows were widened, each with the start of the part that it answers for.
     pub own_starts: BTreeMap<RunId, UnixMillis>,
+    /// Runs under way, each with the instants of other schedules that it waits for ([`crate::chain`]).
+    pub awaited: BTreeMap<(RunId, ScheduleId), UnixMillis>,
 }
 
 impl Coverage {

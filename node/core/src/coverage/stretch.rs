@@ -58,6 +58,8 @@ pub enum Kind {
     Cancelled = 5,
     /// Excused by the word of a person.
     Dismissed = 6,
+    /// Excused, because a schedule that it runs after was excused.
+    Upstream = 40,
     /// Excused, because it was never handed to a run.
     Before = 7,
     /// The details were given up, and no debt was among them.
@@ -77,7 +79,7 @@ impl Kind {
     pub fn from_number(number: u32) -> Option<Self> {
         use Kind::{Before, Blurred, BlurredOwing, Cancelled, Dismissed, Failed, Frozen, Missed, Paused};
         let stored = [Failed, Missed, Paused, Frozen, Cancelled, Dismissed, Before, Blurred, BlurredOwing];
-        stored.into_iter().find(|kind| *kind as u32 == number)
+        stored.into_iter().chain([Kind::Upstream]).find(|kind| *kind as u32 == number)
     }
 
     /// Reports whether it takes a success or a dismissal to end it.
@@ -92,7 +94,10 @@ impl Kind {
 
     /// Reports whether its work is not done because a person wanted that.
     pub fn is_excused(self) -> bool {
-        matches!(self, Kind::Paused | Kind::Frozen | Kind::Cancelled | Kind::Dismissed | Kind::Before)
+        matches!(
+            self,
+            Kind::Paused | Kind::Frozen | Kind::Cancelled | Kind::Dismissed | Kind::Upstream | Kind::Before
+        )
     }
 
     /// Reports whether some of its work may be done.

@@ -6,7 +6,7 @@ use crate::answer::Subject;
 use crate::backfill::BackfillState;
 use crate::coverage::STRETCHES_MAX;
 use crate::ids::{RunId, ScheduleId};
-use crate::run::RunState;
+use crate::run::{Reason, RunState};
 use crate::state::State;
 use crate::state::tables::{Counts, Slot};
 
@@ -110,7 +110,15 @@ impl State {
         let lanes = slot.lanes();
         let idle = lanes.open.is_empty() && lanes.manual.is_empty();
         let may_start = schedule.pause.is_none() && !schedule.catching_up && idle;
-        if may_start && lanes.waiting_count() > 0 && lanes.ready.is_empty() {
+        let is_released = |run: RunId| self.waits_of(&self.runs[&run]).is_empty();
+        if lanes.ready.iter().any(|run| !is_released(*run)) {
+            say("AFTER-1", format!("schedule {id} offers a run that waits for another schedule"));
+        }
+        let named = self.named_by(schedule).filter(|(other, _)| self.dependents.contains(&(other.id, id)));
+        if !deleted && named.count() != schedule.definition.links().len() {
+            say("AFTER-4", format!("schedule {id} names a schedule that does not know of it"));
+        }
+        if may_start && lanes.not_begun().any(is_released) && lanes.ready.is_empty() {
             say("DUE-1", format!("schedule {id} has a run that could begin and is not offered"));
         }
         if slot.keeps_empty_lanes() {
@@ -183,7 +191,8 @@ impl State {
         if coverage.is_some_and(|coverage| coverage.has_debt()) != self.owing.contains(&id) {
             say("COVER-3", format!("the debts of schedule {id} are not known"));
         }
-        let mut own = coverage.iter().flat_map(|coverage| coverage.own_starts.keys());
+        let awaiting = coverage.iter().flat_map(|coverage| coverage.awaited.keys().map(|(run, _)| run));
+        let mut own = coverage.iter().flat_map(|coverage| coverage.own_starts.keys()).chain(awaiting);
         if let Some(run) = own.find(|run| !slot.lanes().active().any(|active| active == **run)) {
             say("COVER-4", format!("the account of schedule {id} names run {run}, which is over"));
         }
@@ -201,6 +210,9 @@ impl State {
         // Rows with other windows between them do not merge.
         let apart = windows.windows(2).filter(|pair| pair[0].end != pair[1].start).count();
         let waiting_max = overlap.waiting_max() + if self.knows_level_7() { apart } else { 0 };
+        // Neither do rows that have waited for different runs of another schedule.
+        let has_waited = |id: &&RunId| self.runs[id].state.reason() == Some(Reason::After);
+        let waiting_max = waiting_max + 2 * lanes.waiting.iter().filter(has_waited).count();
         if !edited && (open > overlap.running_max() || lanes.waiting.len() > waiting_max) {
             let waiting = lanes.waiting.len();
             say("RUN-2", format!("schedule {id}: {open} open and {waiting} waiting under {overlap:?}"));

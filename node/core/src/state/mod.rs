@@ -76,6 +76,8 @@ pub struct State {
     tokens: BTreeMap<TokenHash, ObjectId>,
     /// Schedules by the calendars that they use.
     calendar_users: BTreeMap<ScheduleKey, BTreeSet<ScheduleId>>,
+    /// Schedules that others name in their chains, each with one of those.
+    dependents: BTreeSet<(ScheduleId, ScheduleId)>,
     /// Schedules whose calendars changed since their next instant was computed.
     stale: BTreeSet<ScheduleId>,
     backfills: BTreeSet<(ScheduleId, BackfillId)>,
@@ -127,6 +129,7 @@ impl State {
     pub fn apply(&mut self, at: LogPosition, command: Command) -> Applied {
         let mut step = Step::new(self, at, command.now);
         let outcome = step.answer_once(command.request, command.note, command.action);
+        step.follow_chains();
         step.forget_leaving();
         let has_changed = !(step.changes.runs.is_empty() && step.changes.schedules.is_empty());
         if has_changed && step.state.knows_level_7() {

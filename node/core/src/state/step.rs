@@ -4,6 +4,8 @@
 //! every change of a row goes through [`Step::add_row`] or [`Step::transition`], so that checkpoints write it
 //! and watchers hear of it.
 
+use std::collections::BTreeSet;
+
 use crate::change::Change;
 use crate::command::{Changes, DeletedSchedule, Effect, ScheduleChange};
 use crate::ids::{LogPosition, Revision, RunId, ScheduleId, UnixMillis};
@@ -24,6 +26,8 @@ pub(super) struct Step<'a> {
     pub(super) changes: Changes,
     /// The entry for the audit.
     pub(super) noted: Option<Box<Change>>,
+    /// Schedules to settle at the end, because a schedule of their chain has changed.
+    pub(super) woken: BTreeSet<ScheduleId>,
     /// Schedules that deleted themselves. They are forgotten at the end, because the rules may still read
     /// them.
     pub(super) leaving: Vec<ScheduleId>,
@@ -38,6 +42,7 @@ impl<'a> Step<'a> {
             effects: Vec::new(),
             changes: Changes::default(),
             noted: None,
+            woken: BTreeSet::new(),
             leaving: Vec::new(),
         }
     }

@@ -159,6 +159,7 @@ impl State {
                 let former = self.object(&declared.name()).map_or(0, |object| object.kind.weight_bytes());
                 (key, ObjectKind::from(declared.clone()).weight_bytes().saturating_sub(former))
             }
+            Action::Downstream(action) => return self.growth(action),
             Action::ResumeSchedule { missed: ResumeMissed::Skip, .. } => return None,
             Action::ResumeSchedule { key, .. }
             | Action::TriggerSchedule { key, .. }

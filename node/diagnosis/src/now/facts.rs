@@ -1,6 +1,6 @@
 //! The facts from which [`judge`](super::judge) finds what needs a person, and the way in which the ledger shows them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use belfry_core::command::Freeze;
@@ -138,6 +138,8 @@ pub struct Suspect {
     pub(super) success_missed_at: Option<UnixMillis>,
     pub(super) ahead_until: Option<UnixMillis>,
     pub(super) doubts: Doubts,
+    /// The schedules whose runs wait for it.
+    pub(super) holds_up: BTreeSet<ScheduleId>,
 }
 
 /// Signs that a former cause of a schedule is not over, although it is no cause now.
@@ -174,6 +176,8 @@ pub(super) struct Waits {
     /// True if no other run of its schedule is in its way.
     pub(super) may_begin: bool,
     pub(super) is_overdue: bool,
+    /// The schedule that it waits for, and that raises no alert for that.
+    pub(super) after: Option<String>,
     /// The limit that keeps it from beginning.
     pub(super) limit: Option<Limit>,
 }
@@ -221,6 +225,7 @@ pub struct Unsettled {
     pub(super) schedule: String,
     pub(super) run: NamedRun,
     pub(super) executor: String,
+    pub(super) holds_up: BTreeSet<ScheduleId>,
     pub(super) since: UnixMillis,
 }
 
@@ -255,6 +260,8 @@ impl Suspect {
             since,
             may_begin: state.waits_for_executor(run),
             is_overdue: overdue.is_some_and(|overdue| overdue.run.is_some()),
+            after: (state.waits_of(run).iter().find(|wait| !state.is_explained(wait)))
+                .and_then(|wait| Some(names::schedule_name(&state.schedule(wait.schedule)?.key))),
             limit: limit(state, schedule, schedule.definition_of(run.generation)),
         });
         let generation = waiting.map_or(schedule.generation, |(_, run)| run.generation);
@@ -311,6 +318,7 @@ impl Suspect {
             success_missed_at: judgement.get(Fault::SuccessMissed).map(|missed| missed.at),
             ahead_until: judgement.get(Fault::Ahead).map(|ahead| ahead.at),
             doubts,
+            holds_up: state.held_up_by(schedule.id),
         }
     }
 
@@ -352,7 +360,7 @@ fn last_day(now: UnixMillis) -> Window {
 
 impl Unsettled {
     /// Reads the row of an UNKNOWN run.
-    pub fn of(schedule: &Schedule, run: &Run) -> Option<Self> {
+    pub fn of(state: &State, schedule: &Schedule, run: &Run) -> Option<Self> {
         let names = run.state.lease().map(|lease| [&lease.executor_name, &lease.executor]);
         let name = names.into_iter().flatten().find(|name| !name.is_empty());
         Some(Self {
@@ -361,6 +369,7 @@ impl Unsettled {
             run: named(schedule, run),
             executor: name.map_or_else(String::new, ToString::to_string),
             since: run.state.ended_at()?,
+            holds_up: state.held_up_by(schedule.id),
         })
     }
 }
@@ -368,13 +377,15 @@ impl Unsettled {
 /// The instant since which a run waits: the first one that it stands for, or the earliest begin of a retry.
 pub fn waits_since(state: &State, run: &Run) -> UnixMillis {
     let first = liveness::overdue_at(state, run, Duration::ZERO);
-    first.unwrap_or_else(|| run.not_before().max(run.created_at))
+    first.unwrap_or_else(|| state.released_at(run, run.not_before().max(run.created_at)))
 }
 
 /// The run that has waited longest. A run that may begin goes before one that another run of its schedule holds up.
 fn longest_waiting(state: &State, id: ScheduleId) -> Option<(UnixMillis, &Run)> {
     let waiting =
         state.active_runs(id).take(ROWS_MAX).filter(|run| matches!(run.state, RunState::Due { .. }));
+    // The head of a chain answers for the runs that wait for it.
+    let waiting = waiting.filter(|run| !state.is_waiting_well(run));
     let waiting = waiting.map(|run| (waits_since(state, run), run));
     waiting.min_by_key(|(since, run)| (!state.waits_for_executor(run), *since))
 }

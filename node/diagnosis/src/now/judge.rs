@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use belfry_core::UnixMillis;
+use belfry_core::{ScheduleId, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 
@@ -96,6 +96,11 @@ pub(super) enum Why {
         schedule: String,
         is_behind: bool,
     },
+    /// A run of this schedule is overdue, because it waits for another schedule.
+    After {
+        schedule: String,
+        other: String,
+    },
     SuccessMissed {
         schedule: String,
     },
@@ -153,6 +158,8 @@ pub(super) struct Affected<'a> {
     /// The refusal of an executor that could take their runs, as the end of a sentence.
     pub(super) refusal: Option<String>,
     pub(super) since: Option<UnixMillis>,
+    /// The schedules whose runs wait for them.
+    pub(super) waiting: BTreeSet<ScheduleId>,
 }
 
 impl<'a> Affected<'a> {
@@ -173,6 +180,7 @@ impl<'a> Affected<'a> {
 
     fn add_found(&mut self, suspect: &'a Suspect, (why, run, since): Found, executors: Executors<'_>) {
         self.add(suspect.name.clone(), Some(suspect), run, since);
+        self.waiting.extend(&suspect.holds_up);
         let is_missing = match &why {
             Why::Unserved { .. } => {
                 let is_missed = suspect.unserved.as_ref().is_some_and(|one| one.owing == Owing::Missed);
@@ -199,7 +207,7 @@ impl Why {
     fn cause(&self) -> Cause {
         match self {
             Why::NoLeader => Cause::NoLeader,
-            Why::NoRow | Why::InPool { .. } | Why::Overdue { .. } => Cause::Overdue,
+            Why::NoRow | Why::InPool { .. } | Why::Overdue { .. } | Why::After { .. } => Cause::Overdue,
             Why::NoExecutor { .. } | Why::NoFittingExecutor { .. } | Why::NoExecutorOfNamespace { .. } => {
                 Cause::NoExecutor
             }
@@ -258,6 +266,7 @@ impl Why {
             | Why::Unserved { schedule, .. }
             | Why::CannotStart { schedule }
             | Why::Overdue { schedule, .. }
+            | Why::After { schedule, .. }
             | Why::SuccessMissed { schedule }
             | Why::Late { schedule, .. }
             | Why::Slow { schedule, .. } => schedule.clone(),
@@ -321,7 +330,9 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
     }
     for run in &facts.unsettled {
         let why = Why::Vanished { executor: run.executor.clone() };
-        all.entry(why).or_default().add(run.schedule.clone(), None, Some(run.run.clone()), run.since);
+        let affected = all.entry(why).or_default();
+        affected.add(run.schedule.clone(), None, Some(run.run.clone()), run.since);
+        affected.waiting.extend(&run.holds_up);
     }
     let mut all: Vec<_> = all.into_iter().collect();
     // Equal causes: first those that affect more schedules, then the older ones.
@@ -336,7 +347,9 @@ pub(super) fn concern(why: &Why, affected: &Affected<'_>) -> pb::Concern {
     pb::Concern {
         cause: why.cause().into(),
         subject: why.subject(),
-        text: words::text(why, affected) + affected.refusal.as_deref().unwrap_or_default(),
+        text: words::text(why, affected)
+            + affected.refusal.as_deref().unwrap_or_default()
+            + &words::waiting(affected),
         remedy: groups.first().map(|steps| crate::words::steps(steps)).unwrap_or_default(),
         since: affected.since.map(wire::timestamp),
         schedule_count: affected.schedules.len() as u64,
@@ -493,6 +506,9 @@ fn of_wait(suspect: &Suspect, waits: &Waits, executors: Executors<'_>, now: Unix
     }
     if !waits.is_overdue {
         return None;
+    }
+    if let Some(other) = &waits.after {
+        return found(Why::After { schedule: suspect.name.clone(), other: other.clone() });
     }
     if !waits.may_begin {
         // The run before it is told already if it is slow.

@@ -84,6 +84,13 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
             format!("{} has not begun in time: an earlier run is not over", short(schedule))
         }
         Why::Overdue { schedule, is_behind: false } => format!("{} has not begun in time", short(schedule)),
+        Why::After { schedule, other } => {
+            format!(
+                "{} has not begun in time: it waits for work of {} that is not under way",
+                short(schedule),
+                short(other)
+            )
+        }
         Why::SuccessMissed { schedule } => {
             format!("{} has not succeeded for longer than expected", short(schedule))
         }
@@ -128,6 +135,15 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
             let paused = counted(count, "schedule has been paused", "schedules have been paused");
             format!("{paused}{} for more than a day, without an end: {reason}", by(actor))
         }
+    }
+}
+
+/// The end of a cause's sentence: the schedules that wait in a chain. Empty if none does.
+pub(super) fn waiting(affected: &Affected<'_>) -> String {
+    let it = if affected.schedules.len() == 1 { "it" } else { "them" };
+    match affected.waiting.len() as u64 {
+        0 => String::new(),
+        count => format!("; {} for {it}", counted(count, "schedule waits", "schedules wait")),
     }
 }
 
@@ -209,7 +225,7 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
             see_wait().chain([steps::see_namespace(namespace)]).collect()
         }
         Why::ExecutorsBusy { .. } => see_wait().chain(start(affected, None)).collect(),
-        Why::InPool { .. } | Why::Overdue { .. } => see_wait().collect(),
+        Why::InPool { .. } | Why::Overdue { .. } | Why::After { .. } => see_wait().collect(),
         Why::NodeAway { node, is_led, .. } => {
             let remove = format!("belfry cluster remove {node}");
             // Members change only under a leader.

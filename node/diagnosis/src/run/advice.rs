@@ -243,6 +243,7 @@ fn on_waiting(schedule: &str, facts: &[pb::Fact]) -> Vec<pb::Step> {
         Wait::ExecutorWithToken => vec![steps::admit_executor(&waits.pool), start()],
         Wait::ExecutorWithLabels => vec![start(), list("Compare the labels of the connected executors")],
         Wait::ExecutorSlot => vec![list("Look at the slots of the executors"), start()],
+        Wait::After => on_chain(facts),
         Wait::Answer
         | Wait::BackOff
         | Wait::CatchUpBudget
@@ -254,6 +255,19 @@ fn on_waiting(schedule: &str, facts: &[pb::Fact]) -> Vec<pb::Step> {
         Wait::Unspecified => vec![list("Look at the executors")],
     });
     all
+}
+
+/// The steps for the runs at the head of a chain.
+fn on_chain(facts: &[pb::Fact]) -> Vec<pb::Step> {
+    let awaited = facts.iter().filter(|fact| fact.wait() == Wait::After && !fact.run.is_empty());
+    let (failed, open): (Vec<_>, Vec<_>) =
+        awaited.partition(|it| !matches!(it.state(), State::Due | State::Running));
+    let step = |fact: &&pb::Fact| match fact.state() {
+        State::Unknown => steps::settle(&fact.run, ""),
+        State::Due | State::Running => steps::inspect(&fact.run, "Look at the run that it waits for", "why"),
+        _ended => steps::repeat(&fact.run, "Run that period again, and the chain goes on by itself"),
+    };
+    failed.iter().chain(open.last().filter(|_| failed.is_empty())).map(step).collect()
 }
 
 /// The fact that gives the reason why a run waits.

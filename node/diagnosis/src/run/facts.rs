@@ -11,6 +11,7 @@ use belfry_core::{Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::fact::{Kind, Wait};
 
+use super::chain;
 use crate::{names, wire};
 
 /// Enough of a message for a line or two.
@@ -56,6 +57,7 @@ pub fn in_order(facts: Vec<pb::Fact>) -> Vec<pb::Fact> {
             | Kind::Created
             | Kind::Nominal
             | Kind::Triggered
+            | Kind::Passed
             | Kind::Resumed
             | Kind::Backfilled
             | Kind::Repeated
@@ -128,6 +130,8 @@ fn origin(schedule: &Schedule, run: &Run) -> Vec<pb::Fact> {
             pb::Fact { text: id.to_string(), ..at(Kind::Backfilled, run.created_at) },
         ],
     };
+    let passed = chain::passed(schedule, run).join(", ");
+    facts.extend((!passed.is_empty()).then(|| pb::Fact { text: passed, ..fact(Kind::Passed) }));
     if run.scheduled_at > run.nominal_at {
         let duration = Some(wire::duration(run.scheduled_at.since(run.nominal_at)));
         facts.push(pb::Fact { duration, ..at(Kind::Spread, run.scheduled_at) });
@@ -163,6 +167,10 @@ fn kept_waiting(state: &State, schedule: &Schedule, run: &Run) -> Vec<pb::Fact> 
     if !waits || state.ready().contains(&run.id) {
         return facts;
     }
+    let in_chain = chain::waits(state, run);
+    if !in_chain.is_empty() {
+        return in_chain;
+    }
     let open = state.active_runs(run.schedule).filter(|other| other.attempt.0 > 0 && other.id != run.id);
     let open: Vec<_> = open.take(OTHERS_MAX).collect();
     let waits_for = |text: String, wait: Wait| pb::Fact { text, wait: wait.into(), ..fact(Kind::WaitsFor) };
@@ -175,7 +183,7 @@ fn kept_waiting(state: &State, schedule: &Schedule, run: &Run) -> Vec<pb::Fact> 
                 (_, count) => format!("waits for the end of one of {count} runs that have begun"),
             };
             let is_beside_timing =
-                matches!(run.trigger, Trigger::Backfill(_)) && schedule.next_fire_at.is_some();
+                matches!(run.trigger, Trigger::Backfill(_)) && state.next_instant(schedule).is_some();
             let text = match (is_beside_timing, state.knows_level_7()) {
                 (true, true) => text + ", and takes turns with the runs of the timing",
                 (true, false) => text + ", and lets every run of the timing go first",

@@ -1,6 +1,7 @@
 //! The story of one run or instant: its facts in order, its headline, and the next steps.
 
 mod advice;
+mod chain;
 pub mod facts;
 pub mod holders;
 mod period;
@@ -9,4 +10,5 @@ mod period;
 mod tests;
 
 pub use advice::{bears_on, complete, wait};
+pub use chain::passed;
 pub use period::{covering, period};

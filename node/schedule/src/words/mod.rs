@@ -19,10 +19,21 @@ const MARK: &str = " (default)";
 pub fn of(schedule: &pb::Schedule) -> pb::ScheduleWords {
     let setting = |(label, text): (&str, _)| pb::schedule_words::Setting { label: label.to_owned(), text };
     pb::ScheduleWords {
-        timing: schedule.timing.as_ref().map(timing::short).unwrap_or_default(),
+        timing: when(schedule),
         target: target::short(schedule.target.as_ref()),
         circumstances: target::circumstances(schedule.target.as_ref()),
         settings: settings(schedule).into_iter().map(setting).collect(),
+    }
+}
+
+/// The rules of the timing in short, and the schedules that it runs after: `30 2 * * *, after hourly`.
+pub fn when(schedule: &pb::Schedule) -> String {
+    let rules = schedule.timing.as_ref().map(timing::short).unwrap_or_default();
+    let after: Vec<_> = schedule.after.iter().map(crate::after::text).collect();
+    match (rules.is_empty(), after.is_empty()) {
+        (_, true) => rules,
+        (true, false) => format!("after {}", after.join(" and ")),
+        (false, false) => format!("{rules}, after {}", after.join(" and ")),
     }
 }
 

@@ -129,6 +129,7 @@ impl Api {
             Action::ResumeSchedule { expected: Some(Revision(0)), .. } => return None,
             Action::ResumeSchedule { key, .. } => ("ResumeSchedule", schedule_name(key)),
             Action::TriggerSchedule { key, .. } => ("TriggerSchedule", schedule_name(key)),
+            Action::Downstream(action) => return self.note(permit, action),
             Action::MakeUp { key, .. } => ("MakeUp", schedule_name(key)),
             Action::DismissDebt { key, .. } => ("DismissDebt", schedule_name(key)),
             Action::CancelRun { run, .. } => ("CancelRun", run_name(*run)),

@@ -33,6 +33,7 @@ pub(super) struct Creation {
     pub(super) request: Option<RequestKey>,
     pub(super) validate_only: bool,
     pub(super) assumed: Assumed,
+    pub(super) assumed_schedules: Vec<String>,
     pub(super) past: Past,
 }
 
@@ -134,6 +135,8 @@ impl Api {
         }
         let request_key = request_key(&mut request, caller, &mut found);
         let assumed = self.read_assumed(request.assumed_calendars, request.validate_only, &mut found);
+        let assumed_schedules =
+            read_assumed_schedules(request.assumed_schedules, request.validate_only, &mut found);
         let given = request.schedule.unwrap_or_else(|| {
             found.add("schedule", "is required");
             pb::Schedule::default()
@@ -162,6 +165,7 @@ impl Api {
             request: request_key,
             validate_only,
             assumed,
+            assumed_schedules,
             past,
         })
     }
@@ -187,11 +191,12 @@ impl Api {
 
     async fn validated_creation(&self, creation: Creation) -> Result<pb::Schedule, ApiError> {
         let (now, next_fire_at, _) = self.first_of(&creation)?;
-        let Creation { permit, key, definition, pause, assumed, .. } = creation;
+        let Creation { permit, key, definition, pause, assumed, assumed_schedules, .. } = creation;
         self.barrier(&permit, Freshness::Linearizable).await?;
         if let Some(rejection) = self.0.replica.read(|state| has_no_place(state, &key)) {
             return Err(rejection.into());
         }
+        self.0.replica.read(|state| state.check_links(&key, &definition, &assumed_schedules))?;
         self.check_not_fired(&key, next_fire_at, now)?;
         let pause = pause.map(|pause| Pause { paused_at: now, ..pause });
         Ok(self.preview(preview(key, definition, next_fire_at, pause, now), now, &assumed))
@@ -202,6 +207,9 @@ impl Api {
         let Creation { permit, key, definition, assumed, past, .. } = creation;
         self.check_pool(permit, key, definition)?;
         let now = self.0.clock.now();
+        if definition.leader().is_some() {
+            return Ok((now, None, Revision::default()));
+        }
         let after = match *past {
             Past::MissedAfter(after) => self.before_missed(creation, after, now)?,
             Past::Refused | Past::RunsAtOnce => now,
@@ -346,6 +354,19 @@ impl Api {
         let encoded = encode::schedule(&view, now, NEXT_TIMES);
         pb::Schedule { etag: String::new(), ..encoded }
     }
+}
+
+/// Reads the names of the schedules that a check assumes to be written.
+pub(super) fn read_assumed_schedules(
+    names: Vec<String>,
+    validate_only: bool,
+    found: &mut Violations,
+) -> Vec<String> {
+    if !validate_only && !names.is_empty() {
+        found.add("assumed_schedules", "needs validate_only: write these schedules first");
+    }
+    found.limit("assumed_schedules", names.len(), belfry_core::chain::DEPENDENTS_MAX, "schedules");
+    names
 }
 
 /// Returns the reason why no schedule of this name can be created.

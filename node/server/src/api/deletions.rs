@@ -7,6 +7,7 @@ use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 
 use super::batch::Single;
+use super::creation::read_assumed_schedules;
 use super::propose::{check_revision, is_not_caught_up, request_key, revision};
 use super::{Api, Freshness};
 use crate::access::{Caller, Permit};
@@ -20,6 +21,7 @@ pub(super) struct Deletion {
     expected: Option<Revision>,
     request: Option<RequestKey>,
     dismiss: bool,
+    assumed_schedules: Vec<String>,
     allow_missing: bool,
     validate_only: bool,
 }
@@ -68,8 +70,13 @@ impl Single for Deletion {
         api.barrier(&self.permit, Freshness::Linearizable).await?;
         let checked = api.view(&self.key).and_then(|view| {
             check_revision(&view.schedule, self.expected)?;
-            let may =
-                |state: &State| state.may_delete(state.schedule_named(&self.key)?.id, self.dismiss).err();
+            let may = |state: &State| {
+                let id = state.schedule_named(&self.key)?.id;
+                state
+                    .is_not_named(id, &self.assumed_schedules)
+                    .and_then(|()| state.may_delete(id, self.dismiss))
+                    .err()
+            };
             api.0.replica.read(may).map_or(Ok(()), |rejection| Err(rejection.into()))
         });
         match checked {
@@ -89,6 +96,8 @@ impl Api {
         let request_key = request_key(&mut request, caller, &mut found);
         let expected = revision("etag", &request.etag, &mut found);
         let key = found.take("name", names::parse_schedule(&request.name, self.name_max()));
+        let assumed_schedules =
+            read_assumed_schedules(request.assumed_schedules, request.validate_only, &mut found);
         let key = found.or(key)?;
         Ok(Deletion {
             permit: caller.may(Right::Edit, &key.namespace)?,
@@ -96,6 +105,7 @@ impl Api {
             expected,
             request: request_key,
             dismiss: request.dismiss,
+            assumed_schedules,
             allow_missing: request.allow_missing,
             validate_only: request.validate_only,
         })

@@ -20,6 +20,9 @@ use crate::timings::{Assumed, Calendars, CompiledTiming, Timings};
 pub(super) const NEXT_TIMES: usize = 10;
 pub(super) const NEXT_TIMES_IN_LIST: usize = 1;
 
+/// Schedules that the status of a schedule names as its dependents.
+const DEPENDENTS_SHOWN: usize = 100;
+
 /// A schedule with its counts from the ledger. It is read under the lock and encoded outside.
 #[derive(Clone, Debug)]
 pub(super) struct ScheduleView {
@@ -28,6 +31,7 @@ pub(super) struct ScheduleView {
     pub(super) due: usize,
     pub(super) running: usize,
     pub(super) owed: Option<Owed>,
+    pub(super) dependents: Vec<String>,
     /// The states of the newest runs, as [`recent`] gives them.
     pub(super) recent: String,
 }
@@ -39,12 +43,20 @@ impl ScheduleView {
 
     /// Reads a schedule as if the `assumed` calendars were stored. A schedule that is not stored has no rows
     /// in the ledger.
-    pub(super) fn assuming(state: &State, timings: &Timings, schedule: Schedule, assumed: &Assumed) -> Self {
+    pub(super) fn assuming(
+        state: &State,
+        timings: &Timings,
+        mut schedule: Schedule,
+        assumed: &Assumed,
+    ) -> Self {
+        schedule.next_fire_at = state.next_instant(&schedule);
+        let dependents =
+            state.dependents(schedule.id).take(DEPENDENTS_SHOWN).map(|it| it.key.name.to_string()).collect();
         let (due, running) = state.active_counts(schedule.id);
         let timing = Uncompiled::assuming(state, timings, &schedule, assumed);
         let has_account = schedule.coverage().is_some() && state.schedule(schedule.id).is_some();
         let owed = has_account.then(|| state.periods(schedule.id).debts().all).flatten();
-        Self { schedule, timing, due, running, owed, recent: String::new() }
+        Self { schedule, timing, due, running, owed, dependents, recent: String::new() }
     }
 }
 
@@ -52,6 +64,7 @@ impl ScheduleView {
 #[derive(Clone, Debug)]
 pub(super) struct Uncompiled {
     timings: Timings,
+    /// The definition that has the timing. For a follower it is that of the head of its chain.
     pub(super) definition: Arc<Definition>,
     calendars: Option<Calendars>,
 }
@@ -62,7 +75,7 @@ impl Uncompiled {
     }
 
     fn assuming(state: &State, timings: &Timings, schedule: &Schedule, assumed: &Assumed) -> Self {
-        let definition = schedule.definition.clone();
+        let definition = state.timed_by(schedule).definition.clone();
         let calendars =
             timings.calendars_assuming(state, &schedule.key.namespace, &definition.timing, assumed);
         Self { timings: timings.clone(), definition, calendars: calendars.ok() }
@@ -153,7 +166,7 @@ pub(super) fn schedule(view: &ScheduleView, now: UnixMillis, next_times: usize) 
         uid: schedule.uid.to_string(),
         etag: schedule.revision.to_string(),
         generation: schedule.generation.0,
-        state: schedule_state(schedule).into(),
+        state: schedule_state(schedule, schedule.next_fire_at).into(),
         pause: schedule.pause.as_deref().map(pause),
         create_time: Some(timestamp(schedule.created_at)),
         update_time: Some(timestamp(schedule.updated_at)),
@@ -179,10 +192,10 @@ fn pause(pause: &Pause) -> pb::Pause {
     }
 }
 
-pub(super) fn schedule_state(schedule: &Schedule) -> pb::schedule::State {
+pub(super) fn schedule_state(schedule: &Schedule, next: Option<UnixMillis>) -> pb::schedule::State {
     if schedule.pause.is_some() {
         pb::schedule::State::Paused
-    } else if schedule.next_fire_at.is_none() {
+    } else if next.is_none() {
         pb::schedule::State::Completed
     } else {
         pb::schedule::State::Active
@@ -190,7 +203,7 @@ pub(super) fn schedule_state(schedule: &Schedule) -> pb::schedule::State {
 }
 
 fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::ScheduleStatus {
-    let ScheduleView { schedule, timing, due, running, owed, recent } = view;
+    let ScheduleView { schedule, timing, due, running, owed, dependents, recent } = view;
     let (compiled, mut budget) = (timing.compile(), Budget::new(freeze::QUESTIONS_MAX));
     let counters = &schedule.counters;
     // A timing that this build cannot read has no further times to show, and neither has a fixed delay. A
@@ -235,6 +248,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         warnings: warnings.iter().map(ToString::to_string).chain(done).collect(),
         consecutive_failures: counters.consecutive_failures,
         begun_count: counters.begun,
+        dependents: dependents.clone(),
         freeze: freeze.and_then(|(timing, next)| Freeze::around(timing, next)).map(Freeze::encoded),
         recent: recent.clone(),
         owed_count: owed.map_or(0, |owed| owed.count),
@@ -313,6 +327,8 @@ pub(super) fn run(view: RunView, output: Output) -> pb::Run {
         },
         progress: String::new(),
         period: None,
+        passed: Vec::new(),
+        downstream: Vec::new(),
         executor_name: lease.map_or_else(String::new, |lease| lease.executor_name.to_string()),
         output_note: String::new(),
         output_dropped: report.output_dropped,

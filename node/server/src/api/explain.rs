@@ -358,7 +358,7 @@ fn read(
         created_at: schedule.created_at,
         deleted_at: schedule.rare().deleted_at,
         watermark: schedule.watermark,
-        next_fire_at: schedule.next_fire_at,
+        next_fire_at: state.next_instant(schedule),
         ledger_start: ledger::starts_at(state, id),
         before: before.map(|run| run.nominal_at),
         after: after.map(|run| run.nominal_at),

@@ -71,6 +71,7 @@ struct Firing {
     key: ScheduleKey,
     spread: Option<Duration>,
     timing: encode::Uncompiled,
+    definition: Arc<belfry_core::Definition>,
 }
 
 /// A forecast in progress.
@@ -173,7 +174,7 @@ impl Forecast {
     }
 
     fn read(&self, state: &State, timings: &Timings, schedule: &Schedule) -> Option<Firing> {
-        let next = schedule.next_fire_at.filter(|next| self.step(*next).is_some())?;
+        let next = state.next_instant(schedule).filter(|next| self.step(*next).is_some())?;
         let first = match schedule.pause.as_deref() {
             None => next,
             Some(pause) => next.max(pause.until?),
@@ -181,11 +182,18 @@ impl Forecast {
         let key = schedule.key.clone();
         let spread = schedule.definition.timing.spread.or_else(|| state.namespace(&key.namespace)?.spread);
         let timing = encode::Uncompiled::of(state, timings, schedule);
-        Some(Firing { first, uid: schedule.uid.clone(), key, spread, timing })
+        Some(Firing {
+            first,
+            uid: schedule.uid.clone(),
+            key,
+            spread,
+            timing,
+            definition: schedule.definition.clone(),
+        })
     }
 
     async fn count(&mut self, schedule: &Firing) {
-        let (first, spread, definition) = (schedule.first, schedule.spread, &schedule.timing.definition);
+        let (first, spread, definition) = (schedule.first, schedule.spread, &schedule.definition);
         let fires = self.fires(schedule).await;
         let mut counts = [0; STEPS_MAX];
         match (&fires, spread) {

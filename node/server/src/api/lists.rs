@@ -140,7 +140,7 @@ fn read_slice(state: &State, question: &Question<'_>, from: &ScheduleKey, room: 
 
 /// Reports whether a schedule meets the conditions of a filter.
 pub(super) fn fits(filter: &Filter, state: &State, schedule: &Schedule) -> bool {
-    filter.fits(subject(schedule, filter.wants_failing() && is_failing(state, schedule)))
+    filter.fits(subject(state, schedule, filter.wants_failing() && is_failing(state, schedule)))
 }
 
 /// A resume resets the count of failures, and an expired run is not counted. So the account is asked, too.
@@ -153,12 +153,12 @@ fn is_failing(state: &State, schedule: &Schedule) -> bool {
         || (schedule.coverage().is_some() && state.periods(schedule.id).debts().pressing.is_some())
 }
 
-fn subject(schedule: &Schedule, is_failing: bool) -> Subject<'_> {
+fn subject<'a>(state: &State, schedule: &'a Schedule, is_failing: bool) -> Subject<'a> {
     Subject {
         namespace: &schedule.key.namespace,
         name: &schedule.key.name,
         labels: &schedule.definition.labels,
-        state: encode::schedule_state(schedule),
+        state: encode::schedule_state(schedule, state.next_instant(schedule)),
         is_failing,
     }
 }

@@ -294,7 +294,7 @@ fn begin(
         tally.beyond_rows(state, schedule, range, ledger_start);
     }
     // Needed on the first page of a schedule only.
-    let next_fire_at = schedule.next_fire_at.filter(|next| whole && *next <= question.now);
+    let next_fire_at = state.next_instant(schedule).filter(|next| whole && *next <= question.now);
     let timing = next_fire_at.map(|_| encode::Uncompiled::of(state, &question.timings, schedule));
     let judgement = liveness::judge(state, id, moment, steps);
     let wrong_now = if whole && question.is_current {

@@ -10,7 +10,7 @@ use belfry_proto::v1 as pb;
 use belfry_schedule::{CRON_JOB, Mask, Violations};
 
 use super::batch::Single;
-use super::creation::{Creation, Past, only_too_late};
+use super::creation::{Creation, Past, only_too_late, read_assumed_schedules};
 use super::encode::{self, NEXT_TIMES, ScheduleView};
 use super::propose::{ANY_ETAG, Patience, check_revision, is_not_caught_up, request_key, revision};
 use super::{Api, Freshness};
@@ -34,6 +34,7 @@ pub(super) struct Update {
     allow_missing: bool,
     validate_only: bool,
     assumed: Assumed,
+    assumed_schedules: Vec<String>,
     past: Past,
     from_cron_job: bool,
     /// Number of next times in the answer. An answer to `validate_only` always has [`NEXT_TIMES`].
@@ -64,6 +65,7 @@ impl Update {
             | Rejection::NotOver { .. }
             | Rejection::NotOwed { .. }
             | Rejection::Owing { .. }
+            | Rejection::Chain { .. }
             | Rejection::TooManyHolds { .. }
             | Rejection::StillHeld { .. }
             | Rejection::AlreadyFired { .. }
@@ -146,6 +148,8 @@ impl Api {
         let request_key = request_key(&mut request, caller, &mut found);
         let mask = Mask::read(request.update_mask.as_ref(), &mut found);
         let assumed = self.read_assumed(request.assumed_calendars, request.validate_only, &mut found);
+        let assumed_schedules =
+            read_assumed_schedules(request.assumed_schedules, request.validate_only, &mut found);
         let Some(given) = request.schedule else {
             found.add("schedule", "is required");
             return Err(found.into());
@@ -164,6 +168,7 @@ impl Api {
             allow_missing,
             validate_only: request.validate_only,
             assumed,
+            assumed_schedules,
             past,
             from_cron_job,
             next_times,
@@ -204,6 +209,7 @@ impl Api {
         let (retime, calendars) = self.retimed(update, &current.schedule, &definition, now)?;
         if *validate_only {
             check_revision(&current.schedule, *etag)?;
+            self.0.replica.read(|state| state.check_links(key, &definition, &update.assumed_schedules))?;
             let mut changed = current.schedule;
             changed.definition = definition;
             if let Retime::From(next) = retime {
@@ -243,7 +249,9 @@ impl Api {
         // Start at the watermark at least: the clock of another leader may have been ahead, and its instants
         // have rows.
         let after = now.max(current.watermark);
-        Ok(if definition.timing != old.timing || definition.max_runs != old.max_runs {
+        Ok(if definition.leader().is_some() {
+            (Retime::From(None), Revision::default())
+        } else if definition.timing != old.timing || definition.max_runs != old.max_runs {
             let (mut next, calendars) = self.first_after(key, &definition.timing, after, assumed)?;
             // An instant that was stored before may have passed.
             if next.is_none() && definition.timing != old.timing {
@@ -292,7 +300,8 @@ impl Api {
         next: Option<UnixMillis>,
         now: UnixMillis,
     ) -> Result<(), ApiError> {
-        let Some(nominal_at) = current.next_fire_at.filter(|due| *due <= now) else { return Ok(()) };
+        let due = current.next_fire_at.filter(|due| *due <= now && current.definition.leader().is_none());
+        let Some(nominal_at) = due else { return Ok(()) };
         let timings = &self.0.timings;
         let timing = &current.definition.timing;
         let calendars = self.0.replica.read(|state| timings.calendars(state, &current.key.namespace, timing));
@@ -315,7 +324,17 @@ impl Api {
         let (key, request) = (update.key.clone(), update.request.clone());
         let (validate_only, assumed) = (update.validate_only, update.assumed.clone());
         let permit = update.permit.clone();
-        Ok(Creation { permit, key, definition, pause, request, validate_only, assumed, past: update.past })
+        Ok(Creation {
+            permit,
+            key,
+            definition,
+            pause,
+            request,
+            validate_only,
+            assumed,
+            assumed_schedules: update.assumed_schedules.clone(),
+            past: update.past,
+        })
     }
 
     /// Applies an update to a definition.
@@ -361,6 +380,7 @@ mod tests {
             allow_missing,
             validate_only: false,
             assumed: Assumed::new(),
+            assumed_schedules: Vec::new(),
             past: Past::Refused,
             from_cron_job: false,
             next_times: NEXT_TIMES,

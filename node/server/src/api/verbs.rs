@@ -130,8 +130,13 @@ impl Api {
         };
         let now = self.0.clock.now();
         let actor: ArcStr = caller.signed(&request.actor).into();
-        if request.validate_only {
+        if request.validate_only || request.downstream {
             self.barrier(&permit, Freshness::Linearizable).await?;
+        }
+        let params = request.params.clone();
+        let action = Action::TriggerSchedule { key: key.clone(), actor: actor.clone(), params, overlap };
+        let action = self.downstream(action, request.downstream, request.validate_only)?;
+        if request.validate_only {
             let view = self.view(&key)?;
             let params = Values::resolve(&view.schedule.definition.params, &request.params)
                 .map_err(|error| Rejection::Params { key: key.clone(), error })?;
@@ -143,16 +148,41 @@ impl Api {
                 return Err(Rejection::Busy { key }.into());
             }
             let run = Run { params, ..manual_run(&view.schedule, actor, now) };
-            return Ok(encode::run(RunView::preview(run, view.schedule), Output::LeftOut));
+            let passed = belfry_diagnosis::run::passed(&view.schedule, &run);
+            return Ok(pb::Run {
+                passed,
+                ..encode::run(RunView::preview(run, view.schedule), Output::LeftOut)
+            });
         }
-        let action = Action::TriggerSchedule { key, actor, params: request.params, overlap };
         let Outcome::Run(run) = self.propose(&permit, now, request_key, action).await? else {
             return Err(ApiError::WrongOutcome);
         };
         // A repeated request is counted again. That is rare, and the ledger is exact.
         self.0.metrics.count_rows_created("manual", 1);
-        let view = self.0.replica.read(|state| RunView::of(state, &run));
-        Ok(encode::run(view.ok_or(ApiError::WrongOutcome)?, Output::LeftOut))
+        let read = |state: &State| {
+            let passed = belfry_diagnosis::run::passed(state.schedule(run.schedule)?, &run);
+            let downstream = if request.downstream { triggered_with(state, &run) } else { Vec::new() };
+            Some((RunView::of(state, &run)?, passed, downstream))
+        };
+        let (view, passed, downstream) = self.0.replica.read(read).ok_or(ApiError::WrongOutcome)?;
+        Ok(pb::Run { passed, downstream, ..encode::run(view, Output::LeftOut) })
+    }
+
+    /// Extends a trigger or a backfill to the followers of its schedule, if that is wanted. A check asks them at once.
+    pub(super) fn downstream(
+        &self,
+        action: Action,
+        is_wanted: bool,
+        is_check: bool,
+    ) -> Result<Action, ApiError> {
+        if !is_wanted {
+            return Ok(action);
+        }
+        self.needs_accounts("downstream")?;
+        if is_check {
+            self.0.replica.read(|state| state.downstream_of(&action))?;
+        }
+        Ok(Action::Downstream(Box::new(action)))
     }
 
     /// Computes the instants of a pause that FIRE_ALL makes up for, by the limits of the misfire policy or
@@ -228,6 +258,15 @@ impl Api {
         view.schedule.pause = pause?.map(Box::new);
         Ok(encode::schedule(&view, now, NEXT_TIMES))
     }
+}
+
+/// The names of the runs that the trigger of a run has made for its followers. Their handles follow its own.
+fn triggered_with(state: &State, first: &Run) -> Vec<String> {
+    let (followers, rows) = (state.downstream(first.schedule), state.runs_from(first.id.next()));
+    let made = rows
+        .take(followers.len())
+        .filter(|run| run.trigger == Trigger::Manual && followers.contains(&run.schedule));
+    made.filter_map(|run| Some(names::run_name(&state.schedule(run.schedule)?.key, run))).collect()
 }
 
 /// Creates the run that a trigger would create.

@@ -136,12 +136,20 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
                 reason: reason.clone(),
             })
         }
+        Action::Downstream(action) => match encode_action(action, definitions) {
+            Wire::TriggerSchedule(it) => {
+                Wire::TriggerSchedule(pb::TriggerSchedule { downstream: true, ..it })
+            }
+            Wire::CreateBackfill(it) => Wire::CreateBackfill(pb::CreateBackfill { downstream: true, ..it }),
+            other => other,
+        },
         Action::EndPauses(schedules) => {
             Wire::EndPauses(pb::EndPauses { schedules: schedules.iter().map(|id| id.0).collect() })
         }
         Action::TriggerSchedule { key, actor, params, overlap } => {
             Wire::TriggerSchedule(pb::TriggerSchedule {
                 params: params.clone(),
+                downstream: false,
                 key: encode_key(key),
                 actor: actor.to_string(),
                 // The default is 0 here, too.
@@ -218,6 +226,7 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
             last: *last == LastPart::Yes,
         }),
         Action::CreateBackfill { key, request } => Wire::CreateBackfill(pb::CreateBackfill {
+            downstream: false,
             key: encode_key(key),
             from_unix_ms: request.from_at.0,
             until_unix_ms: request.until_at.0,
@@ -279,6 +288,16 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
 }
 
 fn decode_action(action: Wire, definitions: &mut DefinitionDecoder) -> Result<Action, CodecError> {
+    let is_downstream = matches!(
+        action,
+        Wire::TriggerSchedule(pb::TriggerSchedule { downstream: true, .. })
+            | Wire::CreateBackfill(pb::CreateBackfill { downstream: true, .. })
+    );
+    let action = decode_alone(action, definitions)?;
+    Ok(if is_downstream { Action::Downstream(Box::new(action)) } else { action })
+}
+
+fn decode_alone(action: Wire, definitions: &mut DefinitionDecoder) -> Result<Action, CodecError> {
     Ok(match action {
         Wire::CreateSchedule(create) => Action::CreateSchedule {
             key: decode_key(create.key)?,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use belfry_core::coverage::{Coverage, Kind, Stretch};
-use belfry_core::{RunId, UnixMillis};
+use belfry_core::{RunId, ScheduleId, UnixMillis};
 use belfry_internal as pb;
 
 use super::CodecError;
@@ -19,7 +19,13 @@ pub(super) fn encode(coverage: &Coverage) -> pb::Coverage {
         latest: stretch.is_latest,
         booked_unix_ms: stretch.booked_at.0,
     };
+    let awaited = |((run, other), at): (&(RunId, ScheduleId), &UnixMillis)| pb::coverage::Awaited {
+        run: run.0,
+        schedule: other.0,
+        unix_ms: at.0,
+    };
     pb::Coverage {
+        awaited: coverage.awaited.iter().map(awaited).collect(),
         stretches: coverage.stretches.iter().map(stretch).collect(),
         own_starts_unix_ms: coverage.own_starts.iter().map(|(run, start)| (run.0, start.0)).collect(),
     }
@@ -42,6 +48,9 @@ pub(super) fn decode(stored: pb::Coverage) -> Result<Arc<Coverage>, CodecError> 
     }
     coverage.own_starts =
         stored.own_starts_unix_ms.into_iter().map(|(run, at)| (RunId(run), UnixMillis(at))).collect();
+    let awaited =
+        stored.awaited.iter().map(|it| ((RunId(it.run), ScheduleId(it.schedule)), UnixMillis(it.unix_ms)));
+    coverage.awaited = awaited.collect();
     // CODEC-2: the rules compute with these numbers.
     match coverage.is_valid() {
         true => Ok(Arc::new(coverage)),

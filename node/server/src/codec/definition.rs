@@ -7,6 +7,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use belfry_core::chain::{Chain, Link, When};
 use belfry_core::definition::{
     CompletionAction, Declaration, Definition, History, Liveness, MisfirePolicy, OverlapPolicy, Owes,
     Policies, Priority, Retry, Target, Timing, UnknownOutcomePolicy, WindowPolicy,
@@ -42,6 +43,9 @@ const DONE_WITHIN_FROM: u32 = 7;
 
 /// The feature level from which on all members know parameters.
 const PARAMS_FROM: u32 = 7;
+
+/// The feature level from which on all members let runs wait for other schedules.
+const AFTER_FROM: u32 = 7;
 
 /// Limit on the bytes of cached definitions: some thousands of small ones, or a few large ones.
 const REMEMBERED_BYTES_MAX: usize = 256 << 10;
@@ -83,6 +87,9 @@ pub fn define(schedule: pb::Schedule, level: u32) -> Result<Arc<Definition>, Too
     }
     if level < DONE_WITHIN_FROM && schedule.liveness.is_some_and(|liveness| liveness.done_within.is_some()) {
         return Err(TooNew { what: "liveness.done_within", needed: DONE_WITHIN_FROM });
+    }
+    if level < AFTER_FROM && !schedule.after.is_empty() {
+        return Err(TooNew { what: "after", needed: AFTER_FROM });
     }
     if level < OWES_FROM && schedule.liveness.is_some_and(|liveness| liveness.owes() == pb::Owes::Each) {
         return Err(TooNew { what: "liveness.owes", needed: OWES_FROM });
@@ -155,6 +162,7 @@ const READ: &str = "it was read when the definition was made";
 
 /// Finds the rules of a schedule by which the cluster decides.
 fn rules(schedule: pb::Schedule, declaration: Declaration) -> Result<Definition, CodecError> {
+    let chain = chain_of(&schedule)?;
     let timing = required(schedule.timing, "Schedule", "timing")?;
     let timing = timing_of(timing, part(&declaration.bytes, TIMING));
     let target = required(schedule.target.and_then(|target| target.target), "Schedule", "target")?;
@@ -164,6 +172,7 @@ fn rules(schedule: pb::Schedule, declaration: Declaration) -> Result<Definition,
     Ok(Definition {
         params: schedule.params.into_iter().map(param_of).collect(),
         policies: policies_of(&schedule.policies.unwrap_or_default())?,
+        chain,
         pool: schedule.pool,
         executor_labels: schedule.executor_labels,
         priority: Priority::new(schedule.priority).ok_or(priority)?,
@@ -190,6 +199,20 @@ fn rules(schedule: pb::Schedule, declaration: Declaration) -> Result<Definition,
         labels: schedule.labels,
         ..Definition::new(declaration, timing, target)
     })
+}
+
+fn chain_of(schedule: &pb::Schedule) -> Result<Option<Box<Chain>>, CodecError> {
+    let mut links = Vec::new();
+    for after in &schedule.after {
+        let when = match known("after.when", after.when)? {
+            pb::after::When::Unspecified | pb::after::When::Succeeded => When::Succeeded,
+            pb::after::When::Ended => When::Ended,
+            pb::after::When::Failed => When::Failed,
+        };
+        links.push(Link { schedule: after.schedule.clone(), when });
+    }
+    let follows = belfry_schedule::after::leader(schedule).is_some();
+    Ok((!links.is_empty()).then(|| Box::new(Chain { links, follows })))
 }
 
 /// The bytes of a field that is a message, within those of a message.

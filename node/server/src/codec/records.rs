@@ -515,14 +515,16 @@ fn encode_run(run: &Run) -> pb::Run {
         attempt: run.attempt.0,
         actor: run.actor.to_string(),
         state,
-        reason: own_reason(&run.state).map_or(0, |reason| reason as u32),
+        reason: own_reason(&run.state).map_or(0, |reason| reason.of_level_6() as u32),
+        newer_reason: own_reason(&run.state).and_then(Reason::if_newer).map_or(0, |reason| reason as u32),
         merged_into,
         lease: run.state.lease().map(|lease| pb::Lease {
             executor: lease.executor.to_string(),
             executor_name: lease.executor_name.to_string(),
             fencing_token: lease.token.0,
             begun_unix_ms: lease.begun_at.0,
-            late_reason: lease.late.map_or(0, |reason| reason as u32),
+            late_reason: lease.late.map_or(0, |reason| reason.of_level_6() as u32),
+            newer_late_reason: lease.late.and_then(Reason::if_newer).map_or(0, |reason| reason as u32),
         }),
         ended_unix_ms: run.state.ended_at().map_or(0, |at| at.0),
         scheduled_unix_ms: (run.scheduled_at != run.nominal_at).then_some(run.scheduled_at.0),
@@ -627,7 +629,7 @@ fn decode_run(run: pb::Run) -> Result<Run, CodecError> {
 }
 
 fn decode_state(run: &pb::Run) -> Result<RunState, CodecError> {
-    let reason = decode_reason(run.reason)?;
+    let reason = decode_reason(run.newer_reason)?.or(decode_reason(run.reason)?);
     let given = || required(reason, "Run", "reason");
     let lease = run.lease.as_ref().map(decode_lease).transpose()?;
     let ending = match run.state {
@@ -662,7 +664,7 @@ fn decode_lease(lease: &pb::Lease) -> Result<Lease, CodecError> {
         executor_name: lease.executor_name.as_str().into(),
         token: FencingToken(lease.fencing_token),
         begun_at: UnixMillis(lease.begun_unix_ms),
-        late: decode_reason(lease.late_reason)?,
+        late: decode_reason(lease.newer_late_reason)?.or(decode_reason(lease.late_reason)?),
     })
 }
 

@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use belfry_core::Rejection;
+use belfry_core::chain::ChainProblem;
 use belfry_core::object::ObjectName;
 use belfry_schedule::{INVALID_FIELD, Violations};
 use prost::Message as _;
@@ -430,6 +431,12 @@ fn rejection_row(rejection: &Rejection) -> Row {
         }
         Rejection::NotOwed { key, .. } => schedule_row("NOT_OWED", key),
         Rejection::Owing { key, count } => schedule_row("OWING", key).with("count", count),
+        Rejection::Chain { key, problem: ChainProblem::Named(by) } => schedule_row("SCHEDULE_IN_USE", key)
+            .with(
+                "used_by",
+                names::schedule_name(&belfry_core::ScheduleKey::new(key.namespace.clone(), by.as_str())),
+            ),
+        Rejection::Chain { key, .. } => schedule_row("BROKEN_CHAIN", key),
         Rejection::TooManyHolds { key } => schedule_row("TOO_MANY_HOLDS", key),
         Rejection::StillHeld { key, .. } => schedule_row("STILL_HELD", key),
         Rejection::AlreadyFired { key, .. } => schedule_row("ALREADY_FIRED", key),

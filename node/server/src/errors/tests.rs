@@ -18,6 +18,8 @@ fn rejections() -> Vec<Rejection> {
         Rejection::Busy { key: key.clone() },
         Rejection::NotOwed { key: key.clone(), state: None },
         Rejection::Owing { key: key.clone(), count: 2 },
+        Rejection::Chain { key: key.clone(), problem: ChainProblem::Named("c".into()) },
+        Rejection::Chain { key: key.clone(), problem: ChainProblem::Missing("c".into()) },
         Rejection::TooManyHolds { key: key.clone() },
         Rejection::StillHeld { key: key.clone(), actor: "a".into(), reason: "r".into() },
         Rejection::AlreadyFired { key: key.clone(), at: belfry_core::UnixMillis(5) },

@@ -92,7 +92,7 @@ fn collect(state: &State, timings: &Timings, faulty: &mut HashSet<BackfillId>) -
         };
         // A calendar of the backfill's own timing may be deleted by now.
         let own = backfill.timing.as_ref().and_then(|timing| with_calendars(timing).ok());
-        match own.map_or_else(|| with_calendars(&schedule.definition.timing), Ok) {
+        match own.map_or_else(|| with_calendars(&state.timed_by(schedule).definition.timing), Ok) {
             Ok((timing, calendars)) => wanting.push(Wanting {
                 id: backfill.id,
                 schedule: schedule.key.clone(),

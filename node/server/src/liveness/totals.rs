@@ -52,7 +52,7 @@ impl Round {
             let Some(schedule) = state.schedule(id).filter(|schedule| !schedule.is_deleted()) else {
                 continue;
             };
-            let count = match (&schedule.pause, schedule.next_fire_at) {
+            let count = match (&schedule.pause, state.next_instant(schedule)) {
                 (Some(pause), _) if pause.holds(now) => &mut self.paused,
                 (_, Some(_)) => &mut self.active,
                 (_, None) => &mut self.idle,

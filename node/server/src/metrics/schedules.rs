@@ -39,7 +39,9 @@ const GAUGES: [(&str, &str, Read); 11] = [
     (
         "next_scheduled_timestamp_seconds",
         "The next instant. A paused schedule has none.",
-        |_, schedule, now| schedule.next_fire_at.filter(|_| !is_paused(schedule, now)).map(seconds),
+        |state, schedule, now| {
+            state.next_instant(schedule).filter(|_| !is_paused(schedule, now)).map(seconds)
+        },
     ),
     ("paused", "1 if the schedule is paused.", |_, schedule, now| Some(is_paused(schedule, now).into())),
     ("running", "Runs that are RUNNING.", |state, schedule, _| {

@@ -57,6 +57,10 @@ pub(super) fn documents(
     for path in paths {
         read.path(path)?;
     }
+    if let Some(path) = belfry_schedule::after::circle(read.documents.iter().filter_map(Document::schedule)) {
+        let path = path.into_iter().map(crate::names::shown).collect::<Vec<_>>().join(" after ");
+        read.problems.push(format!("`after` makes a circle ({path}): remove one of these links"));
+    }
     match read.problems.split_first() {
         None => Ok((read.documents, read.origins)),
         Some((first, rest)) => {

@@ -37,8 +37,9 @@ use serde::Serialize;
 pub(crate) use self::diff::{DiffArgs, change_rows, run as run_diff};
 pub(crate) use self::export::{ExportArgs, run as run_export};
 use self::files::{Accepted, Origins};
-use super::common::{CheckArgs, DELETED_TOGETHER, Failures, Selector, agree, check_narrow, schedules};
+use super::common::{CheckArgs, Failures, Selector, agree, check_narrow, schedules};
 use super::{Context, converse};
+use crate::commands::schedule::deletion::Order;
 use crate::exit::{Exit, Failure};
 use crate::output::{Cell, Listing, Row, Tone, prose};
 use crate::text;
@@ -186,8 +187,11 @@ async fn apply(
         documents.into_iter().partition(|document| document.kind() == Kind::Schedule);
     used.sort_by_key(Document::kind);
     applying.apply(used).await?;
+    let declared = schedules.iter().filter_map(Document::schedule).filter(|_| !surplus.is_empty());
+    let declared: Links =
+        declared.map(|it| (it.name.clone(), belfry_schedule::after::named(it).collect())).collect();
     applying.apply_schedules(schedules).await?;
-    applying.prune(surplus).await?;
+    applying.prune(surplus, &declared).await?;
     if applying.listing.end()? == 0 {
         prose("no documents: nothing to apply");
     }
@@ -198,6 +202,9 @@ async fn apply(
         _other => failure.with_exit(Exit::Failed),
     })
 }
+
+/// The schedules of the documents, each with those that it names in `after`.
+type Links = std::collections::BTreeMap<String, Vec<String>>;
 
 /// An apply under way.
 struct Applying {
@@ -272,7 +279,7 @@ impl Applying {
     }
 
     /// Deletes schedules that no document defines (APPLY-3).
-    async fn prune(&mut self, surplus: Vec<String>) -> Result<(), Failure> {
+    async fn prune(&mut self, surplus: Vec<String>, declared: &Links) -> Result<(), Failure> {
         if !self.failed.is_empty() && !surplus.is_empty() {
             prose(&format!(
                 "nothing was pruned, because {} document(s) could not be applied",
@@ -282,13 +289,18 @@ impl Applying {
         }
         // `allow_missing`: another client may have deleted a schedule meanwhile.
         let validate_only = self.mode.is_check();
+        let order = Order::read(&self.client, &surplus).await;
+        let lets_go = |dependent: &str, name: &String| {
+            declared.get(dependent).is_some_and(|named| !named.contains(name))
+        };
         let request = |name: &String| pb::DeleteScheduleRequest {
             name: name.clone(),
+            assumed_schedules: order.assumed(name, validate_only, |dependent| lets_go(dependent, name)),
             allow_missing: true,
             validate_only,
             ..Default::default()
         };
-        for names in surplus.chunks(DELETED_TOGETHER) {
+        for names in order.batches() {
             let requests = names.iter().map(request).collect();
             let results = match self.client.batch_delete_schedules(requests).await {
                 Ok(results) => results.into_iter().map(|result| result.map_err(repeatable)).collect(),

@@ -8,7 +8,7 @@ use super::watch::WaitArgs;
 use super::{show, watch};
 use crate::commands::Context;
 use crate::commands::common::{ActorArgs, RequestArgs};
-use crate::commands::timings::{Timings, fixed_delay};
+use crate::commands::timings::{Timings, lacks_instants};
 use crate::exit::Failure;
 use crate::output::prose;
 use crate::output::view::{BackfillView, Instant};
@@ -34,6 +34,9 @@ pub(crate) struct CreateArgs {
     /// Also run the rest of a window that is partly handed out, such as the one around the creation.
     #[arg(long, conflicts_with = "reprocess")]
     partial: bool,
+    /// Make the same backfill for its followers. Each of their runs waits for the same period before it in the chain.
+    #[arg(long)]
+    downstream: bool,
     /// Reason, for the record.
     #[arg(long, value_name = "TEXT")]
     reason: String,
@@ -74,6 +77,7 @@ pub(super) async fn run(context: &Context, args: &CreateArgs) -> Result<(), Fail
         }),
         request_id: args.request.id(),
         validate_only: args.dry_run,
+        downstream: args.downstream,
     };
     let mut view = BackfillView::from(client.create_backfill(request).await?);
     for rest in &view.left_out {
@@ -84,7 +88,7 @@ pub(super) async fn run(context: &Context, args: &CreateArgs) -> Result<(), Fail
         ));
     }
     if args.dry_run {
-        if !fixed_delay(&schedule) {
+        if !lacks_instants(&schedule) {
             let timing = Timings::read(&client, &namespace_of(&parent)).await?.compile(&schedule)?;
             view.first_time = timing.next(from - 1).filter(|first| *first < to).map(Instant);
             view.last_time = timing.previous(to).filter(|last| *last >= from).map(Instant);

@@ -35,7 +35,10 @@ pub(crate) async fn run(context: &Context, args: &NameArgs) -> Result<(), Failur
     let name = context.schedule(&args.name)?;
     let client = context.client()?;
     let schedule = client.get_schedule(pb::GetScheduleRequest { name: name.clone() }).await?;
-    let words = schedule.timing.as_ref().map(in_words).unwrap_or_default();
+    let words = match belfry_schedule::after::leader(&schedule) {
+        Some(leader) => vec![format!("It has the instants and windows of {leader}.")],
+        None => schedule.timing.as_ref().map(in_words).unwrap_or_default(),
+    };
     let request = pb::ListRunsRequest { parent: name.clone(), ..Default::default() };
     let runs = Pages::new(client.clone(), request, RUNS_SHOWN).next().await?.unwrap_or_default();
     let now = text::now_millis();
@@ -159,7 +162,9 @@ impl Description {
 
     fn definition(&self, now: i64) -> Vec<Vec<Cell>> {
         let schedule = &self.schedule;
-        let mut facts = vec![fact("When", timing::short(schedule.timing()))];
+        let mut facts = vec![fact("When", words::when(schedule))];
+        let dependents = &schedule.status().dependents;
+        facts.extend((!dependents.is_empty()).then(|| fact("Before", dependents.join(", "))));
         facts.extend(meaning(&self.words));
         facts.extend(
             schedule

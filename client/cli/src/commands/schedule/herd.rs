@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::forecast;
 use crate::commands::Context;
-use crate::commands::timings::{Timings, fixed_delay, scheduled};
+use crate::commands::timings::{Timings, lacks_instants, scheduled};
 use crate::exit::Failure;
 use crate::names;
 use crate::output::view::Instant;
@@ -108,7 +108,7 @@ async fn herd(client: &Client, schedule: &pb::Schedule) -> Result<Option<(Herd, 
     let Some(next) = next else { return Ok(None) };
     let mut timings = Timings::read_with_spreads(client, "namespaces/-").await?;
     let window = timings.spread_of(schedule);
-    let at = match fixed_delay(schedule) {
+    let at = match lacks_instants(schedule) {
         true => next,
         false => scheduled(&schedule.uid, &timings.compile(schedule)?, window, next),
     };
@@ -140,7 +140,7 @@ async fn herd(client: &Client, schedule: &pb::Schedule) -> Result<Option<(Herd, 
 /// Returns true if a run of the schedule falls into a minute. A timing that this release cannot evaluate
 /// counts as false.
 fn runs_in(timings: &mut Timings, schedule: &pb::Schedule, minute: i64) -> bool {
-    if schedule.state() != pb::schedule::State::Active || fixed_delay(schedule) {
+    if schedule.state() != pb::schedule::State::Active || lacks_instants(schedule) {
         return false;
     }
     let window = timings.spread_of(schedule);

@@ -14,6 +14,9 @@ pub(super) async fn read(
     client: &Client,
     schedule: &pb::Schedule,
 ) -> Result<Option<pb::TimingPreview>, Failure> {
+    if belfry_schedule::after::leader(schedule).is_some() {
+        return Ok(None);
+    }
     let request = pb::PreviewTimingRequest {
         parent: format!("namespaces/{}", text::namespace_of(&schedule.name)),
         timing: schedule.timing.clone(),

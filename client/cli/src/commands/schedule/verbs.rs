@@ -1,16 +1,15 @@
 //! `belfry schedule delete`, `pause`, `resume` and `trigger`.
 
-use std::collections::BTreeMap;
-
 use belfry_sdk::{Client, ClientError, pb};
 use belfry_timing::{format_time, parse_duration};
 use clap::{Args, ValueEnum};
 
 use super::definition::instant;
+use super::deletion::{Order, statuses};
 use super::matched::{Asks, MatchArgs, Matched};
 use super::show_changed;
 use crate::commands::Context;
-use crate::commands::common::{ActorArgs, CheckArgs, DELETED_TOGETHER, Failures, RequestArgs};
+use crate::commands::common::{ActorArgs, CheckArgs, Failures, RequestArgs};
 use crate::commands::run::{self, WaitArgs};
 use crate::exit::{Exit, Failure};
 use crate::names;
@@ -99,6 +98,9 @@ pub(crate) struct TriggerArgs {
     /// If a run of the schedule is already running: wait for it, run beside it, or refuse.
     #[arg(long, value_enum, default_value_t)]
     overlap: OverlapArg,
+    /// Also run its followers, each after the runs of this trigger that it names. --wait waits only for the first run.
+    #[arg(long)]
+    downstream: bool,
     #[command(flatten)]
     actor: ActorArgs,
     #[command(flatten)]
@@ -145,17 +147,19 @@ pub(crate) async fn delete(context: &Context, args: &DeleteArgs) -> Result<(), F
     args.schedules.check(&args.etag, &args.request)?;
     let (client, dry_run) = (context.client()?, args.check.dry_run);
     let matched = args.schedules.resolve(context, &client, "delete", Asks::Always, dry_run).await?;
+    let order = Order::read(&client, &matched.names).await;
     let request = |name: &String| pb::DeleteScheduleRequest {
         name: name.clone(),
+        assumed_schedules: order.assumed(name, dry_run, |_| false),
         etag: args.etag.clone(),
         request_id: args.request.id(),
         validate_only: dry_run,
         dismiss: args.dismiss,
         ..Default::default()
     };
-    let statuses = statuses(&client, &matched.names).await;
     let done = |name: &str| {
-        let owed = statuses.get(name).and_then(|status| Some((status.owed_count, status.oldest_owed_time?)));
+        let owed =
+            order.statuses.get(name).and_then(|status| Some((status.owed_count, status.oldest_owed_time?)));
         let debts = owed.map_or_else(String::new, |(count, oldest)| {
             format!(", and with it {count} owed period(s) from {} on", format_time(text::millis(&oldest)))
         });
@@ -167,7 +171,7 @@ pub(crate) async fn delete(context: &Context, args: &DeleteArgs) -> Result<(), F
         return Ok(());
     }
     let mut failures = Failures::default();
-    for names in matched.names.chunks(DELETED_TOGETHER) {
+    for names in order.batches() {
         let requests = names.iter().map(request).collect();
         let results = match client.batch_delete_schedules(requests).await {
             Ok(results) => results,
@@ -184,16 +188,6 @@ pub(crate) async fn delete(context: &Context, args: &DeleteArgs) -> Result<(), F
         }
     }
     failures.end()
-}
-
-/// The statuses of those schedules that can be read. The change itself reports the errors of the others.
-async fn statuses(client: &Client, names: &[String]) -> BTreeMap<String, pb::ScheduleStatus> {
-    let mut statuses = BTreeMap::new();
-    for names in names.chunks(DELETED_TOGETHER) {
-        let found = client.batch_get_schedules(names.to_vec()).await.into_iter().flatten().flatten();
-        statuses.extend(found.filter_map(|schedule| Some((schedule.name, schedule.status?))));
-    }
-    statuses
 }
 
 /// Reports an error. Several schedules take no request id, but deleting them again is safe: those already
@@ -355,9 +349,14 @@ pub(crate) async fn trigger(context: &Context, args: &TriggerArgs) -> Result<(),
         validate_only: args.check.dry_run,
         params: text::Pair::map(&args.params),
         overlap: overlap.into(),
+        downstream: args.downstream,
     };
     let client = context.client()?;
     let run = RunView::from(client.trigger_schedule(request).await?);
+    if !run.passed.is_empty() {
+        prose(&format!("a trigger does not wait for {}", run.passed.join(", ")));
+    }
+    run.downstream.iter().for_each(|name| prose(&format!("downstream: {}", names::shown(name))));
     if args.check.dry_run {
         run::show(context, &run)?;
         args.check.remark("triggered");

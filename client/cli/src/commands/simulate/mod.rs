@@ -14,7 +14,7 @@ use clap::Args;
 use self::outage::{Affected, Misfire, Recovery, in_window, simulate};
 use self::report::Report;
 use super::common::{Selector, schedules};
-use super::timings::{Timings, fixed_delay, scheduled};
+use super::timings::{Timings, lacks_instants, scheduled};
 use super::{Context, converse};
 use crate::exit::Failure;
 use crate::output::warning;
@@ -126,7 +126,7 @@ impl Survey {
             return Ok(None);
         }
         let misfire = misfire(schedule.policies.as_ref());
-        let missed = if fixed_delay(schedule) {
+        let missed = if lacks_instants(schedule) {
             // A fixed delay counts from the end of a run, so at most one instant is missed.
             let next =
                 schedule.status.as_ref().and_then(|status| status.next_times.first()).map(text::millis);

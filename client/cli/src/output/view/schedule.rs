@@ -98,7 +98,7 @@ impl Row for ScheduleView {
             text::namespace_of(&self.name).into(),
             text::short_name(&self.name).into(),
             self.state_cell(),
-            text::shortened(&timing::short(self.timing()), 40).into(),
+            text::shortened(&belfry_schedule::words::when(self), 40).into(),
             self.timing().time_zone.as_str().into(),
             next.unwrap_or_else(|| "-".to_owned()).into(),
             ago(&self.status().last_success_time).into(),

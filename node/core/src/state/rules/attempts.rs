@@ -63,9 +63,10 @@ impl Step<'_> {
             // ExpireStarts ends the run, and gives the reason in the ledger.
             return BeginResult::Refused;
         }
-        let lateness = now.since(run.expected_at());
-        let late = self
-            .is_late(run.expected_at())
+        let lateness = now.since(self.state.released_at(run, run.expected_at()));
+        // Only its reason tells a trigger that came from upstream from one that passed the guard.
+        let is_downstream = !run.is_guarded() && run.state.reason() == Some(Reason::After);
+        let late = (self.is_late(run.expected_at()) || is_downstream)
             .then(|| run.state.reason().unwrap_or_else(|| self.state.why_not_begun(run)));
         let has_account = self.state.knows_level_7();
         let window_start_at = (!has_account).then(|| self.state.window_start_of(run));
@@ -131,7 +132,10 @@ impl Step<'_> {
         let was_over = schedule.is_exhausted() && schedule.next_fire_at.is_none();
         schedule.counters.begun = schedule.counters.begun.saturating_sub(1);
         let goes_on = was_over && !schedule.is_exhausted() && !schedule.is_deleted();
-        if goes_on && schedule.definition.timing.fixed_delay.is_none() {
+        if goes_on
+            && schedule.definition.timing.fixed_delay.is_none()
+            && schedule.definition.leader().is_none()
+        {
             schedule.timed_with = Schedule::UNTIMED;
             self.state.stale.insert(id);
         }
@@ -252,7 +256,8 @@ impl Step<'_> {
         self.state.take_place(id);
         self.state.watch_deadline(id);
         let slot = &self.state.slots[&schedule];
-        if !first || slot.lane_of(&self.state.runs[&id]) != Lane::Waiting {
+        let is_chained = slot.schedule.definition.chain.is_some();
+        if !first || is_chained || slot.lane_of(&self.state.runs[&id]) != Lane::Waiting {
             return;
         }
         // One row waits behind those that run: the newest.

@@ -39,7 +39,8 @@ impl Step<'_> {
     pub(super) fn add_backfill(&mut self, schedule: ScheduleId, request: BackfillRequest) -> Outcome {
         self.state.forget_old_backfills(schedule);
         let id = self.state.next_object_id();
-        let timing = &self.state.slots[&schedule].schedule.definition.timing;
+        self.wake_dependents(schedule);
+        let timing = &self.state.timed_by(&self.state.slots[&schedule].schedule).definition.timing;
         let backfill = Backfill {
             id: BackfillId(id.0),
             schedule,
@@ -108,7 +109,7 @@ impl Step<'_> {
         // After an edit, the timing has instants beyond the last window. The next window must not have that time again.
         let start = self.state.hand_out(schedule, window.end);
         // The next instant would have covered the time in between.
-        let has_next = self.state.slots[&schedule].schedule.next_fire_at.is_some();
+        let has_next = self.state.next_instant(&self.state.slots[&schedule].schedule).is_some();
         self.book(
             schedule,
             Window::new(start, window.start),
@@ -194,6 +195,9 @@ impl Step<'_> {
     /// The backfill, marked as changed.
     pub(super) fn backfill_mut(&mut self, id: BackfillId) -> &mut Backfill {
         self.state.touch(BlockId::of_object(ObjectId(id.0)));
+        if let Some(schedule) = self.state.backfill(id).map(|backfill| backfill.schedule) {
+            self.wake_dependents(schedule);
+        }
         let (revision, now) = (self.revision(), self.now);
         let object = self.state.objects.get_mut(&ObjectId(id.0)).expect("callers name backfills that exist");
         (object.revision, object.updated_at) = (revision, now);
@@ -253,7 +257,7 @@ impl State {
         });
         let timed = starts.zip(instants).map(|(start, at)| Window::new(start, *at).within(Window::ALL));
         // An instant that has come and has no row yet is the ticker's.
-        let next_fire_at = self.slots[&backfill.schedule].schedule.next_fire_at;
+        let next_fire_at = self.next_instant(&self.slots[&backfill.schedule].schedule);
         let is_free = |window: &Window| next_fire_at.is_none_or(|next| window.end < next);
         let mut timed = timed.filter(|window| ahead.has(window.end) && !window.is_empty() && is_free(window));
         if backfill.mode == BackfillMode::Reprocess {

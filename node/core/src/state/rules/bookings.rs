@@ -35,7 +35,8 @@ pub(super) fn booking_of(run: &Run, ending: Ending) -> Option<Kind> {
         }
         Ending::Skipped(Reason::Paused) => Kind::Paused,
         Ending::Skipped(Reason::Blackout) => Kind::Frozen,
-        Ending::Cancelled(_) | Ending::Skipped(Reason::MaxRuns) => Kind::Cancelled,
+        Ending::Skipped(Reason::AfterExcused) => Kind::Upstream,
+        Ending::Cancelled(_) | Ending::Skipped(Reason::MaxRuns | Reason::NotNeeded) => Kind::Cancelled,
         Ending::Skipped(_) | Ending::Expired => Kind::Missed,
     };
     match run.is_remedy() {
@@ -78,9 +79,11 @@ impl Step<'_> {
         if booking == Some(Kind::Served) && !window.is_empty() {
             // The trigger of a one-off has served time beyond its instant.
             self.state.hand_out(schedule, window.end);
+            self.owe_skipped(schedule, window);
         }
         self.state.change_coverage(schedule, |coverage| {
             coverage.own_starts.remove(&id);
+            coverage.awaited.retain(|(run, _), _| *run != id);
             match booking {
                 Some(Kind::Served) => {
                     let newest = coverage.stretches.iter().rev().find(|stretch| stretch.kind.is_debt());
@@ -288,7 +291,12 @@ impl State {
         }
         let rank = |kind: &Kind| match kind {
             Kind::Failed | Kind::Missed => 5,
-            Kind::Paused | Kind::Frozen | Kind::Cancelled | Kind::Dismissed | Kind::Before => 4,
+            Kind::Paused
+            | Kind::Frozen
+            | Kind::Cancelled
+            | Kind::Dismissed
+            | Kind::Upstream
+            | Kind::Before => 4,
             Kind::Open => 3,
             Kind::Unknown => 2,
             Kind::Blurred | Kind::BlurredOwing => 1,

@@ -17,7 +17,7 @@ use crate::state::{BlockId, LATE_AFTER_MS, State};
 const LATE_AFTER: Duration = Duration::from_millis(LATE_AFTER_MS.unsigned_abs());
 
 /// Number of rows that may wait beyond the limit of their policy, because skipped instants lie between them.
-const APART_MAX: usize = 100;
+pub(super) const APART_MAX: usize = 100;
 
 impl Step<'_> {
     /// Makes the rows of instants that have come.
@@ -26,7 +26,10 @@ impl Step<'_> {
         for group in groups {
             for fire in group.fires {
                 if group.nominal_at <= self.now && self.state.takes(group.nominal_at, &fire) {
-                    self.fire_one(group.nominal_at, fire, &mut tally);
+                    let window = self.fire_one(group.nominal_at, fire, &mut tally);
+                    if !self.state.dependents.is_empty() {
+                        self.fire_followers(fire.schedule, window, &mut tally);
+                    }
                 } else {
                     tally.stale += 1;
                 }
@@ -35,7 +38,8 @@ impl Step<'_> {
         Outcome::Fired(tally)
     }
 
-    fn fire_one(&mut self, nominal_at: UnixMillis, fire: Fire, tally: &mut FireTally) {
+    /// Makes the row of an instant. Gives its window.
+    pub(super) fn fire_one(&mut self, nominal_at: UnixMillis, fire: Fire, tally: &mut FireTally) -> Window {
         let window = Window::new(self.move_on(nominal_at, &fire), nominal_at);
         let window_start_at = self.after_restore(fire.schedule, window);
         let scheduled_at = nominal_at.plus(fire.spread_for);
@@ -68,6 +72,7 @@ impl Step<'_> {
             self.queue(id, tally);
         }
         self.settle(fire.schedule);
+        window
     }
 
     pub(super) fn is_late(&self, scheduled_at: UnixMillis) -> bool {
@@ -81,7 +86,7 @@ impl Step<'_> {
             self.state.due.insert(next, fire.schedule);
         }
         self.state.touch(BlockId::of_schedule(fire.schedule));
-        if fire.next_fire_at.is_none() {
+        if fire.next_fire_at.is_none() && self.state.slots[&fire.schedule].schedule.next_fire_at.is_some() {
             self.tell_of(fire.schedule, ScheduleChange::Changed);
         }
         let schedule = &mut self.state.slot_mut(fire.schedule).schedule;
@@ -200,6 +205,8 @@ impl Step<'_> {
                 newest.filter(|newest| self.state.coalesces(slot, late) || !self.state.ready.contains(newest))
             }
         };
+        // The guard decides which rows of a chain merge.
+        let older = older.filter(|_| slot.schedule.definition.chain.is_none());
         if policies.overlap == OverlapPolicy::CancelRunning {
             self.cancel_open(schedule);
         }

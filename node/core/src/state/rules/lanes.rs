@@ -38,6 +38,9 @@ impl Step<'_> {
 
     /// Draws the consequences of an attempt that ended at `ended_at`. A fixed delay counts from then on.
     pub(super) fn settle_after(&mut self, schedule: ScheduleId, ended_at: UnixMillis) {
+        if self.state.slots[&schedule].schedule.definition.chain.is_some() {
+            self.tend_chain(schedule);
+        }
         self.offer_ready(schedule);
         let declared = &self.state.slots[&schedule].schedule;
         let may_widen = declared.definition.policies.window == WindowPolicy::SinceSuccess
@@ -64,6 +67,7 @@ impl Step<'_> {
             return;
         }
         if let Some(alone) = slot.alone()
+            && slot.schedule.definition.chain.is_none()
             && (!alone.is_open || self.state.is_running(alone.run))
         {
             return self.offer_alone(schedule, alone);
@@ -137,7 +141,10 @@ fn held_back(slot: &Slot, free: usize) -> Option<Reason> {
 
 impl State {
     fn turn_of(&self, slot: &Slot) -> Turn {
-        let lanes = &*slot.lanes();
+        let lanes = slot.lanes();
+        let released =
+            self.guard(&slot.schedule).map(|guard| lanes.only(|id| guard.releases(&self.runs[id])));
+        let lanes = released.as_ref().unwrap_or(&lanes);
         let running_max = slot.schedule.definition.policies.overlap.running_max();
         let (mut ready, held_retries) = self.ready_retries(slot, &lanes.open, running_max);
         let beside = if self.knows_level_6() { self.count_beside(&lanes.open) } else { 0 };
@@ -195,7 +202,8 @@ impl State {
     pub fn waits_for_executor(&self, run: &Run) -> bool {
         let is_by_hand = matches!(run.series(), Series::Manual | Series::Repeat(_));
         let is_due = matches!(run.state, RunState::Due { .. });
-        self.ready.contains(&run.id) || (is_due && is_by_hand && self.waits_elsewhere(run))
+        self.ready.contains(&run.id)
+            || (is_due && is_by_hand && self.waits_elsewhere(run) && self.waits_of(run).is_empty())
     }
 
     /// Number of runs that were triggered to run beside the others. They take no place from them.

@@ -6,11 +6,13 @@
 mod attempts;
 mod backfills;
 mod bookings;
+mod chains;
 mod channels;
 mod durations;
 mod endings;
 mod fire;
 mod first_account;
+mod guard;
 mod lanes;
 mod level_6;
 mod merges;
@@ -65,6 +67,7 @@ impl Step<'_> {
             Action::TriggerSchedule { key, actor, params, overlap } => {
                 self.trigger_schedule(key, actor, &params, overlap)
             }
+            Action::Downstream(action) => self.act_downstream(*action),
             Action::CancelRun { run, actor, reason } => {
                 self.cancel_run(run, Verdict { actor, reason, at: now })
             }
@@ -101,7 +104,7 @@ impl Step<'_> {
             Action::Complete(completions) => Ok(self.complete(completions)),
             Action::ExpireLeases(losses) => Ok(self.expire_leases(losses)),
             Action::ExpireStarts(runs) => Ok(self.expire_starts(runs)),
-            Action::Prune(prune) => Ok(self.state.prune(prune)),
+            Action::Prune(prune) => Ok(self.prune(prune)),
             Action::RaiseFeatureLevel(level) => Ok(self.raise_feature_level(level)),
         }
     }

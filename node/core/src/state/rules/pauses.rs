@@ -148,7 +148,7 @@ impl Step<'_> {
             let Some(slot) = self.state.slots.get(&id) else { continue };
             let until = slot.schedule.pause.as_ref().and_then(|pause| pause.until);
             let over = until.is_some_and(|until| {
-                let has_rows = slot.schedule.next_fire_at.is_none_or(|next| next >= until);
+                let has_rows = self.state.next_instant(&slot.schedule).is_none_or(|next| next >= until);
                 until <= self.now && has_rows && !self.state.stale.contains(&id)
             });
             if over {

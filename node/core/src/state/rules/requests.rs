@@ -123,6 +123,7 @@ fn words_of(action: &Action) -> (ArcStr, ArcStr) {
         Action::ResumeSchedule { actor, reason, .. } => {
             (actor.clone(), reason.as_deref().unwrap_or("").into())
         }
+        Action::Downstream(action) => words_of(action),
         Action::CreateBackfill { request, .. } => (request.actor.clone(), request.reason.clone()),
         Action::CancelRun { actor, reason, .. }
         | Action::ResolveRun { actor, reason, .. }

@@ -109,6 +109,7 @@ impl State {
             step.blur_accounts();
             tally.not_run = step.end_waiting_runs();
         }
+        step.follow_chains();
         step.forget_leaving();
         tally
     }
@@ -154,7 +155,9 @@ impl Step<'_> {
             }
             self.rename(id, &[Window::ALL], |kind| match kind {
                 Kind::Failed | Kind::Missed => Some(Kind::BlurredOwing),
-                Kind::Paused | Kind::Frozen | Kind::Cancelled | Kind::Dismissed => Some(Kind::Blurred),
+                Kind::Paused | Kind::Frozen | Kind::Cancelled | Kind::Dismissed | Kind::Upstream => {
+                    Some(Kind::Blurred)
+                }
                 _settled => None,
             });
         }

@@ -30,6 +30,8 @@ impl Step<'_> {
         let now = self.now;
         self.state.name_is_free(&key)?;
         self.state.check_calendars(&key, &definition)?;
+        self.state.check_links(&key, &definition, &[])?;
+        let next_fire_at = next_fire_at.filter(|_| definition.leader().is_none());
         let passed = self.passed(&key, next_fire_at)?;
         let (key, definition) = (self.state.names.sharing(key), self.state.definitions.share(definition));
         let id = ScheduleId(self.state.totals.next_schedule);
@@ -50,6 +52,7 @@ impl Step<'_> {
         self.state.slots.insert(id, Slot::new(schedule));
         self.state.weigh(Sign::Plus, id);
         self.state.watch_calendars(id);
+        self.state.watch_links(id);
         self.tell_of(id, ScheduleChange::Created);
         if let Some(at) = passed {
             self.state.go_back_before(id, at);
@@ -87,6 +90,13 @@ impl Step<'_> {
         if self.state.open_backfill(id).is_some() {
             have_defaults(&key, &definition)?;
         }
+        self.state.check_links(&key, &definition, &[])?;
+        let is_led_anew = definition.leader() != self.state.slots[&id].schedule.definition.leader();
+        let retime = match definition.leader() {
+            Some(_) if is_led_anew => Retime::From(None),
+            Some(_) => Retime::Keep,
+            None => retime,
+        };
         if let Retime::From(next) = retime {
             self.caught_up(id)?;
             let passed = self.passed(&key, next)?;
@@ -110,6 +120,7 @@ impl Step<'_> {
             schedule.generation = schedule.generation.next();
         }
         self.state.unwatch_calendars(id);
+        self.unwatch_links(id);
         let schedule = &mut self.state.slot_mut(id).schedule;
         schedule.definition = definition;
         if schedule.definition.policies.window == WindowPolicy::SinceInstant {
@@ -121,6 +132,7 @@ impl Step<'_> {
         }
         self.state.weigh(Sign::Plus, id);
         self.state.watch_calendars(id);
+        self.state.watch_links(id);
         self.settle(id);
         Ok(self.state.schedule_outcome(id))
     }
@@ -159,6 +171,7 @@ impl Step<'_> {
     ) -> Result<Outcome, Rejection> {
         let id = self.state.find_at(&key, expected)?;
         self.caught_up(id)?;
+        self.state.is_not_named(id, &[])?;
         self.state.may_delete(id, dismiss)?;
         self.retime(id, None);
         Ok(self.retire(id))
@@ -167,6 +180,7 @@ impl Step<'_> {
     /// Deletes a schedule. Runs that wait become CANCELLED, and runs that are running end as they end.
     fn retire(&mut self, id: ScheduleId) -> Outcome {
         let now = self.now;
+        self.unwatch_links(id);
         let slot = self.state.slot_mut(id);
         slot.schedule.change_rare(|rare| rare.deleted_at = Some(now));
         let key = slot.schedule.key.clone();
@@ -221,7 +235,8 @@ impl Step<'_> {
         let deletes_itself = schedule.definition.completion == CompletionAction::Delete;
         // An open backfill may be between two of its rows.
         let is_idle = !self.state.slots[&id].is_active() && self.state.open_backfill(id).is_none();
-        if deletes_itself && is_idle && self.state.is_done(id) {
+        let is_in_chain = || self.state.goes_on(schedule) || self.state.dependents(id).next().is_some();
+        if deletes_itself && is_idle && !is_in_chain() && self.state.is_done(id) {
             self.retire(id);
             self.leaving.push(id);
         }
@@ -233,7 +248,9 @@ impl Step<'_> {
     /// They are unknown while the calendars of the schedule are newer than its next instant.
     pub(super) fn caught_up(&self, id: ScheduleId) -> Result<(), Rejection> {
         let schedule = &self.state.slots[&id].schedule;
-        if schedule.next_fire_at.is_some_and(|next| next <= self.now) || self.state.stale.contains(&id) {
+        if self.state.next_instant(schedule).is_some_and(|next| next <= self.now)
+            || self.state.stale.contains(&id)
+        {
             return Err(Rejection::NotCaughtUp { key: schedule.key.clone() });
         }
         Ok(())

@@ -108,7 +108,7 @@ impl State {
 
     fn unsent_period(&self, run: &Run) -> Option<Window> {
         let schedule = &self.slots[&run.schedule].schedule;
-        if schedule.next_fire_at.is_some() || schedule.coverage().is_none() || run.has_own_values() {
+        if self.next_instant(schedule).is_some() || schedule.coverage().is_none() || run.has_own_values() {
             return None;
         }
         let periods = self.periods(run.schedule);
@@ -124,5 +124,5 @@ impl State {
 
 /// Reports whether the next run covers time of this kind. UNKNOWN time is stored as failed.
 fn is_left_to_the_next(kind: Kind) -> bool {
-    kind.is_owed() || matches!(kind, Kind::Paused | Kind::Frozen | Kind::Cancelled)
+    kind.is_owed() || matches!(kind, Kind::Paused | Kind::Frozen | Kind::Cancelled | Kind::Upstream)
 }

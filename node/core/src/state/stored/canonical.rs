@@ -14,7 +14,7 @@ use crate::coverage::{Coverage, Stretch};
 use crate::digest::{Canonical, Digest};
 use crate::ids::{RunId, UnixMillis};
 use crate::object::{Calendar, Object, ObjectKind};
-use crate::run::{Ending, Lease, Run, RunState, Series, Trigger, Verdict};
+use crate::run::{Ending, Lease, Reason, Run, RunState, Series, Trigger, Verdict};
 use crate::schedule::Schedule;
 use crate::state::tables::ByDefinition;
 use crate::zones::ZoneChange;
@@ -176,7 +176,13 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                     out.signed(it.since.0).number(it.tries.into()).signed(it.next_try_at.0)
                 })
             }),
-        Record::Run(run) => out.unless_default(60, run.params.0.as_str(), Canonical::text),
+        Record::Run(run) => {
+            let newer = |reason: Option<Reason>| reason.and_then(Reason::if_newer).map_or(0, |it| it as u64);
+            let late = run.state.lease().and_then(|lease| lease.late);
+            out.unless_default(40, newer(run.state.reason()), Canonical::number)
+                .unless_default(41, newer(late), Canonical::number)
+                .unless_default(60, run.params.0.as_str(), Canonical::text)
+        }
         Record::Answer(..) => out,
     }
 }
@@ -196,6 +202,7 @@ fn write_coverage(out: Canonical, coverage: &Coverage) -> Canonical {
         out.number(kind as u64).number(is_latest.into()).signed(booked_at.0)
     })
     .each(coverage.own_starts.iter(), |out, (run, start)| out.number(run.0).signed(start.0))
+    .each(coverage.awaited.iter(), |out, ((run, other), at)| out.number(run.0).number(other.0).signed(at.0))
 }
 
 /// The canonical bytes of definitions that schedules share.
@@ -380,7 +387,7 @@ fn write_run(out: Canonical, run: &Run) -> Canonical {
         .number(run.merged_count.into())
         .number(run.attempt.0.into())
         .text(run.state.name())
-        .number(run.state.reason().map_or(0, |reason| reason as u64))
+        .number(run.state.reason().map_or(0, |reason| reason.of_level_6() as u64))
         .option(run.state.ended_at(), |out, at| out.signed(at.0))
         .option(run.state.lease(), write_lease);
     let out = match &run.state {
@@ -436,7 +443,7 @@ fn write_lease(out: Canonical, lease: &Lease) -> Canonical {
     out.text(&lease.executor)
         .number(lease.token.0)
         .signed(lease.begun_at.0)
-        .number(lease.late.map_or(0, |reason| reason as u64))
+        .number(lease.late.map_or(0, |reason| reason.of_level_6() as u64))
 }
 
 #[cfg(test)]

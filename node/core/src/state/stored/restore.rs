@@ -38,6 +38,10 @@ impl State {
         }
         let twice = |id: ScheduleId| RestoreError::Twice { what: "schedule", id: id.0 };
         state.names = names.into_index().map_err(twice)?;
+        let chained = state.slots.iter().filter(|(_, slot)| slot.schedule.definition.chain.is_some());
+        for id in chained.map(|(id, _)| id).collect::<Vec<_>>() {
+            state.watch_links(id);
+        }
         // Runs enter their lanes in order of creation.
         runs.sort_by_key(|run| run.id);
         let mut active = BTreeSet::new();

@@ -272,6 +272,15 @@ impl Lanes {
         self.waiting.iter().chain(&self.backlog).chain(&self.backfill).chain(&self.manual).copied()
     }
 
+    /// These lanes without the runs that have not begun and fail a test.
+    pub(crate) fn only(&self, passes: impl Fn(&RunId) -> bool) -> Lanes {
+        let mut lanes = Lanes { backfill: self.backfill.filter(&passes), ..self.clone() };
+        for lane in [&mut lanes.waiting, &mut lanes.backlog, &mut lanes.manual] {
+            lane.clone().iter().filter(|id| !passes(id)).for_each(|id| lane.remove(id));
+        }
+        lanes
+    }
+
     /// Runs that are not over.
     pub(crate) fn active(&self) -> impl Iterator<Item = RunId> + '_ {
         self.not_begun().chain(self.open.iter().copied())

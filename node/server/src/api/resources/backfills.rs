@@ -161,10 +161,11 @@ impl Api {
         let actor = caller.signed(actor).into();
         let asked =
             BackfillRequest { from_at, until_at, mode, scope, expected, actor, reason: reason.into() };
+        let action = Action::CreateBackfill { key: key.clone(), request: asked.clone() };
+        let action = self.downstream(action, request.downstream, request.validate_only)?;
         if request.validate_only {
             return Ok(pb::Backfill { left_out, ..encode(&key, &preview(asked, now)) });
         }
-        let action = Action::CreateBackfill { key: key.clone(), request: asked };
         let made = encode_object(&key, &object_of(self.propose(&permit, now, request_key, action).await?)?)?;
         Ok(pb::Backfill { left_out, ..made })
     }
@@ -182,10 +183,11 @@ impl Api {
             let not_found = || Rejection::ScheduleNotFound { key: key.clone() };
             let schedule = state.schedule_named(key).ok_or_else(not_found)?;
             state.backfill_possible(schedule.id, mode, from_at, until_at)?;
-            let calendars = self.0.timings.calendars(state, &key.namespace, &schedule.definition.timing)?;
+            let definition = state.timed_by(schedule).definition.clone();
+            let calendars = self.0.timings.calendars(state, &key.namespace, &definition.timing)?;
             let account =
                 (state.knows_level_7() && mode == BackfillMode::Missing).then(|| state.periods(schedule.id));
-            Ok::<_, ApiError>((schedule.definition.clone(), calendars, account))
+            Ok::<_, ApiError>((definition, calendars, account))
         });
         let mut left_out = Vec::new();
         // Count outside the lock: a range can have many instants.

@@ -118,6 +118,10 @@ fn by_builder(name: &str) -> Schedule {
             .and(Rule::quartz("0 0 0 30 2 ?").allow_never())
             .handler("h", &()),
         "delay" => Schedule::on(Rule::delay(hours(1))).handler("h", &serde_json::json!({ "order": 7 })),
+        "chain" => Schedule::following("extract:succeeded")
+            .after("rates:ended")
+            .after("load:failed")
+            .handler("h", &()),
         "shell" => hourly
             .command("date")
             .env("A", "b")

@@ -3,6 +3,7 @@
 //! - DEF-1: a flag replaces its field completely and no other field: `--env` replaces all variables,
 //!   `--label` all labels.
 
+mod chain;
 #[cfg(test)]
 mod every_field;
 mod params;
@@ -15,6 +16,7 @@ mod upkeep;
 use belfry_sdk::pb;
 use clap::Args;
 
+use self::chain::ChainArgs;
 use self::params::ParamArgs;
 use self::placement::PlacementArgs;
 use self::policies::PolicyArgs;
@@ -28,6 +30,8 @@ use crate::exit::Failure;
 pub(crate) struct DefinitionArgs {
     #[command(flatten)]
     timing: TimingArgs,
+    #[command(flatten)]
+    chain: ChainArgs,
     #[command(flatten)]
     target: TargetArgs,
     #[command(flatten)]
@@ -50,9 +54,11 @@ impl DefinitionArgs {
     pub(crate) fn new_schedule(&self) -> Result<pb::Schedule, Failure> {
         let mut schedule = pb::Schedule::default();
         self.apply(&mut schedule)?;
-        if schedule.timing.as_ref().is_none_or(|timing| timing.include.is_empty()) {
+        if schedule.timing.as_ref().is_none_or(|timing| timing.include.is_empty())
+            && schedule.after.is_empty()
+        {
             return Err(Failure::usage(
-                "say when it fires: --cron EXPR, --quartz EXPR, --every DURATION, --at TIME, --calendar-rule RULE or --delay DURATION",
+                "say when it fires: --cron EXPR, --quartz EXPR, --every DURATION, --at TIME, --calendar-rule RULE, --delay DURATION or --after NAME",
             ));
         }
         if schedule.target.is_none() {
@@ -69,6 +75,7 @@ impl DefinitionArgs {
         if self.timing.apply(&mut schedule.timing)? {
             paths.push("timing");
         }
+        self.chain.apply(schedule, &mut paths)?;
         if self.target.apply(&mut schedule.target)? {
             paths.push("target");
         }

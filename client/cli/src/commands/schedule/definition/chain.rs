@@ -1,0 +1,43 @@
+//! Flags for the schedules that a schedule runs after.
+
+use belfry_sdk::pb;
+use clap::Args;
+
+use crate::commands::values::Named;
+use crate::exit::Failure;
+
+#[derive(Clone, Debug, Default, PartialEq, Args)]
+#[command(next_help_heading = "After other schedules")]
+pub(super) struct ChainArgs {
+    /// Wait for the success of this schedule, for NAME:ended or for NAME:failed, or `none`; repeatable. Without a rule
+    /// of its own, the schedule has the instants of the first one.
+    #[arg(long, value_name = "NAME")]
+    after: Vec<Named>,
+    /// Drop its own timing, and take the instants of the first schedule of --after.
+    #[arg(long)]
+    follow: bool,
+}
+
+impl ChainArgs {
+    /// Applies the flags after those of the timing, whose paths are `named`.
+    pub(super) fn apply(
+        &self,
+        schedule: &mut pb::Schedule,
+        named: &mut Vec<&'static str>,
+    ) -> Result<(), Failure> {
+        if self.follow {
+            if named.contains(&"timing") {
+                return Err(Failure::usage("--follow drops the timing: give it without flags of the timing"));
+            }
+            let time_zone = schedule.timing.take().unwrap_or_default().time_zone;
+            schedule.timing = Some(pb::Timing { time_zone, ..Default::default() });
+            named.push("timing");
+        }
+        if !self.after.is_empty() {
+            let after: Result<_, _> = Named::all(&self.after).map(belfry_schedule::after::parse).collect();
+            schedule.after = after.map_err(|why| Failure::usage(format!("--after: {why}")))?;
+            named.push("after");
+        }
+        Ok(())
+    }
+}

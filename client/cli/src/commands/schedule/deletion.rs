@@ -1,0 +1,56 @@
+//! The order in which schedules are deleted: each goes after those that name it in `after`.
+
+use std::collections::BTreeMap;
+
+use belfry_schedule::after;
+use belfry_sdk::{Client, pb};
+
+use crate::commands::common::DELETED_TOGETHER;
+use crate::text;
+
+/// Some schedules to delete.
+pub(crate) struct Order {
+    pub(super) statuses: BTreeMap<String, pb::ScheduleStatus>,
+    /// Those of one round can be deleted side by side.
+    rounds: Vec<Vec<String>>,
+}
+
+impl Order {
+    pub(crate) async fn read(client: &Client, names: &[String]) -> Self {
+        let statuses = statuses(client, names).await;
+        let reversed = |name: &String| {
+            let dependents = statuses.get(name).into_iter().flat_map(|status| &status.dependents);
+            let after = dependents.map(|name| pb::After { schedule: name.clone(), ..Default::default() });
+            pb::Schedule { name: name.clone(), after: after.collect(), ..Default::default() }
+        };
+        let rounds = after::in_rounds(names.iter().map(reversed).collect(), |it| Some(it));
+        let rounds = rounds.into_iter().map(|round| round.into_iter().map(|it| it.name).collect()).collect();
+        Self { statuses, rounds }
+    }
+
+    /// The names for one call after the other.
+    pub(crate) fn batches(&self) -> impl Iterator<Item = &[String]> {
+        self.rounds.iter().flat_map(|round| round.chunks(DELETED_TOGETHER))
+    }
+
+    /// For a check: the dependents of a schedule that would be deleted before it, or that `lets_go` of it.
+    pub(crate) fn assumed(&self, name: &str, is_check: bool, lets_go: impl Fn(&str) -> bool) -> Vec<String> {
+        let dependents =
+            self.statuses.get(name).filter(|_| is_check).into_iter().flat_map(|it| &it.dependents);
+        let goes = |dependent: &&String| {
+            let dependent = format!("namespaces/{}/schedules/{dependent}", text::namespace_of(name));
+            self.statuses.contains_key(&dependent) || lets_go(&dependent)
+        };
+        dependents.filter(goes).cloned().collect()
+    }
+}
+
+/// The statuses of those schedules that can be read. The change itself reports the errors of the others.
+pub(super) async fn statuses(client: &Client, names: &[String]) -> BTreeMap<String, pb::ScheduleStatus> {
+    let mut statuses = BTreeMap::new();
+    for names in names.chunks(DELETED_TOGETHER) {
+        let found = client.batch_get_schedules(names.to_vec()).await.into_iter().flatten().flatten();
+        statuses.extend(found.filter_map(|schedule| Some((schedule.name, schedule.status?))));
+    }
+    statuses
+}

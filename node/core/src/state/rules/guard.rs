@@ -1,0 +1,253 @@
+//! The guard of a chain, and its other readers. The invariants are those of [`crate::chain`].
+
+use std::collections::BTreeSet;
+
+use crate::chain::{Obstacle, Ruling, Wait, When};
+use crate::coverage::{Kind, Periods, Window};
+use crate::definition::Owes;
+use crate::ids::{ScheduleId, ScheduleKey, UnixMillis};
+use crate::run::{Ending, Reason, Run, RunState, Series, Trigger};
+use crate::schedule::Schedule;
+use crate::state::State;
+
+/// Number of rows among which to look for one near an instant. The others are triggers and remedies.
+pub(super) const NEAR_MAX: usize = 256;
+
+/// The schedules that one schedule names, with their accounts.
+pub(super) struct Guard<'a> {
+    state: &'a State,
+    schedule: &'a Schedule,
+    named: Vec<Named<'a>>,
+}
+
+struct Named<'a> {
+    schedule: &'a Schedule,
+    when: When,
+    is_leader: bool,
+    periods: Periods,
+}
+
+/// The decision about a run that has not begun.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Decision {
+    /// It may begin once it has no wait left.
+    Waits(Vec<Wait>),
+    /// It is skipped because of this schedule.
+    Skip(Reason, ScheduleId),
+}
+
+impl Guard<'_> {
+    /// Reports whether a run may begin (AFTER-1).
+    pub(super) fn releases(&self, run: &Run) -> bool {
+        self.decide(run) == Decision::Waits(Vec::new())
+    }
+
+    pub(super) fn decide(&self, run: &Run) -> Decision {
+        let mut waits = Vec::new();
+        for named in &self.named {
+            match self.by_link(named, run) {
+                Ok(wait) => waits.extend(wait),
+                Err(reason) => return Decision::Skip(reason, named.schedule.id),
+            }
+        }
+        Decision::Waits(waits)
+    }
+
+    /// The wait of a run for one schedule, or the reason to skip it.
+    fn by_link(&self, named: &Named<'_>, run: &Run) -> Result<Option<Wait>, Reason> {
+        let other = named.schedule;
+        let wait = |at, obstacle| Ok(Some(Wait { schedule: other.id, at, obstacle }));
+        let noted = self.schedule.awaited(run.id, other.id);
+        if !run.is_guarded() {
+            let Some(at) = noted else { return Ok(None) };
+            let Some(awaited) = self.state.run_at(other.id, at, Series::Manual) else {
+                return Err(Reason::AfterExcused);
+            };
+            return match (awaited.state.ending(), named.when) {
+                (None, _) => wait(at, Obstacle::Open(awaited.id)),
+                (Some(Ending::Unknown(_)), _) => wait(at, Obstacle::Unknown),
+                (Some(Ending::Succeeded), When::Succeeded | When::Ended)
+                | (Some(Ending::Failed(_) | Ending::TimedOut), When::Failed | When::Ended) => Ok(None),
+                (Some(_), When::Failed) => Err(Reason::NotNeeded),
+                (Some(_), When::Succeeded | When::Ended) => Err(Reason::AfterExcused),
+            };
+        }
+        let Some(newest) = noted.or(named.is_leader.then_some(run.nominal_at)) else {
+            return wait(run.nominal_at, Obstacle::NoRow);
+        };
+        let own = Window::new(self.state.own_start(run), run.nominal_at);
+        // A backfill works by period, whatever the schedules owe.
+        let is_backfill = matches!(run.trigger, Trigger::Backfill(_));
+        let backfill = is_backfill.then(|| self.state.backfill(self.state.open_backfill(other.id)?));
+        let ahead = backfill.flatten().map(|it| Window::of_range(it.cursor.next(), it.until_at));
+        if ahead.is_some_and(|ahead| !ahead.within(Window::new(own.start, newest)).is_empty()) {
+            return wait(newest, Obstacle::Backfill);
+        }
+        let is_lenient = !is_backfill
+            && [self.schedule, other].iter().all(|it| it.definition.liveness.owes == Owes::Latest);
+        match named.when.rule(&named.periods, own, newest, is_lenient) {
+            Ruling::Go => Ok(None),
+            // A person has asked for this very period.
+            Ruling::Excused | Ruling::NotNeeded if run.trigger == Trigger::Repeat => Ok(None),
+            Ruling::Excused => Err(Reason::AfterExcused),
+            Ruling::NotNeeded => Err(Reason::NotNeeded),
+            Ruling::Wait(span) => {
+                let obstacle = match span.kind {
+                    Kind::Open => (self.state.active_runs(other.id).find(|it| it.window().has(span.end)))
+                        .map_or(Obstacle::NoRow, |holder| Obstacle::Open(holder.id)),
+                    Kind::Unknown => Obstacle::Unknown,
+                    _debt => Obstacle::Debt { is_lenient, presses: named.periods.presses(&span) },
+                };
+                wait(span.end, obstacle)
+            }
+        }
+    }
+}
+
+impl State {
+    /// The guard of a schedule, if it names others.
+    pub(super) fn guard<'a>(&'a self, schedule: &'a Schedule) -> Option<Guard<'a>> {
+        let follows = schedule.definition.chain.as_ref()?.follows;
+        let named = self.named_by(schedule).enumerate().map(|(place, (other, when))| Named {
+            schedule: other,
+            when,
+            is_leader: follows && place == 0,
+            periods: self.periods(other.id),
+        });
+        Some(Guard { state: self, schedule, named: named.collect() })
+    }
+
+    /// The schedules that a schedule names, in its order.
+    pub fn named_by<'a>(&'a self, schedule: &'a Schedule) -> impl Iterator<Item = (&'a Schedule, When)> {
+        let links = schedule.definition.links().iter().filter(|_| !schedule.is_deleted());
+        links.filter_map(|link| Some((self.beside(&schedule.key, &link.schedule)?, link.when)))
+    }
+
+    /// The schedule of a name in the namespace of a key.
+    pub(super) fn beside(&self, key: &ScheduleKey, name: &str) -> Option<&Schedule> {
+        self.schedule_named(&ScheduleKey::new(key.namespace.clone(), name))
+    }
+
+    /// The schedules that name a schedule, in order of creation.
+    pub fn dependents(&self, id: ScheduleId) -> impl Iterator<Item = &Schedule> {
+        let named = self.dependents.range((id, ScheduleId(0))..=(id, ScheduleId(u64::MAX)));
+        named.map(|(_, dependent)| &self.slots[dependent].schedule)
+    }
+
+    /// The schedules whose leader a schedule is.
+    pub(super) fn followers(&self, id: ScheduleId) -> impl Iterator<Item = ScheduleId> {
+        let follows = move |it: &&Schedule| self.leader_of(it).is_some_and(|leader| leader.id == id);
+        self.dependents(id).filter(follows).map(|follower| follower.id)
+    }
+
+    fn leader_of(&self, schedule: &Schedule) -> Option<&Schedule> {
+        self.beside(&schedule.key, schedule.definition.leader().filter(|_| !schedule.is_deleted())?)
+    }
+
+    /// A schedule, its leader, and so on.
+    fn leaders<'a>(&'a self, schedule: &'a Schedule) -> impl Iterator<Item = &'a Schedule> {
+        // A schedule that is only validated may close a circle.
+        std::iter::successors(Some(schedule), |it| self.leader_of(it)).take(self.dependents.len() + 2)
+    }
+
+    /// The schedule whose timing gives a schedule its instants: itself, unless it is a follower.
+    pub fn timed_by<'a>(&'a self, schedule: &'a Schedule) -> &'a Schedule {
+        self.leaders(schedule).last().unwrap_or(schedule)
+    }
+
+    /// The first instant of a schedule that has no row yet. A follower has that of its leader.
+    pub fn next_instant(&self, schedule: &Schedule) -> Option<UnixMillis> {
+        if schedule.definition.leader().is_none() {
+            return schedule.next_fire_at;
+        }
+        self.leaders(schedule).take_while(|it| !it.is_exhausted()).last()?.next_fire_at
+    }
+
+    /// Reports whether a schedule may get further instants, also by a fixed delay or a changed calendar.
+    pub(super) fn goes_on(&self, schedule: &Schedule) -> bool {
+        let head = self.timed_by(schedule);
+        let counts = head.definition.timing.fixed_delay.is_some() && self.slots[&head.id].is_active();
+        let has_more = head.next_fire_at.is_some() || counts || self.stale.contains(&head.id);
+        has_more && !self.leaders(schedule).any(Schedule::is_exhausted)
+    }
+
+    /// The schedules without a timing of their own that run after a schedule, directly or not, in order of creation.
+    pub fn downstream(&self, id: ScheduleId) -> BTreeSet<ScheduleId> {
+        self.reach(id, |_, dependent| dependent.definition.leader().is_some())
+    }
+
+    /// The schedules with a run that waits for a schedule, directly or not.
+    pub fn held_up_by(&self, id: ScheduleId) -> BTreeSet<ScheduleId> {
+        self.reach(id, |named, dependent| {
+            let mut runs = self.active_runs(dependent.id).take(NEAR_MAX);
+            runs.any(|run| self.waits_of(run).iter().any(|wait| wait.schedule == named))
+        })
+    }
+
+    /// The dependents of a schedule, and theirs, as far as each link passes a test.
+    pub(super) fn reach(
+        &self,
+        id: ScheduleId,
+        passes: impl Fn(ScheduleId, &Schedule) -> bool,
+    ) -> BTreeSet<ScheduleId> {
+        let (mut found, mut next) = (BTreeSet::new(), vec![id]);
+        while let Some(named) = next.pop() {
+            for dependent in self.dependents(named) {
+                if !found.contains(&dependent.id) && passes(named, dependent) {
+                    found.insert(dependent.id);
+                    next.push(dependent.id);
+                }
+            }
+        }
+        found
+    }
+
+    /// The waits of a run for other schedules. Empty if none of them keeps it from beginning.
+    pub fn waits_of(&self, run: &Run) -> Vec<Wait> {
+        if !matches!(run.state, RunState::Due { held: Some(Reason::After), .. }) {
+            return Vec::new();
+        }
+        match self.guard(&self.slots[&run.schedule].schedule).map(|guard| guard.decide(run)) {
+            Some(Decision::Waits(waits)) => waits,
+            Some(Decision::Skip(..)) | None => Vec::new(),
+        }
+    }
+
+    /// Reports whether a run waits for other schedules, and needs no alert of its own for that.
+    pub fn is_waiting_well(&self, run: &Run) -> bool {
+        let waits = self.waits_of(run);
+        !waits.is_empty() && waits.iter().all(|wait| self.is_explained(wait))
+    }
+
+    /// Reports whether a wait ends by itself, or the awaited schedule raises an alert for it.
+    pub fn is_explained(&self, wait: &Wait) -> bool {
+        let other = &self.slots[&wait.schedule].schedule;
+        let is_paused = other.pause.as_ref().is_some_and(|pause| !pause.is_automatic());
+        match wait.obstacle {
+            Obstacle::NoRow | Obstacle::Backfill | Obstacle::Unknown => true,
+            Obstacle::Open(run) => !is_paused || self.is_running(run) || self.ready.contains(&run),
+            Obstacle::Debt { presses, .. } => {
+                let liveness = &other.definition.liveness;
+                presses && !liveness.disabled && (!is_paused || liveness.owes == Owes::Each)
+            }
+        }
+    }
+
+    /// The time from which a run could begin that was wanted at `wanted_at`: the end of the runs that it waited for.
+    pub fn released_at(&self, run: &Run, wanted_at: UnixMillis) -> UnixMillis {
+        if run.state.reason() != Some(Reason::After) || !self.waits_of(run).is_empty() {
+            return wanted_at;
+        }
+        let schedule = &self.slots[&run.schedule].schedule;
+        let ends = self.named_by(schedule).filter_map(|(other, when)| {
+            let from = schedule.awaited(run.id, other.id).unwrap_or(run.nominal_at).min(wanted_at);
+            let releases = |row: &&Run| match row.state.ending() {
+                Some(Ending::Succeeded) => true,
+                Some(Ending::Merged { .. }) | None => false,
+                Some(_) => when != When::Succeeded,
+            };
+            self.rows_from(other.id, from).take(NEAR_MAX).find(releases)?.state.ended_at()
+        });
+        ends.fold(wanted_at, UnixMillis::max)
+    }
+}
