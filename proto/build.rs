@@ -22,6 +22,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .extern_path(".google.rpc", "::tonic_types::pb") // as error details have it
         .boxed(".belfry.v1.Completion.output_file") // most have none, and a storm moves many
         .boxed(".belfry.v1.ScheduleStatus.words") // only on request
+        .boxed(".belfry.v1.Schedule.each") // most have none
+        .boxed(".belfry.v1.ScheduleStatus.items")
         .build_transport(false) // see `connect!` in src/lib.rs
         .codec_path("crate::Codec") // see src/codec.rs
         .compile_fds(compiler.file_descriptor_set())?;

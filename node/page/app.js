@@ -54,8 +54,8 @@ const ROUTES = /** @type {[RegExp, (shell: Shell) => Page][]} */ ([
   [/^channels$/, channelsPage],
   [/^channels\/new$|^namespaces\/[\w.-]+\/channels\/[\w.-]+\/edit$/, channelPage],
   [/^new$|^namespaces\/[\w.-]+\/schedules\/[\w.-]+\/edit$/, editPage],
-  [/^namespaces\/[\w.-]+\/schedules\/[\w.-]+$/, schedulePage],
-  [/^namespaces\/[\w.-]+\/schedules\/[\w.-]+\/runs\/[\w.-]+$/, runPage],
+  [/^namespaces\/[\w.-]+\/schedules\/[\w.@-]+$/, schedulePage],
+  [/^namespaces\/[\w.-]+\/schedules\/[\w.@-]+\/runs\/[\w.-]+$/, runPage],
 ]);
 
 /** @param {Shell} shell @returns {Page} */

@@ -159,6 +159,12 @@ export const SCHEDULE = [
     { at: "owes", label: "A lost period needs attention", choices: { OWES_LATEST: "until a later run succeeds", OWES_EACH: "until it is served or dismissed" } },
     { at: "disabled", label: "Turn these alerts off", type: flag },
   ] },
+  { at: "each", label: "One run for each", hint: "shards, tenants, hosts", when: (each) => each.items || each.executors, fold: [
+    { at: "items", label: "Items", type: words, hint: "Each gets a run at every instant" },
+    { at: "executors", label: "Run on each executor with a fixed name", type: flag },
+    { at: "forget_after", label: "Forget an executor that is away for", type: duration, when: (each) => each.executors },
+    { at: "max_running", label: "Most items at once", type: number },
+  ] },
   { label: "Executors and lifetime", hint: "labels, priority, number of runs, history", fold: [
     { at: "executor_labels", label: "Labels of its executors", type: pairs },
     { at: "priority", label: "Priority", type: number, hint: "1 to 9, and 9 goes first" },

@@ -36,7 +36,7 @@ export function runsPage({ query, redraw }) {
   const { page = "", ...given } = Object.fromEntries(query);
   const { state = "", schedule = "", filter = "" } = given;
   // Any other text could lead to another place of this host.
-  const [, namespace = "-", own = "-"] = /^([\w-][\w.-]*)\/([\w-][\w.-]*)$/.exec(schedule) ?? [];
+  const [, namespace = "-", own = "-"] = /^([\w-][\w.-]*)\/([\w-][\w.@-]*)$/.exec(schedule) ?? [];
   const parent = `namespaces/${namespace}/schedules/${own}`;
   const isOwed = state === "owed";
   const states = isOwed ? [] : state.toUpperCase().split(",").filter(Boolean);

@@ -136,8 +136,8 @@ export function schedulePage({ path: name, redraw }) {
         doubts(attention),
         h("div.concerns", {}, attention.concerns?.map((concern) => card(concern, undefined, name))),
         failure && lastFailure(failure, attention),
-        account(name, coverage, runs, preview.fires ?? []),
-        history(fires),
+        // The runs and the account of a schedule with items are those of its items.
+        status.items ? items(name, status.items) : [account(name, coverage, runs, preview.fires ?? []), history(fires)],
         h("div.columns", {},
           h("section", {}, h("h2", {}, "Fires next"),
             warnings.map((text) => h("p.wait", {}, text)),
@@ -151,6 +151,11 @@ export function schedulePage({ path: name, redraw }) {
     },
   };
 }
+
+/** @param {string} name @param {{ summary?: string }} counts */
+const items = (name, { summary }) => h("section.items", {},
+  h("h2", {}, "Its items", h("a.aside", { href: withQuery("#/schedules", { filter: `${short(name)}@` }) }, "All items"), h("a.aside", { href: runsOf(name) }, "All runs")),
+  h("p.sentence", {}, summary));
 
 /** The address of a schedule's runs. @param {string} name @param {string[]} [states] */
 const runsOf = (name, states) => withQuery("#/runs", { schedule: short(name), state: states?.join().toLowerCase() });
@@ -174,8 +179,9 @@ const outcomes = ({ succeeded_count: well = 0, unsuccessful_count: others = 0 })
 
 /** @param {Schedule} schedule */
 const buttons = (schedule) => h("div.do", {},
-  may("EDIT", schedule.name) && h("a.button", { href: `${link(schedule.name)}/edit` }, "Change"),
+  may("EDIT", schedule.name) && h("a.button", { href: `${link(schedule.name.split("@")[0])}/edit` }, "Change"),
   h("button", { onclick: () => about(schedule.name, trigger) }, "Run now…"),
+  !schedule.status?.items &&
   h("button", { onclick: () => about(schedule.name, backfill) }, "Backfill…"),
   h("button", { onclick: () => pause(schedule) }, "Pause…"),
   schedule.state === "PAUSED" && h("button", { onclick: () => resume([schedule]) }, "Resume…"));

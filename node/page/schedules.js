@@ -116,7 +116,7 @@ async function list(query, place) {
 
 /** The place of an empty list. A pasted name leads to its page. @param {string} filter @param {string} wrong */
 function nothing(filter, wrong) {
-  const [, namespace, id, run] = /^namespaces\/([\w.-]+)\/schedules\/([\w.-]+)(?:\/runs\/([\w.-]+))?$/.exec(filter) ?? /^([\w.-]+)\/([\w.-]+)\/(\d{8}T[\w.-]+)$/.exec(filter) ?? [];
+  const [, namespace, id, run] = /^namespaces\/([\w.-]+)\/schedules\/([\w.@-]+)(?:\/runs\/([\w.-]+))?$/.exec(filter) ?? /^([\w.-]+)\/([\w.@-]+)\/(\d{8}T[\w.-]+)$/.exec(filter) ?? [];
   const name = `namespaces/${namespace}/schedules/${id}${run ? `/runs/${run}` : ""}`;
   if (id) return h("p.calm", {}, "Open ", h("a.found", { href: link(name) }, short(name)));
   return h("p.calm", {}, filter ? "No schedule matches. " : "There is no schedule yet. ", h("span.soft", {}, wrong
@@ -144,7 +144,7 @@ function row(schedule, isChosen, toggle) {
     h("td.name", {}, h("a", { href: link(name) }, h("span.soft", {}, namespace, "/"), own)),
     h("td.fires", {}, status.words?.timing, zone && h("span.soft", {}, " ", zone.split("/").at(-1)?.replaceAll("_", " "))),
     h("td.next", {}, nextInWords(schedule)),
-    h("td.cells", {}, strip(status.recent)));
+    h("td.cells", {}, status.items ? status.items.summary : strip(status.recent)));
 }
 
 /** @param {Schedule} schedule */

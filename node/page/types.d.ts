@@ -96,6 +96,7 @@ export interface Target {
 }
 
 export interface Status {
+  items?: { summary?: string };
   next_times?: string[];
   due_count?: number;
   running_count?: number;

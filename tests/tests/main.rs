@@ -13,6 +13,7 @@ mod endings;
 mod executor_access;
 mod failover;
 mod faults;
+mod items;
 mod jobs;
 mod logins;
 mod membership;

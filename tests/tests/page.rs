@@ -8,6 +8,7 @@
 
 mod channels;
 mod edits;
+mod items;
 mod tour;
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

@@ -3,7 +3,7 @@
 //! The payload is an encoded `HttpTarget`. Headers describe the run: `Belfry-Run`, `Belfry-Nominal-Time`,
 //! `Belfry-Scheduled-Time`, `Belfry-Attempt`, `Belfry-Max-Attempts`, `Belfry-Fencing-Token`,
 //! `Belfry-Window-Start`, `Belfry-Merged-Count`, `Belfry-Deadline`, `Belfry-Trigger`, `Belfry-Backfill`, and
-//! `Idempotency-Key` (unless the target sets one itself). Instants are RFC 3339.
+//! `Idempotency-Key` (unless the target sets one itself). Instants are RFC 3339. The run of an item has `Belfry-Item`.
 //!
 //! The status decides as soon as it arrives, whatever becomes of the body. A request that was answered with
 //! 200 must not be sent again because its body has no end, or because the run was cancelled.
@@ -296,6 +296,9 @@ fn headers(target: &pb::HttpTarget, run: &RunContext) -> Result<HeaderMap, HttpE
         set(&mut headers, TRACE_PARENT, parent)?;
     }
     set(&mut headers, "Belfry-Run", run.run.as_str())?;
+    if let Some(item) = &run.item {
+        set(&mut headers, "Belfry-Item", item)?;
+    }
     set(&mut headers, "Belfry-Nominal-Time", &run.nominal_time.to_string())?;
     set(&mut headers, "Belfry-Scheduled-Time", &run.scheduled_time.to_string())?;
     set(&mut headers, "Belfry-Attempt", &run.attempt.to_string())?;

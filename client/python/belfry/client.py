@@ -87,7 +87,7 @@ class Client(_Base):
         With ``downstream`` its followers run after it.
         """
         run = _wait(self._client.trigger(name, _request_id(request_id), dict(params or {}), downstream))
-        return result_of(Triggered, run | {"client": self})
+        return result_of(Triggered, run | {"client": self, "has_items": "@" in run["name"] and "@" not in name})
 
     def wait(self, run: str, timeout: float | None = None) -> RunInfo:
         """Waits until a run has ended, by its name. After ``timeout`` seconds it raises :class:`belfry.NotEnded`."""
@@ -139,7 +139,7 @@ class Client(_Base):
         NOT_OWED if it is served or another run holds it, and with RUN_UNKNOWN until the run is resolved. A run
         that has failed by ``on_unknown="fail"`` is repeated.
         """
-        return result_of(Triggered, _wait(self._client.repeat(run, reason, force)) | {"client": self})
+        return result_of(Triggered, _wait(self._client.repeat(run, reason, force)) | {"client": self, "has_items": False})
 
     def dismiss(self, name: str, reason: str, *, start: datetime | None = None, end: datetime | None = None) -> int:
         """Ends the debts of a schedule without a run, from ``start`` on and before ``end``. Gives back their number."""
@@ -155,13 +155,18 @@ class Triggered(RunInfo):
     """A run that was triggered or repeated."""
 
     client: Client = field(repr=False, compare=False)
+    has_items: bool = field(default=False, repr=False, compare=False)
+    """It is the first of the runs that the trigger has made for all items of its schedule."""
 
     def wait(self, timeout: float | None = None) -> RunInfo:
         """Waits until it has ended. After ``timeout`` seconds it raises :class:`belfry.NotEnded`.
 
-        So does every other failure: another error might say that nothing was triggered.
+        So does every other failure: another error might say that nothing was triggered. For a schedule with items it
+        waits for all, and gives the first run that did not succeed, or else the last one.
         """
         try:
+            if self.has_items:
+                return run_of(_wait(self.client._client.wait_for_items(self.name, timeout)))
             return self.client.wait(self.name, timeout)
         except NotEnded:
             raise

@@ -54,6 +54,7 @@ class Run:
         window_start: datetime | None = None,
         merged_count: int = 0,
         params: Mapping[str, str] | None = None,
+        item: str | None = None,
         attempt: int = 1,
         max_attempts: int | None = None,
         idempotency_key: str | None = None,
@@ -78,6 +79,7 @@ class Run:
             "window_start": start,
             "merged_count": merged_count,
             "params": dict(params or {}),
+            "item": item,
             "attempt": attempt,
             "max_attempts": max_attempts,
             "idempotency_key": idempotency_key or f"trial-{uuid.uuid4()}",
@@ -130,6 +132,11 @@ class Run:
     def params(self) -> dict[str, str]:
         """The values of the schedule's parameters: those that a trigger gave, and the defaults of the others."""
         return self._attempt.params
+
+    @property
+    def item(self) -> str | None:
+        """The item to work on, if the schedule has ``each`` or ``each_executor``."""
+        return self._attempt.item
 
     @property
     def attempt(self) -> int:

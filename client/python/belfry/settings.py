@@ -121,6 +121,15 @@ class Settings(ReminderSettings, total=False):
     exclude_at_local: str | list[str]
     exclude_calendar_rule: str | list[str]
 
+    each: list[str]
+    """Runs once for each of these items at every instant. The handler finds its item in ``run.item``."""
+    each_executor: bool
+    """Runs once on each executor that fits and has a ``name``. One that is away runs when it is back."""
+    each_forget_after: Span
+    """Takes an executor off the roster once it has missed runs for this long."""
+    each_max: int
+    """The most items that run at once."""
+
     handler: str | Callable[..., object]
     """The name of a handler, or the function that :meth:`belfry.Executor.handler` has decorated."""
     payload: object

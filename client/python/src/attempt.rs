@@ -126,6 +126,7 @@ struct TrialFacts {
     window_start: i64,
     merged_count: u32,
     params: BTreeMap<String, String>,
+    item: Option<String>,
     attempt: u32,
     max_attempts: u32,
     idempotency_key: String,
@@ -149,6 +150,7 @@ impl Attempt {
         run.window_start = UnixMillis(facts.window_start);
         run.merged_count = facts.merged_count;
         run.params = facts.params;
+        run.item = facts.item;
         run.attempt = facts.attempt;
         run.max_attempts = facts.max_attempts;
         run.idempotency_key = facts.idempotency_key;
@@ -215,6 +217,11 @@ impl Attempt {
     #[getter]
     fn merged_count(&self) -> PyResult<u32> {
         self.run().map(|run| run.merged_count)
+    }
+
+    #[getter]
+    fn item(&self) -> PyResult<Option<String>> {
+        self.run().map(|run| run.item.clone())
     }
 
     #[getter]

@@ -199,6 +199,13 @@ impl Client {
         Ok(Call::new(async move { client.wait(run, limit).await.map(of_run) }))
     }
 
+    /// Waits for the ends of the runs of all items that were triggered together with a run.
+    fn wait_for_items(&self, py: Python<'_>, run: String, limit: Option<f64>) -> PyResult<Call> {
+        let client = self.client(py)?;
+        let limit = limit.map(|limit| duration("timeout", limit)).transpose()?.unwrap_or(Duration::MAX);
+        Ok(Call::new(async move { client.wait_for_items(run, limit).await.map(of_run) }))
+    }
+
     /// Ends a run.
     fn cancel(&self, py: Python<'_>, run: &str, reason: String) -> PyResult<Call> {
         let (client, name) = (self.client(py)?, self.run_name(run));

@@ -111,6 +111,8 @@ KEYWORDS: dict[str, Settings] = {
             max_runs=100,
         )
     ),
+    "items": hourly(Settings(each=["a", "b"], each_max=1)),
+    "roster": hourly(Settings(each_executor=True, each_forget_after=120 * MINUTE)),
     "limits": hourly(
         Settings(start_deadline=MINUTE, attempt_timeout=2 * MINUTE, lease=3 * MINUTE, cancel_grace=4 * MINUTE)
     ),

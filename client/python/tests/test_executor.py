@@ -32,6 +32,24 @@ def test_functions_and_coroutines_run(node: Node) -> None:
         assert (run["state"], run["output_tail"]) == ("SUCCEEDED", "no json True\n")
 
 
+def test_each_item_gets_a_run(node: Node) -> None:
+    executor = belfry.Executor()
+    items: list[str | None] = []
+
+    @executor.handler("shards")
+    def shards(run: belfry.Run) -> None:
+        items.append(run.item)
+        if run.item == "b":
+            raise LookupError("no such shard")
+
+    client = belfry.Client()
+    client.ensure("shards", handler="shards", each=["a", "b", "c"], each_max=1)
+    with serving(executor):
+        run = client.trigger("shards").wait(60)
+    assert (items, run.state, run.schedule) == (["a", "b", "c"], "FAILED", "shards@b")
+    assert (belfry.Run.trial(item="a").item, belfry.Run.trial().item) == ("a", None)
+
+
 def test_failures_are_retried_unless_they_say_no(node: Node) -> None:
     executor = belfry.Executor()
 

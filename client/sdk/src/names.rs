@@ -4,6 +4,7 @@
 //! one. The command line reads it as one, because a person typed it.
 
 use belfry_schedule::Violations;
+use belfry_schedule::each::check_schedule;
 use belfry_schedule::names::check_segment;
 
 use crate::error::ClientError;
@@ -21,10 +22,10 @@ pub fn schedule(namespace: &str, text: &str) -> Result<String, ClientError> {
     let name = text.strip_prefix(&resource_name(namespace, "")).unwrap_or(text);
     if !name.contains('/') {
         let mut found = Violations::default();
-        found.take("name", check_segment("schedule", name, usize::MAX));
+        found.take("name", check_schedule(name, usize::MAX));
         found.check().map_err(ClientError::invalid)?;
     }
-    if !are_segments(&[namespace, name]) {
+    if !are_segments(&[namespace]) || name.contains('/') {
         return Err(misnamed(namespace, text, "a schedule", "NAME"));
     }
     Ok(resource_name(namespace, name))
@@ -40,7 +41,9 @@ pub fn run(namespace: &str, text: &str) -> Result<String, ClientError> {
         None => text.split_once('/'),
     };
     match parts {
-        Some((schedule, run)) if are_segments(&[namespace, schedule, run]) => {
+        Some((schedule, run))
+            if are_segments(&[namespace, run]) && check_schedule(schedule, usize::MAX).is_ok() =>
+        {
             Ok(format!("{}/runs/{run}", resource_name(namespace, schedule)))
         }
         _other => Err(misnamed(namespace, text, "a run", "SCHEDULE/RUN")),

@@ -39,6 +39,12 @@ impl Run {
         &self.0.name
     }
 
+    /// The item that the run works on, if its schedule has items.
+    #[must_use]
+    pub fn item(&self) -> Option<&str> {
+        Some(self.0.item.as_str()).filter(|item| !item.is_empty())
+    }
+
     /// The state. [`RunState::Unspecified`] is one that only a newer release knows.
     #[must_use]
     pub fn state(&self) -> RunState {

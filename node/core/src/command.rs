@@ -14,6 +14,7 @@ use crate::change::{Change, Note};
 use crate::channel::{Amendment, CHANNELS_MAX};
 use crate::coverage::{Kind, Window};
 use crate::definition::Definition;
+use crate::each::RosterChange;
 use crate::ids::{
     AttemptNo, BackfillId, DrawnId, FencingToken, Generation, Revision, RunId, ScheduleId, ScheduleKey,
     UnixMillis,
@@ -196,6 +197,8 @@ pub enum Action {
     },
     /// Replaces the parts of channels that the leader maintains. Feature level 7.
     AmendChannels(Vec<Amendment>),
+    /// Lets executors join and leave the roster of a schedule. Feature level 7.
+    ChangeRoster(RosterChange),
     /// Moves the next instants of schedules whose calendars changed.
     Retime(Vec<Retimed>),
     /// Moves next instants to where newer time-zone data puts them.
@@ -273,6 +276,7 @@ impl Action {
             | Action::PutObject { .. }
             | Action::DeleteObject { .. }
             | Action::AmendChannels(_)
+            | Action::ChangeRoster(_)
             | Action::Retime(_)
             | Action::Rezone { .. }
             | Action::CreateBackfill { .. }
@@ -584,7 +588,7 @@ pub enum Outcome {
     Retimed(u32),
     /// Number of rows that a backfill made.
     Advanced(u32),
-    /// Number of amended channels that still exist.
+    /// Number of amended channels that still exist, or of executors that joined or left a roster.
     Amended(u32),
     /// The first request has deleted the object. There is no record left to show.
     Gone,
@@ -826,6 +830,14 @@ pub enum Rejection {
     TooManyChannels {
         /// The namespace.
         namespace: ArcStr,
+    },
+    /// The request does not fit a schedule with items, or one of its items.
+    #[error("{key} {why}")]
+    Items {
+        /// The schedule.
+        key: ScheduleKey,
+        /// The obstacle and the way out.
+        why: &'static str,
     },
     /// The token is that of another account.
     #[error("the token is that of another account: make a new one")]

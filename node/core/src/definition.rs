@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use crate::chain::{Chain, Link};
 use crate::digest::Canonical;
+use crate::each::Each;
 use crate::ids::UnixMillis;
 use crate::params::Param;
 
@@ -32,6 +33,8 @@ pub struct Definition {
     pub pool: String,
     /// Labels that an executor must have.
     pub executor_labels: BTreeMap<String, String>,
+    /// Its items, or its part as one of them.
+    pub each: Option<Box<Each>>,
     /// Rank of its runs among waiting runs.
     pub priority: Priority,
     /// Number of runs of the timing that may begin. `None` means no limit.
@@ -58,6 +61,7 @@ impl Definition {
             policies: Policies::default(),
             pool: "default".to_owned(),
             executor_labels: BTreeMap::new(),
+            each: None,
             priority: Priority::default(),
             max_runs: None,
             completion: CompletionAction::default(),

@@ -30,6 +30,7 @@ pub mod command;
 pub mod coverage;
 pub mod definition;
 pub mod digest;
+pub mod each;
 pub mod ids;
 pub mod ledger;
 pub mod liveness;
@@ -71,7 +72,7 @@ pub const OLDEST_FEATURE_LEVEL: u32 = 5;
 ///   callers made.
 /// - 7: sessions, and the subject of a login in its changes;
 ///   parameters; limits for the end of runs, and usual durations;
-///   chains of schedules;
+///   chains of schedules; schedules with items;
 ///   rules in the dialect of Quartz; options of containers;
 ///   a restored state names its origin; the state has the date of its last
 ///   change; the account of each schedule, and holds;

@@ -158,6 +158,14 @@ pub fn owing(state: &State, schedule: &Schedule, now: UnixMillis, looked_at: &mu
     may_owe.then(|| state.periods(schedule.id).debts().pressing).flatten()
 }
 
+/// The time since which a schedule has had work that no run has ended for.
+pub fn missing_since(state: &State, schedule: &Schedule) -> Option<UnixMillis> {
+    let ends = [schedule.counters.last_success, schedule.counters.last_failure];
+    let after = ends.into_iter().filter_map(|last| Some(last.get()?.1)).max().unwrap_or(schedule.created_at);
+    let (scheduled_at, made_at) = *first_unserved(state, schedule, after, &mut 0).first()?;
+    Some(scheduled_at.max(made_at))
+}
+
 /// The last instant of a schedule that has its row, if that lies in the future.
 pub fn ahead_until(schedule: &Schedule, now: UnixMillis) -> Option<UnixMillis> {
     Some(schedule.watermark).filter(|watermark| *watermark > now.plus(AHEAD_MAX))

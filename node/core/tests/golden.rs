@@ -30,6 +30,7 @@ use belfry_core::definition::{
     CompletionAction, Declaration, Definition, Liveness, MisfirePolicy, OverlapPolicy, Owes, Policies, Retry,
     Target, Timing, UnknownOutcomePolicy, WindowPolicy,
 };
+use belfry_core::each::{Each, RosterChange};
 use belfry_core::object::{Calendar, Declared, Namespace, Object, ObjectKind, Pool};
 use belfry_core::params::Param;
 use belfry_core::run::{AttemptResult, Ending, Reason, Report, Resolution, Run, RunState, Trigger, Verdict};
@@ -242,6 +243,8 @@ impl World {
         if let Ok(Outcome::Schedule(schedule)) = &applied.outcome {
             self.schedules.insert(schedule.key.name.to_string(), schedule.id);
         }
+        let items = self.state.groups().flat_map(|group| self.state.items_under(group));
+        self.schedules.extend(items.map(|item| (item.key.name.to_string(), item.id)));
         render(&applied)
     }
 
@@ -264,7 +267,7 @@ impl World {
             "create" => Action::CreateSchedule {
                 key: key(name),
                 uid: format!("uid-{name}-{}", self.index).into(),
-                definition: Arc::new(definition(words)),
+                definition: Arc::new(with_items(definition(words), words)),
                 next_fire_at: instant(words.options.get("next")),
                 calendars: revision("calendars"),
                 pause: words.options.get("paused").map(|reason| Pause {
@@ -279,7 +282,7 @@ impl World {
             "update" => Action::UpdateSchedule {
                 key: key(name),
                 expected,
-                definition: Arc::new(definition(words)),
+                definition: Arc::new(with_items(definition(words), words)),
                 calendars: revision("calendars"),
                 retime: if words.options.contains_key("next") {
                     Retime::From(instant(words.options.get("next")))
@@ -380,6 +383,13 @@ impl World {
                 actor: "ops".into(),
                 reason: "why".into(),
             },
+            // roster NAME join=a,b leave=c
+            "roster" => {
+                let group = self.state.schedule(self.schedules[name]).unwrap();
+                let left = listed(words, "leave").map(|name| (name.to_owned(), "away".to_owned())).collect();
+                let joined = listed(words, "join").map(str::to_owned).collect();
+                Action::ChangeRoster(RosterChange { group: group.id, revision: group.revision, joined, left })
+            }
             "end-pauses" => Action::EndPauses(vec![self.schedules[name]]),
             "trigger" => Action::TriggerSchedule {
                 params: pairs(words, "with").filter_map(|(name, value)| Some((name, value?))).collect(),
@@ -487,7 +497,7 @@ impl World {
     }
 
     fn fires(&self, word: &str) -> Vec<FireGroup> {
-        let Some((name, (first, (last, step)))) = word.split_once('@').and_then(|(name, times)| {
+        let Some((name, (first, (last, step)))) = word.rsplit_once('@').and_then(|(name, times)| {
             let (first, rest) = times.split_once("..")?;
             Some((name, (first, rest.split_once('/')?)))
         }) else {
@@ -500,7 +510,7 @@ impl World {
     }
 
     fn fire(&self, word: &str) -> FireGroup {
-        let (name, times) = word.split_once('@').unwrap();
+        let (name, times) = word.rsplit_once('@').unwrap();
         let (nominal, next) = times.split_once("->").unwrap();
         let (name, generation) = name.split_once('^').unwrap_or((name, ""));
         let id = self.schedules[name];
@@ -670,6 +680,21 @@ fn pairs<'a>(words: &Words<'a>, option: &str) -> impl Iterator<Item = (String, O
     pairs.map(|pair| {
         pair.split_once(':').map_or((pair.into(), None), |(name, value)| (name.into(), Some(value.into())))
     })
+}
+
+fn listed<'a>(words: &Words<'a>, option: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+    words.options.get(option).copied().into_iter().flat_map(|list| list.split(','))
+}
+
+/// Adds `each=a,b`, `roster=yes` and `each-max=1`.
+fn with_items(definition: Definition, words: &Words<'_>) -> Definition {
+    let items: Vec<_> = listed(words, "each").map(Into::into).collect();
+    let is_roster = words.options.contains_key("roster");
+    if items.is_empty() && !is_roster {
+        return definition;
+    }
+    let running_max = words.options.get("each-max").map(|max| max.parse().unwrap());
+    super::group(definition, Each { items, is_roster, running_max, ..Each::default() })
 }
 
 fn policies(words: &Words<'_>) -> Policies {

@@ -9,3 +9,13 @@ mod liveness;
 mod properties;
 mod restoration;
 mod retention;
+
+use belfry_core::Definition;
+use belfry_core::each::Each;
+
+/// The definition of a schedule with items, as a node makes it.
+fn group(definition: Definition, each: Each) -> Definition {
+    let item =
+        Definition { each: Some(Box::new(Each { items: Vec::new(), ..each.clone() })), ..definition.clone() };
+    Definition { each: Some(Box::new(Each { of_items: Some(item.into()), ..each })), ..definition }
+}

@@ -19,6 +19,7 @@ use belfry_core::definition::{
     CompletionAction, Declaration, Definition, Liveness, MisfirePolicy, OverlapPolicy, Owes, Policies, Retry,
     Target, Timing, UnknownOutcomePolicy,
 };
+use belfry_core::each::{Each, RosterChange};
 use belfry_core::object::{Calendar, Declared, Namespace, ObjectName, Pool};
 use belfry_core::params::Param;
 use belfry_core::run::{AttemptResult, Reason, Report, Resolution, RunState, Series};
@@ -87,6 +88,24 @@ fn chain() -> impl Strategy<Value = Option<Box<Chain>>> {
     )
 }
 
+/// A definition that may have items. A node refuses those with an end of their own.
+fn declared_with_items() -> impl Strategy<Value = Arc<Definition>> {
+    let each = (prop::sample::subsequence(vec!["a", "b", "c"], 0..3), prop::option::of(1..3u32));
+    (definition(), prop::option::weighted(0.3, each)).prop_map(|(definition, each)| {
+        let Some((items, running_max)) = each else { return definition };
+        let plain = Definition {
+            max_runs: None,
+            completion: CompletionAction::Keep,
+            ..Definition::clone(&definition)
+        };
+        let items: Vec<_> = items.into_iter().map(Into::into).collect();
+        Arc::new(super::group(
+            plain,
+            Each { is_roster: items.is_empty(), items, running_max, ..Each::default() },
+        ))
+    })
+}
+
 fn overlap() -> impl Strategy<Value = OverlapPolicy> {
     prop_oneof![
         4 => Just(OverlapPolicy::HoldOne),
@@ -116,7 +135,9 @@ fn unknown_outcome() -> impl Strategy<Value = UnknownOutcomePolicy> {
 }
 
 fn name() -> impl Strategy<Value = ScheduleKey> {
-    (0..3u8).prop_map(|n| ScheduleKey::new("default", format!("s{n}")))
+    (0..3u8, 0..10u8).prop_map(|(n, item)| {
+        ScheduleKey::new("default", format!("s{n}{}", if item == 0 { "@a" } else { "" }))
+    })
 }
 
 fn action() -> impl Strategy<Value = Action> {
@@ -124,7 +145,7 @@ fn action() -> impl Strategy<Value = Action> {
     let token = || (1..30u64).prop_map(FencingToken);
     let expected = || prop::option::weighted(0.1, (1..100u64).prop_map(Revision));
     prop_oneof![
-        2 => (name(), definition(), any::<bool>()).prop_map(|(key, definition, paused)| {
+        2 => (name(), declared_with_items(), any::<bool>()).prop_map(|(key, definition, paused)| {
             Action::CreateSchedule {
                 key,
                 uid: "uid".into(),
@@ -140,7 +161,7 @@ fn action() -> impl Strategy<Value = Action> {
                 }),
             }
         }),
-        2 => (name(), definition(), expected(), any::<bool>()).prop_map(|(key, definition, expected, retime)| {
+        2 => (name(), declared_with_items(), expected(), any::<bool>()).prop_map(|(key, definition, expected, retime)| {
             Action::UpdateSchedule {
                 key,
                 expected,
@@ -178,6 +199,12 @@ fn action() -> impl Strategy<Value = Action> {
             memory: (number > 0).then(|| number.to_string().into()),
             secrets: Some(Secrets { version: number.into(), sealed: "sealed anew".into() }),
         }])),
+        2 => (any::<bool>(), any::<bool>()).prop_map(|(joins, leaves)| Action::ChangeRoster(RosterChange {
+            group: ScheduleId(1),
+            revision: Revision::default(),
+            joined: if joins { vec!["a".into(), "b".into(), "a".into()] } else { vec!["c".into()] },
+            left: if leaves { vec![("a".into(), "away".into())] } else { vec![] },
+        })),
         1 => (0..4u8).prop_map(|kind| Action::DeleteObject {
             name: declared(kind, 0).name(), expected: None,
         }),
@@ -281,6 +308,14 @@ fn proposed(state: &State, action: Action, now: UnixMillis) -> Action {
     let after = watermark.map_or(now, |watermark| watermark.max(now));
     let next = UnixMillis((after.0.div_euclid(SECOND) + 1) * SECOND);
     match action {
+        // Nodes refuse the name of an item in a creation.
+        Action::CreateSchedule { key, .. } if key.item().is_some() => Action::EndPauses(Vec::new()),
+        Action::ChangeRoster(change) => match state.groups().find(|group| group.definition.has_roster()) {
+            Some(group) => {
+                Action::ChangeRoster(RosterChange { group: group.id, revision: group.revision, ..change })
+            }
+            None => Action::ChangeRoster(change),
+        },
         Action::CreateSchedule { key, uid, definition, pause, .. } => {
             let calendars = calendars_of(state, &definition);
             Action::CreateSchedule { key, uid, definition, calendars, pause, next_fire_at: Some(next) }
@@ -393,7 +428,7 @@ fn check_ledger(state: &State, pruned: bool, were_over: &mut BTreeSet<ScheduleId
         if schedule.is_exhausted() || schedule.definition.leader().is_some() {
             were_over.insert(id);
         }
-        if were_over.contains(&id) {
+        if were_over.contains(&id) || schedule.is_group() {
             continue;
         }
         let mut expected = schedule.created_at.0.div_euclid(SECOND) + 1;
@@ -494,6 +529,7 @@ proptest! {
             let before = Seen::of(&state);
             let applied = state.apply(at, command.clone());
             before.check(&state, &applied.changes);
+            prop_assert!(applied.outcome.is_ok() || applied.changes == Changes::default(), "{:?}", applied);
 
             // APPLY-1, also across a restart from records in between.
             if index % 7 == 3 {

@@ -13,6 +13,7 @@ use belfry_core::liveness::Fault;
 use belfry_core::run::{Ending, Reason, Report, RunState, Series};
 use belfry_core::{BackfillId, Run, RunId, Schedule, ScheduleKey, UnixMillis};
 use belfry_proto::v1 as pb;
+use belfry_schedule::each::check_schedule;
 use belfry_schedule::names::{SegmentError, WILDCARD, check_segment};
 use jiff::{Timestamp, tz::Offset};
 use thiserror::Error;
@@ -133,7 +134,8 @@ pub fn parse_backfill(text: &str, max: usize) -> Result<(ScheduleKey, BackfillId
 pub fn parse_schedules(text: &str, max: usize) -> Result<(Option<&str>, Option<&str>), NameError> {
     let [namespace, name] = parts(text, ["namespaces", "schedules"], SCHEDULE_FORM)?;
     let namespace = segment_or_all("namespace", namespace, max)?;
-    let name = segment_or_all("schedule", name, max)?;
+    let name = Some(name).filter(|name| *name != WILDCARD);
+    name.map_or(Ok(()), |name| check_schedule(name, max))?;
     if namespace.is_none() && name.is_some() {
         return Err(NameError::Form { text: cut(text), form: "namespaces/-/schedules/-" });
     }
@@ -373,7 +375,7 @@ fn parse_run_id(text: &str) -> Option<RunKey> {
 
 fn schedule_key(namespace: &str, name: &str, max: usize) -> Result<ScheduleKey, NameError> {
     check_segment("namespace", namespace, max)?;
-    check_segment("schedule", name, max)?;
+    check_schedule(name, max)?;
     Ok(ScheduleKey::new(namespace, name))
 }
 

@@ -216,6 +216,7 @@ impl Tally {
                 | Time::Frozen
                 | Time::Cancelled
                 | Time::Dismissed
+                | Time::Upstream
                 | Time::Blurred
                 | Time::Before,
             )

@@ -126,7 +126,7 @@ impl Timeline {
             for cell in first..=last {
                 cost += 1;
                 if let Some(part) = debt.ending_in(self.window(cell, cell + 1)) {
-                    self.add(&schedule.key, part.end, Outcome::Owed, part.count.max(1).into());
+                    self.add(&schedule.key.declared(), part.end, Outcome::Owed, part.count.max(1).into());
                 }
             }
         }
@@ -154,13 +154,13 @@ impl Timeline {
             return 0;
         }
         if row == Row::Succeeded {
-            self.add(&schedule.key, run.nominal_at, Outcome::Succeeded, 1);
+            self.add(&schedule.key.declared(), run.nominal_at, Outcome::Succeeded, 1);
             return 0;
         }
         let window = if schedule.is_deleted() { Some(Kind::Dismissed) } else { state.state_of_window(run) };
         if let Some(outcome) = outcome(row, window) {
             self.counted.insert(place);
-            self.add(&schedule.key, run.nominal_at, outcome, 1);
+            self.add(&schedule.key.declared(), run.nominal_at, outcome, 1);
         }
         account_cost(schedule)
     }

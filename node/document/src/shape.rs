@@ -24,7 +24,7 @@ const SHAPES: [(&str, &str); 29] = [
     (
         "Schedule",
         "name uid etag- generation labels description? timing target params? policies pool priority \
-         executor_labels max_runs completion_action history liveness state pause create_time update_time \
+         executor_labels each max_runs completion_action history liveness state pause create_time update_time \
          status",
     ),
     ("Param", "name default_value required? choices?"),

@@ -80,6 +80,11 @@ impl Filter {
         self.parts.is_empty() && self.selector.is_empty() && self.states.is_empty()
     }
 
+    /// True if the filter asks for the items of schedules.
+    pub fn wants_items(&self) -> bool {
+        self.parts.iter().any(|part| part.name.contains(crate::each::SEPARATOR))
+    }
+
     /// True if the filter looks at [`Subject::is_failing`].
     pub fn wants_failing(&self) -> bool {
         self.states.contains(&Wanted::Failing)
@@ -95,7 +100,7 @@ impl Filter {
 
 impl NamePart {
     fn parse(word: &str) -> Result<Self, String> {
-        let fits = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
+        let fits = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.' | b'@');
         let (namespace_end, name) = match word.split_once('/') {
             Some((namespace, name)) => (Some(namespace), name),
             None => (None, word),

@@ -22,6 +22,7 @@ pub mod after;
 mod compile;
 pub mod container;
 pub mod defaults;
+pub mod each;
 pub mod filter;
 mod mask;
 pub mod names;

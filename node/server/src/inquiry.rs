@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use belfry_core::channel::Channel;
 use belfry_core::object::Object;
-use belfry_core::{Run, RunId, Schedule, ScheduleId, State, UnixMillis};
+use belfry_core::{Run, RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
+use belfry_diagnosis::items;
 use belfry_diagnosis::now::{
     self, EndingCalendar, Facts, FailingChannel, LastToken, Node, Suspect, Unsettled,
 };
@@ -72,15 +73,18 @@ impl Inquiry {
         // Clone it: the lock of the channel must not be held while the status is read, which takes it, too.
         let leadership = self.replica.leadership().borrow().clone();
         let (unsettled, is_whole) = self.unsettled(question);
+        let is_partial = !is_whole || suspects.len() >= LOOKED_AT_MAX;
+        let suspects = self.suspects(question, suspects);
         Facts {
             now: question.now,
             is_led: !matches!(leadership, Leadership::Follower { leader: None }),
             is_leader: matches!(leadership, Leadership::Leader { .. }),
-            is_partial: !is_whole || suspects.len() >= LOOKED_AT_MAX,
+            is_partial,
             is_behind: self.replica.read(|state| is_behind(state, question)),
             nodes: self.nodes(),
             executors: self.leader.known_executors(),
-            suspects: self.suspects(question, suspects),
+            groups: self.groups(&suspects),
+            suspects,
             unsettled,
             ..Facts::default()
         }
@@ -195,6 +199,19 @@ impl Inquiry {
             });
         }
         suspects
+    }
+
+    /// The summary of each group that has a suspect among its items. Each takes a lock of its own.
+    fn groups(&self, suspects: &[Suspect]) -> BTreeMap<String, String> {
+        let keys: BTreeSet<_> = self.replica.read(|state| {
+            let schedules = suspects.iter().filter_map(|suspect| state.schedule(suspect.id()));
+            schedules.filter(|it| it.item().is_some()).map(|item| item.key.declared()).collect()
+        });
+        let summary = |key: ScheduleKey| {
+            let counts = self.replica.read(|state| items::counts(state, state.schedule_named(&key)?))?;
+            Some((names::schedule_name(&key), counts.summary))
+        };
+        keys.into_iter().filter_map(summary).collect()
     }
 
     /// For each schedule, the oldest running attempt whose work has not begun, with its obstacle.

@@ -10,7 +10,7 @@ use belfry_sdk::executor::{Cancellation, Executor, Outcome, RunContext};
 use tokio::sync::Notify;
 
 use crate::chance::Chance;
-use crate::invariants::{api_1, params_1};
+use crate::invariants::{api_1, each_4, params_1};
 use crate::net;
 use crate::node::api;
 use crate::record::{End, Phase, Record, Start};
@@ -82,6 +82,7 @@ impl Place {
             self.record.lock().starts.push(start);
         }
         params_1::starts(&self.record, &run);
+        each_4::starts(&self.record, &run, &self.host);
         let working = Working::begin(&self.record, &run);
         let mut chance = Chance::new(self.seed, &format!("{name} {}", run.attempt));
         let healed = self.record.lock().phase > Phase::Safety;

@@ -142,10 +142,7 @@ pub fn run(options: Options, record: &Record) -> Verdict {
                 let mut record = record.lock();
                 record.phase = Phase::Heal;
                 record.healed_at = Some(now);
-                phase_until = now + USERS_FINISH_WITHIN;
-                if workload == Workload::Periods {
-                    phase_until += keeper::CLEAN_WITHIN;
-                }
+                phase_until = now + USERS_FINISH_WITHIN + keeper::CLEAN_WITHIN;
             }
             Phase::Heal => {
                 let done = record.lock().users_done == users::finishing(workload);

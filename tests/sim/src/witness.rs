@@ -123,7 +123,7 @@ impl Drop for Working {
 impl Witness {
     /// Notes the leases that are lost in a state.
     pub fn note_losses(&mut self, state: &State) {
-        if self.pages.is_empty() {
+        if self.pages.values().all(|page| page.after_loss == AfterLoss::Nothing) {
             return;
         }
         self.lost.extend(state.runs_from(RunId::default()).filter_map(|run| {

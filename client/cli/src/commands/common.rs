@@ -125,6 +125,21 @@ impl Pages {
     }
 }
 
+/// The items in a namespace whose names have a part, such as `vacuum@`.
+pub(crate) async fn items(client: &Client, parent: &str, part: &str) -> Result<Vec<pb::Schedule>, Failure> {
+    let request = pb::ListSchedulesRequest {
+        parent: parent.to_owned(),
+        filter: part.to_owned(),
+        page_size: 1000,
+        ..Default::default()
+    };
+    let (mut pages, mut items) = (pages_of(client, request), Vec::new());
+    while let Some(page) = pages.next().await? {
+        items.extend(page);
+    }
+    Ok(items)
+}
+
 /// Refuses a selector that matches every schedule, for commands that change all matches.
 pub(crate) fn check_narrow(selector: &Selector) -> Result<(), Failure> {
     match selector.is_empty() {

@@ -233,11 +233,21 @@ async fn read(
     };
     // Hold the last schedule back, because the next page may continue it.
     let mut last: Option<ScheduleReportView> = None;
+    // The reports of items are added to that of their schedule, which comes before them.
+    let mut groups = BTreeMap::<String, ScheduleReportView>::new();
     loop {
         let page = client.report_runs(request.clone()).await?;
         report.from_time = Instant::of(page.from_time.as_ref());
         report.to_time = Instant::of(page.to_time.as_ref());
         for next in page.schedules {
+            if let Some(group) = groups.get_mut(belfry_schedule::each::declared(&next.schedule)) {
+                group.add(next.into());
+                continue;
+            }
+            if !next.items_summary.is_empty() {
+                groups.insert(next.schedule.clone(), next.into());
+                continue;
+            }
             match &mut last {
                 Some(last) if last.continues(&next) => last.add(next.into()),
                 _ => report.take(last.replace(next.into()), args),
@@ -249,6 +259,7 @@ async fn read(
         request.page_token = page.next_page_token;
     }
     report.take(last, args);
+    groups.into_values().for_each(|group| report.take(Some(group), args));
     report.clean = report.summary.discrepancies == 0;
     Ok(report)
 }
@@ -299,6 +310,9 @@ fn screen(printer: &Printer, report: &Report, args: &ReportArgs) -> String {
         if !unclean.is_empty() {
             text.push('\n');
         }
+    }
+    for one in report.schedules.iter().filter(|one| !one.items_summary.is_empty()) {
+        text.push_str(&format!("Items of {}: {}\n\n", one.shown(), one.items_summary));
     }
     let missed = report.schedules.iter().filter(|one| one.success_missed_time.is_some());
     text.push_str(&named("Success missed", &missed.map(ScheduleReportView::shown).collect::<Vec<_>>()));

@@ -16,10 +16,11 @@ pub(super) const LABEL: &str = "belfry/cronjob";
 const PAUSED_BY_MANIFEST: &str = "in the CronJob: ";
 
 /// The fields that [`SETTINGS`] cannot have, with the reasons.
-const FORBIDDEN: [(&str, &str); 9] = [
+const FORBIDDEN: [(&str, &str); 10] = [
     ("target", "the CronJob's jobTemplate says what runs"),
     ("pool", "the administrator of the executors chooses it"),
     ("executor_labels", "the administrator of the executors chooses them"),
+    ("each", "a CronJob has one Job for each instant"),
     ("timing.include", "set spec.schedule"),
     ("timing.time_zone", "set spec.timeZone"),
     ("completion_action", "the schedule lasts as long as its CronJob"),

@@ -23,7 +23,7 @@ impl FileName {
         let (namespace, schedule) = (run.namespace().to_owned(), run.schedule().to_owned());
         let run = run.as_str().rsplit('/').next().unwrap_or_default().to_owned();
         let is_plain = |text: &String| {
-            let fits = |sign: char| sign.is_ascii_alphanumeric() || "-_.".contains(sign);
+            let fits = |sign: char| sign.is_ascii_alphanumeric() || "-_.@".contains(sign);
             !text.is_empty() && !text.starts_with('.') && text.chars().all(fits)
         };
         let is_plain = [&namespace, &schedule, &run].into_iter().all(is_plain);

@@ -86,6 +86,7 @@ async fn tells_the_server_which_run_it_is() {
     run.idempotency_key = "key".to_owned();
     (run.attempt, run.max_attempts, run.merged_count, run.fencing_token) = (2, 5, 3, 44);
     run.backfill = true;
+    run.item = Some("shard-1".to_owned());
     assert_eq!(outcome_of(run).await, (succeeded(200, "status 200 OK"), "thanks".to_owned()));
     let request = server.request.await.unwrap();
     assert!(
@@ -100,6 +101,7 @@ async fn tells_the_server_which_run_it_is() {
         "belfry-nominal-time: 1970-01-01T00:00:00Z",
         "belfry-scheduled-time: 1970-01-01T00:00:01Z",
         "belfry-attempt: 2",
+        "belfry-item: shard-1",
         "belfry-max-attempts: 5",
         "belfry-fencing-token: 44",
         "belfry-window-start: 1969-12-31T23:59:00Z",

@@ -156,6 +156,11 @@ fn set(schedule: Schedule, key: &str, value: &Bound<'_, PyAny>) -> PyResult<Sche
                 })
             },
         )?,
+        "each" => schedule.each(texts(key, value)?),
+        "each_executor" if read::<bool>(key, value)? => schedule.each_executor(),
+        "each_executor" => schedule.reset("each.executors"),
+        "each_forget_after" => schedule.each_forget_after(span(key, value)?),
+        "each_max" => schedule.each_max(read(key, value)?),
         "description" => schedule.description(read::<String>(key, value)?),
         "priority" => schedule.priority(read(key, value)?),
         "max_runs" => schedule.max_runs(read(key, value)?),

@@ -33,6 +33,11 @@ pub(crate) fn keywords(py: Python<'_>, schedule: pb::Schedule) -> PyResult<Bound
     keywords.set("pool", schedule.pool)?;
     keywords.set("labels", schedule.labels)?;
     keywords.set("executor_labels", schedule.executor_labels)?;
+    let each = schedule.each.unwrap_or_default();
+    keywords.set("each", each.items)?;
+    keywords.set("each_executor", each.executors)?;
+    keywords.span("each_forget_after", each.forget_after)?;
+    keywords.set("each_max", each.max_running)?;
     keywords.set("description", schedule.description)?;
     keywords.set("priority", schedule.priority)?;
     keywords.set("max_runs", schedule.max_runs)?;

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use tokio::time::timeout;
+use belfry_schedule::each::{SEPARATOR, declared};
+use tokio::time::{Instant, timeout};
 
 use super::{Call, Client};
 use crate::error::ClientError;
@@ -51,16 +52,21 @@ impl<'a> Trigger<'a> {
         self
     }
 
-    /// Triggers the schedule, and waits for the end of the run: see [`Client::wait`].
+    /// Triggers the schedule, and waits for the end of the run: see [`Client::wait`]. A schedule with items has a run
+    /// for each: this waits for all, and gives the first that did not succeed, or else the last one.
     ///
     /// # Errors
     /// [`ClientError::NotEnded`] once the run was made, whatever went wrong after that. All others come from the trigger.
     #[must_use]
     pub fn wait(self, limit: Duration) -> Call<'a, Run> {
-        let client = self.client;
+        let (client, is_item) = (self.client, self.schedule.contains(SEPARATOR));
         Box::pin(async move {
             let run = self.await?;
-            client.wait(run.name(), limit).await.map_err(|error| match error {
+            let ended = match run.item() {
+                Some(_) if !is_item => client.wait_for_items(run.name(), limit),
+                Some(_) | None => client.wait(run.name(), limit),
+            };
+            ended.await.map_err(|error| match error {
                 ClientError::NotEnded { .. } => error,
                 // By itself this error would say that nothing was done, and the caller would trigger again.
                 cause => ClientError::NotEnded { run: Box::new(run), limit, cause: Some(Box::new(cause)) },
@@ -117,6 +123,47 @@ impl Client {
                 }
             }
         })
+    }
+
+    /// Waits until the runs of all items have ended that a trigger has made together with `run`. Gives the first one that
+    /// did not succeed, or else the last one.
+    ///
+    /// # Errors
+    /// [`ClientError::NotEnded`] after `limit`. The runs go on.
+    pub fn wait_for_items(&self, run: impl AsRef<str>, limit: Duration) -> Call<'_, Run> {
+        let name = names::run(&self.namespace, run.as_ref());
+        Box::pin(async move {
+            let (began_at, first) = (Instant::now(), self.read_run(name?).await?);
+            let mut shown = None::<Run>;
+            for name in self.triggered_with(&first.clone().into()).await? {
+                let ended = self.wait(name, limit.saturating_sub(began_at.elapsed())).await?;
+                shown = shown.filter(|run| !run.has_succeeded()).or(Some(ended));
+            }
+            Ok(shown.unwrap_or(first))
+        })
+    }
+
+    /// The names of the runs of all items that a trigger has made together with its answer, in order of name.
+    ///
+    /// # Errors
+    /// Those of a list of runs.
+    pub async fn triggered_with(&self, answer: &pb::Run) -> Result<Vec<String>, ClientError> {
+        let mut all = std::collections::BTreeSet::from([answer.name.clone()]);
+        let id = belfry_schedule::names::last(&answer.name);
+        let mut request = pb::ListRunsRequest {
+            parent: declared(&answer.name).to_owned(),
+            from_time: answer.nominal_time,
+            page_size: 1000,
+            ..Default::default()
+        };
+        let mut has_more = !answer.item.is_empty();
+        while has_more {
+            let page = self.list_runs(request.clone()).await?;
+            let names = page.runs.into_iter().map(|run| run.name);
+            all.extend(names.filter(|name| belfry_schedule::names::last(name) == id));
+            (has_more, request.page_token) = (!page.next_page_token.is_empty(), page.next_page_token);
+        }
+        Ok(all.into_iter().collect())
     }
 
     /// Reads a run with its output. `run` is SCHEDULE/RUN or a resource name, in the client's namespace.

@@ -233,7 +233,8 @@ impl<Results> ExecutorBuilder<Results> {
         self
     }
 
-    /// A name for people. Default: the host name and the process id.
+    /// A name for people. Default: the host name and the process id. An executor with a name of its own joins the rosters
+    /// of [`Schedule::each_executor`](crate::Schedule::each_executor), so the name must be the same after a restart.
     #[must_use]
     pub fn display_name(mut self, name: impl Into<String>) -> Self {
         self.display_name = Some(name.into());
@@ -354,6 +355,7 @@ impl<Results> ExecutorBuilder<Results> {
         }
         let config = Config {
             executor_id: former.unwrap_or_else(|| random::ulid().to_string()),
+            has_fixed_name: self.display_name.is_some(),
             display_name: self.display_name.unwrap_or_else(host_and_process),
             pool: self.pool.unwrap_or_else(|| "default".to_owned()),
             slots,

@@ -40,6 +40,7 @@ impl Claim {
             scheduled_unix_ms: run.scheduled_time.0,
             window_start_unix_ms: run.window_start.0,
             merged_count: run.merged_count,
+            item: run.item.clone().unwrap_or_default(),
             manual: run.manual,
             backfill: run.backfill,
             trace_parent: run.trace_parent.clone(),

@@ -56,7 +56,7 @@ impl RunName {
         self.part(1)
     }
 
-    /// The schedule of the run, without its namespace.
+    /// The schedule of the run, without its namespace. That of an item is `SCHEDULE@ITEM`.
     #[must_use]
     pub fn schedule(&self) -> &str {
         self.part(3)
@@ -108,6 +108,8 @@ pub struct RunContext {
     pub window_start: UnixMillis,
     /// The number of older instants merged into this run.
     pub merged_count: u32,
+    /// The item to work on, if the schedule has [items](crate::Schedule::each).
+    pub item: Option<String>,
     /// The number of this attempt, from 1.
     pub attempt: u32,
     /// The most attempts that the run may have. If the last one fails, the run has failed.
@@ -214,6 +216,7 @@ impl RunContext {
             scheduled_time: now,
             window_start: now,
             merged_count: 0,
+            item: None,
             attempt: 1,
             max_attempts: 1,
             fencing_token: 1,
@@ -296,6 +299,7 @@ impl RunContext {
             scheduled_time: UnixMillis(grant.scheduled_unix_ms),
             window_start: UnixMillis(grant.window_start_unix_ms),
             merged_count: grant.merged_count,
+            item: Some(grant.item).filter(|item| !item.is_empty()),
             attempt: grant.attempt,
             // A leader without retries sends 0.
             max_attempts: grant.max_attempts.max(grant.attempt),
@@ -547,6 +551,7 @@ impl RunContext {
             ("BELFRY_TRIGGER", if self.manual { "manual" } else { "timer" }.to_owned()),
             ("BELFRY_BACKFILL", self.backfill.to_string()),
         ];
+        variables.extend(self.item.clone().map(|item| ("BELFRY_ITEM", item)));
         variables.extend(self.trace_parent().map(|parent| ("TRACEPARENT", parent.to_owned())));
         variables
     }

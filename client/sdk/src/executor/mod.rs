@@ -94,6 +94,7 @@ type Handlers = BTreeMap<String, Arc<dyn AnyHandler>>;
 pub(crate) struct Config {
     executor_id: String,
     display_name: String,
+    has_fixed_name: bool,
     pool: String,
     slots: u32,
     handlers: Handlers,

@@ -6,6 +6,7 @@
 
 mod after;
 mod changed;
+mod each;
 mod params;
 mod policies;
 mod rule;

@@ -97,6 +97,9 @@ impl State {
         self.leases.insert(id, lease, &definition.policies);
         self.running_by_pool.add(&definition.pool, 1);
         self.running_by_namespace.add(&schedule.key.namespace, 1);
+        if definition.each.is_some() {
+            self.running_by_group.add(&schedule.key.declared().to_string(), 1);
+        }
     }
 
     /// Takes back [`State::watch_lease`].
@@ -112,6 +115,9 @@ impl State {
         self.leases.remove(id, lease, &definition.policies);
         self.running_by_pool.take_away(&definition.pool, 1);
         self.running_by_namespace.take_away(&schedule.key.namespace, 1);
+        if definition.each.is_some() {
+            self.running_by_group.take_away(&schedule.key.declared().to_string(), 1);
+        }
     }
 
     // ---- answers

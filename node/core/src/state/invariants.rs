@@ -94,6 +94,7 @@ impl State {
             say("LEDGER-1", format!("schedule {id} is deleted, and kept for nothing"));
         }
         self.check_overlap(id, slot, say);
+        self.check_items(schedule, say);
         self.check_coverage(id, slot, say);
         let until = schedule.pause.as_ref().and_then(|pause| pause.until).filter(|_| !deleted);
         if self.pause_ends.iter().find(|(_, of)| *of == id).map(|(at, _)| *at) != until {

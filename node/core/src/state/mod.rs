@@ -83,6 +83,10 @@ pub struct State {
     backfills: BTreeSet<(ScheduleId, BackfillId)>,
     /// Backfills that want their next instant.
     advancing: BTreeSet<BackfillId>,
+    /// Schedules with items that are not deleted.
+    groups: BTreeSet<ScheduleId>,
+    items_by_namespace: Counts,
+    running_by_group: Counts,
     running_by_pool: Counts,
     running_by_namespace: Counts,
     definitions: Definitions,
@@ -216,7 +220,7 @@ impl State {
     }
 
     /// Schedules in order of name, from `from` on.
-    pub fn schedules_from<'a>(&'a self, from: &ScheduleKey) -> impl Iterator<Item = &'a Schedule> + 'a {
+    pub fn schedules_from<'a>(&'a self, from: &ScheduleKey) -> impl Iterator<Item = &'a Schedule> + use<'a> {
         self.names.from(from).filter_map(|id| self.schedule(id))
     }
 

@@ -44,7 +44,7 @@ pub(super) enum Sign {
 }
 
 impl Sign {
-    fn count(self, counts: &mut Counts, name: &str, number: u64) {
+    pub(super) fn count(self, counts: &mut Counts, name: &str, number: u64) {
         match self {
             Sign::Plus => counts.add(name, number),
             Sign::Minus => counts.take_away(name, number),
@@ -142,6 +142,19 @@ impl State {
     /// The namespace that an action adds to, with the bytes, about. `None` if it adds nothing.
     pub fn growth(&self, action: &Action) -> Option<(ArcStr, u64)> {
         let (key, bytes) = match action {
+            Action::CreateSchedule { key, definition, .. }
+            | Action::UpdateSchedule { key, definition, .. }
+                if definition.each.is_some() =>
+            {
+                let on_roster = if definition.has_roster() { self.items_of(key).count() } else { 0 };
+                let with_items = |definition: &Definition| {
+                    let count = definition.each.as_ref().map_or(0, |each| each.items.len()) + on_roster;
+                    let of_item = definition.of_items().map_or(0, |item| SCHEDULE_BYTES + weight_of(item));
+                    SCHEDULE_BYTES + weight_of(definition) + count as u64 * of_item
+                };
+                let former = self.schedule_named(key).map_or(0, |former| with_items(&former.definition));
+                (key, with_items(definition).saturating_sub(former))
+            }
             Action::CreateSchedule { key, definition, .. } => (key, SCHEDULE_BYTES + weight_of(definition)),
             Action::UpdateSchedule { key, definition, .. } => {
                 let slot = &self.slots[&self.names.get(key)?];
@@ -164,7 +177,9 @@ impl State {
             Action::ResumeSchedule { key, .. }
             | Action::TriggerSchedule { key, .. }
             | Action::MakeUp { key, .. }
-            | Action::CreateBackfill { key, .. } => (key, ROW_BYTES),
+            | Action::CreateBackfill { key, .. } => {
+                (key, ROW_BYTES * self.items_of(key).count().max(1) as u64)
+            }
             Action::RepeatRun { run, .. } => (&self.schedule(self.run(*run)?.schedule)?.key, ROW_BYTES),
             _adds_nothing => return None,
         };

@@ -14,7 +14,7 @@ use crate::{Unserved, names, steps};
 pub fn of_ended(state: &State, schedule: &Schedule, run: &Run) -> Option<pb::Concern> {
     if run.state.is_unknown() {
         let facts =
-            Facts { is_led: true, unsettled: vec![Unsettled::of(schedule, run)?], ..Facts::default() };
+            Facts { is_led: true, unsettled: vec![Unsettled::of(state, schedule, run)?], ..Facts::default() };
         return judge::concerns(&facts).pop();
     }
     let unserved = if run.window().is_empty() {

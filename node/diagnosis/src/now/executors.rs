@@ -15,18 +15,19 @@ pub(super) fn can_run(executor: &pb::ExecutorStatus, need: &Need) -> bool {
     executor.pool == need.pool
         && executor.handlers.contains(&need.handler)
         && (executor.takes_params || !need.has_params)
+        && need.taker.admits(executor.knows_items, executor.has_fixed_name.then_some(&executor.display_name))
         && need.labels.iter().all(|(key, value)| executor.labels.get(key) == Some(value))
 }
 
 /// Reports whether an executor takes the runs of a need and a namespace.
-pub(super) fn fits(executor: &pb::ExecutorStatus, need: &Need, namespace: &str) -> bool {
+pub(crate) fn fits(executor: &pb::ExecutorStatus, need: &Need, namespace: &str) -> bool {
     !executor.draining && can_run(executor, need) && takes_namespace(executor, namespace)
 }
 
 /// The refusal of an executor that could take a run, as the end of a sentence.
 pub fn refusal_for(state: &State, run: &Run, executors: &[pb::ExecutorStatus]) -> Option<String> {
     let schedule = state.schedule(run.schedule)?;
-    refusal(executors, &Need::of(schedule.definition_of(run.generation)), &schedule.key.namespace)
+    refusal(executors, &Need::of(schedule, run.generation), &schedule.key.namespace)
 }
 
 /// The refusal of an executor that could take the runs of a need and a namespace, as the end of a sentence.

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use belfry_core::command::Freeze;
 use belfry_core::coverage::{Stretch, Window};
+use belfry_core::each::Taker;
 use belfry_core::liveness::{self, Fault};
 use belfry_core::run::{RunState, Series};
-use belfry_core::{Definition, Run, Schedule, ScheduleId, State, UnixMillis};
+use belfry_core::{Definition, Generation, Run, Schedule, ScheduleId, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
 use super::done::Late;
@@ -41,6 +42,8 @@ pub struct Facts {
     pub executors: Option<Vec<pb::ExecutorStatus>>,
     /// The schedules that may need a person.
     pub suspects: Vec<Suspect>,
+    /// The summary of the items of each group with a suspect, by its resource name.
+    pub groups: BTreeMap<String, String>,
     /// The runs with an unknown outcome.
     pub unsettled: Vec<Unsettled>,
     /// The channels whose last message was not delivered.
@@ -157,11 +160,12 @@ pub(super) struct Doubts {
 
 /// The executors that can run a schedule.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub(super) struct Need {
+pub(crate) struct Need {
     pub(super) pool: String,
     pub(super) handler: String,
     pub(super) has_params: bool,
-    pub(super) labels: BTreeMap<String, String>,
+    pub(crate) labels: BTreeMap<String, String>,
+    pub(super) taker: Taker,
 }
 
 /// A run with its instant, by which runs are sorted.
@@ -187,6 +191,7 @@ pub(super) struct Waits {
 pub(super) enum Limit {
     PoolPaused { actor: String, reason: String },
     PoolSlots(u32),
+    ItemRuns { group: String, max: u32 },
     NamespaceRuns { namespace: String, max: u32 },
 }
 
@@ -230,15 +235,11 @@ pub struct Unsettled {
 }
 
 impl Need {
-    pub(super) fn of(definition: &Definition) -> Self {
-        let Definition { pool, target, params, executor_labels, .. } = definition;
+    pub(crate) fn of(schedule: &Schedule, generation: Generation) -> Self {
+        let Definition { pool, target, params, executor_labels, .. } = &**schedule.definition_of(generation);
+        let (handler, labels) = (target.handler.clone(), executor_labels.clone());
         let has_params = !params.is_empty();
-        Self {
-            pool: pool.clone(),
-            handler: target.handler.clone(),
-            has_params,
-            labels: executor_labels.clone(),
-        }
+        Self { pool: pool.clone(), handler, has_params, labels, taker: schedule.taker() }
     }
 }
 
@@ -296,7 +297,7 @@ impl Suspect {
         Self {
             id: schedule.id,
             name: names::schedule_name(&schedule.key),
-            need: Need::of(schedule.definition_of(generation)),
+            need: Need::of(schedule, generation),
             waits,
             no_row_since: overdue.filter(|overdue| overdue.run.is_none()).and(schedule.next_fire_at),
             pause: pause.map(|pause| Paused {
@@ -320,6 +321,11 @@ impl Suspect {
             doubts,
             holds_up: state.held_up_by(schedule.id),
         }
+    }
+
+    /// Its handle.
+    pub fn id(&self) -> ScheduleId {
+        self.id
     }
 
     /// Adds a running attempt whose executor says that its work has not begun. Only the leader hears that.
@@ -409,6 +415,9 @@ fn limit(state: &State, schedule: &Schedule, definition: &Definition) -> Option<
             actor: verdict.actor.to_string(),
             reason: clipped(&verdict.reason),
         });
+    }
+    if let Some(max) = schedule.items_running_max().filter(|_| state.room_in_group(schedule) == Some(0)) {
+        return Some(Limit::ItemRuns { group: names::schedule_name(&schedule.key.declared()), max });
     }
     let slots = pool.and_then(|pool| pool.slots);
     if let Some(slots) = slots.filter(|slots| state.running_in_pool(&definition.pool) >= *slots) {

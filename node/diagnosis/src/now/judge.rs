@@ -2,14 +2,16 @@
 //!
 //! - ATTENTION-1: a schedule is named under its greatest cause. If no executor takes its runs, it is not overdue as well.
 //!   Only a run that is slow, late for its limit, or of an unknown outcome, is a matter of its own.
-//! - ATTENTION-2: one cause is one concern, however many schedules it affects.
+//! - ATTENTION-2: one cause is one concern, however many schedules it affects. The items of a schedule share its concerns.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use belfry_core::each::Taker;
 use belfry_core::{ScheduleId, UnixMillis};
 use belfry_proto::v1 as pb;
+use belfry_schedule::each::declared;
 use pb::concern::Cause;
 
 use super::executors::{can_run, fits, refusal};
@@ -56,6 +58,10 @@ pub(super) enum Why {
     NoExecutorOfNamespace {
         pool: String,
         namespace: String,
+    },
+    /// Executors on rosters are away, and the pool has others.
+    Away {
+        pool: String,
     },
     /// Runs of this executor have an unknown outcome.
     Vanished {
@@ -157,6 +163,8 @@ pub(super) struct Affected<'a> {
     pub(super) needs: BTreeSet<&'a Need>,
     /// The refusal of an executor that could take their runs, as the end of a sentence.
     pub(super) refusal: Option<String>,
+    /// The summary of the items, as a further sentence, if all schedules are items of one group.
+    items: Option<String>,
     pub(super) since: Option<UnixMillis>,
     /// The schedules whose runs wait for them.
     pub(super) waiting: BTreeSet<ScheduleId>,
@@ -197,6 +205,11 @@ impl<'a> Affected<'a> {
         }
     }
 
+    /// The schedules that users have declared: items count as their group.
+    pub(super) fn declared(&self) -> BTreeSet<&str> {
+        self.schedules.keys().map(|name| declared(name)).collect()
+    }
+
     /// The first schedules.
     pub(super) fn named(&self) -> impl Iterator<Item = (&str, Option<&'a Suspect>)> {
         self.schedules.iter().map(|(name, suspect)| (name.as_str(), *suspect)).take(NAMED_MAX)
@@ -204,6 +217,20 @@ impl<'a> Affected<'a> {
 }
 
 impl Why {
+    /// The same cause for another schedule, if it is the cause of one schedule.
+    fn about(mut self, name: &str) -> Self {
+        if let Why::PausedByFailures { schedule, .. }
+        | Why::Unserved { schedule, .. }
+        | Why::CannotStart { schedule }
+        | Why::Overdue { schedule, .. }
+        | Why::SuccessMissed { schedule }
+        | Why::Slow { schedule, .. } = &mut self
+        {
+            name.clone_into(schedule);
+        }
+        self
+    }
+
     fn cause(&self) -> Cause {
         match self {
             Why::NoLeader => Cause::NoLeader,
@@ -211,13 +238,14 @@ impl Why {
             Why::NoExecutor { .. } | Why::NoFittingExecutor { .. } | Why::NoExecutorOfNamespace { .. } => {
                 Cause::NoExecutor
             }
+            Why::Away { .. } => Cause::NoExecutor,
             Why::Vanished { .. } => Cause::UnknownOutcome,
             Why::PausedByFailures { .. } => Cause::PausedByFailures,
             Why::Alike { cause, .. } | Why::Unserved { cause, .. } | Why::Late { cause, .. } => *cause,
             Why::CannotStart { .. } => Cause::CannotStart,
             Why::Limit { limit: Limit::PoolPaused { .. }, .. } => Cause::PoolPaused,
             Why::Limit { limit: Limit::PoolSlots(_), .. } | Why::ExecutorsBusy { .. } => Cause::NoSlot,
-            Why::Limit { limit: Limit::NamespaceRuns { .. }, .. } => Cause::Overdue,
+            Why::Limit { limit: Limit::NamespaceRuns { .. } | Limit::ItemRuns { .. }, .. } => Cause::Overdue,
             Why::SuccessMissed { .. } => Cause::SuccessMissed,
             Why::Ahead => Cause::Ahead,
             Why::Slow { .. } => Cause::Slow,
@@ -255,7 +283,9 @@ impl Why {
             Why::Limit { limit: Limit::NamespaceRuns { namespace, .. }, .. } => {
                 names::namespace_name(namespace)
             }
+            Why::Limit { limit: Limit::ItemRuns { group, .. }, .. } => group.clone(),
             Why::NoExecutor { pool }
+            | Why::Away { pool }
             | Why::NoFittingExecutor { need: Need { pool, .. } }
             | Why::NoExecutorOfNamespace { pool, .. }
             | Why::Limit { pool, .. }
@@ -319,13 +349,13 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
         found.map(move |found| (suspect, alike(&found.0, suspect), found))
     });
     let found: Vec<_> = found.collect();
-    let mut counts = BTreeMap::<Why, usize>::new();
-    found
-        .iter()
-        .filter_map(|(_, alike, _)| alike.clone())
-        .for_each(|alike| *counts.entry(alike).or_default() += 1);
+    let mut sharing = BTreeMap::<Why, BTreeSet<&str>>::new();
+    for (suspect, alike) in found.iter().filter_map(|(suspect, alike, _)| Some((*suspect, alike.clone()?))) {
+        sharing.entry(alike).or_default().insert(declared(&suspect.name));
+    }
     for (suspect, alike, found) in found {
-        let why = alike.filter(|alike| counts[alike] > 1).unwrap_or_else(|| found.0.clone());
+        let own = || found.0.clone().about(declared(&suspect.name));
+        let why = alike.filter(|alike| sharing[alike].len() > 1).unwrap_or_else(own);
         all.entry(why).or_default().add_found(suspect, found, executors);
     }
     for run in &facts.unsettled {
@@ -333,6 +363,13 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
         let affected = all.entry(why).or_default();
         affected.add(run.schedule.clone(), None, Some(run.run.clone()), run.since);
         affected.waiting.extend(&run.holds_up);
+    }
+    for affected in all.values_mut().filter(|_| !facts.groups.is_empty()) {
+        let declared = affected.declared();
+        let group =
+            declared.first().filter(|_| declared.len() == 1).and_then(|it| facts.groups.get_key_value(*it));
+        affected.items =
+            group.map(|(group, summary)| format!(". Items of {}: {summary}", names::short(group)));
     }
     let mut all: Vec<_> = all.into_iter().collect();
     // Equal causes: first those that affect more schedules, then the older ones.
@@ -344,11 +381,13 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
 
 pub(super) fn concern(why: &Why, affected: &Affected<'_>) -> pb::Concern {
     let groups = words::steps(why, affected);
+    // The cause of several items is told by the first one.
+    let told = affected.named().next().map_or_else(|| why.clone(), |(first, _)| why.clone().about(first));
+    let further = [&affected.refusal, &affected.items].into_iter().flatten();
     pb::Concern {
         cause: why.cause().into(),
         subject: why.subject(),
-        text: words::text(why, affected)
-            + affected.refusal.as_deref().unwrap_or_default()
+        text: further.fold(words::text(&told, affected), |text, more| text + more)
             + &words::waiting(affected),
         remedy: groups.first().map(|steps| crate::words::steps(steps)).unwrap_or_default(),
         since: affected.since.map(wire::timestamp),
@@ -535,6 +574,8 @@ fn no_executor(suspect: &Suspect, executors: Executors<'_>) -> Option<Why> {
     let of_pool = || executors.iter().filter(|executor| executor.pool == need.pool && !executor.draining);
     Some(if of_pool().any(|executor| can_run(executor, need)) {
         Why::NoExecutorOfNamespace { pool: need.pool.clone(), namespace: namespace.to_owned() }
+    } else if of_pool().next().is_some() && matches!(need.taker, Taker::Named(_)) {
+        Why::Away { pool: need.pool.clone() }
     } else if of_pool().next().is_some() {
         Why::NoFittingExecutor { need: need.clone() }
     } else {

@@ -19,7 +19,9 @@ use std::cmp::Reverse;
 use belfry_proto::v1 as pb;
 
 pub use self::done::Late;
+pub(crate) use self::executors::fits;
 pub use self::executors::{refusal_for, takes_namespace};
+pub(crate) use self::facts::Need;
 pub use self::facts::{
     EndingCalendar, Facts, FailingChannel, LastToken, Node, Suspect, Unsettled, has_majority, is_suspect,
     waits_since,

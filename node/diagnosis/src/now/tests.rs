@@ -42,6 +42,7 @@ fn suspect(name: &str) -> Suspect {
         success_missed_at: None,
         ahead_until: None,
         doubts: Default::default(),
+        holds_up: Default::default(),
     }
 }
 
@@ -54,6 +55,7 @@ fn waiting(name: &str, pool: &str, minutes: i64) -> Suspect {
         since: ago(minutes),
         may_begin: true,
         is_overdue: minutes > 5,
+        after: None,
         limit: None,
     });
     suspect
@@ -110,7 +112,14 @@ fn told(facts: &Facts) -> Vec<String> {
 fn late_schedules_share_one_cause_and_a_failure_does_not_end_it() {
     let late = |name: &str| {
         let (id, text) = (belfry_core::RunId(1), format!("{name} is late"));
-        let late = super::Late { cause: Cause::NotDone, id, run: run(name), since: NOW, text, steps: vec![] };
+        let late = super::Late {
+            cause: pb::concern::Cause::NotDone,
+            id,
+            run: run(name),
+            since: NOW,
+            text,
+            steps: vec![],
+        };
         Suspect { late: Some(late), ..suspect(name) }
     };
     let failed =
@@ -266,6 +275,7 @@ fn a_pause_is_a_concern_if_it_seems_forgotten() {
 #[test]
 fn runs_with_an_unknown_outcome_are_told_by_executor() {
     let lost = |schedule: &str, at: i64, executor: &str| Unsettled {
+        holds_up: Default::default(),
         id: belfry_core::ScheduleId(0),
         schedule: format!("namespaces/ops/schedules/{schedule}"),
         run: (UnixMillis(at), format!("namespaces/ops/schedules/{schedule}/runs/{at}")),

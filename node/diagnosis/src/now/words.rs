@@ -1,5 +1,8 @@
 //! The sentence and the steps for each cause.
 
+use std::collections::BTreeSet;
+
+use belfry_core::each::Taker;
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 
@@ -7,15 +10,16 @@ use super::facts::{Limit, Need, Suspect};
 use super::judge::{Affected, Why};
 use crate::names::short;
 use crate::words::{NOTHING_FIRES, counted, reason_in_words, time};
-use crate::{Owing, Unserved, steps};
+use crate::{Owing, Unserved, items, steps};
 
 /// Kinds of executors that a concern asks to start: as many as a person reads.
 const KINDS_MAX: usize = 3;
 
 /// The cause in one sentence.
 pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
-    let count = affected.schedules.len() as u64;
-    let only = affected.named().next().filter(|_| count == 1).map(|(name, _)| short(name));
+    let declared = affected.declared();
+    let count = declared.len() as u64;
+    let only = declared.first().filter(|_| count == 1).map(|name| short(name));
     let wait = || match &only {
         Some(only) => format!("{only} waits"),
         None => counted(count, "schedule waits", "schedules wait"),
@@ -35,13 +39,22 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
         Why::NoExecutor { pool } => {
             format!("{} for an executor: none takes runs of pool {pool}", wait())
         }
-        Why::NoFittingExecutor { need: Need { pool, handler, has_params, labels } } => {
+        Why::NoFittingExecutor { need: Need { pool, handler, has_params, labels, taker } } => {
+            let recent = if *taker == Taker::Any { "" } else { ", of a release that knows items" };
             let labels: String = labels.iter().map(|(key, value)| format!(" and {key}={value}")).collect();
             let params = if *has_params { crate::words::TAKES_PARAMS } else { "" };
-            format!("{} for an executor with {handler}{labels}{params}: pool {pool} has none", wait())
+            format!("{} for an executor with {handler}{labels}{params}{recent}: pool {pool} has none", wait())
         }
         Why::NoExecutorOfNamespace { pool, namespace } => {
             format!("{} for an executor: those of pool {pool} take no runs of namespace {namespace}", wait())
+        }
+        Why::Away { .. } => {
+            let away = away(affected);
+            let which = if away.len() == 1 { "an executor that is" } else { "executors that are" };
+            format!("{} for {which} away: {}", wait(), items::listed(away.into_iter()))
+        }
+        Why::Limit { limit: Limit::ItemRuns { max, .. }, .. } => {
+            format!("{} for its own items, of which {max} may run at once", wait())
         }
         Why::Vanished { executor } => {
             let on = if executor.is_empty() { String::new() } else { format!(" on {executor}") };
@@ -216,6 +229,17 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
         )],
         Why::NoRow => vec![steps::see_leader()],
         Why::NoExecutor { .. } | Why::NoFittingExecutor { .. } => start(affected, None),
+        Why::Away { .. } => {
+            let forget = format!("belfry executor forget {}", away(affected).first().unwrap_or(&"NAME"));
+            vec![
+                steps::advice("Start the executor under the same name, and it makes up for its runs", ""),
+                steps::advice("If it is gone for good, take it off the rosters", forget),
+            ]
+        }
+        Why::Limit { limit: Limit::ItemRuns { group, .. }, .. } => {
+            let set = format!("belfry schedule set {} --each-max …", short(group));
+            vec![steps::advice("Let more items run at once, or allow more time with --start-grace", set)]
+        }
         Why::NoExecutorOfNamespace { namespace, .. } => start(affected, Some(namespace)),
         Why::Limit { pool, limit: Limit::PoolPaused { .. } } => vec![steps::resume_pool(pool)],
         Why::Limit { pool, limit: Limit::PoolSlots(_) } => {
@@ -252,6 +276,15 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
         }
     };
     vec![all]
+}
+
+/// The names of the executors on rosters that are missing.
+fn away<'a>(affected: &Affected<'a>) -> BTreeSet<&'a str> {
+    let name = |need: &&'a Need| match &need.taker {
+        Taker::Named(name) => Some(name.as_str()),
+        Taker::Any | Taker::KnowsItems => None,
+    };
+    affected.needs.iter().filter_map(name).collect()
 }
 
 /// Starts one executor of each kind that is missing. A refused one comes first.

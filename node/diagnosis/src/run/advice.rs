@@ -248,6 +248,7 @@ fn on_waiting(schedule: &str, facts: &[pb::Fact]) -> Vec<pb::Step> {
         | Wait::BackOff
         | Wait::CatchUpBudget
         | Wait::PoolRate
+        | Wait::ItemSlot
         | Wait::EndOfFreeze
         | Wait::Run
         | Wait::Rows => Vec::new(),

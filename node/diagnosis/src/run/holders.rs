@@ -25,8 +25,10 @@ pub fn of(state: &State, sees: impl Fn(&str) -> bool, run: &Run, wait: Wait) -> 
         match wait {
             Wait::PoolSlot | Wait::ExecutorSlot => of_other.definition_of(other.generation).pool == *pool,
             Wait::NamespaceSlot => of_other.key.namespace == schedule.key.namespace,
+            Wait::ItemSlot => of_other.key.is_within(&schedule.key.declared()),
             Wait::Unspecified
             | Wait::Answer
+            | Wait::After
             | Wait::BackOff
             | Wait::CatchUpBudget
             | Wait::PausedPool

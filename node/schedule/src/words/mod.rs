@@ -42,7 +42,7 @@ pub fn settings(schedule: &pb::Schedule) -> Vec<(&'static str, String)> {
     let own = schedule.policies.clone().unwrap_or_default();
     let params =
         (!schedule.params.is_empty()).then(|| ("Parameters", crate::params::words(&schedule.params)));
-    let always = [
+    let mut settings = vec![
         ("Where", placement(schedule)),
         ("Overlap", policies::overlap(&own)),
         ("Missed", policies::misfire(&own)),
@@ -54,7 +54,8 @@ pub fn settings(schedule: &pb::Schedule) -> Vec<(&'static str, String)> {
         ("History", policies::history(&schedule.history.unwrap_or_default())),
         ("Liveness", policies::liveness(&schedule.liveness.unwrap_or_default())),
     ];
-    params.into_iter().chain(always).collect()
+    settings.splice(1..1, schedule.each.as_ref().map(|each| ("For each", crate::each::in_words(each))));
+    params.into_iter().chain(settings).collect()
 }
 
 /// Labels as flags write them: `team=billing,tier=1`.

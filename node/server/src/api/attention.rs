@@ -39,9 +39,9 @@ impl Api {
             (&self.0.inquiry, Question { namespace, is_about: &is_about, now: self.0.clock.now() });
 
         let facts = if let Scope::Schedule(key) = &scope {
-            let id = self.0.replica.read(|state| state.schedule_named(key).map(|schedule| schedule.id));
-            let id = id.ok_or(ApiError::ScheduleNotFound { name: request.parent })?;
-            Facts { nodes: Vec::new(), ..self.facts(&question, [id].into(), freshness) }
+            let ids = self.0.replica.read(|state| with_items(state, key));
+            let ids = ids.ok_or(ApiError::ScheduleNotFound { name: request.parent })?;
+            Facts { nodes: Vec::new(), ..self.facts(&question, ids, freshness) }
         } else {
             let suspects = self.0.stop.run_until_cancelled(inquiry.candidates(&question)).await;
             let mut facts = self.facts(&question, suspects.ok_or(ApiError::NodeStopping)?, freshness);
@@ -75,10 +75,10 @@ impl Api {
     /// The facts about one schedule, which may be deleted.
     pub(super) fn facts_of(&self, caller: &Caller, key: &ScheduleKey, freshness: Freshness) -> Facts {
         let scope = Scope::Schedule(key.clone());
-        let id = self.0.replica.read(|state| state.schedule_named(key).map(|schedule| schedule.id));
+        let ids = self.0.replica.read(|state| with_items(state, key));
         let is_about = |schedule: &Schedule| is_about(caller, &scope, schedule);
         let question = Question { namespace: None, is_about: &is_about, now: self.0.clock.now() };
-        Facts { nodes: Vec::new(), ..self.facts(&question, id.into_iter().collect(), freshness) }
+        Facts { nodes: Vec::new(), ..self.facts(&question, ids.unwrap_or_default(), freshness) }
     }
 
     fn facts(&self, question: &Question<'_>, suspects: BTreeSet<ScheduleId>, freshness: Freshness) -> Facts {
@@ -89,10 +89,16 @@ impl Api {
     }
 }
 
+/// The schedule of a name, and its items.
+fn with_items(state: &State, key: &ScheduleKey) -> Option<BTreeSet<ScheduleId>> {
+    let schedule = state.schedule_named(key)?;
+    Some(state.items_under(schedule).chain([schedule]).map(|schedule| schedule.id).collect())
+}
+
 /// Reports whether a scope has a schedule. It has none that the caller may not view.
 fn is_about(caller: &Caller, scope: &Scope, schedule: &Schedule) -> bool {
     let is_inside = match scope {
-        Scope::Schedule(key) => schedule.key == *key,
+        Scope::Schedule(key) => schedule.key.is_within(key),
         Scope::Namespace(namespace) => *schedule.key.namespace == **namespace,
         Scope::Everything => true,
     };
@@ -116,16 +122,19 @@ fn permit(caller: &Caller, scope: &Scope) -> Result<Permit, ApiError> {
     })
 }
 
-/// The number of schedules in a scope.
+/// The number of schedules in a scope, without items.
 fn count(state: &State, caller: &Caller, scope: &Scope) -> u64 {
+    let declared_in = |namespace: &str| state.schedules_in(namespace) - state.item_count(Some(namespace));
     match scope {
         Scope::Schedule(_) => 1,
-        Scope::Namespace(namespace) => state.schedules_in(namespace),
-        Scope::Everything if caller.may_on(Right::View, None).is_ok() => state.schedule_count() as u64,
+        Scope::Namespace(namespace) => declared_in(namespace),
+        Scope::Everything if caller.may_on(Right::View, None).is_ok() => {
+            state.schedule_count() as u64 - state.item_count(None)
+        }
         Scope::Everything => {
             let account = caller.account();
             let own = account.into_iter().flat_map(|account| account.namespaces.keys());
-            own.map(|namespace| state.schedules_in(namespace)).sum()
+            own.map(|namespace| declared_in(namespace)).sum()
         }
     }
 }

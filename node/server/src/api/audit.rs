@@ -172,6 +172,7 @@ impl Api {
             }
             Action::EndPauses(_)
             | Action::AmendChannels(_)
+            | Action::ChangeRoster(_)
             | Action::Retime(_)
             | Action::Rezone { .. }
             | Action::AdvanceBackfill { .. }

@@ -111,7 +111,10 @@ impl Api {
         self.barrier(&permit, Freshness::Linearizable).await?;
         self.needs_accounts("the dismissal of a debt")?;
         let count = |id: ScheduleId, within: Window| -> u64 {
-            let read = self.0.replica.read(|state| state.schedule(id).map(|_| state.periods(id)));
+            let read: Vec<_> = self.0.replica.read(|state| {
+                let all = state.schedule(id).into_iter().flat_map(|it| state.items_under(it).chain([it]));
+                all.map(|schedule| state.periods(schedule.id)).collect()
+            });
             let spans = read.iter().flat_map(|read| read.ending_in(within));
             spans.filter(|span| span.kind.is_debt()).map(|span| u64::from(span.count)).sum()
         };
@@ -199,7 +202,7 @@ fn read_page(
 impl Question {
     fn has(&self, state: &State, schedule: &Schedule) -> bool {
         let is_in_scope = match &self.scope {
-            Scope::Schedule(key) => *key == schedule.key,
+            Scope::Schedule(key) => schedule.key.is_within(key),
             Scope::Namespace(namespace) => **namespace == *schedule.key.namespace,
             Scope::Everything => self.own.as_ref().is_none_or(|own| own.contains(&*schedule.key.namespace)),
         };

@@ -197,6 +197,7 @@ impl Api {
             return Err(rejection.into());
         }
         self.0.replica.read(|state| state.check_links(&key, &definition, &assumed_schedules))?;
+        self.0.replica.read(|state| state.items_to_add(&key, &definition))?;
         self.check_not_fired(&key, next_fire_at, now)?;
         let pause = pause.map(|pause| Pause { paused_at: now, ..pause });
         Ok(self.preview(preview(key, definition, next_fire_at, pause, now), now, &assumed))

@@ -32,6 +32,7 @@ pub(super) struct ScheduleView {
     pub(super) running: usize,
     pub(super) owed: Option<Owed>,
     pub(super) dependents: Vec<String>,
+    pub(super) items: Option<Box<pb::ItemCounts>>,
     /// The states of the newest runs, as [`recent`] gives them.
     pub(super) recent: String,
 }
@@ -56,7 +57,36 @@ impl ScheduleView {
         let timing = Uncompiled::assuming(state, timings, &schedule, assumed);
         let has_account = schedule.coverage().is_some() && state.schedule(schedule.id).is_some();
         let owed = has_account.then(|| state.periods(schedule.id).debts().all).flatten();
-        Self { schedule, timing, due, running, owed, dependents, recent: String::new() }
+        let mut view =
+            Self { schedule, timing, due, running, owed, dependents, items: None, recent: String::new() };
+        if let Some(group) = view.schedule.is_group().then(|| state.schedule(view.schedule.id)).flatten()
+            && group.uid == view.schedule.uid
+        {
+            view.items = belfry_diagnosis::items::counts(state, group).map(Box::new);
+            state.items_under(group).for_each(|item| view.add_item(state, item));
+        }
+        view
+    }
+
+    /// Adds the counts of an item to those of its group.
+    fn add_item(&mut self, state: &State, item: &Schedule) {
+        let (due, running) = state.active_counts(item.id);
+        (self.due, self.running) = (self.due + due, self.running + running);
+        if let Some(more) = item.coverage().and_then(|_| state.periods(item.id).debts().all) {
+            let oldest = self.owed.filter(|owed| owed.oldest.end < more.oldest.end).unwrap_or(more);
+            self.owed = Some(Owed { count: self.owed.map_or(0, |owed| owed.count) + more.count, ..oldest });
+        }
+        let (sum, more) = (&mut self.schedule.counters, &item.counters);
+        sum.succeeded = sum.succeeded.saturating_add(more.succeeded);
+        sum.unsuccessful = sum.unsuccessful.saturating_add(more.unsuccessful);
+        sum.not_started = sum.not_started.saturating_add(more.not_started);
+        sum.begun += more.begun;
+        sum.consecutive_failures = sum.consecutive_failures.max(more.consecutive_failures);
+        for (last, other) in
+            [(&mut sum.last_success, more.last_success), (&mut sum.last_failure, more.last_failure)]
+        {
+            *last = last.get().into_iter().chain(other.get()).max_by_key(|(_, at)| *at).into();
+        }
     }
 }
 
@@ -203,7 +233,7 @@ pub(super) fn schedule_state(schedule: &Schedule, next: Option<UnixMillis>) -> p
 }
 
 fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::ScheduleStatus {
-    let ScheduleView { schedule, timing, due, running, owed, dependents, recent } = view;
+    let ScheduleView { schedule, timing, due, running, owed, dependents, items, recent } = view;
     let (compiled, mut budget) = (timing.compile(), Budget::new(freeze::QUESTIONS_MAX));
     let counters = &schedule.counters;
     // A timing that this build cannot read has no further times to show, and neither has a fixed delay. A
@@ -250,6 +280,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         begun_count: counters.begun,
         dependents: dependents.clone(),
         freeze: freeze.and_then(|(timing, next)| Freeze::around(timing, next)).map(Freeze::encoded),
+        items: items.clone(),
         recent: recent.clone(),
         owed_count: owed.map_or(0, |owed| owed.count),
         oldest_owed_time: owed.map(|owed| timestamp(owed.oldest.end)),
@@ -325,6 +356,7 @@ pub(super) fn run(view: RunView, output: Output) -> pb::Run {
                 String::new()
             }
         },
+        item: schedule.item().unwrap_or_default().to_owned(),
         progress: String::new(),
         period: None,
         passed: Vec::new(),

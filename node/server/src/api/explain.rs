@@ -5,6 +5,7 @@ use belfry_core::definition::Definition;
 use belfry_core::run::{Reason, RunState, Series};
 use belfry_core::state::{Merges, Standing};
 use belfry_core::{Run, ScheduleId, ScheduleKey, State, UnixMillis, ledger, liveness};
+use belfry_diagnosis::items as items_of;
 use belfry_diagnosis::run::facts::{self, at, fact};
 use belfry_diagnosis::run::{self as story, holders};
 use belfry_proto::v1 as pb;
@@ -79,6 +80,7 @@ impl Api {
         let now = self.0.clock.now();
         let judged = self.facts_of(caller, key, freshness);
         let is_of_schedule = matches!(subject, Subject::Schedule(_)) && request.at.is_empty();
+        let mut items = None;
         let reading = match subject {
             Subject::Run(key, run) => {
                 let read = |state: &State| {
@@ -92,13 +94,22 @@ impl Api {
                 };
                 self.0.replica.read(read).ok_or(ApiError::RunNotFound { name: request.name })?
             }
-            Subject::Schedule(key) => self.read_at(&key, &request, now)?,
+            Subject::Schedule(key) => {
+                let group = self.0.replica.read(|state| {
+                    let group = state.schedule_named(&key)?;
+                    let item = items_of::most_urgent(state, group)?;
+                    Some((item.key.clone(), items_of::counts(state, group)?.summary))
+                });
+                items = group.as_ref().map(|(item, summary)| format!("Items: {summary}. {item}: "));
+                self.read_at(&group.map_or(key, |(item, _)| item), &request, now)?
+            }
         };
         let mut answer = self.explained(caller, reading, now).await;
         let mut concerns = belfry_diagnosis::now::concerns(&judged);
         concerns.retain(|concern| is_of_schedule || story::bears_on(concern, &answer));
         (answer.concerns, answer.unjudged) = (concerns, belfry_diagnosis::now::unjudged(&judged));
         story::complete(&mut answer);
+        answer.headline.insert_str(0, &items.unwrap_or_default());
         Ok(answer)
     }
 

@@ -174,7 +174,8 @@ impl Forecast {
     }
 
     fn read(&self, state: &State, timings: &Timings, schedule: &Schedule) -> Option<Firing> {
-        let next = state.next_instant(schedule).filter(|next| self.step(*next).is_some())?;
+        let next =
+            state.next_instant(schedule).filter(|next| self.step(*next).is_some() && !schedule.is_group())?;
         let first = match schedule.pause.as_deref() {
             None => next,
             Some(pause) => next.max(pause.until?),

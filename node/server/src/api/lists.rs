@@ -125,12 +125,12 @@ fn read_slice(state: &State, question: &Question<'_>, from: &ScheduleKey, room: 
     let inside = |schedule: &&Schedule| {
         question.namespace.is_none_or(|namespace| *schedule.key.namespace == *namespace)
     };
-    let mut views = Vec::new();
+    let (mut views, wants_items) = (Vec::new(), question.filter.wants_items());
     for (looked_at, schedule) in state.schedules_from(from).take_while(inside).enumerate() {
         if views.len() == room || looked_at == LOOKED_AT_PER_SLICE {
             return Slice { views, next: Some(schedule.key.clone()) };
         }
-        if fits(&question.filter, state, schedule) {
+        if (wants_items || schedule.item().is_none()) && fits(&question.filter, state, schedule) {
             let view = ScheduleView::of(state, question.timings, schedule.clone());
             views.push(ScheduleView { recent: encode::recent(state, schedule.id, question.recent), ..view });
         }
@@ -149,6 +149,7 @@ fn is_failing(state: &State, schedule: &Schedule) -> bool {
     let [failure, success] =
         [counters.last_failure.get(), counters.last_success.get()].map(|last| last.map(|(_, at)| at));
     counters.consecutive_failures > 0
+        || state.items_under(schedule).any(|item| is_failing(state, item))
         || (failure > success && state.unknown_runs(schedule.id).next().is_some())
         || (schedule.coverage().is_some() && state.periods(schedule.id).debts().pressing.is_some())
 }

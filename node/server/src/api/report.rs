@@ -73,6 +73,7 @@ struct Draft {
     created_at: UnixMillis,
     deleted_at: Option<UnixMillis>,
     paused: bool,
+    items_summary: String,
     /// The first instant without a row.
     next_fire_at: Option<UnixMillis>,
     timing: Option<encode::Uncompiled>,
@@ -255,6 +256,7 @@ fn ids<'a>(
     match scope {
         Scope::Schedule(key) => {
             let named = state.schedule_named(key).into_iter().chain(state.deleted_named(key));
+            let named = named.chain(state.items_of(key)).chain(state.removed_items_of(key));
             let mut ids: Vec<_> = named.map(|schedule| schedule.id).collect();
             ids.sort();
             let is_missing = ids.is_empty();
@@ -310,6 +312,7 @@ fn begin(
         created_at: schedule.created_at,
         deleted_at: schedule.rare().deleted_at,
         paused: schedule.pause.is_some(),
+        items_summary: belfry_diagnosis::items::counts(state, schedule).unwrap_or_default().summary,
         next_fire_at,
         timing,
         ledger_start,
@@ -335,6 +338,7 @@ async fn encoded(mut draft: Draft, question: &Question) -> pb::ScheduleReport {
         ledger_start_time: draft.ledger_start.map(encode::timestamp),
         delete_time: draft.deleted_at.map(encode::timestamp),
         paused: draft.paused,
+        items_summary: draft.items_summary,
         success_missed_time: draft.success_missed_at.map(encode::timestamp),
         ..Default::default()
     };

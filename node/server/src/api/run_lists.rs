@@ -157,7 +157,7 @@ impl Api {
 /// Reads one slice of a page, newest first. `None` if the schedule does not exist.
 fn read_slice(state: &State, question: &Question, place: Option<Place>, room: usize) -> Option<Slice> {
     match &question.scope {
-        Scope::Schedule(key) => {
+        Scope::Schedule(key) if !has_items(state, key) => {
             let end = question.to.map_or((UnixMillis(i64::MAX), Series::LAST), |to| (to, Series::Timing));
             let (schedule, before) = match place {
                 Some(Place::Row(schedule, at, series)) => (schedule, (at, series).min(end)),
@@ -175,7 +175,7 @@ fn read_slice(state: &State, question: &Question, place: Option<Place>, room: us
             let place = |run: &Run| Place::Row(schedule, run.nominal_at, run.series());
             Some(fill(state, question, rows, room, place))
         }
-        Scope::Namespace(_) | Scope::Everything => {
+        Scope::Schedule(_) | Scope::Namespace(_) | Scope::Everything => {
             let before = match place {
                 Some(Place::Run(run)) => run,
                 Some(
@@ -209,6 +209,12 @@ fn read_by_creation(state: &State, question: &Question, before: RunId, room: usi
         None if has_more() => Slice { next: Some(Place::Run(begin)), ..slice },
         Some(_) | None => slice,
     }
+}
+
+/// Reports whether the runs of a name are those of items. A deleted group is forgotten before its items are.
+fn has_items(state: &State, key: &ScheduleKey) -> bool {
+    let listed = listed(state, key).and_then(|id| state.schedule(id));
+    listed.map_or_else(|| state.removed_items_of(key).next().is_some(), Schedule::is_group)
 }
 
 /// Finds the schedule whose runs are listed: the current one of this name, else the last one that was

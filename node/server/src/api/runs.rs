@@ -144,7 +144,8 @@ impl Scope {
 
     pub(super) fn has(&self, state: &State, run: &Run) -> bool {
         match self {
-            Scope::Schedule(_) | Scope::Everything => true,
+            Scope::Schedule(key) => state.schedule(run.schedule).is_some_and(|of| of.key.is_within(key)),
+            Scope::Everything => true,
             Scope::Namespace(namespace) => {
                 state.schedule(run.schedule).is_some_and(|schedule| *schedule.key.namespace == **namespace)
             }

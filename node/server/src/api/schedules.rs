@@ -5,6 +5,7 @@ use std::pin::Pin;
 use belfry_core::account::Right;
 use belfry_core::command::{RequestKey, ResumeMissed};
 use belfry_core::{Action, Outcome, Rejection, Revision, ScheduleKey};
+use belfry_diagnosis::items;
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::schedule_service_server::ScheduleService;
 use belfry_schedule::Violations;
@@ -199,7 +200,13 @@ impl Api {
         let mut view = self.view(&key)?;
         let id = view.schedule.id;
         view.recent = self.0.replica.read(|state| encode::recent(state, id, recent));
-        Ok(encode::schedule(&view, self.0.clock.now(), NEXT_TIMES))
+        let mut schedule = encode::schedule(&view, self.0.clock.now(), NEXT_TIMES);
+        if view.schedule.is_group() && view.schedule.definition.has_roster() {
+            let executors = self.executors_for(caller).executors;
+            let left_out = self.0.replica.read(|state| items::left_out(state, &view.schedule, &executors));
+            schedule.status.get_or_insert_default().warnings.extend(left_out);
+        }
+        Ok(schedule)
     }
 
     fn read_name(&self, field: &str, name: &str) -> Result<ScheduleKey, ApiError> {

@@ -7,6 +7,7 @@ use belfry_core::command::{Command, Fire, FireGroup, Outcome, RequestKey, Retime
 use belfry_core::definition::Definition;
 use belfry_core::{Action, Rejection, Revision, Schedule, ScheduleKey, UnixMillis};
 use belfry_proto::v1 as pb;
+use belfry_schedule::names::check_segment;
 use belfry_schedule::{CRON_JOB, Mask, Violations};
 
 use super::batch::Single;
@@ -73,6 +74,8 @@ impl Update {
             | Rejection::DefinitionForgotten { .. }
             | Rejection::TooManyChannels { .. }
             | Rejection::TooManyTokens { .. }
+            | Rejection::Items { .. }
+            | Rejection::Params { .. }
             | Rejection::TokenTaken
             | Rejection::Malformed { .. } => false,
         };
@@ -210,6 +213,7 @@ impl Api {
         if *validate_only {
             check_revision(&current.schedule, *etag)?;
             self.0.replica.read(|state| state.check_links(key, &definition, &update.assumed_schedules))?;
+            self.0.replica.read(|state| state.items_to_add(key, &definition))?;
             let mut changed = current.schedule;
             changed.definition = definition;
             if let Retime::From(next) = retime {
@@ -318,6 +322,8 @@ impl Api {
     /// Reads an update as the creation of a missing schedule. The mask does not apply.
     fn creation(&self, update: &Update) -> Result<Creation, ApiError> {
         let mut found = Violations::default();
+        // Only the cluster creates items.
+        found.take("schedule.name", check_segment("schedule", &update.key.name, self.name_max()));
         let (schedule, pause) = self.read_new(&update.key, update.given.clone(), update.past, &mut found);
         found.check()?;
         let definition = self.define(schedule)?;

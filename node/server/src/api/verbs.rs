@@ -128,6 +128,9 @@ impl Api {
             Wire::Allow => TriggerOverlap::Allow,
             Wire::Refuse => TriggerOverlap::Refuse,
         };
+        if !request.validate_only {
+            self.0.leader.update_roster(&key).await;
+        }
         let now = self.0.clock.now();
         let actor: ArcStr = caller.signed(&request.actor).into();
         if request.validate_only || request.downstream {

@@ -200,6 +200,12 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
         Action::AmendChannels(amendments) => Wire::AmendChannels(pb::AmendChannels {
             items: amendments.iter().map(objects::encode_amendment).collect(),
         }),
+        Action::ChangeRoster(change) => Wire::ChangeRoster(pb::ChangeRoster {
+            schedule: change.group.0,
+            revision: change.revision.0,
+            joined: change.joined.clone(),
+            left: change.left.iter().cloned().collect(),
+        }),
         Action::Retime(retimed) => Wire::Retime(pb::Retime {
             items: retimed
                 .iter()
@@ -401,6 +407,12 @@ fn decode_alone(action: Wire, definitions: &mut DefinitionDecoder) -> Result<Act
         Wire::AmendChannels(amend) => {
             Action::AmendChannels(amend.items.iter().map(objects::decode_amendment).collect())
         }
+        Wire::ChangeRoster(change) => Action::ChangeRoster(belfry_core::each::RosterChange {
+            group: ScheduleId(change.schedule),
+            revision: Revision(change.revision),
+            joined: change.joined,
+            left: change.left.into_iter().collect(),
+        }),
         Wire::Retime(retime) => {
             let item = |item: pb::retime::Item| Retimed {
                 schedule: ScheduleId(item.schedule),

@@ -12,6 +12,7 @@ use belfry_core::definition::{
     CompletionAction, Declaration, Definition, History, Liveness, MisfirePolicy, OverlapPolicy, Owes,
     Policies, Priority, Retry, Target, Timing, UnknownOutcomePolicy, WindowPolicy,
 };
+use belfry_core::each::Each;
 use belfry_core::params::Param;
 use belfry_proto::v1 as pb;
 use belfry_schedule::{COMMAND, CONTAINER, HTTP, container, handler_with_secrets, span};
@@ -46,6 +47,9 @@ const PARAMS_FROM: u32 = 7;
 
 /// The feature level from which on all members let runs wait for other schedules.
 const AFTER_FROM: u32 = 7;
+
+/// The feature level from which on all members know items.
+const EACH_FROM: u32 = 7;
 
 /// Limit on the bytes of cached definitions: some thousands of small ones, or a few large ones.
 const REMEMBERED_BYTES_MAX: usize = 256 << 10;
@@ -93,6 +97,9 @@ pub fn define(schedule: pb::Schedule, level: u32) -> Result<Arc<Definition>, Too
     }
     if level < OWES_FROM && schedule.liveness.is_some_and(|liveness| liveness.owes() == pb::Owes::Each) {
         return Err(TooNew { what: "liveness.owes", needed: OWES_FROM });
+    }
+    if level < EACH_FROM && schedule.each.is_some() {
+        return Err(TooNew { what: "each", needed: EACH_FROM });
     }
     let former = if level >= DECLARED_FROM {
         None
@@ -161,8 +168,9 @@ pub fn declared_timing(timing: &Timing) -> pb::Timing {
 const READ: &str = "it was read when the definition was made";
 
 /// Finds the rules of a schedule by which the cluster decides.
-fn rules(schedule: pb::Schedule, declaration: Declaration) -> Result<Definition, CodecError> {
+fn rules(mut schedule: pb::Schedule, declaration: Declaration) -> Result<Definition, CodecError> {
     let chain = chain_of(&schedule)?;
+    let each = each_of(&mut schedule)?;
     let timing = required(schedule.timing, "Schedule", "timing")?;
     let timing = timing_of(timing, part(&declaration.bytes, TIMING));
     let target = required(schedule.target.and_then(|target| target.target), "Schedule", "target")?;
@@ -175,6 +183,7 @@ fn rules(schedule: pb::Schedule, declaration: Declaration) -> Result<Definition,
         chain,
         pool: schedule.pool,
         executor_labels: schedule.executor_labels,
+        each,
         priority: Priority::new(schedule.priority).ok_or(priority)?,
         max_runs: (schedule.max_runs > 0).then_some(schedule.max_runs),
         completion: match known("completion_action", schedule.completion_action)? {
@@ -213,6 +222,24 @@ fn chain_of(schedule: &pb::Schedule) -> Result<Option<Box<Chain>>, CodecError> {
     }
     let follows = belfry_schedule::after::leader(schedule).is_some();
     Ok((!links.is_empty()).then(|| Box::new(Chain { links, follows })))
+}
+
+/// Takes the items out of a schedule. Their definition is the schedule's own without the list.
+fn each_of(schedule: &mut pb::Schedule) -> Result<Option<Box<Each>>, CodecError> {
+    let Some(mut each) = schedule.each.take() else { return Ok(None) };
+    let mut rule = Each {
+        items: std::mem::take(&mut each.items).into_iter().map(Into::into).collect(),
+        is_roster: each.executors,
+        forget_after: each.forget_after.map(span),
+        running_max: (each.max_running > 0).then_some(each.max_running),
+        of_items: None,
+    };
+    if !std::mem::replace(&mut each.is_item, true) {
+        let item = pb::Schedule { each: Some(each), ..schedule.clone() };
+        let declaration = Declaration { bytes: item.encode_to_vec().into(), former: None };
+        rule.of_items = Some(Arc::new(rules(item, declaration)?));
+    }
+    Ok(Some(Box::new(rule)))
 }
 
 /// The bytes of a field that is a message, within those of a message.

@@ -617,6 +617,12 @@ mod tests {
             Action::DeleteObject { name: declared.name(), expected: None },
             Action::PutObject { declared, expected: Some(Revision(0)) },
             Action::AmendChannels(vec![amendment]),
+            Action::ChangeRoster(belfry_core::each::RosterChange {
+                group: belfry_core::ScheduleId(3),
+                revision: Revision(4),
+                joined: vec!["web-1".into()],
+                left: vec![("web-2".into(), "away".into())],
+            }),
         ]) {
             let command = Command { now: UnixMillis(5), request: None, note: None, action };
             assert_eq!(decode_command(&encode_command(&command)).unwrap(), command);

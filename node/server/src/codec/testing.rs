@@ -39,6 +39,7 @@ pub(crate) fn full_schedule() -> pb::Schedule {
         month_days: vec![1, -1],
         weekdays: vec![weekday("MON", -1), weekday("SUN", 0)],
         times: vec!["09:00".into(), "09:00:30".into()],
+        ..Default::default()
     };
     let interval = pb::Interval { every: second(10), phase: second(3) };
     let rules = vec![

@@ -474,6 +474,7 @@ fn rejection_row(rejection: &Rejection) -> Row {
         Rejection::TooManyChannels { namespace } => {
             Row::new(Code::FailedPrecondition, "TOO_MANY_CHANNELS").with("namespace", namespace)
         }
+        Rejection::Items { .. } => Row::new(Code::FailedPrecondition, "ITEMS"),
         Rejection::TokenTaken => Row::new(Code::AlreadyExists, "TOKEN_TAKEN"),
         Rejection::Malformed { .. } => Row::new(Code::Internal, "MALFORMED_COMMAND"),
     }

@@ -41,6 +41,7 @@ fn rejections() -> Vec<Rejection> {
         },
         Rejection::TooManyChannels { namespace: "a".into() },
         Rejection::TooManyTokens { account: "a".into() },
+        Rejection::Items { key: belfry_core::ScheduleKey::new("a", "b"), why: "has items" },
         Rejection::TokenTaken,
         Rejection::Malformed { why: "so" },
     ]

@@ -1,5 +1,6 @@
 //! The dispatch loop owns the [`Dispatch`] and turns ready runs and credits into grants on executor streams.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -17,6 +18,7 @@ use super::ledger::{
     Ledgered, Needs, all_limits, freeze_of, namespace_limits, pool_limits, ready_run, recent_starts,
 };
 use super::reconcile::{self, Reconcile};
+use super::rolling::Rolling;
 use super::session::Outbox;
 use super::{EVENTS_MAX, Shared};
 use crate::metrics::{DispatchGauges, PoolGauges};
@@ -66,6 +68,7 @@ struct DispatchLoop {
     needs: Needs,
     reconcile: Reconcile,
     frozen: Frozen,
+    rolling: RefCell<Rolling>,
 }
 
 /// Offers runs to executors until the reign ends.
@@ -85,6 +88,7 @@ pub(super) async fn run(
         needs: Needs::default(),
         reconcile,
         frozen: Frozen::default(),
+        rolling: RefCell::default(),
     };
     let limits = dispatching.shared.replica.read(all_limits);
     dispatching.carry_out(limits);
@@ -232,7 +236,14 @@ impl DispatchLoop {
             let text = format!("waits until {end}, when the freeze by calendar {calendar} ends");
             return Some(Told { text, wait: pb::fact::Wait::EndOfFreeze, need });
         }
-        let why = |state: &State| self.dispatch.why_waiting(run, now, &Ledgered::new(state, timings, clock));
+        if self.rolling.borrow().is_parked(run) {
+            let need = self.shared.replica.read(|state| ready_run(state, clock, run, &mut self.needs))?.need;
+            let text = "waits for its turn: as many items are running as --each-max allows".to_owned();
+            return Some(Told { text, wait: pb::fact::Wait::ItemSlot, need });
+        }
+        let why = |state: &State| {
+            self.dispatch.why_waiting(run, now, &Ledgered::new(state, timings, clock, &self.rolling))
+        };
         let waiting = self.shared.replica.read(why)?;
         let need = self.dispatch.need_of(run)?;
         let name = |session: SessionId| {
@@ -305,6 +316,12 @@ impl DispatchLoop {
     }
 
     fn send_grants(&mut self) {
+        if !self.rolling.get_mut().is_empty() {
+            let release =
+                |state: &State| self.rolling.get_mut().release(state, |run| self.dispatch.has_waiting(run));
+            let released = self.shared.replica.read(release);
+            self.offer(&released);
+        }
         while self.dispatch.backlog() > 0 && self.send_some() {}
     }
 
@@ -313,7 +330,7 @@ impl DispatchLoop {
         let outboxes = &self.outboxes;
         let room = |session: SessionId| outboxes.get(&session).map_or(0, Outbox::room);
         let (messages, frozen) = self.shared.replica.read(|state| {
-            let ledger = Ledgered::new(state, &self.shared.timings, self.shared.clock.now());
+            let ledger = Ledgered::new(state, &self.shared.timings, self.shared.clock.now(), &self.rolling);
             let mut messages = self.dispatch.assign(Instant::now(), SLICE, &ledger, room);
             self.shared.traces.set_parents(state, messages.iter_mut().flat_map(|(_, grants)| grants));
             (messages, ledger.into_frozen())
@@ -346,7 +363,8 @@ impl DispatchLoop {
     /// Forgets queued runs that are over.
     fn forget_dead(&mut self) {
         let replica = &self.shared.replica;
-        let ready = replica.read(|state| state.ready().len()).saturating_sub(self.frozen.len());
+        let set_aside = self.frozen.len() + self.rolling.get_mut().parked_count();
+        let ready = replica.read(|state| state.ready().len()).saturating_sub(set_aside);
         let suspects = self.dispatch.suspects(ready, Instant::now());
         let mut dead = BTreeSet::new();
         for slice in suspects.chunks(SLICE) {
@@ -363,7 +381,8 @@ impl DispatchLoop {
         let Some(from) = self.reconcile.cursor(now) else { return };
         let ready: Vec<_> =
             self.shared.replica.read(|state| state.ready().range(from..).take(reconcile::SLICE).collect());
-        let knows = |id| self.dispatch.knows(id) || self.frozen.contains(id);
+        let knows =
+            |id| self.dispatch.knows(id) || self.frozen.contains(id) || self.rolling.borrow().is_parked(id);
         let lost = self.reconcile.look(&ready, knows, now, self.shared.limits.offer_timeout);
         if !lost.is_empty() {
             tracing::warn!(count = lost.len(), "runs were offered to nobody: offering them again");

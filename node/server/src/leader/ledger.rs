@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use arcstr::ArcStr;
 use belfry_core::definition::OverlapPolicy;
+use belfry_core::each::Taker;
 use belfry_core::object::{ObjectKind, ObjectName};
 use belfry_core::run::Trigger;
 use belfry_core::{Definition, Effect, Run, RunId, Schedule, State, UnixMillis};
@@ -16,6 +17,7 @@ use belfry_proto::v1 as pb;
 use tokio::time::Instant;
 
 use super::dispatch::{Class, Ledger, NamespaceLimits, Need, PoolLimits, Priority, Rate, ReadyRun};
+use super::rolling::Rolling;
 use crate::freeze::Freeze;
 use crate::names::RunIds;
 use crate::timings::Timings;
@@ -62,7 +64,13 @@ impl Needs {
         if !labels.is_empty() {
             let selector = labels.iter().map(|(key, value)| (key.as_str().into(), value.as_str().into()));
             let selector = Arc::new(selector.collect());
-            return Need { pool: pool.into(), handler: handler.into(), selector, has_params: false };
+            return Need {
+                pool: pool.into(),
+                handler: handler.into(),
+                selector,
+                has_params: false,
+                taker: Taker::Any,
+            };
         }
         if self.known.len() >= NEEDS_MAX {
             self.known.clear();
@@ -74,6 +82,7 @@ impl Needs {
                 handler: handler.into(),
                 selector: self.no_labels.clone(),
                 has_params: false,
+                taker: Taker::Any,
             })
             .clone()
     }
@@ -88,11 +97,17 @@ pub(super) struct Ledgered<'a> {
     now: UnixMillis,
     /// The runs that got no grant because a freeze holds them.
     frozen: RefCell<Vec<RunId>>,
+    rolling: &'a RefCell<Rolling>,
 }
 
 impl<'a> Ledgered<'a> {
-    pub(super) fn new(state: &'a State, timings: &'a Timings, now: UnixMillis) -> Self {
-        Self { state, ids: RefCell::default(), timings, now, frozen: RefCell::default() }
+    pub(super) fn new(
+        state: &'a State,
+        timings: &'a Timings,
+        now: UnixMillis,
+        rolling: &'a RefCell<Rolling>,
+    ) -> Self {
+        Self { state, ids: RefCell::default(), timings, now, frozen: RefCell::default(), rolling }
     }
 
     /// The runs that the dispatcher dropped because a freeze holds them.
@@ -116,6 +131,11 @@ impl Ledger for Ledgered<'_> {
         let schedule = self.state.schedule(run.schedule)?;
         if schedule.definition.timing.can_freeze && is_frozen(self.state, self.timings, id, self.now) {
             self.frozen.borrow_mut().push(id);
+            return None;
+        }
+        if let Some(room) = self.state.room_in_group(schedule)
+            && !self.rolling.borrow_mut().admits(schedule, id, room)
+        {
             return None;
         }
         let grant = grant(self.state, schedule, run, &mut self.ids.borrow_mut());
@@ -212,7 +232,7 @@ pub(super) fn ready_run(state: &State, now: UnixMillis, id: RunId, needs: &mut N
     let wait = run.not_before().max(next_try_at.unwrap_or_default()).since(now);
     Some(ReadyRun {
         id,
-        need: needs.of(definition),
+        need: Need { taker: schedule.taker(), ..needs.of(definition) },
         namespace: schedule.key.namespace.clone(),
         class,
         priority: Priority::new(definition.priority.get()).unwrap_or_default(),
@@ -241,6 +261,7 @@ fn grant(state: &State, schedule: &Schedule, run: &Run, ids: &mut RunIds) -> pb:
         lease_duration_ms: millis(definition.policies.lease_duration),
         backfill: matches!(run.trigger, Trigger::Backfill(_) | Trigger::Resume | Trigger::Repeat),
         max_attempts: definition.policies.retry.max_attempts,
+        item: schedule.item().unwrap_or_default().to_owned(),
         alone: !run.beside && !matches!(schedule.definition.policies.overlap, OverlapPolicy::Allow { .. }),
         // The dispatch loop knows whether the cluster sends traces.
         trace_parent: String::new(),

@@ -33,6 +33,8 @@ mod pace;
 mod reconcile;
 mod refused;
 pub(crate) mod resealing;
+mod rolling;
+mod rosters;
 mod session;
 mod tails;
 #[cfg(test)]
@@ -47,7 +49,7 @@ use std::time::Duration;
 
 use belfry_core::command::{Command, Outcome};
 use belfry_core::retention::Retention;
-use belfry_core::{FencingToken, RunId, UnixMillis};
+use belfry_core::{FencingToken, RunId, ScheduleKey, UnixMillis};
 use belfry_diagnosis::timeline::Elections;
 use belfry_proto::v1 as pb;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -290,6 +292,7 @@ impl Leader {
         tasks.spawn(owner.task("housekeeping", housekeeping::run(shared.clone())));
         tasks.spawn(owner.task("upgrade", upgrade::run(shared.clone())));
         tasks.spawn(owner.task("members", members::run(shared.clone())));
+        tasks.spawn(owner.task("rosters", rosters::run(shared.clone(), executors.clone())));
         tasks.spawn(owner.task("backfills", backfill::run(shared.clone())));
         tasks.spawn(owner.task("zones", zones::run(shared.clone())));
         let ended = CancellationToken::new();
@@ -331,6 +334,16 @@ impl Leader {
         let (answer, answered) = oneshot::channel();
         self.current()?.events.send(dispatch_loop::Event::WhyAsked { run, answer }).await.ok()?;
         answered.await.ok()?
+    }
+
+    /// Puts the connected executors on the roster of a schedule now, if it has one. A trigger may follow its creation at once.
+    pub(crate) async fn update_roster(&self, key: &ScheduleKey) {
+        let group = self.replica.read(|state| {
+            state.schedule_named(key).filter(|it| it.is_group() && it.definition.has_roster()).map(|it| it.id)
+        });
+        if let Some((group, reign)) = group.and_then(|group| Some((group, self.current()?))) {
+            rosters::update(&reign.shared, group, &self.executors(), false).await;
+        }
     }
 
     /// Asks an executor to take no more runs and to stop after those that it has.

@@ -112,6 +112,7 @@ fn rules_are_built_from_parts_and_written_as_text() {
             WeekdayRule { weekday: Weekday::Sunday, nth: None },
         ],
         times: vec![TimeOfDay::new(9, 0, 0).unwrap(), TimeOfDay::new(18, 30, 5).unwrap()],
+        ..CalendarRule::default()
     };
     let text = "years=2027 months=1,7 days=-1 weekdays=MON#1,FRI#-1,SUN times=09:00,18:30:05";
     assert_eq!(rule.to_string(), text);

@@ -243,6 +243,7 @@ proptest! {
             month_days,
             weekdays: weekdays.into_iter().map(|(weekday, nth)| WeekdayRule { weekday, nth }).collect(),
             times: times.into_iter().filter_map(|(hour, minute, second)| TimeOfDay::new(hour, minute, second)).collect(),
+            ..CalendarRule::default()
         };
         if let Ok(timing) = Timing::calendar(&rule, &TimeZone::utc(), NeverFiring::Allow) {
             check_answers(&timing, &afters);

@@ -488,7 +488,7 @@ fn calendar_rules() -> impl Strategy<Value = Spec> {
         select(&ZONES[..]),
     );
     lists.prop_map(|(years, months, month_days, weekdays, times, zone)| Spec::Calendar {
-        rule: CalendarRule { years, months, month_days, weekdays, times },
+        rule: CalendarRule { years, months, month_days, weekdays, times, ..CalendarRule::default() },
         zone,
     })
 }

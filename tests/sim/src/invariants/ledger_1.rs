@@ -65,7 +65,8 @@ impl Invariant for Instants {
     fn look(&mut self, look: &mut Look<'_>, say: &mut Say<'_>) {
         let ids: Vec<_> = look.state.schedule_ids_from(ScheduleId::default()).collect();
         for id in ids {
-            let Some(schedule) = look.state.schedule(id) else { continue };
+            // The rows of a schedule with items are those of its items.
+            let Some(schedule) = look.state.schedule(id).filter(|it| !it.is_group()) else { continue };
             for (generation, definition) in &schedule.rare().retired {
                 self.0.entry((id, *generation)).or_insert_with(|| Beat::of(&definition.timing));
             }

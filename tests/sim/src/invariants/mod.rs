@@ -11,6 +11,7 @@ mod backfill_1;
 pub mod catch_1;
 mod clock_1;
 mod due_1;
+pub mod each_4;
 mod freeze_1;
 mod lead_2;
 mod lease;
@@ -121,6 +122,7 @@ impl Invariants {
         let mut all: Vec<Box<dyn Invariant>> = vec![
             Box::new(run_3::Tokens::default()),
             Box::new(lease::Quiet::default()),
+            Box::new(each_4::Rolling),
             Box::new(freeze_1::Frozen::default()),
         ];
         // These need a ledger that has every row, and a cluster that never goes back to one node.

@@ -44,7 +44,7 @@ const SCHEDULES_MAX: usize = 4;
 /// The number of users that finish their requests after healing, with the operator of the members.
 pub fn finishing(workload: Workload) -> usize {
     match workload {
-        Workload::Requests => USERS + 1,
+        Workload::Requests => USERS + 2,
         Workload::Periods => KEEPERS + 1,
     }
 }
@@ -100,8 +100,11 @@ pub async fn all(seed: u64, nodes: u64, founders: u64, record: Record) -> turmoi
         record.trace("the operator is done");
         record.lock().users_done += 1;
     };
+    let mut chance = Chance::new(seed, "keeper of items");
+    let client = connect(&mut chance);
+    let items = Keeper::new(KEEPERS, chance, client, record.clone()).keep_items();
     match Workload::of(seed) {
-        Workload::Requests => _ = tokio::join!(join_all(users), reader, operator),
+        Workload::Requests => _ = tokio::join!(join_all(users), reader, operator, Box::pin(items)),
         Workload::Periods => _ = tokio::join!(join_all(keepers), operator),
     }
     std::future::pending().await

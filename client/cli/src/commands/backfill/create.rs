@@ -1,13 +1,13 @@
 //! `belfry backfill create`.
 
-use belfry_sdk::pb;
+use belfry_sdk::{Client, pb};
 use belfry_timing::{TimeZone, parse_time};
 use clap::Args;
 
 use super::watch::WaitArgs;
 use super::{show, watch};
 use crate::commands::Context;
-use crate::commands::common::{ActorArgs, RequestArgs};
+use crate::commands::common::{self, ActorArgs, Failures, RequestArgs};
 use crate::commands::timings::{Timings, lacks_instants};
 use crate::exit::Failure;
 use crate::output::prose;
@@ -55,8 +55,33 @@ pub(crate) struct CreateArgs {
 }
 
 pub(super) async fn run(context: &Context, args: &CreateArgs) -> Result<(), Failure> {
-    let (parent, client) = (context.schedule(&args.schedule)?, context.client()?);
-    let schedule = client.get_schedule(pb::GetScheduleRequest { name: parent.clone() }).await?;
+    let (name, client) = (context.schedule(&args.schedule)?, context.client()?);
+    let schedule = client.get_schedule(pb::GetScheduleRequest { name: name.clone() }).await?;
+    if schedule.each.as_ref().is_none_or(|each| each.is_item) {
+        return create(context, args, &client, &schedule, args.request.id()).await;
+    }
+    let mut items =
+        common::items(&client, &namespace_of(&name), &format!("{}@", text::short_name(&name))).await?;
+    items.retain(|item| belfry_schedule::each::declared(&item.name) == name);
+    let (id, mut failures) = (args.request.id(), Failures::default());
+    for item in &items {
+        let id = if id.is_empty() { String::new() } else { format!("{id}-{}", item.uid) };
+        if let Err(failure) = create(context, args, &client, item, id).await {
+            failures.add(failure.about(&item.name));
+        }
+    }
+    failures.end()
+}
+
+/// Creates the backfill of a schedule without items, or of one item.
+async fn create(
+    context: &Context,
+    args: &CreateArgs,
+    client: &Client,
+    schedule: &pb::Schedule,
+    request_id: String,
+) -> Result<(), Failure> {
+    let parent = schedule.name.clone();
     let zone = schedule.timing.as_ref().map_or("", |timing| &timing.time_zone);
     let refused = |error: &dyn std::fmt::Display| Failure::usage(error.to_string());
     let zone = TimeZone::parse(text::zone_or_utc(zone)).map_err(|error| refused(&error))?;
@@ -75,7 +100,7 @@ pub(super) async fn run(context: &Context, args: &CreateArgs) -> Result<(), Fail
             actor: args.actor.name(),
             ..Default::default()
         }),
-        request_id: args.request.id(),
+        request_id,
         validate_only: args.dry_run,
         downstream: args.downstream,
     };
@@ -88,8 +113,8 @@ pub(super) async fn run(context: &Context, args: &CreateArgs) -> Result<(), Fail
         ));
     }
     if args.dry_run {
-        if !lacks_instants(&schedule) {
-            let timing = Timings::read(&client, &namespace_of(&parent)).await?.compile(&schedule)?;
+        if !lacks_instants(schedule) {
+            let timing = Timings::read(client, &namespace_of(&parent)).await?.compile(schedule)?;
             view.first_time = timing.next(from - 1).filter(|first| *first < to).map(Instant);
             view.last_time = timing.previous(to).filter(|last| *last >= from).map(Instant);
         }
@@ -99,7 +124,7 @@ pub(super) async fn run(context: &Context, args: &CreateArgs) -> Result<(), Fail
     }
     if args.wait {
         prose(&format!("waiting for {}", view.short_name()));
-        return watch::until_it_ends(context, &client, &view.name, &args.waiting).await;
+        return watch::until_it_ends(context, client, &view.name, &args.waiting).await;
     }
     show(context, &view)?;
     prose(&format!("how it gets on: `belfry backfill watch {}`", view.short_name()));

@@ -6,6 +6,7 @@
 mod containers;
 mod drain;
 pub(crate) mod files;
+mod forget;
 pub(crate) mod init;
 mod list;
 mod metrics;
@@ -34,6 +35,8 @@ enum ExecutorCommand {
     List(list::ListArgs),
     /// Drain executors: they take no more runs, and end after their last one.
     Drain(drain::DrainArgs),
+    /// Take executors that are gone off the rosters of schedules with --each-executor.
+    Forget(forget::ForgetArgs),
 }
 
 pub(crate) fn run(context: &Context, args: ExecutorArgs) -> Result<(), Failure> {
@@ -41,6 +44,7 @@ pub(crate) fn run(context: &Context, args: ExecutorArgs) -> Result<(), Failure> 
         None => serve::run(context, *args.serve),
         Some(ExecutorCommand::List(args)) => converse(list::run(context, &args)),
         Some(ExecutorCommand::Drain(args)) => converse(drain::run(context, &args)),
+        Some(ExecutorCommand::Forget(args)) => converse(forget::run(context, &args)),
     }
 }
 

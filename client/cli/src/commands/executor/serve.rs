@@ -45,7 +45,7 @@ pub(super) struct ServeArgs {
     /// A label, by which schedules choose their executors. May be given several times.
     #[arg(long, value_name = "KEY=VALUE", value_parser = label)]
     label: Vec<(String, String)>,
-    /// Name for people. Without it: host and process.
+    /// Fixed name, under which it joins the rosters of --each-executor. Without it: host and process.
     #[arg(long)]
     name: Option<String>,
     /// Time that running runs have after a signal to stop. 30s unless given; 5s with --jobs, because Jobs of

@@ -55,6 +55,42 @@ impl WaitArgs {
             format!("{} did not succeed: it is {}", run.short_name(), run.state_name()),
         ))
     }
+
+    /// Lists the runs of all items that a trigger has made, with `--wait` after their ends. One without success is a failure.
+    pub(crate) async fn see_items_out(
+        &self,
+        context: &Context,
+        client: &Client,
+        schedule: &str,
+        first: &RunView,
+    ) -> Result<(), Failure> {
+        let (names, shown) = (client.triggered_with(first).await?, crate::names::shown(schedule));
+        let look = format!("`belfry run list {shown}` shows them");
+        prose(&format!("triggered {} item(s): {look}", names.len()));
+        if !self.wait {
+            return show(context, first);
+        }
+        let mut runs = Vec::new();
+        let all = async {
+            for name in &names {
+                runs.push(ended(client, name).await.map_err(|failure| goes_on(failure, first))?);
+            }
+            Ok::<_, Failure>(())
+        };
+        let not_ended =
+            |_| Failure::new(Exit::ConditionFalse, format!("not all runs have ended in time: {look}"));
+        timeout(self.wait_timeout.unwrap_or(Duration::MAX), all).await.map_err(not_ended)??;
+        let mut listing = context.printer.listing::<RunView>("runs", crate::text::now_millis());
+        listing.page(&runs)?;
+        listing.end()?;
+        match runs.iter().filter(|run| !run.has_succeeded()).count() {
+            0 => Ok(()),
+            failed => Err(Failure::new(
+                Exit::ConditionFalse,
+                format!("{failed} of {} items did not succeed", runs.len()),
+            )),
+        }
+    }
 }
 
 /// Adds to a failure of the wait that the run is not affected. A short-lived token may expire before the run ends.

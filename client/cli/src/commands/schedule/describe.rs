@@ -11,7 +11,7 @@ use crate::commands::run::Pages;
 use crate::commands::{Context, attention};
 use crate::exit::Failure;
 use crate::names;
-use crate::output::view::{ConcernView, Instant, RunView, ScheduleReportView, ScheduleView, target, timing};
+use crate::output::view::{ConcernView, Instant, RunView, ScheduleReportView, ScheduleView, target};
 use crate::output::{Cell, Printer, Row as _, Table, Tone};
 use crate::text;
 
@@ -154,6 +154,7 @@ impl Description {
                 },
             ),
         ];
+        facts.splice(2..2, status.items.as_ref().map(|items| fact("Items", items.summary.as_str())));
         if !schedule.description.is_empty() {
             facts.insert(1, fact("For", text::shortened(&schedule.description, 200)));
         }

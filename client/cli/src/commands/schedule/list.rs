@@ -14,7 +14,7 @@ use crate::text;
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
     /// List only schedules that all of these words fit: a part of the name, a label such as `team=billing`, or
-    /// `state:` with active, paused, completed or failing.
+    /// `state:` with active, paused, completed or failing. A word with `@` lists items: `vacuum@`.
     #[arg(value_name = "WORD", conflicts_with = "watch")]
     words: Vec<String>,
     /// List only schedules with these labels: `team=billing,tier!=test,owned,!legacy`.

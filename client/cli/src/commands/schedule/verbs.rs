@@ -352,7 +352,7 @@ pub(crate) async fn trigger(context: &Context, args: &TriggerArgs) -> Result<(),
         downstream: args.downstream,
     };
     let client = context.client()?;
-    let run = RunView::from(client.trigger_schedule(request).await?);
+    let run = RunView::from(client.trigger_schedule(request.clone()).await?);
     if !run.passed.is_empty() {
         prose(&format!("a trigger does not wait for {}", run.passed.join(", ")));
     }
@@ -361,6 +361,9 @@ pub(crate) async fn trigger(context: &Context, args: &TriggerArgs) -> Result<(),
         run::show(context, &run)?;
         args.check.remark("triggered");
         return Ok(());
+    }
+    if !run.item.is_empty() && !run.name.starts_with(&format!("{}/", request.name)) {
+        return args.wait.see_items_out(context, &client, &request.name, &run).await;
     }
     if args.wait.wait {
         return args.wait.see_out(context, &client, &run).await;

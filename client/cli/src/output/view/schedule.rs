@@ -6,7 +6,7 @@ use belfry_sdk::pb;
 use pb::schedule::State;
 use pb::schedule_status::Freeze;
 
-use super::{Instant, ScheduleView, Shown, enum_name, target, timing};
+use super::{Instant, ScheduleView, Shown, enum_name, target};
 use crate::output::{Cell, Row, Tone};
 use crate::text;
 
@@ -94,11 +94,13 @@ impl Row for ScheduleView {
         };
         let next = self.next_times().next();
         let next = next.map(|time| format!("{time} ({}{condition})", text::relative(time.0, now)));
+        let items =
+            self.status().items.as_ref().map(|items| format!(" ({}/{} done)", items.done_count, items.count));
         let mut cells: Vec<Cell> = vec![
             text::namespace_of(&self.name).into(),
             text::short_name(&self.name).into(),
             self.state_cell(),
-            text::shortened(&belfry_schedule::words::when(self), 40).into(),
+            (text::shortened(&belfry_schedule::words::when(self), 40) + &items.unwrap_or_default()).into(),
             self.timing().time_zone.as_str().into(),
             next.unwrap_or_else(|| "-".to_owned()).into(),
             ago(&self.status().last_success_time).into(),

@@ -51,7 +51,9 @@ impl Step<'_> {
         }
         let schedule = &self.state.slots[&run.schedule].schedule;
         let definition = schedule.definition_of(run.generation);
-        if !self.state.has_room(&schedule.key.namespace, &definition.pool) {
+        if !self.state.has_room(&schedule.key.namespace, &definition.pool)
+            || self.state.room_in_group(schedule) == Some(0)
+        {
             return BeginResult::Refused;
         }
         if now < run.not_before() {

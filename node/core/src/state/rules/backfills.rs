@@ -219,6 +219,7 @@ impl State {
         from_at: UnixMillis,
         until_at: UnixMillis,
     ) -> Result<(), Rejection> {
+        self.runs_itself(schedule)?;
         self.no_backfill_is_open(schedule)?;
         let declared = &self.slots[&schedule].schedule;
         have_defaults(&declared.key, &declared.definition)?;

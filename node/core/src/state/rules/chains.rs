@@ -7,6 +7,7 @@ use crate::command::{Action, Fire, FireTally, Outcome, Prune, Rejection};
 use crate::coverage::{Kind, Window};
 use crate::definition::Definition;
 use crate::ids::{RunId, ScheduleId, ScheduleKey, UnixMillis};
+use crate::params::Values;
 use crate::run::{Reason, Report, Run, RunEvent, Series, Trigger};
 use crate::schedule::Schedule;
 use crate::state::State;
@@ -209,7 +210,16 @@ impl Step<'_> {
     fn trigger_followers(&mut self, first: &Run, followers: &BTreeSet<ScheduleId>) {
         let mut runs = BTreeMap::from([(first.schedule, first.id)]);
         for id in followers {
-            runs.insert(*id, self.add_manual(first.nominal_at, *id, Trigger::Manual, first.actor.clone()));
+            runs.insert(
+                *id,
+                self.add_manual(
+                    first.nominal_at,
+                    *id,
+                    Trigger::Manual,
+                    first.actor.clone(),
+                    Values::default(),
+                ),
+            );
         }
         for id in followers {
             let (state, run) = (&*self.state, runs[id]);

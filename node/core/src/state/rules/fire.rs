@@ -41,6 +41,10 @@ impl Step<'_> {
     /// Makes the row of an instant. Gives its window.
     pub(super) fn fire_one(&mut self, nominal_at: UnixMillis, fire: Fire, tally: &mut FireTally) -> Window {
         let window = Window::new(self.move_on(nominal_at, &fire), nominal_at);
+        if !self.state.groups.is_empty() && self.leaves_to_items(fire.schedule, nominal_at) {
+            self.settle(fire.schedule);
+            return window;
+        }
         let window_start_at = self.after_restore(fire.schedule, window);
         let scheduled_at = nominal_at.plus(fire.spread_for);
         let late = self.is_late(scheduled_at);
@@ -142,6 +146,10 @@ impl Step<'_> {
         }
         if is_frozen {
             return Some(Reason::Blackout);
+        }
+        if slot.schedule.is_group() {
+            // EACH-2.
+            return Some(Reason::NoExecutor);
         }
         match policies.misfire {
             MisfirePolicy::Skip { window } | MisfirePolicy::FireAll { window, .. }

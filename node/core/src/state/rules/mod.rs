@@ -13,6 +13,7 @@ mod endings;
 mod fire;
 mod first_account;
 mod guard;
+mod items;
 mod lanes;
 mod level_6;
 mod merges;
@@ -47,7 +48,8 @@ pub use triggers::MANUAL_WAITING_MAX;
 const BELFRY: &str = "belfry";
 
 impl Step<'_> {
-    fn act(&mut self, action: Action) -> Result<Outcome, Rejection> {
+    /// Carries out an action for the one schedule that it names.
+    fn act_alone(&mut self, action: Action) -> Result<Outcome, Rejection> {
         let now = self.now;
         match action {
             Action::CreateSchedule { key, uid, definition, next_fire_at, calendars, pause } => {
@@ -90,6 +92,7 @@ impl Step<'_> {
             Action::PutObject { declared, expected } => self.put_object(declared, expected),
             Action::DeleteObject { name, expected } => self.delete_object(name, expected),
             Action::AmendChannels(amendments) => self.state.amend_channels(amendments),
+            Action::ChangeRoster(change) => Ok(self.change_roster(change)),
             Action::Retime(retimed) => Ok(self.retime_stale(retimed)),
             Action::Rezone { version, rezoned, last } => Ok(self.rezone(version, rezoned, last)),
             Action::CreateBackfill { key, request } => self.create_backfill(key, request),

@@ -260,10 +260,12 @@ impl State {
 
     /// The reason why a run that was ready did not begin.
     pub(super) fn why_not_begun(&self, run: &Run) -> Reason {
-        if self.object_ids.is_empty() {
-            return Reason::NoExecutor;
-        }
         let schedule = &self.slots[&run.schedule].schedule;
+        // An item of a rolling group waits for the runs before it.
+        let usual = if schedule.items_running_max().is_some() { Reason::Overlap } else { Reason::NoExecutor };
+        if self.object_ids.is_empty() {
+            return usual;
+        }
         let (namespace, pool) = (&schedule.key.namespace, &schedule.definition_of(run.generation).pool);
         let was_closed = |name: ObjectName| {
             let closed = self.object(&name).and_then(|object| object.closed);
@@ -273,7 +275,7 @@ impl State {
             .or_else(|| was_closed(ObjectName::Pool(pool.as_str().into())))
             .or_else(|| was_closed(ObjectName::Namespace(namespace.clone())))
             .or_else(|| self.waited_in_freeze(run).then_some(Reason::Blackout))
-            .unwrap_or(Reason::NoExecutor)
+            .unwrap_or(usual)
     }
 
     /// Reports whether the instant after that of a waiting run was frozen. The state knows of a freeze by such rows

@@ -101,6 +101,7 @@ impl State {
         asked: &Verdict,
     ) -> Result<Repeats, Rejection> {
         let schedule = &self.slots[&self.find(key)?].schedule;
+        self.runs_itself(schedule.id)?;
         let periods = self.periods(schedule.id);
         let period =
             periods.period_at(nominal_at).filter(|(window, kind)| window.end == nominal_at && kind.is_owed());
@@ -145,6 +146,7 @@ impl State {
     }
 
     fn has_room_for(&self, schedule: &Schedule, more: usize) -> Result<(), Rejection> {
+        self.runs_itself(schedule.id)?;
         let waiting = self.waiting_triggers(schedule.id);
         match waiting + more > MANUAL_WAITING_MAX {
             true => Err(Rejection::TooManyWaiting { key: schedule.key.clone(), waiting }),
@@ -170,8 +172,10 @@ impl State {
         let changes = self.changes_before(u64::MAX).map(|(_, change)| change);
         let since = changes.take_while(|change| change.at.plus(ORDERED_WITHIN) >= made_at);
         let mut replaced = since.filter_map(|change| change.former.as_ref());
+        // An item has the generations of its group, whose changes are kept.
+        let id = self.find(&schedule.key.declared()).ok()?;
         let former = replaced.find(|former| former.schedule == id && former.generation == generation)?;
-        Some(former.definition.clone())
+        Some(former.definition.of_items().unwrap_or(&former.definition).clone())
     }
 
     /// The newest run that repeats a run.

@@ -51,6 +51,7 @@ impl Step<'_> {
         }
         self.state.slots.insert(id, Slot::new(schedule));
         self.state.weigh(Sign::Plus, id);
+        self.state.index_items(Sign::Plus, id);
         self.state.watch_calendars(id);
         self.state.watch_links(id);
         self.tell_of(id, ScheduleChange::Created);
@@ -98,9 +99,7 @@ impl Step<'_> {
             None => retime,
         };
         if let Retime::From(next) = retime {
-            self.caught_up(id)?;
-            let passed = self.passed(&key, next)?;
-            self.state.after_watermark(id, next.filter(|_| passed.is_none()))?;
+            let passed = self.may_retime(id, next)?;
             let waits = self.state.waits_for_its_end(id, &definition);
             self.retime(id, next.filter(|_| !waits));
             if let Some(at) = passed.filter(|_| !waits) {
@@ -137,8 +136,20 @@ impl Step<'_> {
         Ok(self.state.schedule_outcome(id))
     }
 
+    /// Refuses a next instant that a schedule cannot move to now. Gives the instant if it has passed.
+    pub(super) fn may_retime(
+        &self,
+        id: ScheduleId,
+        next: Option<UnixMillis>,
+    ) -> Result<Option<UnixMillis>, Rejection> {
+        self.caught_up(id)?;
+        let passed = self.passed(&self.state.slots[&id].schedule.key, next)?;
+        self.state.after_watermark(id, next.filter(|_| passed.is_none()))?;
+        Ok(passed)
+    }
+
     /// Moves the next instant. The instants up to now are done with.
-    fn retime(&mut self, id: ScheduleId, next: Option<UnixMillis>) {
+    pub(super) fn retime(&mut self, id: ScheduleId, next: Option<UnixMillis>) {
         self.move_next(id, next);
         let has_account = self.state.knows_level_7();
         let schedule = &mut self.state.slot_mut(id).schedule;
@@ -178,7 +189,7 @@ impl Step<'_> {
     }
 
     /// Deletes a schedule. Runs that wait become CANCELLED, and runs that are running end as they end.
-    fn retire(&mut self, id: ScheduleId) -> Outcome {
+    pub(super) fn retire(&mut self, id: ScheduleId) -> Outcome {
         let now = self.now;
         self.unwatch_links(id);
         let slot = self.state.slot_mut(id);
@@ -191,6 +202,7 @@ impl Step<'_> {
             self.state.pause_ends.remove(&(until, id));
         }
         self.state.names.remove(&key);
+        self.state.index_items(Sign::Minus, id);
         self.state.unwatch_calendars(id);
         self.cancel_backfills(id);
         for id in ready {
@@ -258,7 +270,11 @@ impl Step<'_> {
 
     /// The next instant if it has passed, as that of a one-off which was asked for late. It is refused if a schedule of
     /// this name has had it, and below feature level 7.
-    fn passed(&self, key: &ScheduleKey, next: Option<UnixMillis>) -> Result<Option<UnixMillis>, Rejection> {
+    pub(super) fn passed(
+        &self,
+        key: &ScheduleKey,
+        next: Option<UnixMillis>,
+    ) -> Result<Option<UnixMillis>, Rejection> {
         let Some(at) = next.filter(|next| *next <= self.now) else { return Ok(None) };
         if !self.state.knows_level_7() || !Window::ALL.has(at) {
             return Err(Rejection::Malformed { why: "next instant is not after now" });
@@ -350,6 +366,11 @@ impl State {
 
     /// Refuses to delete a schedule that owes each period, unless its debts are dismissed with it.
     pub fn may_delete(&self, id: ScheduleId, dismiss: bool) -> Result<(), Rejection> {
+        self.may_delete_items(&self.slots[&id].schedule, dismiss)?;
+        self.may_delete_alone(id, dismiss)
+    }
+
+    pub(super) fn may_delete_alone(&self, id: ScheduleId, dismiss: bool) -> Result<(), Rejection> {
         let schedule = &self.slots[&id].schedule;
         let asks = schedule.definition.liveness.owes == Owes::Each && !dismiss;
         match asks.then(|| self.periods(id).debts().all).flatten() {

@@ -8,6 +8,7 @@ use crate::command::{Outcome, Rejection, TriggerOverlap};
 use crate::ids::{RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::params::Values;
 use crate::run::{Run, Series, Trigger};
+use crate::state::State;
 use crate::state::step::Step;
 
 /// Number of triggered runs of one schedule that may wait.
@@ -26,13 +27,7 @@ impl Step<'_> {
         let slot = &self.state.slots[&schedule];
         let params = Values::resolve(&slot.schedule.definition.params, params)
             .map_err(|error| Rejection::Params { key: key.clone(), error })?;
-        let waiting = slot.lanes().manual.len();
-        if waiting >= MANUAL_WAITING_MAX {
-            return Err(Rejection::TooManyWaiting { key, waiting });
-        }
-        if overlap == TriggerOverlap::Refuse && slot.is_active() {
-            return Err(Rejection::Busy { key });
-        }
+        self.state.may_trigger(schedule, overlap)?;
         let id = self.add_manual(self.now, schedule, Trigger::Manual, actor, params);
         self.state.runs.get_mut(&id).expect("it was just added").beside = overlap == TriggerOverlap::Allow;
         self.take_unsent_period(id);
@@ -58,5 +53,20 @@ impl Step<'_> {
         self.add_row(Run { actor, params, ..due });
         self.state.take_place(id);
         id
+    }
+}
+
+impl State {
+    /// Refuses a trigger for which a schedule has no room.
+    pub(super) fn may_trigger(&self, id: ScheduleId, overlap: TriggerOverlap) -> Result<(), Rejection> {
+        let slot = &self.slots[&id];
+        let (key, waiting) = (|| slot.schedule.key.clone(), slot.lanes().manual.len());
+        if waiting >= MANUAL_WAITING_MAX {
+            return Err(Rejection::TooManyWaiting { key: key(), waiting });
+        }
+        if overlap == TriggerOverlap::Refuse && slot.is_active() {
+            return Err(Rejection::Busy { key: key() });
+        }
+        Ok(())
     }
 }

@@ -10,6 +10,7 @@ use crate::schedule::Schedule;
 use crate::state::step::Step;
 use crate::state::stored::{DirtyBlocks, Record};
 use crate::state::tables::{AnswerList, NameList, Slot, identity_of};
+use crate::state::usage::Sign;
 use crate::state::{RestoreError, State};
 
 impl State {
@@ -109,8 +110,12 @@ impl State {
             self.due.insert(next, id);
         }
         let has_coverage = schedule.coverage().is_some();
+        let has_items = schedule.definition.each.is_some() && !schedule.is_deleted();
         if self.slots.insert(id, Slot::new(schedule)).is_some() {
             return Err(RestoreError::Twice { what: "schedule", id: id.0 });
+        }
+        if has_items {
+            self.index_items(Sign::Plus, id);
         }
         if has_coverage {
             self.watch_coverage(id);

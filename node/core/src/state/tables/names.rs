@@ -59,7 +59,7 @@ impl NameIndex {
     }
 
     /// Schedules in order, from a key on. The key itself need not exist.
-    pub(crate) fn from(&self, key: &ScheduleKey) -> impl Iterator<Item = ScheduleId> + '_ {
+    pub(crate) fn from(&self, key: &ScheduleKey) -> impl Iterator<Item = ScheduleId> + use<'_> {
         let first = self.namespaces.get(&key.namespace);
         let of_first = first.into_iter().flat_map({
             let name = key.name.clone();

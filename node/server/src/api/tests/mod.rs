@@ -15,6 +15,7 @@ mod explain;
 mod flood;
 mod freezes;
 mod hand;
+mod items;
 mod levels;
 mod lists;
 mod liveness;

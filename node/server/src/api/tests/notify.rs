@@ -153,7 +153,7 @@ async fn a_channel_hears_that_a_run_will_be_late_and_that_it_is() {
     let request = pb::UpdateScheduleRequest { schedule: Some(schedule), ..Default::default() };
     alone.schedules().update_schedule(request).await.unwrap();
     let minutes = Duration::from_mins;
-    let into_next_day = async |alone: &Alone, minute| {
+    let into_next_day = async |alone: &Alone, minute: u64| {
         let since_midnight = alone.clock.now().0.rem_euclid(86_400_000).unsigned_abs();
         pass(alone, minutes(1440 + minute) - Duration::from_millis(since_midnight)).await;
     };

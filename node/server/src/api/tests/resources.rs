@@ -511,6 +511,7 @@ async fn every_field_of_a_schedule_is_kept_and_changed_by_itself() {
             schedule.executor_labels = [("gpu".to_owned(), "yes".to_owned())].into();
             schedule.history = Some(pb::History { keep_for: seconds(7200), keep_count: 5 });
             schedule.liveness = Some(pb::Liveness {
+                done_within: seconds(8000),
                 start_grace: seconds(60),
                 success_within: seconds(9000),
                 warn_after: seconds(7200),

@@ -13,7 +13,7 @@ use crate::raft::Fault;
 use crate::tasks::saboteur::Saboteur;
 
 /// The tasks that are started again. The end of any other one ends the node.
-const RESTARTED: [&str; 13] = [
+const RESTARTED: [&str; 14] = [
     "backfills",
     "begins",
     "completions",
@@ -22,6 +22,7 @@ const RESTARTED: [&str; 13] = [
     "housekeeping",
     "liveness",
     "members",
+    "rosters",
     "searches",
     "ticker",
     "upgrade",

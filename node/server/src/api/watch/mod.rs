@@ -17,8 +17,8 @@ use std::pin::Pin;
 use belfry_core::ScheduleKey;
 use belfry_core::command::ScheduleChange;
 use belfry_proto::v1 as pb;
-use belfry_schedule::Violations;
 use belfry_schedule::selector::Selector;
+use belfry_schedule::{Violations, each};
 use futures_util::Stream;
 use prost::Message as _;
 use tonic::Status;
@@ -52,8 +52,13 @@ struct Filter {
 impl Filter {
     fn wants(&self, key: &ScheduleKey, labels: &std::collections::BTreeMap<String, String>) -> bool {
         self.namespace.as_deref().is_none_or(|namespace| *key.namespace == *namespace)
-            && self.name.as_deref().is_none_or(|name| *key.name == *name)
+            && self.name.as_deref().is_none_or(|name| *key.name == *name || each::declared(&key.name) == name)
             && self.selector.fits(labels)
+    }
+
+    /// A watch of schedules has an item only if it names that item.
+    fn wants_schedule(&self, key: &ScheduleKey, labels: &std::collections::BTreeMap<String, String>) -> bool {
+        self.wants(key, labels) && (key.item().is_none() || self.name.as_deref() == Some(&key.name))
     }
 }
 
@@ -194,7 +199,7 @@ impl Watcher for ScheduleWatcher {
                 Change::Schedule(id, ScheduleChange::Created) => (id, Kind::Created),
                 Change::Schedule(id, ScheduleChange::Changed) => (id, Kind::Changed),
                 Change::Deleted(deleted) => {
-                    if self.filter.wants(&deleted.key, &deleted.labels) {
+                    if self.filter.wants_schedule(&deleted.key, &deleted.labels) {
                         let schedule = pb::Schedule {
                             name: names::schedule_name(&deleted.key),
                             uid: deleted.uid.to_string(),
@@ -210,7 +215,7 @@ impl Watcher for ScheduleWatcher {
             // A schedule that was deleted meanwhile has a change of its own for that.
             let view = self.api.0.replica.read(|state| {
                 let schedule = state.schedule(id).filter(|schedule| !schedule.is_deleted())?;
-                let wanted = self.filter.wants(&schedule.key, &schedule.definition.labels);
+                let wanted = self.filter.wants_schedule(&schedule.key, &schedule.definition.labels);
                 wanted.then(|| ScheduleView::of(state, &self.api.0.timings, schedule.clone()))
             });
             let encoded = |view| encode::schedule(&view, now, NEXT_TIMES_IN_LIST);

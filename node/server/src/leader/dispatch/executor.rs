@@ -28,6 +28,8 @@ pub(crate) struct Executor {
     pub(crate) takes_params: bool,
     /// The namespaces whose runs it takes. Empty: all.
     pub(crate) namespaces: BTreeSet<ArcStr>,
+    pub(crate) knows_items: bool,
+    pub(crate) has_fixed_name: bool,
     /// The reason why it may begin no runs. Empty if it may.
     pub(crate) refusal: String,
     pub(crate) slots: u32,
@@ -66,6 +68,8 @@ impl Executor {
             labels: BTreeMap::new(),
             takes_params: false,
             namespaces: BTreeSet::new(),
+            knows_items: false,
+            has_fixed_name: false,
             refusal: String::new(),
             slots,
             credits: 0,
@@ -104,6 +108,8 @@ impl Executor {
             handler_slots: self.handler_slots().collect(),
             takes_params: self.takes_params,
             namespaces: self.namespaces.iter().map(ToString::to_string).collect(),
+            knows_items: self.knows_items,
+            has_fixed_name: self.has_fixed_name,
             refusal: self.refusal.clone(),
         }
     }
@@ -139,6 +145,7 @@ impl Executor {
 
     pub(super) fn has_labels(&self, need: &Need) -> bool {
         need.selector.iter().all(|(key, value)| self.labels.get(key) == Some(value))
+            && need.taker.admits(self.knows_items, self.has_fixed_name.then_some(&self.display_name))
     }
 
     /// True if the executor takes the runs of a namespace. `None` stands for those that no executor names.

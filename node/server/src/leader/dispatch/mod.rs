@@ -180,6 +180,11 @@ impl Dispatch {
         self.lanes.drop_pool_without_use(pool);
     }
 
+    /// True if a run waits in a queue or for a back-off.
+    pub(crate) fn has_waiting(&self, id: RunId) -> bool {
+        self.runs.get(&id).is_some_and(|known| matches!(known.stage, Stage::Queued | Stage::Delayed { .. }))
+    }
+
     /// Sets the limits of a namespace. Runs that are already offered or running stay.
     pub(crate) fn set_namespace(&mut self, name: &ArcStr, limits: NamespaceLimits) {
         self.lanes.set_namespace(name, limits);

@@ -224,6 +224,7 @@ impl Book {
                 let run = ReadyRun {
                     id,
                     need: Need {
+                        taker: Default::default(),
                         has_params: false,
                         pool: POOLS[pool].into(),
                         handler: HANDLERS[handler].into(),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use arcstr::ArcStr;
 use belfry_core::RunId;
+use belfry_core::each::Taker;
 use tokio::time::Instant;
 
 /// A waiting run gains one level of priority after each step. The lowest priority thus overtakes
@@ -22,6 +23,7 @@ pub(crate) struct Need {
     pub(crate) has_params: bool,
     /// Labels that an executor must have. Most runs need none and share one empty map.
     pub(crate) selector: Arc<BTreeMap<ArcStr, ArcStr>>,
+    pub(crate) taker: Taker,
 }
 
 /// Classes of runs, in the order in which they go.

@@ -37,7 +37,13 @@ const BUDGET: Rate = Rate { per: Duration::from_secs(1), count: 3 };
 const SECOND: Duration = Duration::from_secs(1);
 
 fn need(pool: &str, handler: &str) -> Need {
-    Need { pool: pool.into(), handler: handler.into(), selector: Arc::default(), has_params: false }
+    Need {
+        pool: pool.into(),
+        handler: handler.into(),
+        selector: Arc::default(),
+        has_params: false,
+        taker: Default::default(),
+    }
 }
 
 fn run(id: u64) -> ReadyRun {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use belfry_core::RunId;
+use belfry_core::each::Taker;
 use belfry_proto::v1::fact::Wait;
 use tokio::time::Instant;
 
@@ -48,12 +49,17 @@ impl Waiting {
     /// The reason as part of a sentence: "it waits …", or "it is offered …". `need` belongs to the run;
     /// `name` names the executor of a session.
     pub(crate) fn in_words(&self, need: &Need, now: Instant, name: impl Fn(SessionId) -> String) -> String {
-        let Need { pool, handler, selector, has_params } = need;
+        let Need { pool, handler, selector, has_params, taker } = need;
         let within = |until: Instant| {
             belfry_timing::format_duration(Duration::from_secs(
                 until.saturating_duration_since(now).as_secs().max(1),
             ))
         };
+        if let (Waiting::NoExecutorWithHandler | Waiting::NoExecutorWithLabels { .. }, Taker::Named(host)) =
+            (self, taker)
+        {
+            return format!("waits for executor {host} of pool {pool}: it is not connected, or does not fit");
+        }
         match self {
             Waiting::Offered { session } => format!("is offered to {} right now", name(*session)),
             Waiting::BackOff { until } => format!("waits out a back-off of {} more", within(*until)),
@@ -79,7 +85,9 @@ impl Waiting {
                 )
             }
             Waiting::NoExecutorWithLabels { others } => {
-                let labels: Vec<_> = selector.iter().map(|(key, value)| format!("{key}={value}")).collect();
+                let mut labels: Vec<_> =
+                    selector.iter().map(|(key, value)| format!("{key}={value}")).collect();
+                labels.extend((*taker != Taker::Any).then(|| "a release that knows items".to_owned()));
                 format!(
                     "waits for an executor of pool {pool} with handler {handler} and {}: none is connected, but {others} with other \
                      labels",

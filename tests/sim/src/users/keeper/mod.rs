@@ -5,6 +5,7 @@
 
 mod changes;
 mod excuses;
+mod items;
 mod plan;
 mod remedies;
 

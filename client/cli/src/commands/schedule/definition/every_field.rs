@@ -13,7 +13,8 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Va
 use super::tests::args;
 
 /// Fields that no client sets, beside those that no update takes: the name, the pause, and the output of nodes.
-const EXCEPTIONS: [(&str, &str); 6] = [
+const EXCEPTIONS: [(&str, &str); 7] = [
+    ("each.is_item", "only nodes set it"),
     ("timing.include.cron.resolved_expression", "only nodes set it"),
     ("timing.exclude.cron.resolved_expression", "only nodes set it"),
     ("timing.exclude.cron.allow_never", "an exclusion that never fires leaves nothing out"),
@@ -157,6 +158,8 @@ fn by_builder(name: &str) -> Schedule {
             .label("team", "shop")
             .description("text")
             .max_runs(100),
+        "items" => handled.each(["a", "b"]).each_max(1),
+        "roster" => handled.each_executor().each_forget_after(hours(2)),
         "limits" => handled
             .start_deadline(minutes(1))
             .attempt_timeout(minutes(2))

@@ -4,6 +4,7 @@
 //!   `--label` all labels.
 
 mod chain;
+mod each;
 #[cfg(test)]
 mod every_field;
 mod params;
@@ -17,6 +18,7 @@ use belfry_sdk::pb;
 use clap::Args;
 
 use self::chain::ChainArgs;
+use self::each::EachArgs;
 use self::params::ParamArgs;
 use self::placement::PlacementArgs;
 use self::policies::PolicyArgs;
@@ -38,6 +40,8 @@ pub(crate) struct DefinitionArgs {
     params: ParamArgs,
     #[command(flatten)]
     placement: PlacementArgs,
+    #[command(flatten)]
+    each: EachArgs,
     #[command(flatten)]
     policies: PolicyArgs,
     #[command(flatten)]
@@ -83,6 +87,7 @@ impl DefinitionArgs {
             paths.push("params");
         }
         paths.extend(self.placement.apply(schedule));
+        paths.extend(self.each.apply(schedule));
         paths.extend(self.policies.apply(schedule));
         paths.extend(self.upkeep.apply(schedule));
         Ok(paths)

@@ -1,0 +1,423 @@
+//! Commands about a schedule with items: they apply to the group, and then to each item.
+//!
+//! A rejection changes nothing. So all items are checked before the group is changed. The invariants are those of
+//! [`crate::each`].
+
+use std::collections::BTreeSet;
+
+use arcstr::ArcStr;
+use ulid::Ulid;
+
+use crate::command::{Action, Outcome, Rejection, ResumeMissed, Retime};
+use crate::coverage::Window;
+use crate::definition::Definition;
+use crate::each::{ITEMS_MAX, RosterChange};
+use crate::ids::{Revision, ScheduleId, ScheduleKey, UnixMillis};
+use crate::params::Values;
+use crate::run::{RunState, Series, Trigger, Verdict};
+use crate::schedule::{Hold, Schedule};
+use crate::state::State;
+use crate::state::rules::BELFRY;
+use crate::state::step::Step;
+use crate::state::usage::Sign;
+
+/// Reasons of a [`Rejection::Items`].
+const IS_ITEM: &str = "is an item: change the schedule that it belongs to";
+const IS_GROUP: &str = "has items: name one of them, as SCHEDULE@ITEM";
+const NO_ITEMS: &str = "has no items yet: start an executor with a fixed name (--name) that fits it";
+const OTHER_KIND: &str =
+    "cannot change between a list of items, a roster and no items: delete it and create it again";
+
+impl Step<'_> {
+    /// Carries out an action, also for the items of its schedule.
+    pub(super) fn act(&mut self, mut action: Action) -> Result<Outcome, Rejection> {
+        let has_items = match &action {
+            Action::CreateSchedule { definition, .. } | Action::UpdateSchedule { definition, .. } => {
+                definition.each.is_some()
+            }
+            _other => false,
+        };
+        if !has_items && self.state.groups.is_empty() {
+            return self.act_alone(action);
+        }
+        if !self.state.knows_level_7() {
+            return Err(Rejection::Malformed { why: "schedules have no items below feature level 7" });
+        }
+        if let Action::CreateSchedule { key, definition, next_fire_at, .. } = &action {
+            let (key, added) = (key.clone(), self.state.items_to_add(key, definition)?);
+            added.iter().try_for_each(|item| self.passed(&key.with_item(item), *next_fire_at).map(drop))?;
+            let outcome = self.act_alone(action)?;
+            let group = self.state.find(&key)?;
+            added.iter().for_each(|item| self.add_item(group, item));
+            return Ok(outcome);
+        }
+        let Some((key, expected)) = subject(&mut action) else { return self.act_alone(action) };
+        let id = self.state.find_at(key, expected.and_then(|expected| *expected))?;
+        let schedule = &self.state.slots[&id].schedule;
+        match &action {
+            Action::UpdateSchedule { .. } if has_items || schedule.definition.each.is_some() => {
+                self.update_items(id, action)
+            }
+            Action::DeleteSchedule { dismiss, .. } if schedule.item().is_some() => {
+                self.caught_up(self.state.find(&schedule.key.declared())?)?;
+                self.caught_up(id)?;
+                self.state.may_delete(id, *dismiss)?;
+                Ok(self.remove_item(id, "the executor was taken off the roster"))
+            }
+            _other if schedule.is_group() => self.act_on_items(id, action),
+            _other => self.act_alone(action),
+        }
+    }
+
+    fn update_items(&mut self, group: ScheduleId, action: Action) -> Result<Outcome, Rejection> {
+        let Action::UpdateSchedule { key, definition, retime, calendars, .. } = action.clone() else {
+            return self.act_alone(action);
+        };
+        let added = self.state.items_to_add(&key, &definition)?;
+        let former = &self.state.slots[&group].schedule.definition;
+        let (Some(each), Some(of_items)) = (&definition.each, definition.of_items()) else {
+            return Err(Rejection::Items { key, why: IS_ITEM });
+        };
+        if *former == definition {
+            return self.act_alone(action);
+        }
+        let listed: BTreeSet<&str> = each.items.iter().map(ArcStr::as_str).collect();
+        let stays = |item: &&Schedule| match each.is_roster {
+            true => former.pool == definition.pool,
+            false => item.item().is_some_and(|item| listed.contains(item)),
+        };
+        let (kept, removed): (Vec<_>, Vec<_>) = self.state.items_of(&key).partition(stays);
+        let [kept, removed] = [kept, removed].map(|items| items.iter().map(|it| it.id).collect::<Vec<_>>());
+        if !added.is_empty() || !removed.is_empty() {
+            removed.iter().chain([&group]).try_for_each(|id| self.caught_up(*id))?;
+        }
+        if let Retime::From(next) = retime {
+            added.iter().try_for_each(|item| self.passed(&key.with_item(item), next).map(drop))?;
+            kept.iter().try_for_each(|id| self.may_retime(*id, next).map(drop))?;
+        }
+        let outcome = self.act_alone(action)?;
+        let reason =
+            if each.is_roster { "the schedule moved to another pool" } else { "the item was removed" };
+        removed.into_iter().for_each(|id| drop(self.remove_item(id, reason)));
+        let definition = of_items.clone();
+        self.for_each(&kept, Action::UpdateSchedule { key, expected: None, definition, retime, calendars });
+        added.iter().for_each(|item| self.add_item(group, item));
+        Ok(outcome)
+    }
+
+    /// Deletes, pauses, resumes or triggers a group, or dismisses its debts.
+    fn act_on_items(&mut self, group: ScheduleId, action: Action) -> Result<Outcome, Rejection> {
+        let key = self.state.slots[&group].schedule.key.clone();
+        let items: Vec<_> = self.state.items_of(&key).map(|item| item.id).collect();
+        items.iter().chain([&group]).try_for_each(|id| self.may_act(*id, &action))?;
+        let mut own = action.clone();
+        match &mut own {
+            Action::TriggerSchedule { .. } => {
+                return self.trigger_items(&items, action).ok_or(Rejection::Items { key, why: NO_ITEMS });
+            }
+            // EACH-2.
+            Action::ResumeSchedule { missed, .. } => *missed = ResumeMissed::Skip,
+            _other => {}
+        }
+        let mut outcome = self.act_alone(own)?;
+        if let Outcome::Deleted { cancelled, .. } = &mut outcome {
+            for id in items {
+                if let Outcome::Deleted { cancelled: more, .. } = self.retire_item(id) {
+                    *cancelled += more;
+                }
+            }
+            return Ok(outcome);
+        }
+        let outcomes = self.for_each(&items, action);
+        if items.iter().any(|id| self.state.slots[id].schedule.revision == self.revision()) {
+            // The audit keeps a change only if its schedule has a new revision.
+            self.schedule_mut(group);
+        }
+        if !matches!(outcome, Outcome::Dismissed { .. }) {
+            return Ok(self.state.schedule_outcome(group));
+        }
+        let count = outcomes.iter().chain([&outcome]).map(|outcome| match outcome {
+            Outcome::Dismissed { count, .. } => *count,
+            _other => 0,
+        });
+        let schedule = Box::new(self.state.slots[&group].schedule.clone());
+        Ok(Outcome::Dismissed { schedule, count: count.sum() })
+    }
+
+    /// Checks the conditions of an action for one schedule of a group.
+    fn may_act(&self, id: ScheduleId, action: &Action) -> Result<(), Rejection> {
+        let pause = self.state.slots[&id].schedule.pause.as_ref();
+        match action {
+            Action::DeleteSchedule { .. } => self.caught_up(id),
+            Action::PauseSchedule { reason, actor, until, .. } => {
+                if pause.is_some_and(|former| !former.holds(self.now)) {
+                    self.caught_up(id)?;
+                }
+                let hold =
+                    Hold { reason: reason.clone(), actor: actor.clone(), since: self.now, until: *until };
+                self.state.pause_with(id, hold).map(drop)
+            }
+            Action::ResumeSchedule { reason, missed, .. } if pause.is_some() => {
+                if self.state.pause_without(id, reason.as_deref(), *missed, self.now)?.is_some() {
+                    return Ok(());
+                }
+                if matches!(missed, ResumeMissed::FireAll { .. }) {
+                    self.state.no_backfill_is_open(id)?;
+                }
+                self.caught_up(id)
+            }
+            Action::TriggerSchedule { overlap, .. } => self.state.may_trigger(id, *overlap),
+            _other => Ok(()),
+        }
+    }
+
+    /// Triggers all items with one nominal time, by which callers find the runs. Gives the first run.
+    fn trigger_items(&mut self, items: &[ScheduleId], action: Action) -> Option<Outcome> {
+        let now = self.now;
+        while items.iter().any(|id| self.state.run_at(*id, self.now, Series::Manual).is_some()) {
+            self.now = self.now.next();
+        }
+        let first = self.for_each(items, action).into_iter().next();
+        self.now = now;
+        first
+    }
+
+    /// Carries out an action for items that were checked for it.
+    fn for_each(&mut self, items: &[ScheduleId], action: Action) -> Vec<Outcome> {
+        let act = |id: &ScheduleId| {
+            let mut action = action.clone();
+            let (key, expected) = subject(&mut action)?;
+            *key = self.state.slots[id].schedule.key.clone();
+            expected.into_iter().for_each(|expected| *expected = None);
+            let outcome = self.act_alone(action);
+            debug_assert!(outcome.is_ok(), "EACH-1: item {id} was checked, and refuses with {outcome:?}");
+            outcome.ok()
+        };
+        items.iter().filter_map(act).collect()
+    }
+
+    /// Adds an item. It has the next instant, the pause and the generation of its group.
+    fn add_item(&mut self, group: ScheduleId, item: &str) {
+        let group = &self.state.slots[&group].schedule;
+        let Some(definition) = group.definition.of_items().cloned() else { return };
+        let id = ScheduleId(self.state.totals.next_schedule);
+        let uid = Ulid(xxhash_rust::xxh3::xxh3_128_with_seed(group.uid.as_bytes(), id.0)).into();
+        let pause = group.pause.as_deref().filter(|pause| pause.holds(self.now)).cloned();
+        let Schedule { next_fire_at, timed_with, generation, .. } = *group;
+        let key = group.key.with_item(item);
+        let made = self.create_schedule(key, uid, definition, next_fire_at, timed_with, pause);
+        debug_assert!(made.is_ok(), "EACH-1: item {item} was checked, and is refused with {made:?}");
+        if made.is_ok() {
+            self.state.slot_mut(id).schedule.generation = generation;
+        }
+    }
+
+    /// Removes an item from a group that stays. Its waiting rows get the reason. An executor leaves at least one such row.
+    fn remove_item(&mut self, id: ScheduleId, reason: &str) -> Outcome {
+        let waiting = self.state.active_runs(id).filter(|run| matches!(run.state, RunState::Due { .. }));
+        let mut waiting: Vec<_> = waiting.map(|run| run.id).collect();
+        if waiting.is_empty() && self.state.slots[&id].schedule.definition.has_roster() {
+            waiting.push(self.add_manual(self.now, id, Trigger::Manual, BELFRY.into(), Values::default()));
+        }
+        for run in waiting {
+            let verdict = Verdict { actor: BELFRY.into(), reason: reason.into(), at: self.now };
+            self.cancel_run(run, verdict).expect("the row was just found");
+        }
+        self.retire_item(id)
+    }
+
+    fn retire_item(&mut self, id: ScheduleId) -> Outcome {
+        self.retime(id, None);
+        self.leaving.push(id);
+        self.retire(id)
+    }
+
+    /// Lets executors join and leave a roster. The leader tries again if the group or an item is behind.
+    pub(super) fn change_roster(&mut self, change: RosterChange) -> Outcome {
+        let group = self.state.schedule(change.group).filter(|_| self.state.groups.contains(&change.group));
+        let is_current = |group: &&Schedule| {
+            group.definition.has_roster()
+                && group.revision == change.revision
+                && self.caught_up(group.id).is_ok()
+        };
+        let Some(key) = group.filter(is_current).map(|group| group.key.clone()) else {
+            return Outcome::Amended(0);
+        };
+        let mut changed = 0;
+        for (name, reason) in change.left {
+            if let Some(id) =
+                self.state.names.get(&key.with_item(&name)).filter(|id| self.caught_up(*id).is_ok())
+            {
+                self.remove_item(id, &reason);
+                changed += 1;
+            }
+        }
+        let mut room = self.state.room_on_roster(&key);
+        for name in change.joined {
+            if room > 0 && self.state.names.get(&key.with_item(&name)).is_none() {
+                self.add_item(change.group, &name);
+                (room, changed) = (room - 1, changed + 1);
+            }
+        }
+        Outcome::Amended(changed)
+    }
+
+    /// Notes an instant of a group whose items have the rows (EACH-2). Returns false if the schedule needs a row itself.
+    pub(super) fn leaves_to_items(&mut self, id: ScheduleId, nominal_at: UnixMillis) -> bool {
+        let schedule = &self.state.slots[&id].schedule;
+        if !schedule.is_group() || self.state.items_of(&schedule.key).next().is_none() {
+            return false;
+        }
+        if schedule.coverage().is_some() {
+            // The instants without any item are not the latest ones any more.
+            self.state.change_coverage(id, |coverage| coverage.supersede(Window::ALL.end));
+        }
+        if let Some(pause) = &mut self.state.slot_mut(id).schedule.pause {
+            pause.skipped += u64::from(pause.covers(nominal_at));
+        }
+        true
+    }
+}
+
+/// The schedule of an action that applies to all of its items, and the revision that the action expects.
+fn subject(action: &mut Action) -> Option<(&mut ScheduleKey, Option<&mut Option<Revision>>)> {
+    match action {
+        Action::UpdateSchedule { key, expected, .. }
+        | Action::DeleteSchedule { key, expected, .. }
+        | Action::PauseSchedule { key, expected, .. }
+        | Action::ResumeSchedule { key, expected, .. } => Some((key, Some(expected))),
+        Action::TriggerSchedule { key, .. } | Action::DismissDebt { key, .. } => Some((key, None)),
+        _other => None,
+    }
+}
+
+impl State {
+    /// The items that a schedule gains by a definition. An error if it cannot have that definition.
+    pub fn items_to_add(&self, key: &ScheduleKey, definition: &Definition) -> Result<Vec<ArcStr>, Rejection> {
+        let former = self.schedule_named(key);
+        let kind = |definition: &Definition| definition.each.as_ref().map(|each| each.is_roster);
+        if key.item().is_some() || (definition.each.is_some() && definition.of_items().is_none()) {
+            return Err(Rejection::Items { key: key.clone(), why: IS_ITEM });
+        }
+        if former.is_some_and(|former| kind(&former.definition) != kind(definition)) {
+            return Err(Rejection::Items { key: key.clone(), why: OTHER_KIND });
+        }
+        let listed: BTreeSet<_> = definition.each.iter().flat_map(|each| &each.items).collect();
+        let is_new = |item: &&&ArcStr| self.names.get(&key.with_item(item)).is_none();
+        let added: Vec<_> = listed.iter().filter(is_new).map(|item| ArcStr::clone(item)).collect();
+        if let Some(max) = self.namespace(&key.namespace).and_then(|namespace| namespace.schedules_max)
+            && !added.is_empty()
+        {
+            let others = self.schedules_in(&key.namespace) - self.items_of(key).count() as u64;
+            if others + listed.len() as u64 + u64::from(former.is_none()) > max {
+                return Err(Rejection::TooManySchedules { namespace: key.namespace.clone(), max });
+            }
+        }
+        Ok(added)
+    }
+
+    /// Number of executors that can still join a roster.
+    pub fn room_on_roster(&self, group: &ScheduleKey) -> usize {
+        let max = self.namespace(&group.namespace).and_then(|namespace| namespace.schedules_max);
+        let free = max.map_or(u64::MAX, |max| max.saturating_sub(self.schedules_in(&group.namespace)));
+        ITEMS_MAX
+            .saturating_sub(self.items_of(group).count())
+            .min(usize::try_from(free).unwrap_or(usize::MAX))
+    }
+
+    /// Refuses a run of a group itself (EACH-2).
+    pub(super) fn runs_itself(&self, id: ScheduleId) -> Result<(), Rejection> {
+        let schedule = &self.slots[&id].schedule;
+        if schedule.is_group() {
+            Err(Rejection::Items { key: schedule.key.clone(), why: IS_GROUP })
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Refuses to delete an item of a list, and a group whose items may not be deleted.
+    pub(super) fn may_delete_items(&self, schedule: &Schedule, dismiss: bool) -> Result<(), Rejection> {
+        if schedule.item().is_some() && !schedule.definition.has_roster() {
+            return Err(Rejection::Items { key: schedule.key.clone(), why: IS_ITEM });
+        }
+        self.items_under(schedule).try_for_each(|item| self.may_delete_alone(item.id, dismiss))
+    }
+
+    /// Puts a schedule that is not deleted into the indexes of groups and items, or takes it out.
+    pub(in crate::state) fn index_items(&mut self, sign: Sign, id: ScheduleId) {
+        let schedule = &self.slots[&id].schedule;
+        match (sign, schedule.is_group()) {
+            (Sign::Plus, true) => _ = self.groups.insert(id),
+            (Sign::Minus, true) => _ = self.groups.remove(&id),
+            (_, false) if schedule.item().is_none() => {}
+            (_, false) => sign.count(&mut self.items_by_namespace, &schedule.key.namespace, 1),
+        }
+    }
+
+    // ---- readers
+
+    /// The schedules with items.
+    pub fn groups(&self) -> impl Iterator<Item = &Schedule> {
+        self.groups.iter().filter_map(|id| self.schedule(*id))
+    }
+
+    /// The items of the schedule of a name, in order of name.
+    pub fn items_of<'a>(&'a self, group: &'a ScheduleKey) -> impl Iterator<Item = &'a Schedule> + 'a {
+        self.schedules_from(&group.with_item("")).take_while(|item| item.key.is_within(group))
+    }
+
+    /// The items of a schedule. It costs nothing for a schedule without any.
+    pub fn items_under<'a>(&'a self, schedule: &'a Schedule) -> impl Iterator<Item = &'a Schedule> + 'a {
+        let has_items = schedule.is_group() && !schedule.is_deleted();
+        has_items.then(|| self.items_of(&schedule.key)).into_iter().flatten()
+    }
+
+    /// The removed items of a name that still have rows.
+    pub fn removed_items_of<'a>(&'a self, group: &'a ScheduleKey) -> impl Iterator<Item = &'a Schedule> + 'a {
+        let deleted = self.deleted.range((group.with_item(""), ScheduleId(0))..);
+        deleted.take_while(|(key, _)| key.is_within(group)).filter_map(|(_, id)| self.schedule(*id))
+    }
+
+    /// Number of items in a namespace, or in all of them.
+    pub fn item_count(&self, namespace: Option<&str>) -> u64 {
+        let counts = &self.items_by_namespace;
+        namespace
+            .map_or_else(|| counts.iter().map(|(_, count)| count).sum(), |namespace| counts.get(namespace))
+    }
+
+    /// Number of further runs that the group of an item may begin. `None` if it has no limit (EACH-3).
+    #[inline]
+    pub fn room_in_group(&self, item: &Schedule) -> Option<u64> {
+        let max = u64::from(item.items_running_max()?);
+        Some(max.saturating_sub(self.running_by_group.get(&item.key.declared().to_string())))
+    }
+
+    /// Checks EACH-1 and EACH-2 for one schedule.
+    pub(in crate::state) fn check_items(
+        &self,
+        schedule: &Schedule,
+        say: &mut impl FnMut(&'static str, String),
+    ) {
+        let (id, exists) = (schedule.id, !schedule.is_deleted());
+        if (exists && schedule.is_group()) != self.groups.contains(&id)
+            || (schedule.is_group() && self.slots[&id].is_active())
+        {
+            say("EACH-2", format!("group {id} is not known as one, or has a run"));
+        }
+        let group = self.schedule_named(&schedule.key.declared());
+        let is_current = |group: &Schedule| {
+            group.definition.of_items() == Some(&schedule.definition)
+                && group.generation == schedule.generation
+        };
+        if exists && schedule.item().is_some() && !group.is_some_and(is_current) {
+            say("EACH-1", format!("item {} has not the definition of its group", schedule.key));
+        }
+        if let Some(each) = schedule.definition.each.as_ref().filter(|each| exists && !each.items.is_empty())
+        {
+            let listed: BTreeSet<&str> = each.items.iter().map(ArcStr::as_str).collect();
+            if !self.items_of(&schedule.key).filter_map(Schedule::item).eq(listed) {
+                say("EACH-1", format!("group {} has other items than it lists", schedule.key));
+            }
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! The items of a schedule, by their present state.
+
+use belfry_core::coverage::Kind;
+use belfry_core::{Schedule, State};
+use belfry_proto::v1 as pb;
+
+use crate::now::Need;
+use crate::words::counted;
+
+/// Items that a summary names for each state.
+const NAMED_MAX: usize = 5;
+
+/// The state of an item, the most urgent first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Standing {
+    Owed,
+    Waiting,
+    Running,
+    Paused,
+    /// It has had no instant, or its last one is excused.
+    Idle,
+    Done,
+}
+
+fn standing(state: &State, item: &Schedule) -> Standing {
+    let periods = item.coverage().map(|_| state.periods(item.id));
+    let owes = periods.as_ref().is_some_and(|periods| periods.debts().pressing.is_some());
+    let is_served = periods.is_none_or(|periods| periods.state_at(item.handed_until) == Some(Kind::Served));
+    match state.active_counts(item.id) {
+        _ if owes || state.unknown_runs(item.id).next().is_some() => Standing::Owed,
+        (_, 1..) => Standing::Running,
+        (1.., _) => Standing::Waiting,
+        // A trigger that failed leaves no debt.
+        _ if item.counters.consecutive_failures > 0 => Standing::Owed,
+        _ if is_served && item.counters.succeeded > 0 => Standing::Done,
+        _ if item.pause.is_some() => Standing::Paused,
+        _ => Standing::Idle,
+    }
+}
+
+/// Counts the items of a schedule. `None` unless it is a group.
+pub fn counts(state: &State, group: &Schedule) -> Option<pb::ItemCounts> {
+    if !group.is_group() || group.is_deleted() {
+        return None;
+    }
+    let all: Vec<_> = state.items_under(group).map(|item| (standing(state, item), item)).collect();
+    let of = |wanted: Standing| all.iter().filter(move |(standing, _)| *standing == wanted);
+    let count = |wanted| u32::try_from(of(wanted).count()).unwrap_or(u32::MAX);
+    let mut summary = match all.len() {
+        0 => "no items yet".to_owned(),
+        total if of(Standing::Idle).count() == total => counted(total as u64, "item", "items"),
+        total => format!("{} of {total} done", count(Standing::Done)),
+    };
+    let open = [
+        (Standing::Owed, "owed"),
+        (Standing::Waiting, "waiting"),
+        (Standing::Running, "running"),
+        (Standing::Paused, "paused"),
+    ];
+    for (index, (wanted, word)) in open.into_iter().filter(|(wanted, _)| count(*wanted) > 0).enumerate() {
+        let names = listed(of(wanted).filter_map(|(_, item)| item.item()));
+        summary += &format!("{} {} {word}: {names}", if index == 0 { "," } else { ";" }, count(wanted));
+    }
+    Some(pb::ItemCounts {
+        count: u32::try_from(all.len()).unwrap_or(u32::MAX),
+        done_count: count(Standing::Done),
+        running_count: count(Standing::Running),
+        waiting_count: count(Standing::Waiting),
+        owed_count: count(Standing::Owed),
+        summary,
+    })
+}
+
+/// The first names, and the number of the others.
+pub(crate) fn listed<'a>(mut names: impl Iterator<Item = &'a str>) -> String {
+    let first = names.by_ref().take(NAMED_MAX).collect::<Vec<_>>().join(", ");
+    match names.count() {
+        0 => first,
+        more => format!("{first} and {more} more"),
+    }
+}
+
+/// The item of a group that needs attention most.
+pub fn most_urgent<'a>(state: &'a State, group: &'a Schedule) -> Option<&'a Schedule> {
+    state.items_under(group).min_by_key(|item| standing(state, item))
+}
+
+/// The name under which an executor can be on a roster.
+pub fn roster_name(executor: &pb::ExecutorStatus) -> Option<&str> {
+    let name = &*executor.display_name;
+    let is_item = belfry_schedule::each::check_item(name).is_ok();
+    (executor.knows_items && executor.has_fixed_name && is_item).then_some(name)
+}
+
+/// Reports whether an executor takes the runs of a schedule, whatever its name is. The labels are `with_labels` or ignored.
+pub fn serves(group: &Schedule, with_labels: bool) -> impl Fn(&pb::ExecutorStatus) -> bool + use<'_> {
+    let mut need = Need::of(group, group.generation);
+    need.labels.retain(|_, _| with_labels);
+    move |executor| executor.refusal.is_empty() && crate::now::fits(executor, &need, &group.key.namespace)
+}
+
+/// A warning about the connected executors that fit a group and cannot join its roster.
+pub fn left_out(state: &State, group: &Schedule, executors: &[pb::ExecutorStatus]) -> Option<String> {
+    let (serves, is_full) = (serves(group, true), state.room_on_roster(&group.key) == 0);
+    let is_out = |executor: &&pb::ExecutorStatus| match roster_name(executor) {
+        Some(name) => is_full && state.schedule_named(&group.key.with_item(name)).is_none(),
+        None => true,
+    };
+    let out = executors.iter().filter(|executor| serves(executor)).filter(is_out);
+    let names = listed(out.map(|executor| &*executor.display_name));
+    let why = match is_full {
+        true => "the roster or the namespace (schedules_max) is full",
+        false => "they need this release, and a --name of letters, digits, `-`, `_` and `.`",
+    };
+    (!names.is_empty()).then(|| format!("these executors fit, but are not on the roster: {names}; {why}"))
+}

@@ -1,0 +1,191 @@
+//! Schedules with items, through the API.
+
+use std::time::Duration;
+
+use super::hand::Hand;
+use super::*;
+
+const GROUP: &str = "namespaces/ops/schedules/vacuum";
+const HOUR: i64 = 3_600_000;
+
+async fn still() -> Alone {
+    Alone::start_by(Arc::new(StillClock(UnixMillis(1_800_000_000_000 + HOUR / 2))), |_| {}).await
+}
+
+fn listing(items: &[&str]) -> pb::Each {
+    pb::Each { items: items.iter().map(ToString::to_string).collect(), ..Default::default() }
+}
+
+fn hourly(each: pb::Each) -> pb::Schedule {
+    let interval =
+        pb::Interval { every: Some(belfry_schedule::duration(Duration::from_hours(1))), phase: None };
+    let timing =
+        pb::Timing { include: vec![pb::Rule { rule: Some(pb::rule::Rule::Interval(interval)) }], ..yearly() };
+    pb::Schedule { name: GROUP.into(), timing: Some(timing), each: Some(Box::new(each)), ..schedule() }
+}
+
+async fn put(alone: &Alone, schedule: pb::Schedule) -> Result<pb::Schedule, Status> {
+    let request =
+        pb::UpdateScheduleRequest { schedule: Some(schedule), allow_missing: true, ..Default::default() };
+    alone.schedules().update_schedule(request).await.map(tonic::Response::into_inner)
+}
+
+fn hello(name: &str) -> pb::Hello {
+    pb::Hello {
+        executor_id: name.into(),
+        display_name: name.into(),
+        handlers: vec!["bill".into()],
+        slots: 10,
+        knows_items: true,
+        has_fixed_name: true,
+        ..Default::default()
+    }
+}
+
+async fn dial(alone: &Alone, hello: pb::Hello) -> Hand {
+    Hand::dial_with(alone.channel.clone(), hello).await
+}
+
+async fn names(alone: &Alone, filter: &str) -> Vec<String> {
+    let request = pb::ListSchedulesRequest {
+        parent: "namespaces/ops".into(),
+        filter: filter.into(),
+        ..Default::default()
+    };
+    let page = alone.schedules().list_schedules(request).await.unwrap().into_inner();
+    page.schedules.iter().map(|one| belfry_schedule::names::last(&one.name).to_owned()).collect()
+}
+
+async fn runs(alone: &Alone) -> Vec<pb::Run> {
+    let request = pb::ListRunsRequest { parent: GROUP.into(), ..Default::default() };
+    alone.runs().list_runs(request).await.unwrap().into_inner().runs
+}
+
+async fn why(alone: &Alone, name: &str) -> pb::RunExplanation {
+    let request = pb::ExplainRunRequest { name: name.into(), at: String::new() };
+    alone.runs().explain_run(request).await.unwrap().into_inner()
+}
+
+#[tokio::test]
+async fn items_that_fail_are_one_schedule_and_one_cause() {
+    let alone = still().await;
+    put(&alone, hourly(listing(&["d", "c", "b", "a", "a"]))).await.unwrap();
+    assert_eq!(names(&alone, "").await, ["vacuum"]);
+    assert_eq!(names(&alone, "vacuum@").await, ["vacuum@a", "vacuum@b", "vacuum@c", "vacuum@d"]);
+    let mut hand = dial(&alone, hello("host")).await;
+    alone.clock.step_ms(HOUR);
+    let grants = hand.take(4).await;
+    assert_eq!(grants.iter().map(|grant| &*grant.item).collect::<Vec<_>>(), ["a", "b", "c", "d"]);
+    let keys: std::collections::BTreeSet<_> = grants.iter().map(|grant| &grant.idempotency_key).collect();
+    assert_eq!(keys.len(), 4);
+    let leases = hand.begin(&grants).await;
+    hand.succeed(&leases[..1]).await;
+    hand.fail(&leases[1..3], "disk full").await;
+    hand.fail(&leases[3..], "locked").await;
+
+    let summary = "1 of 4 done, 3 owed: b, c, d";
+    let status = alone.get(GROUP).await.status.unwrap();
+    assert_eq!((&*status.items.unwrap().summary, status.owed_count, status.succeeded_count), (summary, 3, 1));
+    assert_eq!(names(&alone, "state:failing").await, ["vacuum"]);
+    assert_eq!(runs(&alone).await.iter().map(|run| &*run.item).collect::<Vec<_>>(), ["d", "c", "b", "a"]);
+    let request = pb::GetAttentionRequest { parent: "namespaces/-".into(), ..Default::default() };
+    let attention = alone.runs().get_attention(request).await.unwrap().into_inner();
+    let [concern] = &attention.concerns[..] else { panic!("{attention:#?}") };
+    assert_eq!(concern.text, format!("ops/vacuum@b FAILED: disk full. Items of ops/vacuum: {summary}"));
+    assert_eq!((&*concern.subject, attention.schedule_count), (GROUP, 1));
+    let story = why(&alone, GROUP).await;
+    assert!(story.headline.starts_with(&format!("Items: {summary}. ops/vacuum@b: ")), "{}", story.headline);
+
+    // A repeat after an edit runs what the item ran, also after a restart.
+    let edited = pb::Schedule { target: Some(handler("other")), ..hourly(listing(&["a", "b"])) };
+    put(&alone, edited).await.unwrap();
+    let alone = alone.be_away_for(1).await;
+    let request =
+        pb::RepeatRunRequest { name: grants[1].run.clone(), reason: "mended".into(), ..Default::default() };
+    alone.runs().repeat_run(request).await.unwrap();
+    let grant = dial(&alone, hello("host")).await.take(1).await.remove(0);
+    assert_eq!((&*grant.item, &*grant.handler), ("b", "bill"));
+    assert_eq!(alone.get(GROUP).await.status.unwrap().owed_count, 0);
+    alone.stop().await;
+}
+
+#[tokio::test]
+async fn an_executor_that_does_not_know_items_gets_none() {
+    let alone = still().await;
+    put(&alone, hourly(listing(&["a"]))).await.unwrap();
+    let mut old = dial(&alone, pb::Hello { knows_items: false, ..hello("old") }).await;
+    let run = alone.trigger(GROUP).await;
+    let plain = alone.trigger(&alone.create("ops", "plain").await.name).await;
+    old.give_credit(2).await;
+    assert_eq!((old.next_grant().await.run, old.unasked()), (plain.name, 0));
+    let facts = why(&alone, &run.name).await.facts;
+    assert!(facts.iter().any(|fact| fact.text.contains("a release that knows items")), "{facts:#?}");
+    assert_eq!(dial(&alone, hello("new")).await.take(1).await[0].run, run.name);
+    alone.stop().await;
+}
+
+#[tokio::test]
+async fn a_rolling_schedule_passes_an_executor_that_is_away_and_forgets_it() {
+    let alone = still().await;
+    let forget_after = Some(belfry_schedule::duration(Duration::from_mins(40)));
+    put(&alone, hourly(pb::Each { executors: true, max_running: 1, forget_after, ..Default::default() }))
+        .await
+        .unwrap();
+    let away = dial(&alone, hello("a")).await;
+    let mut hands = [dial(&alone, hello("b")).await, dial(&alone, hello("c")).await];
+    let _nameless = dial(&alone, pb::Hello { has_fixed_name: false, ..hello("host-4711") }).await;
+    alone.until(|state| state.item_count(None) == 3).await;
+    drop(away);
+    alone.clock.step_ms(HOUR);
+    let first = hands[0].take(1).await;
+    hands[1].give_credit(1).await;
+    let leases = hands[0].begin(&first).await;
+    let waits =
+        |story: pb::RunExplanation| story.facts.iter().any(|fact| fact.wait() == pb::fact::Wait::ItemSlot);
+    while !waits(why(&alone, &format!("{GROUP}@c")).await) {}
+    hands[0].succeed(&leases).await;
+    let second = hands[1].next_grant().await;
+    assert_eq!([&*first[0].item, &*second.item], ["b", "c"]);
+    let leases = hands[1].begin(&[second]).await;
+    hands[1].succeed(&leases).await;
+    while !alone.get(GROUP).await.status.unwrap().warnings.concat().contains("not on the roster: host-4711;")
+    {
+    }
+
+    alone.clock.step_ms(41 * 60_000);
+    alone.until(|state| state.item_count(None) == 2).await;
+    let last = runs(&alone).await.into_iter().find(|run| run.item == "a" && run.cancel.is_some()).unwrap();
+    assert_eq!(last.cancel.unwrap().reason, "the executor was away for 40m");
+    alone.stop().await;
+}
+
+#[tokio::test]
+async fn requests_that_do_not_fit_items_are_refused_with_the_way_out() {
+    let alone = still().await;
+    let many: Vec<_> = (0..10_001).map(|number| format!("tenant-{number}")).collect();
+    let roster = || pb::Each { executors: true, ..Default::default() };
+    let item = || pb::Schedule { name: format!("{GROUP}@a"), ..hourly(listing(&["a"])) };
+    for (schedule, why) in [
+        (hourly(pb::Each { items: many.clone(), ..Default::default() }), "at most 10000"),
+        (hourly(listing(&["a b"])), "as in `a-b`"),
+        (hourly(pb::Each { max_running: 1, ..Default::default() }), "needs either items"),
+        (pb::Schedule { max_runs: 3, ..hourly(roster()) }, "(--end)"),
+        (item(), "the schedule `vacuum@a` may have letters"),
+    ] {
+        let refusal = put(&alone, schedule).await.unwrap_err();
+        assert!(refusal.message().contains(why), "{why}: {refusal}");
+    }
+    put(&alone, hourly(listing(&["a"]))).await.unwrap();
+    for (schedule, why) in [
+        (item(), "change the schedule that it belongs to"),
+        (hourly(roster()), "delete it and create it again"),
+        (pb::Schedule { each: None, ..hourly(roster()) }, "delete it and create it again"),
+    ] {
+        let refusal = put(&alone, schedule).await.unwrap_err();
+        assert!(refusal.message().contains(why) && told(&refusal).1 == "ITEMS", "{why}: {refusal}");
+    }
+    let most =
+        put(&alone, hourly(pb::Each { items: many[1..].to_vec(), ..Default::default() })).await.unwrap();
+    assert_eq!(most.status.unwrap().items.unwrap().summary, "10000 items");
+    alone.stop().await;
+}

@@ -1,0 +1,25 @@
+//! A schedule with items.
+
+use super::*;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn items_are_summed_up_listed_and_changed() {
+    let Some(site) = Site::start("the dashboard's items", 1).await else { return };
+    site.schedule("vacuum", &["--cron", "@yearly", "--each", "a,b,c", "--command", "test $BELFRY_ITEM != b"])
+        .await;
+    site.cli(&["schedule", "trigger", "vacuum", "--wait"]).await;
+    site.open(1, "#/schedules").await;
+    site.see("2 of 3 done, 1 owed: b").await;
+    assert!(!site.shows("vacuum@").await);
+    site.open(1, "#/namespaces/default/schedules/vacuum").await;
+    site.see_in("section.items", "2 of 3 done").await;
+    site.press("All items").await;
+    site.see("vacuum@c").await;
+    site.open(1, "#/namespaces/default/schedules/vacuum@b").await;
+    site.see("this is one item of its schedule").await;
+    site.press("Change").await;
+    site.write("each.items", "a, c").await;
+    site.press("Save").await;
+    site.see_in("section.items", "2 of 2 done").await;
+    site.has_no_complaints().await;
+}
