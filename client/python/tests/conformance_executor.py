@@ -54,6 +54,14 @@ async def wait(run: belfry.Run, payload: bytes) -> None:
             await asyncio.sleep(0.01)
 
 
+@executor.handler("extend")
+async def extend(run: belfry.Run, payload: bytes) -> None:
+    with told(run, payload):
+        while not Path(payload.decode()).exists():
+            run.extend()
+            await asyncio.sleep(0.01)
+
+
 @executor.handler("stubborn")
 def stubborn(run: belfry.Run, payload: bytes) -> None:
     with told(run, payload):

@@ -42,11 +42,7 @@ fn end_with_the_judge() {
 #[tokio::main]
 async fn main() -> Result<(), ExecutorError> {
     end_with_the_judge();
-    let executor = Executor::builder()
-        .endpoints_from_env()
-        .namespace("conformance")
-        .slots(8)
-        .grace(Duration::from_secs(10));
+    let executor = Executor::from_env().namespace("conformance").slots(8).grace(Duration::from_secs(10));
     let executor = executor
         .handler("succeed", |run| told(run, async |_, _| Outcome::Succeeded))
         .handler("fail", |run| {
@@ -58,6 +54,18 @@ async fn main() -> Result<(), ExecutorError> {
                     outcome = exists(file) => outcome,
                     () = run.cancelled.cancelled() => Outcome::cancelled("told to end"),
                 }
+            })
+        })
+        .handler("extend", |run| {
+            told(run, async |run, file| {
+                while !Path::new(file).exists() {
+                    if run.cancelled.is_cancelled() {
+                        return Outcome::cancelled("told to end");
+                    }
+                    run.extend();
+                    tokio::time::sleep(Duration::from_millis(10)).await;
+                }
+                Outcome::Succeeded
             })
         })
         .handler("stubborn", |run| told(run, async |_, file| exists(file).await))

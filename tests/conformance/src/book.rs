@@ -64,6 +64,7 @@ pub(crate) struct Book {
     /// True if the executor has sent Drain on this stream.
     pub(crate) draining: bool,
     pub(crate) outputs: Vec<pb::Output>,
+    pub(crate) extensions: Vec<pb::Extension>,
     /// Attempts whose completion was answered.
     pub(crate) settled: usize,
     last_token: u64,

@@ -38,6 +38,8 @@ pub struct Verdict {
     pub scenario: &'static str,
     /// The behaviour that it looks for.
     pub title: &'static str,
+    /// The reason why it was not played: the executor does not offer something optional.
+    pub skipped: Option<String>,
     /// The broken rule, if there is one.
     pub breach: Option<Breach>,
     /// The last messages and lines before the breach, and the last lines of the executor's log.
@@ -46,7 +48,10 @@ pub struct Verdict {
 
 impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { scenario, title, breach, evidence } = self;
+        let Self { scenario, title, skipped, breach, evidence } = self;
+        if let Some(reason) = skipped {
+            return write!(f, "skipped {scenario:34} {reason}");
+        }
         let Some(Breach { rule, expected, happened }) = breach else {
             return write!(f, "ok      {scenario:34} {title}");
         };

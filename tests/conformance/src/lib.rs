@@ -10,6 +10,7 @@
 
 mod book;
 mod breach;
+mod lock;
 mod node;
 pub mod rules;
 mod scenarios;
@@ -24,6 +25,7 @@ pub use breach::{Breach, Verdict};
 pub use scenarios::{ALL, Scenario};
 pub use subject::Program;
 
+use scenarios::Need;
 use stage::Stage;
 
 /// The handlers that the executor under test offers, and its slots.
@@ -54,11 +56,17 @@ pub enum CannotJudge {
 
 /// Plays a scenario with an executor that `program` starts.
 pub async fn judge(scenario: &Scenario, program: &Program) -> Result<Verdict, CannotJudge> {
-    let mut stage = Stage::start(scenario.name, program)?;
+    let has_key = scenario.need == Some(Need::Tls);
+    let mut stage = Stage::start(scenario.name, program, has_key)?;
+    let mut skipped = None;
     let breach = match stage.open().await {
         Ok(()) => {
             check_setup(&stage.book.hello)?;
-            play(scenario, &mut stage).await.err()
+            skipped = scenario.need.and_then(|need| need.lacking_in(&stage));
+            if skipped.is_some() { None } else { play(scenario, &mut stage).await.err() }
+        }
+        Err(Breach { happened, .. }) if stage.book.streams == 0 && has_key => {
+            Some(Breach::new("TOKEN-1", "a stream by TLS, with the token in BELFRY_TOKEN_FILE", happened))
         }
         Err(Breach { happened, .. }) if stage.book.streams == 0 => {
             return Err(CannotJudge::Silent { happened, evidence: stage.evidence().join("\n") });
@@ -66,7 +74,7 @@ pub async fn judge(scenario: &Scenario, program: &Program) -> Result<Verdict, Ca
         Err(breach) => Some(breach),
     };
     let evidence = if breach.is_some() { stage.evidence() } else { Vec::new() };
-    Ok(Verdict { scenario: scenario.name, title: scenario.title, breach, evidence })
+    Ok(Verdict { scenario: scenario.name, title: scenario.title, skipped, breach, evidence })
 }
 
 async fn play(scenario: &Scenario, stage: &mut Stage) -> Result<(), Breach> {

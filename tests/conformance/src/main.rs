@@ -61,12 +61,13 @@ async fn run(Arguments { only, list, command }: Arguments) -> anyhow::Result<usi
         }
         return Ok(0);
     }
-    let mut broken = 0;
+    let (mut broken, mut skipped) = (0, 0);
     for scenario in &chosen {
         let verdict = judge(scenario, &command).await?;
         broken += usize::from(verdict.breach.is_some());
+        skipped += usize::from(verdict.skipped.is_some());
         writeln!(out, "{verdict}")?;
     }
-    writeln!(out, "rules broken in {broken} of {} scenarios", chosen.len())?;
+    writeln!(out, "rules broken in {broken} of {} scenarios, {skipped} skipped", chosen.len())?;
     Ok(broken)
 }

@@ -7,14 +7,22 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::executor_service_server::{ExecutorService, ExecutorServiceServer};
+use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc;
-use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::transport::Server;
 use tonic::{Code, Request, Response, Status, Streaming};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
+use crate::lock::{Lock, Wire};
+
 /// Messages under way to the executor. One that reads no more loses its stream, as with a real leader.
 const OUTBOUND_MAX: usize = 256;
+/// The first byte of a TLS handshake (RFC 8446, section 5.1).
+const HANDSHAKE: u8 = 22;
+/// Bytes between TLS and the server: the window of HTTP/2.
+const PIPE_BYTES: usize = 64 * 1024;
 
 /// The number of dials that both nodes refuse, as followers do that have just lost their leader.
 #[derive(Debug, Default)]
@@ -56,14 +64,23 @@ pub(crate) struct Stream {
 }
 
 /// Starts two nodes. Both lead: the judge is behind either.
-pub(crate) fn start(door: &Arc<Door>) -> io::Result<([Node; 2], [SocketAddr; 2], mpsc::Receiver<Stream>)> {
+pub(crate) fn start(
+    door: &Arc<Door>,
+    lock: Option<&Arc<Lock>>,
+) -> io::Result<([Node; 2], [SocketAddr; 2], mpsc::Receiver<Stream>)> {
     let listeners = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
     let addresses = [listeners[0].local_addr()?, listeners[1].local_addr()?];
     let (dialled, streams) = mpsc::channel(16);
     let [first, second] = listeners;
     let serve = |node: usize, listener| {
-        let service =
-            Service { node, other: addresses[1 - node], door: Arc::clone(door), dialled: dialled.clone() };
+        let service = Service {
+            node,
+            other: addresses[1 - node],
+            door: Arc::clone(door),
+            lock: lock.cloned(),
+            wire: Wire::Plain,
+            dialled: dialled.clone(),
+        };
         Node::serve(listener, service)
     };
     Ok(([serve(0, first)?, serve(1, second)?], addresses, streams))
@@ -74,11 +91,14 @@ impl Node {
         listener.set_nonblocking(true)?;
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         let _entered = runtime.enter();
-        let incoming = TcpListenerStream::new(tokio::net::TcpListener::from_std(listener)?);
-        let server = tonic::transport::Server::builder()
-            .add_service(ExecutorServiceServer::new(service))
-            .serve_with_incoming(incoming);
-        runtime.spawn(server);
+        let listener = tokio::net::TcpListener::from_std(listener)?;
+        runtime.spawn(async move {
+            loop {
+                if let Ok((connection, _)) = listener.accept().await {
+                    tokio::spawn(service.clone().attend(connection));
+                }
+            }
+        });
         Ok(Self(Some(runtime)))
     }
 }
@@ -109,14 +129,36 @@ impl Stream {
     }
 }
 
+#[derive(Clone)]
 struct Service {
     node: usize,
     other: SocketAddr,
     door: Arc<Door>,
+    lock: Option<Arc<Lock>>,
+    wire: Wire,
     dialled: mpsc::Sender<Stream>,
 }
 
 impl Service {
+    /// Serves one connection. A node with a key takes plain ones, too, to see whether they carry the token.
+    async fn attend(mut self, connection: TcpStream) -> anyhow::Result<()> {
+        let mut first = [0];
+        connection.peek(&mut first).await?;
+        let Some(lock) = self.lock.clone().filter(|_| first == [HANDSHAKE]) else {
+            let router = Server::builder().add_service(ExecutorServiceServer::new(self));
+            return Ok(router.serve_with_incoming(tokio_stream::once(io::Result::Ok(connection))).await?);
+        };
+        let (tls, wire) = lock.handshake();
+        self.wire = wire;
+        let mut secured = tls.accept(connection).await?.stream;
+        // Tonic serves a pipe as it is, and a stream of TLS only through a wrapper.
+        let (mut near, far) = tokio::io::duplex(PIPE_BYTES);
+        let router = Server::builder().add_service(ExecutorServiceServer::new(self));
+        router.serve_with_incoming(tokio_stream::once(io::Result::Ok(far))).await?;
+        tokio::io::copy_bidirectional(&mut secured, &mut near).await?;
+        Ok(())
+    }
+
     /// The refusal of a follower, which names the leader.
     fn not_leader(&self) -> Status {
         let metadata = [("leader_address".to_owned(), self.other.to_string())];
@@ -133,6 +175,9 @@ impl ExecutorService for Service {
         &self,
         request: Request<Streaming<pb::ExecutorMessage>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
+        if let Some(lock) = &self.lock {
+            lock.admit(self.wire, request.metadata().get("authorization").map(|shown| shown.as_bytes()))?;
+        }
         if self.door.refuses() {
             return Err(self.not_leader());
         }

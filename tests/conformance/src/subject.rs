@@ -11,6 +11,8 @@ use nix::unistd::Pid;
 use tokio::io::{AsyncBufReadExt as _, BufReader, Split};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
+use crate::lock::Lock;
+
 /// The program and its arguments.
 pub type Program = [String];
 
@@ -31,7 +33,12 @@ pub(crate) enum Event {
 
 impl Subject {
     /// Starts the executor. Settings of the user's own cluster do not reach it.
-    pub(crate) fn start(program: &Program, nodes: &[SocketAddr; 2], folder: &Path) -> io::Result<Self> {
+    pub(crate) fn start(
+        program: &Program,
+        nodes: &[SocketAddr; 2],
+        folder: &Path,
+        lock: Option<&Lock>,
+    ) -> io::Result<Self> {
         let Some((name, arguments)) = program.split_first() else {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "no program given"));
         };
@@ -45,6 +52,7 @@ impl Subject {
         let mut child = command
             .args(arguments)
             .env("BELFRY_ENDPOINT", format!("{},{}", nodes[0], nodes[1]))
+            .envs(lock.into_iter().flat_map(Lock::variables))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(File::create(&log)?)

@@ -19,13 +19,16 @@ const SDK: &str = env!("CARGO_BIN_EXE_conformance-executor");
 const BARE: &str = env!("CARGO_BIN_EXE_bare-executor");
 
 /// For each rule a scenario that notices when it is broken.
-const NOTICED: [(&str, &str); 33] = [
+const NOTICED: [(&str, &str); 38] = [
     ("DIAL-1", "redirected"),
     ("DIAL-2", "leadership_moves"),
     ("DIAL-3", "leadership_moves"),
     ("DIAL-4", "leadership_moves"),
     ("DIAL-5", "newer_leader"),
     ("DIAL-6", "replaced_cluster"),
+    ("TOKEN-1", "tls_and_token"),
+    ("TOKEN-2", "tls_of_another_cluster"),
+    ("TOKEN-3", "token_replaced"),
     ("ALIVE-1", "computes"),
     ("ALIVE-2", "silent_leader"),
     ("GRANT-1", "unknown_handler"),
@@ -46,6 +49,8 @@ const NOTICED: [(&str, &str); 33] = [
     ("RESULT-8", "result_unknown"),
     ("OUTPUT-1", "output_on_request"),
     ("TIMEOUT-1", "attempt_timeout"),
+    ("EXTEND-1", "extended"),
+    ("EXTEND-2", "extended_to_the_limit"),
     ("CANCEL-1", "older_token"),
     ("CANCEL-2", "cancelled"),
     ("CANCEL-3", "cancelled_before_begin"),
@@ -72,21 +77,32 @@ async fn play(
     playing.join_all().await
 }
 
-async fn passes(program: &str) {
+/// Plays all scenarios. Returns the names of those that were skipped.
+async fn passes(program: &str) -> Vec<&'static str> {
     let verdicts = play(ALL.iter().map(|scenario| (scenario, vec![program.to_owned()]))).await;
     let broken = verdicts.iter().filter(|(_, verdict)| verdict.breach.is_some());
     let broken: Vec<_> = broken.map(|(_, verdict)| verdict.to_string()).collect();
     assert!(broken.is_empty(), "{}", broken.join("\n"));
+    let skipped = verdicts.iter().filter(|(_, verdict)| verdict.skipped.is_some());
+    skipped.map(|(_, verdict)| verdict.scenario).collect()
 }
 
 #[tokio::test]
 async fn the_sdk_keeps_all_rules() {
-    passes(SDK).await;
+    assert_eq!(passes(SDK).await, [""; 0]);
 }
 
 #[tokio::test]
 async fn an_executor_that_was_written_from_the_page_keeps_all_rules() {
-    passes(BARE).await;
+    assert_eq!(passes(BARE).await, ["output_on_request"]);
+}
+
+#[tokio::test]
+async fn an_executor_without_tls_is_skipped() {
+    let scenario = ALL.iter().find(|scenario| scenario.name == "tls_and_token").unwrap();
+    let program = ["env", "-u", "BELFRY_TOKEN_FILE", BARE].map(str::to_owned);
+    let line = judge(scenario, &program).await.unwrap().to_string();
+    assert!(line.starts_with("skipped ") && line.ends_with("ignores BELFRY_TOKEN_FILE"), "{line}");
 }
 
 #[tokio::test]

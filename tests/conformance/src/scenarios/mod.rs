@@ -2,12 +2,14 @@
 
 mod cancels;
 mod drains;
+mod extensions;
 mod flood;
 mod leaders;
 mod losses;
 mod offers;
 mod runs;
 mod time;
+mod tokens;
 
 use std::pin::Pin;
 
@@ -22,16 +24,49 @@ pub struct Scenario {
     pub name: &'static str,
     /// The behaviour that it looks for.
     pub title: &'static str,
+    pub(crate) need: Option<Need>,
     pub(crate) play: for<'a> fn(&'a mut Stage) -> Played<'a>,
 }
 
-/// Lists async functions as scenarios, each with its title.
+/// Something optional that a scenario needs. It is skipped for an executor without it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Need {
+    Handler(&'static str),
+    Namespaces,
+    Output,
+    /// The nodes of such a scenario have a cluster key.
+    Tls,
+}
+
+impl Need {
+    /// The reason to skip the scenario, if the first stream of the executor shows one.
+    pub(crate) fn lacking_in(self, stage: &Stage) -> Option<String> {
+        let hello = &stage.book.hello;
+        let (is_lacking, words) = match self {
+            Self::Handler(name) => {
+                (!hello.handlers.iter().any(|offered| offered == name), format!("has no handler `{name}`"))
+            }
+            Self::Namespaces => (hello.namespaces.is_empty(), "names no namespaces".to_owned()),
+            Self::Output => (!hello.sends_output, "does not set `sends_output`".to_owned()),
+            Self::Tls => {
+                let is_ignored = stage.lock.as_ref().is_some_and(|lock| lock.state().is_ignored);
+                (is_ignored, "ignores BELFRY_TOKEN_FILE".to_owned())
+            }
+        };
+        is_lacking.then(|| format!("the executor {words}"))
+    }
+}
+
+/// Lists async functions as scenarios, each with its need in brackets and its title.
 macro_rules! scenarios {
-    ($($module:ident::$function:ident: $title:literal,)*) => {
+    (@need) => { None };
+    (@need $need:expr) => { Some($need) };
+    ($($module:ident::$function:ident $([$need:expr])?: $title:literal,)*) => {
         /// All scenarios.
         pub const ALL: &[Scenario] = &[$(Scenario {
             name: stringify!($function),
             title: $title,
+            need: scenarios!(@need $($need)?),
             play: |stage| Box::pin($module::$function(stage)),
         }),*];
     };
@@ -42,11 +77,13 @@ scenarios! {
     runs::fails: "a failure arrives with its exit code and its message",
     runs::long_texts: "long outputs and messages are cut",
     runs::second_attempt: "another attempt of the same run starts",
-    runs::blocked: "work that cannot begin is handed back, and the same attempt starts later",
-    runs::result_unknown: "work without a known result is not reported as a plain failure",
-    runs::output_on_request: "an executor that offers it sends output while the code runs",
+    runs::name_used_again: "a new run with the name of a former one starts",
+    runs::blocked [Need::Handler("blocked")]: "work that cannot begin is handed back, and the same attempt starts later",
+    runs::result_unknown [Need::Handler("unknown")]: "work without a known result is not reported as a plain failure",
+    runs::unanswered [Need::Handler("unanswered")]: "a request without an answer is not reported as a plain failure",
+    runs::output_on_request [Need::Output]: "an executor that offers it sends output while the code runs",
     offers::unknown_handler: "an offer for a handler that is not there is declined",
-    offers::other_namespace: "an executor that names its namespaces declines the runs of others",
+    offers::other_namespace [Need::Namespaces]: "an executor that names its namespaces declines the runs of others",
     offers::full: "the slots limit what runs",
     offers::offered_twice: "a repeated offer starts nothing twice",
     offers::answered_twice: "a repeated answer to Begin starts nothing twice",
@@ -77,5 +114,10 @@ scenarios! {
     time::attempt_timeout: "the attempt timeout is a duration, whatever the clock of the leader says",
     time::late_answer: "a lease that comes too late is handed back",
     time::computes: "the executor shows signs of life while its code computes",
+    extensions::extended [Need::Handler("extend")]: "code that asks for more time gets it, and leaders are told",
+    extensions::extended_to_the_limit [Need::Handler("extend")]: "extensions end at the limit of the leader",
+    tokens::tls_and_token [Need::Tls]: "each dial has TLS and the token",
+    tokens::tls_of_another_cluster [Need::Tls]: "a node with another key does not get the token",
+    tokens::token_replaced [Need::Tls]: "code goes on while its token is refused, and the new token is read",
     flood::flood: "thousands of runs under changing leaders, and none starts twice",
 }

@@ -18,14 +18,12 @@ pub(super) async fn unknown_handler(stage: &mut Stage) -> Result<(), Breach> {
 }
 
 pub(super) async fn other_namespace(stage: &mut Stage) -> Result<(), Breach> {
-    if !stage.book.hello.namespaces.is_empty() {
-        let mut grant = stage.grant("succeed", "");
-        grant.run = grant.run.replacen("conformance", "unheard-of", 1);
-        let id = stage.offer(grant).await?;
-        let expected = "an offer of another namespace is declined";
-        stage.until("GRANT-3", expected, |book| book.of(id).declined > 0 || book.of(id).began > 0).await?;
-        check("GRANT-3", stage.book.of(id).began == 0, expected, "its code has started")?;
-    }
+    let mut grant = stage.grant("succeed", "");
+    grant.run = grant.run.replacen("conformance", "unheard-of", 1);
+    let id = stage.offer(grant).await?;
+    let expected = "an offer of another namespace is declined";
+    stage.until("GRANT-3", expected, |book| book.of(id).declined > 0 || book.of(id).began > 0).await?;
+    check("GRANT-3", stage.book.of(id).began == 0, expected, "its code has started")?;
     stage.fence().await
 }
 

@@ -50,15 +50,19 @@ pub(super) async fn second_attempt(stage: &mut Stage) -> Result<(), Breach> {
     stage.until("BEGIN-2", "the code starts once for each attempt", |book| book.of(second).began == 1).await
 }
 
-/// True if the executor offers a handler that is optional.
-fn offers(stage: &Stage, handler: &str) -> bool {
-    stage.book.hello.handlers.iter().any(|offered| offered == handler)
+/// A reminder that is set again after retention has dropped its run gets a run of the same name.
+pub(super) async fn name_used_again(stage: &mut Stage) -> Result<(), Breach> {
+    let first = stage.grant("succeed", "");
+    let second = pb::Grant { run: first.run.clone(), ..stage.grant("succeed", "") };
+    let first = stage.offer(first).await?;
+    stage.reported(first, Succeeded).await?;
+    let id = stage.offer(second).await?;
+    let expected = "a run with another `run_id` starts, although its name is known";
+    stage.until("BEGIN-2", expected, |book| book.of(id).declined > 0 || book.of(id).began > 0).await?;
+    check("BEGIN-2", stage.book.of(id).began > 0, expected, "it was declined")
 }
 
 pub(super) async fn blocked(stage: &mut Stage) -> Result<(), Breach> {
-    if !offers(stage, "blocked") {
-        return Ok(());
-    }
     let grant = stage.grant_waiting("blocked");
     let id = stage.offer(grant.clone()).await?;
     let report = stage.reported(id, NotStarted).await?;
@@ -74,23 +78,27 @@ pub(super) async fn blocked(stage: &mut Stage) -> Result<(), Breach> {
 }
 
 pub(super) async fn result_unknown(stage: &mut Stage) -> Result<(), Breach> {
-    for (handler, detail) in [("unknown", Detail::Unknown), ("unanswered", Detail::Unanswered)] {
-        if offers(stage, handler) {
-            let grant = stage.grant(handler, "the line broke");
-            let id = stage.offer(grant).await?;
-            let report = stage.reported(id, Failed).await?;
-            let says_so = report.detail() == detail && report.message.contains("the line broke");
-            let expected = format!("the detail {}, and the message", detail.as_str_name());
-            check("RESULT-8", says_so, expected, words(&report))?;
-        }
-    }
-    Ok(())
+    fails_with(stage, "unknown", Detail::Unknown).await
+}
+
+pub(super) async fn unanswered(stage: &mut Stage) -> Result<(), Breach> {
+    fails_with(stage, "unanswered", Detail::Unanswered).await
+}
+
+async fn fails_with(stage: &mut Stage, handler: &str, detail: Detail) -> Result<(), Breach> {
+    let grant = stage.grant(handler, "the line broke");
+    let id = stage.offer(grant).await?;
+    let report = stage.reported(id, Failed).await?;
+    let says_so = report.detail() == detail && report.message.contains("the line broke");
+    check(
+        "RESULT-8",
+        says_so,
+        format!("the detail {}, and the message", detail.as_str_name()),
+        words(&report),
+    )
 }
 
 pub(super) async fn output_on_request(stage: &mut Stage) -> Result<(), Breach> {
-    if !stage.book.hello.sends_output {
-        return Ok(());
-    }
     let id = stage.running("wait").await?;
     let fencing_token = stage.book.lease(id);
     let payload = stage.book.of(id).grant.payload.clone();

@@ -7,7 +7,7 @@ use pb::executor_message::Message;
 use pb::executor_reply::Message as Reply;
 use tokio::time::Instant;
 
-use super::{ATTEMPT_MAX, Answers, Stage, TICK, millis, short};
+use super::{Answers, Stage, TICK, millis, short};
 use crate::breach::{Breach, check};
 use crate::node::Stream;
 
@@ -20,7 +20,7 @@ impl Stage {
         self.stream = Some(stream);
         self.silent_ticks = 0;
         let keep_alive_ms = u32::try_from(millis(self.manners.keep_alive)).unwrap_or(u32::MAX);
-        let (term, attempt_max_ms) = (self.book.streams.into(), millis(ATTEMPT_MAX));
+        let (term, attempt_max_ms) = (self.book.streams.into(), millis(self.manners.attempt_max));
         let (origin_cluster_id, restored_unix_ms) = ("judge".to_owned(), self.manners.restored_unix_ms);
         let welcome = pb::Welcome {
             keep_alive_ms,
@@ -82,7 +82,11 @@ impl Stage {
                 self.book.outputs.extend(outputs.outputs);
                 Ok(())
             }
-            Message::Progress(_) | Message::Extensions(_) => Ok(()),
+            Message::Extensions(extensions) => {
+                self.book.extensions.extend(extensions.extensions);
+                Ok(())
+            }
+            Message::Progress(_) => Ok(()),
         }
     }
 

@@ -20,6 +20,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval, timeout_at};
 
 use crate::book::{AttemptId, Book, words};
 use crate::breach::{Breach, check};
+use crate::lock::Lock;
 use crate::node::{self, Door, Node, Stream};
 use crate::subject::{Event, Program, Subject};
 
@@ -59,6 +60,8 @@ pub(crate) struct Manners {
     pub(crate) keep_alive: Duration,
     /// The time of the restore that made the cluster, for streams that begin from now on.
     pub(crate) restored_unix_ms: i64,
+    /// The longest attempt with extensions, for streams that begin from now on. Zero: no extensions.
+    pub(crate) attempt_max: Duration,
 }
 
 const POLITE: Manners = Manners {
@@ -67,12 +70,15 @@ const POLITE: Manners = Manners {
     answers_keep_alives: true,
     keep_alive: Duration::from_secs(1),
     restored_unix_ms: 0,
+    attempt_max: ATTEMPT_MAX,
 };
 
 pub(crate) struct Stage {
     pub(crate) book: Book,
     pub(crate) manners: Manners,
     pub(crate) door: Arc<Door>,
+    /// The key of the cluster, if it has one.
+    pub(crate) lock: Option<Arc<Lock>>,
     pub(crate) subject: Subject,
     /// The end of the process.
     pub(crate) exit: Option<ExitStatus>,
@@ -98,17 +104,20 @@ enum Happened {
 
 impl Stage {
     /// Starts the nodes and the executor.
-    pub(crate) fn start(scenario: &'static str, program: &Program) -> io::Result<Self> {
+    pub(crate) fn start(scenario: &'static str, program: &Program, has_key: bool) -> io::Result<Self> {
         let folder = tempfile::tempdir()?;
         let door = Arc::new(Door::default());
-        let ([first, second], addresses, dialled): (_, [SocketAddr; 2], _) = node::start(&door)?;
+        let lock = has_key.then(|| Lock::new(folder.path())).transpose()?.map(Arc::new);
+        let ([first, second], addresses, dialled): (_, [SocketAddr; 2], _) =
+            node::start(&door, lock.as_ref())?;
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Ok(Self {
             book: Book::default(),
             manners: POLITE,
             door,
-            subject: Subject::start(program, &addresses, folder.path())?,
+            subject: Subject::start(program, &addresses, folder.path(), lock.as_deref())?,
+            lock,
             exit: None,
             scenario,
             nodes: [Some(first), Some(second)],

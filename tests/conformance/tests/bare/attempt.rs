@@ -1,6 +1,7 @@
 //! One attempt: its code, its time limit, and the report of its end.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use belfry_proto::v1 as pb;
@@ -27,19 +28,56 @@ impl Told {
     }
 }
 
+/// The time limit of an attempt.
+pub(crate) struct Deadline {
+    at: watch::Sender<Instant>,
+    first: Instant,
+    /// No extension goes beyond it.
+    last: Instant,
+    timeout: Duration,
+}
+
+impl Deadline {
+    pub(crate) fn new(grant: &pb::Grant, attempt_max: Duration, broken: &str) -> Self {
+        let (now, timeout) = (Instant::now(), Duration::from_millis(grant.attempt_timeout_ms));
+        let first = if broken == "TIMEOUT-1" { by_the_clock(grant) } else { now + timeout };
+        Self { at: watch::Sender::new(first), first, last: first.max(now + attempt_max), timeout }
+    }
+
+    fn at(&self) -> Instant {
+        *self.at.borrow()
+    }
+
+    fn extend(&self) {
+        self.at.send_replace(self.last.min(Instant::now() + self.timeout));
+    }
+
+    /// The time to the deadline if it was extended, or else 0.
+    pub(crate) fn extended_for_ms(&self) -> u64 {
+        let left = if self.at() > self.first { self.at() - Instant::now() } else { Duration::ZERO };
+        u64::try_from(left.as_millis()).unwrap_or(u64::MAX)
+    }
+
+    async fn passed(&self) {
+        while Instant::now() < self.at() {
+            sleep_until(self.at()).await;
+        }
+    }
+}
+
 /// Runs the code of a handler, and returns its report.
 pub(crate) async fn carry_out(
     grant: pb::Grant,
     token: u64,
     told: watch::Receiver<Told>,
+    deadline: Arc<Deadline>,
     broken: &str,
 ) -> pb::Completion {
     let payload = String::from_utf8_lossy(&grant.payload).into_owned();
-    let time_limit = Duration::from_millis(grant.attempt_timeout_ms);
-    let deadline = if broken == "TIMEOUT-1" { by_the_clock(&grant) } else { Instant::now() + time_limit };
     let (tell, ending) = watch::channel(false);
     let (running, mut all_ended) = mpsc::channel(1);
-    let code = tokio::spawn(handler(grant.clone(), token, payload.clone(), ending, running));
+    let code =
+        tokio::spawn(handler(grant.clone(), token, payload.clone(), ending, Arc::clone(&deadline), running));
     let stop = code.abort_handle();
     let mut code = std::pin::pin!(code);
     let (mut told, mut why, mut end_at) = (told, None, None::<Instant>);
@@ -51,11 +89,11 @@ pub(crate) async fn carry_out(
                 (why, end_at) = (why.or(now.why), now.end_at);
                 tell.send_replace(true);
             }
-            () = sleep_until(deadline), if why.is_none() => {
+            () = deadline.passed(), if why.is_none() => {
                 (why, end_at) = (Some(Ending::TimedOut), Some(Instant::now() + Duration::from_secs(1)));
                 tell.send_replace(true);
             }
-            () = sleep_until(end_at.unwrap_or(deadline)), if end_at.is_some() => {
+            () = sleep_until(end_at.unwrap_or_else(Instant::now)), if end_at.is_some() => {
                 if broken != "RESULT-6" {
                     stop.abort();
                     // A thread cannot be aborted. The code has ended when no part of it holds `running`.
@@ -112,18 +150,19 @@ async fn handler(
     token: u64,
     payload: String,
     mut ending: watch::Receiver<bool>,
+    deadline: Arc<Deadline>,
     running: mpsc::Sender<()>,
 ) -> Outcome {
     println!("began {} {token}", grant.run);
     let outcome = match grant.handler.as_str() {
         "fail" => (Ending::Failed, Some(3), payload),
         "unknown" | "unanswered" => (Ending::Failed, None, payload),
-        "wait" => tokio::select! {
-            () = exists(&payload) => succeeded(),
+        name @ ("wait" | "extend") => tokio::select! {
+            () = exists(&payload, (name == "extend").then_some(&*deadline)) => succeeded(),
             _ = ending.wait_for(|is_ending| *is_ending) => (Ending::Cancelled, None, "told to end".to_owned()),
         },
         "stubborn" => {
-            exists(&payload).await;
+            exists(&payload, None).await;
             succeeded()
         }
         "compute" => {
@@ -143,8 +182,11 @@ fn succeeded() -> Outcome {
     (Ending::Succeeded, None, String::new())
 }
 
-async fn exists(file: &str) {
+async fn exists(file: &str, to_extend: Option<&Deadline>) {
     while !Path::new(file).exists() {
+        if let Some(deadline) = to_extend {
+            deadline.extend();
+        }
         sleep(Duration::from_millis(10)).await;
     }
 }

@@ -5,9 +5,11 @@
 //! One loop owns the stream and the table of what is held. Code runs in tasks (`attempt.rs`) and tells the loop its end.
 
 mod attempt;
+mod secured;
 
 use std::collections::{BTreeMap, HashSet};
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
+use std::sync::Arc;
 use std::time::Duration;
 
 use belfry_proto::v1 as pb;
@@ -19,17 +21,17 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Status, Streaming};
+use tonic::{Request, Status, Streaming};
 
-use attempt::{Told, carry_out, compute};
+use attempt::{Deadline, Told, carry_out, compute};
 
 const SLOTS: u32 = 8;
 const NAMESPACE: &str = "conformance";
 const GRACE: Duration = Duration::from_secs(10);
 /// Time in which code ends that was told to. Then it is aborted.
 const ABORT_AFTER: Duration = Duration::from_secs(1);
-const HANDLERS: [&str; 8] =
-    ["succeed", "fail", "wait", "stubborn", "compute", "blocked", "unknown", "unanswered"];
+const HANDLERS: [&str; 9] =
+    ["succeed", "fail", "wait", "stubborn", "compute", "blocked", "unknown", "unanswered", "extend"];
 /// Least number of started attempts that are remembered.
 const REMEMBERED_MIN: usize = 10_000;
 const FOR_EVER: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -37,7 +39,7 @@ const FOR_EVER: Duration = Duration::from_secs(365 * 24 * 3600);
 /// The state of a run that this executor holds.
 enum Held {
     Asked { grant: pb::Grant, asked_at: Instant, cancelled: Option<u64> },
-    Running { token: u64, tell: watch::Sender<Told> },
+    Running { token: u64, tell: watch::Sender<Told>, deadline: Arc<Deadline> },
     Ended { completion: pb::Completion, ended_at: Instant },
 }
 
@@ -49,9 +51,11 @@ struct Executor {
     id: String,
     held: BTreeMap<u64, Held>,
     /// The attempts that were started last, and those before them.
-    started: [HashSet<(String, u32)>; 2],
+    started: [HashSet<(u64, String, u32)>; 2],
     /// Offers that the leader may still make.
     allowed: u32,
+    /// The longest attempt that the leader allows, with extensions.
+    attempt_max: Duration,
     draining: bool,
     outbound: Option<mpsc::Sender<pb::ExecutorMessage>>,
     ends: Ends,
@@ -62,6 +66,7 @@ struct Session {
     outbound: mpsc::Sender<pb::ExecutorMessage>,
     inbound: Streaming<pb::ExecutorReply>,
     keep_alive: Duration,
+    attempt_max: Duration,
     /// The origin of its cluster, and the time of its restore.
     cluster: (String, i64),
 }
@@ -78,7 +83,7 @@ fn end_with_the_judge() {
 async fn main() {
     end_with_the_judge();
     let nodes = std::env::var("BELFRY_ENDPOINT").expect("the judge sets it");
-    let nodes: Vec<_> = nodes.split(',').map(|node| format!("http://{node}")).collect();
+    let nodes: Vec<_> = nodes.split(',').map(str::to_owned).collect();
     let (ends, mut ended) = mpsc::unbounded_channel();
     let mut executor = Executor {
         broken: std::env::args().nth(1).unwrap_or_default(),
@@ -86,6 +91,7 @@ async fn main() {
         held: BTreeMap::new(),
         started: Default::default(),
         allowed: 0,
+        attempt_max: Duration::ZERO,
         draining: false,
         outbound: None,
         ends,
@@ -102,6 +108,7 @@ async fn main() {
                 Ok(opened) if executor.breaks("DIAL-6") || !is_replaced(&opened.cluster, &served) => {
                     served.clone_from(&opened.cluster);
                     (dials, silent, keep_alive_at) = (0, 0, Instant::now() + opened.keep_alive);
+                    executor.attempt_max = if executor.breaks("EXTEND-2") { FOR_EVER } else { opened.attempt_max };
                     executor.welcomed(opened.outbound.clone());
                     session = Some(opened);
                 }
@@ -124,6 +131,7 @@ async fn main() {
                 let keep_alive = session.as_ref().map_or(FOR_EVER, |session| session.keep_alive);
                 (keep_alive_at, silent) = (Instant::now() + keep_alive, silent + 1);
                 executor.say(Message::KeepAlive(pb::KeepAlive {}));
+                executor.say_extensions();
                 if silent > 3 && !executor.breaks("ALIVE-2") {
                     session = None;
                 }
@@ -166,18 +174,24 @@ async fn next_of(session: &mut Option<Session>) -> Option<pb::ExecutorReply> {
 async fn dial(node: String, hello: pb::Hello, wait: Duration) -> Result<Session, Status> {
     sleep(wait).await;
     let open = async {
-        let mut client = ExecutorServiceClient::connect(node)
-            .await
-            .map_err(|error| Status::unavailable(error.to_string()))?;
+        let broken = std::env::args().nth(1).unwrap_or_default();
+        let connected = secured::connect(&node, &broken).await;
+        let (channel, token) = connected.map_err(|error| Status::unavailable(error.to_string()))?;
         let (outbound, messages) = mpsc::channel(10_000);
         let hello = pb::ExecutorMessage { message: Some(Message::Hello(hello)) };
         outbound.try_send(hello).expect("a new channel has room");
-        let mut inbound = client.session(ReceiverStream::new(messages)).await?.into_inner();
+        let mut request = Request::new(ReceiverStream::new(messages));
+        if let Some(token) = token {
+            let header = format!("Bearer {token}").parse().expect("a token has letters and digits");
+            request.metadata_mut().insert("authorization", header);
+        }
+        let mut inbound = ExecutorServiceClient::new(channel).session(request).await?.into_inner();
         match inbound.message().await?.and_then(|reply| reply.message) {
             Some(Reply::Welcome(welcome)) => {
                 let keep_alive = Duration::from_millis(welcome.keep_alive_ms.into());
                 let cluster = (welcome.origin_cluster_id, welcome.restored_unix_ms);
-                Ok(Session { outbound, inbound, keep_alive, cluster })
+                let attempt_max = Duration::from_millis(welcome.attempt_max_ms);
+                Ok(Session { outbound, inbound, keep_alive, attempt_max, cluster })
             }
             other => Err(Status::unavailable(format!("no welcome: {other:?}"))),
         }
@@ -202,12 +216,12 @@ impl Executor {
 
     fn hello(&self) -> pb::Hello {
         let held = self.held.iter().filter_map(|(run, held)| {
-            let fencing_token = match held {
+            let (fencing_token, extended_for_ms) = match held {
                 Held::Asked { .. } => return None,
-                Held::Running { token, .. } => *token,
-                Held::Ended { completion, .. } => completion.fencing_token,
+                Held::Running { token, deadline, .. } => (*token, deadline.extended_for_ms()),
+                Held::Ended { completion, .. } => (completion.fencing_token, 0),
             };
-            Some(pb::Held { run_id: *run, fencing_token, ..Default::default() })
+            Some(pb::Held { run_id: *run, fencing_token, extended_for_ms })
         });
         pb::Hello {
             executor_id: if self.breaks("DIAL-2") { random_id() } else { self.id.clone() },
@@ -248,6 +262,22 @@ impl Executor {
         }
     }
 
+    /// Tells the leader the deadlines that were extended.
+    fn say_extensions(&mut self) {
+        let running = self.held.iter().filter_map(|(run, held)| match held {
+            Held::Running { token, deadline, .. } => Some(pb::Extension {
+                run_id: *run,
+                fencing_token: *token,
+                for_ms: deadline.extended_for_ms(),
+            }),
+            Held::Asked { .. } | Held::Ended { .. } => None,
+        });
+        let extensions: Vec<_> = running.filter(|extension| extension.for_ms > 0).collect();
+        if !extensions.is_empty() && !self.attempt_max.is_zero() && !self.breaks("EXTEND-1") {
+            self.say(Message::Extensions(pb::Extensions { extensions }));
+        }
+    }
+
     fn disconnected(&mut self) {
         if self.breaks("DIAL-4") {
             self.tell_all(Ending::Failed);
@@ -285,7 +315,7 @@ impl Executor {
         if matches!(self.held.get(&run_id), Some(Held::Asked { grant, .. }) if grant.attempt == attempt) {
             return;
         }
-        let started = (grant.run.clone(), attempt);
+        let started = (run_id, grant.run.clone(), attempt);
         let is_known =
             self.held.contains_key(&run_id) || self.started.iter().any(|some| some.contains(&started));
         let is_own = grant.run.split('/').nth(1) == Some(NAMESPACE) || self.breaks("GRANT-3");
@@ -337,15 +367,17 @@ impl Executor {
         if self.started[0].len() == REMEMBERED_MIN {
             self.started[1] = std::mem::take(&mut self.started[0]);
         }
-        self.started[0].insert((grant.run.clone(), grant.attempt));
+        self.started[0].insert((run_id, grant.run.clone(), grant.attempt));
         if self.breaks("ALIVE-1") && grant.handler == "compute" {
             compute(&String::from_utf8_lossy(&grant.payload));
         }
         let (tell, told) = watch::channel(Told::default());
-        self.held.insert(run_id, Held::Running { token: fencing_token, tell });
+        let deadline = Arc::new(Deadline::new(&grant, self.attempt_max, &self.broken));
+        self.held
+            .insert(run_id, Held::Running { token: fencing_token, tell, deadline: Arc::clone(&deadline) });
         let (ends, broken) = (self.ends.clone(), self.broken.clone());
         tokio::spawn(async move {
-            let completion = carry_out(grant, fencing_token, told, &broken).await;
+            let completion = carry_out(grant, fencing_token, told, deadline, &broken).await;
             // The loop ends only when nothing is held.
             let _ = ends.send((run_id, completion));
         });
@@ -376,7 +408,7 @@ impl Executor {
             Some(Held::Asked { cancelled, .. }) if self.broken != "CANCEL-3" => {
                 *cancelled = Some(cancel.fencing_token)
             }
-            Some(Held::Running { token, tell })
+            Some(Held::Running { token, tell, .. })
                 if (*token == cancel.fencing_token || is_any) && self.broken != "CANCEL-2" =>
             {
                 let end_at = Instant::now() + Duration::from_millis(cancel.grace_ms);
