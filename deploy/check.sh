@@ -51,7 +51,7 @@ cp -rL helm "$out/chart"
 chart() { helm template belfry "$out/chart" --namespace belfry --kube-version 1.37 "$@"; }
 
 find . -name '*.sh' -exec shellcheck {} +
-shellcheck package/debian/p* ../.ci/* ../tests/{guest/check,provider/install,mailpit/install}.sh ../tests/kubernetes/{run,cluster/*.sh}
+shellcheck package/debian/p* ../.ci/* ../client/typescript/check.sh ../tests/{guest/check,provider/install,mailpit/install}.sh ../tests/kubernetes/{run,cluster/*.sh}
 image/check.sh
 
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' ../Cargo.toml | head -1)

@@ -17,7 +17,7 @@
 //! `<!-- by hand: COMMAND -->` does something that the text asks of the reader, such as an edit of a file.
 //!
 //! - DOCS-1: every block of shell commands is run, or says above itself why not.
-//! - DOCS-2: every block of Rust stands in the file named above it, which is compiled (`<!-- from client/… -->`).
+//! - DOCS-2: every block of Rust or TypeScript stands in the file named above it, which is compiled (`<!-- from client/… -->`).
 //! - DOCS-3: every `belfry …` in the text is a command that exists, with flags that exist. That holds for the
 //!   dashboard and for the messages of the program, too.
 //! - DOCS-4: every metric named is one that a node or an executor exports. That holds for the alerts and the dashboard, too.
@@ -442,7 +442,7 @@ fn advice(path: &Path) -> Vec<(PathBuf, Vec<String>)> {
 #[test]
 fn code_in_the_pages_is_code_that_is_compiled() {
     for page in manual() {
-        for block in page.blocks.iter().filter(|block| block.language == "rust") {
+        for block in page.blocks.iter().filter(|block| ["rust", "ts"].contains(&block.language.as_str())) {
             let file = block.mark.strip_prefix("from ");
             let file = file.unwrap_or_else(|| panic!("{}: DOCS-2: name its file", page.at(block)));
             let text = fs::read_to_string(root().join(file)).unwrap();

@@ -1,0 +1,35 @@
+#!/usr/bin/env bash
+# Checks the TypeScript SDK: types and lints, and its tests with real nodes and the conformance suite. Works on a copy
+# below target/. The tests need a built belfry, with belfry-conformance beside it: `cargo build --workspace`, or BELFRY_BINARY.
+set -euo pipefail
+cd "$(dirname "$0")"
+root=$(cd ../.. && pwd)
+export BELFRY_BINARY=${BELFRY_BINARY:-$root/target/debug/belfry}
+
+fail() { printf '%s\n' "$@" >&2; exit 1; }
+for program in "$BELFRY_BINARY" "$BELFRY_BINARY-conformance"; do
+    [ -x "$program" ] || fail "there is no $program: build it by cargo build --workspace, or set BELFRY_BINARY"
+done
+! grep -q '"resolved"' package-lock.json || fail "package-lock.json names a registry: write it anew with the .npmrc beside it"
+
+# The copy lies as deep as this folder, so its paths to the .proto files are the same.
+copy=$root/target/typescript
+mkdir -p "$copy"
+find "$copy" -mindepth 1 -maxdepth 1 ! -name node_modules ! -name installed -exec rm -rf {} +
+cp -r ./*.{json,mjs,md} LICENSE examples src tests "$copy"
+cd "$copy"
+if ! cmp -s package-lock.json installed; then
+    npm ci --silent --no-audit --no-fund --ignore-scripts
+    cp package-lock.json installed
+fi
+
+npm run --silent build
+npx tsc -p tests
+npx eslint . &
+lints=$!
+status=0
+# A test that hangs would keep the gate.
+timeout --kill-after 10 600 node --test --test-concurrency=3 --test-reporter=spec build/tests/*.test.mjs || status=$?
+wait "$lints"
+[ "$status" -eq 0 ] || fail "the tests of the TypeScript SDK have failed"
+echo "the TypeScript SDK: checked"

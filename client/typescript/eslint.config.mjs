@@ -1,0 +1,24 @@
+import js from "@eslint/js";
+import typescript from "typescript-eslint";
+
+export default [
+  { ignores: ["dist", "build", "src/contract.ts"] },
+  js.configs.recommended,
+  { languageOptions: { globals: { URL: "readonly" } }, linterOptions: { reportUnusedDisableDirectives: "error" } },
+  ...typescript.configs.strictTypeChecked.map((config) => ({ ...config, files: ["**/*.{ts,mts}"] })),
+  {
+    files: ["**/*.{ts,mts}"],
+    languageOptions: { parserOptions: { project: ["tsconfig.json", "tests/tsconfig.json"] } },
+    rules: {
+      eqeqeq: "error",
+      "max-len": ["error", 130],
+      // It asks for `!` in place of `as`, which another rule forbids.
+      "@typescript-eslint/non-nullable-type-assertion-style": "off",
+      "@typescript-eslint/restrict-template-expressions": ["error", { allowNumber: true }],
+      "@typescript-eslint/no-floating-promises": [
+        "error",
+        { allowForKnownSafeCalls: [{ from: "package", package: "node:test", name: "test" }] },
+      ],
+    },
+  },
+];

@@ -1,0 +1,106 @@
+// Calls that go from node to node until one answers. A change keeps its request id, so it is carried out once.
+import * as grpc from "@grpc/grpc-js";
+import { randomUUID } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Service } from "protobufjs";
+import { contract, decode, encode } from "./codec.js";
+import * as errors from "./errors.js";
+import { type Address, backoff, type Cluster, connect, proofOf } from "./nodes.js";
+import { invalid, type Refusal, refusalOf } from "./refusal.js";
+
+/** The time for one try if there are other nodes to ask. */
+const TRY_MS = 3000;
+/** The least time for another try. A shorter one would turn a clear "not done" into an unknown outcome. */
+const TRY_MIN_MS = 100;
+/** A leader is elected within about a second. */
+const BACKOFF_MAX_MS = 1000;
+
+/** Errors after which another try may succeed. */
+const PASSING = [errors.Unreachable, errors.OtherCluster, errors.NoLeader, errors.OutcomeUnknown];
+/** Refusals that come from carrying the request out. Nodes know it by its id, so they hold for a lost try, too. */
+const FINAL = [errors.NotFound, errors.AlreadyExists, errors.Conflict, errors.FailedPrecondition, errors.InvalidArgument];
+
+const services = (contract.lookup("belfry.v1") as Service).nestedArray.filter((item) => item instanceof Service);
+const METHODS = new Map(services.flatMap((service) => service.methodsArray.map((method) => [method.name, method])));
+
+export class Caller {
+  #turn = 0;
+  readonly #connections = new Map<string, Promise<grpc.Client>>();
+
+  constructor(private readonly cluster: Cluster, private readonly timeoutMs: number) {}
+
+  async call(name: string, request: { requestId?: string | undefined }): Promise<unknown> {
+    const method = METHODS.get(name);
+    const [asked, answered] = [method?.resolvedRequestType, method?.resolvedResponseType];
+    if (!method || !asked || !answered || method.responseStream) throw invalid("method", `unknown call \`${name}\``);
+    if (request.requestId === "") throw invalid("requestId", "is empty: give an id, or leave it out");
+    const isChange = method.getOption("(belfry.v1.method).change") === true;
+    const hasId = isChange && "requestId" in asked.fields;
+    const bytes = encode(asked, hasId ? { ...request, requestId: request.requestId ?? randomUUID() } : request);
+    const path = `/belfry.v1.${method.parent?.name ?? ""}/${name}`;
+    const [{ nodes }, deadline] = [this.cluster, performance.now() + this.timeoutMs];
+    let [mayBeDone, foreign, leaderless] = [false, 0, undefined as errors.BelfryError | undefined];
+    for (let tries = 1; ; tries++) {
+      const turn = this.#turn;
+      const left = deadline - performance.now();
+      const limit = nodes.length > 1 && (hasId || !isChange) ? Math.min(left, TRY_MS) : left;
+      const answer = await this.#try(nodes[turn % nodes.length] as Address, path, bytes, limit);
+      if (answer instanceof Buffer) return decode(answered, answer);
+      const { error, retryAfter } = answer as Refusal;
+      const is = (kind: typeof errors.BelfryError) => error instanceof kind;
+      if (FINAL.some(is)) throw error;
+      mayBeDone ||= isChange && is(errors.OutcomeUnknown);
+      foreign = is(errors.OtherCluster) ? foreign + 1 : 0;
+      // The answer of a node says more than the absence of another one.
+      if (is(errors.NoLeader)) leaderless = error;
+      const wait = Math.max(retryAfter, backoff(tries, nodes.length, BACKOFF_MAX_MS));
+      const mayPass = mayBeDone ? hasId && (PASSING.some(is) || retryAfter > 0) : PASSING.some(is);
+      // Calls that fail together move on by one node.
+      if (PASSING.some(is) && turn === this.#turn) this.#turn++;
+      if (!mayPass || foreign >= nodes.length || performance.now() + wait + TRY_MIN_MS >= deadline) {
+        if (mayBeDone) throw new errors.OutcomeUnknown(`the change may have been made: ${error.message}`);
+        if (is(errors.OutcomeUnknown) || is(errors.Unreachable)) throw leaderless ?? new errors.Unreachable(error.message);
+        throw error;
+      }
+      await sleep(wait);
+    }
+  }
+
+  close(): void {
+    for (const [key, connection] of this.#connections) this.#drop(key, connection);
+  }
+
+  async #try(node: Address, path: string, request: Buffer, limitMs: number): Promise<Buffer | Refusal> {
+    const { metadata, keys } = proofOf(this.cluster);
+    const key = [node.text, ...keys].join();
+    const connection = this.#connections.get(key) ?? connect(node, keys);
+    this.#connections.set(key, connection);
+    let client;
+    try {
+      client = await connection;
+      // A call on a broken connection would count as lost, although it was never sent.
+      if (client.getChannel().getConnectivityState(false) !== grpc.connectivityState.READY) {
+        throw new errors.Unreachable(`the connection to ${node.text} has ended`);
+      }
+    } catch (error) {
+      this.#drop(key, connection);
+      if (error instanceof errors.BelfryError) return { error, retryAfter: 0 };
+      throw error;
+    }
+    return new Promise((resolve) => {
+      const same = (bytes: Buffer) => bytes;
+      client.makeUnaryRequest(path, same, same, request, metadata, { deadline: Date.now() + limitMs }, (error, answer) => {
+        const refusal = error && refusalOf(error);
+        if (refusal?.error instanceof errors.OutcomeUnknown) this.#drop(key, connection);
+        resolve(refusal ?? answer ?? Buffer.alloc(0));
+      });
+    });
+  }
+
+  /** Calls under way go on after the close. */
+  #drop(key: string, connection: Promise<grpc.Client>): void {
+    if (this.#connections.get(key) !== connection) return;
+    this.#connections.delete(key);
+    connection.then((client) => { client.close(); }, () => undefined);
+  }
+}

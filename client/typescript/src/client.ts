@@ -1,0 +1,168 @@
+// The client: schedules, triggers and the ledger.
+import { setTimeout as sleep } from "node:timers/promises";
+import { Caller } from "./calls.js";
+import { type Given, millis, type Span } from "./codec.js";
+import type * as api from "./contract.js";
+import { NoLeader, NotEnded, NotFound, Unreachable } from "./errors.js";
+import { clusterOf, type Connection, variable } from "./nodes.js";
+import { invalid } from "./refusal.js";
+import { type Handler, type ReminderSettings, requestOf, type Settings } from "./settings.js";
+
+export interface ClientOptions extends Connection {
+  /** Default: BELFRY_NAMESPACE, or else `default`. */
+  namespace?: string | undefined;
+  /** The time limit of a call, with all its tries. Default: 10 seconds. */
+  timeout?: Span | undefined;
+}
+
+/** A row of the ledger. */
+export interface RunInfo extends Omit<api.Run, "outputTail"> {
+  /** The last 64 KiB of the output. Lists leave it out. */
+  output: string;
+}
+
+export interface WaitOptions {
+  /** After it the wait ends with NotEnded. Default: no limit. */
+  timeout?: Span | undefined;
+  signal?: AbortSignal | undefined;
+}
+
+/** Await it for the run that the trigger has made, or call `wait` for the end of that run. */
+export type Triggered = Promise<RunInfo> & { wait(options?: WaitOptions): Promise<RunInfo> };
+
+/** A wait reads its run often at first, and at last once a second. */
+const LOOK_FIRST_MS = 20;
+const LOOK_MAX_MS = 1000;
+
+export const ownNamespace = () => variable("BELFRY_NAMESPACE") ?? "default";
+
+/** A client of a cluster. It keeps no process alive between its calls. */
+export class Client {
+  readonly namespace: string;
+  readonly #caller: Caller;
+
+  constructor(options: ClientOptions = {}) {
+    this.namespace = options.namespace ?? ownNamespace();
+    this.#caller = new Caller(clusterOf(options), millis(options.timeout ?? "10s", "timeout"));
+  }
+
+  /** Creates a schedule, or changes it to these settings. A pause stays, and so does each setting that is not named. */
+  async ensure<Payload>(name: string, settings: Settings<Payload>): Promise<api.Schedule> {
+    return this.call("UpdateSchedule", requestOf(this.#schedule(name), settings));
+  }
+
+  /** Runs a handler once, at once if `at` has passed. A second call with its key moves the reminder. */
+  remind<Payload>(
+    key: string, at: Date, handler: string | Handler<Payload>, payload?: NoInfer<Payload>, settings: ReminderSettings = {},
+  ): Promise<api.Schedule> {
+    return this.ensure(key, { completionAction: "DELETE", allowPast: true, ...settings, at, handler, payload });
+  }
+
+  /** Deletes a reminder or another schedule, if there is one. */
+  async forget(name: string): Promise<void> {
+    await this.call("DeleteSchedule", { name: this.#schedule(name), allowMissing: true });
+  }
+
+  /** Runs a schedule once, now. Triggers with the same `requestId` make one run. */
+  trigger(name: string, options: Given<Omit<api.TriggerScheduleRequest, "name">> = {}): Triggered {
+    const made = (async () => infoOf(await this.call("TriggerSchedule", { ...options, name: this.#schedule(name) })))();
+    const wait = async (options?: WaitOptions) => {
+      const run = await made;
+      return this.wait(run.name, options).catch((cause: unknown) => {
+        // Any other error would say that nothing was done, and the caller would trigger again.
+        if (cause instanceof NotEnded) throw cause;
+        throw new NotEnded(`${run.name} was triggered, and its end is not known: ${String(cause)}`, { cause });
+      });
+    };
+    return Object.assign(made, { wait });
+  }
+
+  /** Waits until a run has ended, also through an outage of the cluster. */
+  async wait(run: string, { timeout, signal }: WaitOptions = {}): Promise<RunInfo> {
+    const deadline = performance.now() + (timeout === undefined ? Infinity : millis(timeout, "timeout"));
+    for (let pause = LOOK_FIRST_MS; ; pause = Math.min(pause * 1.5, LOOK_MAX_MS)) {
+      const found = await this.call("GetRun", { name: this.#run(run) }).catch((error: unknown) => {
+        if (!(error instanceof Unreachable || error instanceof NoLeader)) throw error;
+      });
+      if (found && !["DUE", "RUNNING", "UNSPECIFIED"].includes(found.state)) return infoOf(found);
+      const left = deadline - performance.now();
+      if (left <= 0) throw new NotEnded(`${run} has not ended in time: it is ${found?.state ?? "out of reach"}`);
+      await sleep(Math.min(pause, left), undefined, { signal });
+    }
+  }
+
+  async findSchedule(name: string): Promise<api.Schedule | undefined> {
+    return this.call("GetSchedule", { name: this.#schedule(name) }).catch(ifMissing);
+  }
+
+  /** Reads a run with its output, by its resource name or as SCHEDULE/RUN. */
+  async findRun(run: string): Promise<RunInfo | undefined> {
+    return this.call("GetRun", { name: this.#run(run) }).then(infoOf, ifMissing);
+  }
+
+  /** The schedules of the namespace, or those that fit: `backup`, `team=shop`, `state:failing`. */
+  async *schedules(filter = ""): AsyncGenerator<api.Schedule> {
+    let pageToken = "";
+    do {
+      const page = await this.call("ListSchedules", { parent: `namespaces/${this.namespace}`, filter, pageToken });
+      yield* page.schedules;
+      pageToken = page.nextPageToken;
+    } while (pageToken);
+  }
+
+  /** The runs of a schedule, or of all, newest first. */
+  async *runs(schedule = "-", filter: Given<Omit<api.ListRunsRequest, "parent" | "pageToken">> = {}): AsyncGenerator<RunInfo> {
+    let pageToken = "";
+    do {
+      const page = await this.call("ListRuns", { ...filter, parent: this.#schedule(schedule), pageToken });
+      yield* page.runs.map(infoOf);
+      pageToken = page.nextPageToken;
+    } while (pageToken);
+  }
+
+  async pause(name: string, reason: string): Promise<api.Schedule> {
+    return this.call("PauseSchedule", { name: this.#schedule(name), reason });
+  }
+
+  async resume(name: string): Promise<api.Schedule> {
+    return this.call("ResumeSchedule", { name: this.#schedule(name) });
+  }
+
+  async cancel(run: string, reason: string): Promise<RunInfo> {
+    return infoOf(await this.call("CancelRun", { name: this.#run(run), reason }));
+  }
+
+  /** Makes any call of the API that has one answer. Its names are resource names, of any namespace. */
+  call<Name extends keyof api.Calls>(method: Name, request: Given<api.Calls[Name][0]>): Promise<api.Calls[Name][1]> {
+    return this.#caller.call(method, request as object) as Promise<api.Calls[Name][1]>;
+  }
+
+  /** Closes the connections. A later call connects again. */
+  close(): void {
+    this.#caller.close();
+  }
+
+  #schedule(text: string): string {
+    return this.#named(text, /^([^/]+)$/, "$1", "NAME");
+  }
+
+  #run(text: string): string {
+    return this.#named(text, /^([^/]+)\/(?:runs\/)?([^/]+)$/, "$1/runs/$2", "SCHEDULE/RUN");
+  }
+
+  /** Names can come from data, so none leads into another namespace. */
+  #named(text: string, form: RegExp, resource: string, words: string): string {
+    const prefix = `namespaces/${this.namespace}/schedules/`;
+    const short = text.startsWith(prefix) ? text.slice(prefix.length) : text;
+    if (!form.test(short)) throw invalid("name", `"${text}" is not a name in the namespace ${this.namespace}: write ${words}`);
+    return prefix + short.replace(form, resource);
+  }
+}
+
+function infoOf({ outputTail, ...run }: api.Run): RunInfo {
+  return { ...run, output: Buffer.from(outputTail).toString() };
+}
+
+function ifMissing(error: unknown): undefined {
+  if (!(error instanceof NotFound)) throw error;
+}

@@ -1,0 +1,199 @@
+// The executor as a program sees it. Handlers run on the main thread, beside the rest of the service.
+import { randomUUID } from "node:crypto";
+import { hostname } from "node:os";
+import { join } from "node:path";
+import { Worker } from "node:worker_threads";
+import { ownNamespace } from "./client.js";
+import { contract, encode, millis, type Span } from "./codec.js";
+import { VERSION } from "./contract.js";
+import * as errors from "./errors.js";
+import { clusterOf, type Connection } from "./nodes.js";
+import { invalid } from "./refusal.js";
+import { Attempt, type Code, type Facts, factsOf, type Run, type Schema } from "./run.js";
+import { bytesOf, type Handler } from "./settings.js";
+import { Cell, type Ending, type LinkData, type Report, type ToLink, type ToMain } from "./threads.js";
+
+export type Logger = Record<"info" | "warn" | "error", (message: string, error?: unknown) => void>;
+
+export interface ExecutorOptions extends Connection {
+  /** The most runs at once. Default: 1. */
+  slots?: number | undefined;
+  pool?: string | undefined;
+  /** Takes only the runs of the namespace in BELFRY_NAMESPACE, or else of `default`. */
+  ownNamespace?: boolean | undefined;
+  /** Takes only the runs of these namespaces. Default: those of every namespace that uses the pool. */
+  namespaces?: readonly string[] | undefined;
+  /** The name in `belfry executor list`. Default: host and process. */
+  name?: string | undefined;
+  /** Labels for schedules that choose their executors. */
+  labels?: Record<string, string> | undefined;
+  /** The time that runs have when the executor stops. Default: 30 seconds. */
+  grace?: Span | undefined;
+  /** Default: warnings and errors go to the console. */
+  logger?: Logger | undefined;
+}
+
+export interface HandlerOptions {
+  /** The most runs of this handler at once. */
+  slots?: number | undefined;
+}
+
+export interface Trial extends Ending {
+  output: string;
+  progress?: string;
+}
+
+const CONSOLE: Logger = {
+  info: () => undefined,
+  warn: (message) => { console.warn(`belfry: ${message}`); },
+  error: (message, ...error) => { console.error(`belfry: ${message}`, ...error.filter(Boolean)); },
+};
+const SIGNALS = ["SIGTERM", "SIGINT"] as const;
+
+/** Takes runs for its handlers. */
+export class Executor {
+  readonly #handlers = new Map<string, Code>();
+  readonly #attempts = new Map<string, Attempt>();
+  readonly #logger: Logger;
+  readonly #stopped = new AbortController();
+  #serving: Promise<void> | undefined;
+  #isConnected = false;
+
+  constructor(private readonly options: ExecutorOptions = {}) {
+    this.#logger = options.logger ?? CONSOLE;
+  }
+
+  /** Adds a handler. With `input` it gets the payload as JSON, checked by that schema. Its result is not kept. */
+  handler(name: string, work: (run: Run) => unknown): Handler;
+  handler<Payload, Input>(
+    name: string, options: HandlerOptions & { input: Schema<Payload, Input> }, work: (run: Run, input: Input) => unknown,
+  ): Handler<Payload>;
+  handler(name: string, options: HandlerOptions, work: (run: Run) => unknown): Handler;
+  handler(name: string, second: Omit<Code, "work"> | Code["work"], third?: Code["work"]): Handler {
+    const [options, work] = third ? [second as Omit<Code, "work">, third] : [{}, second];
+    const refuse = (why: string) => invalid(`handler "${name}"`, why);
+    // A generator would succeed without running a line.
+    if (typeof work !== "function" || work.constructor.name.includes("Generator")) {
+      throw refuse("must be a function, and not a generator");
+    }
+    if ("~standard" in options || (work.length > 1 && !options.input)) {
+      throw refuse("its input needs a schema: give `{ input: schema }`");
+    }
+    if (this.#handlers.has(name)) throw refuse("exists already: give each handler its own name");
+    if (this.#serving) throw refuse("comes too late: add all handlers before `run`");
+    this.#handlers.set(name, { ...options, work });
+    return { name };
+  }
+
+  /**
+   * Takes runs until SIGTERM, SIGINT, `stop` or a drain by the cluster, and then until its runs have ended. A second
+   * signal ends the process. With `signals: false` it leaves the signals to the program.
+   *
+   * Throws if the cluster refuses it at its start, and if it ends with runs that it could not report.
+   */
+  async run({ signals = true } = {}): Promise<void> {
+    if (this.#serving) throw new Error("an executor runs only once: make a new one");
+    this.#serving = this.#serve(this.#linkData());
+    const stop = () => {
+      for (const signal of SIGNALS) process.off(signal, stop);
+      this.#stopped.abort();
+    };
+    if (signals) for (const signal of SIGNALS) process.on(signal, stop);
+    await this.#serving.finally(stop);
+  }
+
+  /** Takes no further runs, and waits for the end of `run`. Running code has the grace period. */
+  async stop(): Promise<void> {
+    this.#stopped.abort();
+    // `run` throws the error.
+    await this.#serving?.catch(() => undefined);
+  }
+
+  /** True while a leader can offer it runs: for a readiness probe. */
+  isConnected(): boolean {
+    return this.#isConnected && !this.#stopped.signal.aborted;
+  }
+
+  /** Carries a handler out without a cluster, for tests. `facts` sets the time, the attempt and so on. */
+  async trial<Payload>(
+    handler: string | Handler<Payload>, payload?: NoInfer<Payload>, facts: Partial<Facts> = {},
+  ): Promise<Trial> {
+    const schedule = typeof handler === "string" ? handler : handler.name;
+    const code = this.#handlers.get(schedule);
+    if (!code) throw invalid("handler", `unknown handler "${schedule}"`);
+    const { nominalTime = new Date(), attempt = 1 } = facts;
+    const usual: Facts = {
+      name: `namespaces/default/schedules/${schedule}/runs/trial`, namespace: "default", schedule,
+      nominalTime, scheduledTime: nominalTime, windowStart: nominalTime, mergedCount: 0, attempt, maxAttempts: attempt,
+      idempotencyKey: `trial-${randomUUID()}`, fencingToken: 1n, manual: true, backfill: false, traceParent: "",
+      payload: bytesOf(payload),
+    };
+    const [output, notes] = [[] as Uint8Array[], {} as { progress?: string }];
+    const { result, message } = await new Attempt({ ...usual, ...facts }, Int32Array.of(Cell.STARTED), (report) => {
+      if (report.kind === "output") output.push(report.data);
+      if (report.kind === "progress") notes.progress = report.text;
+    }).carryOut(code);
+    return { result, message, output: Buffer.concat(output).toString(), ...notes };
+  }
+
+  #linkData(): LinkData {
+    const { slots = 1, pool, labels, name = `${hostname()}-${process.pid}`, grace = "30s", namespaces } = this.options;
+    if (namespaces?.length === 0) {
+      throw invalid("namespaces", "is empty: name at least one, or leave it out to take the runs of all");
+    }
+    const limited = [...this.#handlers].flatMap(([name, { slots }]) => (slots === undefined ? [] : [[name, slots] as const]));
+    const hello = {
+      executorId: randomUUID(), displayName: name, version: VERSION, pool, labels, slots, sendsOutput: true,
+      handlers: [...this.#handlers.keys()],
+      handlerSlots: Object.fromEntries(limited),
+      namespaces: [...(this.options.ownNamespace ? [ownNamespace()] : []), ...(namespaces ?? [])],
+    };
+    // A mistake would otherwise show only in the link thread, as a broken stream.
+    encode(contract.lookupType("belfry.v1.Hello"), hello);
+    return { cluster: clusterOf(this.options), hello, graceMs: millis(grace, "grace") };
+  }
+
+  async #serve(workerData: LinkData): Promise<void> {
+    const { signal } = this.#stopped;
+    if (signal.aborted) return;
+    // Flags of the program, such as a loader or `--input-type`, are not meant for this thread.
+    const link = new Worker(join(__dirname, "link.js"), { workerData, execArgv: [] });
+    const post = (message: ToLink) => { link.postMessage(message); };
+    signal.addEventListener("abort", () => { post({ kind: "stop" }); });
+    try {
+      await new Promise<void>((resolve, reject) => {
+        link.on("error", reject).on("message", (message: ToMain) => {
+          if (message.kind === "start") void this.#carryOut(message, post);
+          else if (message.kind === "abort") this.#attempts.get(message.runId)?.notice();
+          else if (message.kind === "connected") this.#isConnected = message.is;
+          else if (message.kind === "log") this.#logger[message.level](message.text);
+          else if (!message.error) resolve();
+          // An error loses its class on the way from another thread.
+          else reject(new errors[message.error.name as keyof typeof errors](message.error.message));
+        });
+      });
+    } finally {
+      await link.terminate();
+      this.#isConnected = false;
+      for (const attempt of this.#attempts.values()) attempt.abandon();
+    }
+  }
+
+  async #carryOut({ grant, token, cell }: ToMain & { kind: "start" }, post: (message: ToLink) => void): Promise<void> {
+    const code = this.#handlers.get(grant.handler);
+    if (!code || Atomics.compareExchange(cell, 0, Cell.WAITING, Cell.STARTED) !== Cell.WAITING) return;
+    const { runId } = grant;
+    const report = (report: Report) => { post({ ...report, runId, token }); };
+    const attempt = new Attempt(factsOf(grant, token), cell, report);
+    this.#attempts.set(runId, attempt);
+    const { error, ...ending } = await attempt.carryOut(code);
+    this.#attempts.delete(runId);
+    report({ kind: "ended", ending });
+    const cause = Atomics.load(cell, 0);
+    const result = cause === Cell.TIMED_OUT ? "timed out" : ending.result;
+    const text = `run ${grant.run}, attempt ${grant.attempt}: ${result}`;
+    if (result === "succeeded" || (result === "cancelled" && cause === Cell.CANCELLED)) this.#logger.info(text);
+    else if (result === "not started") this.#logger.warn(`${text}: ${ending.message}`);
+    else this.#logger.error(text, error);
+  }
+}

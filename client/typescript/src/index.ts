@@ -1,0 +1,9 @@
+// The SDK of Belfry for TypeScript and JavaScript. docs/typescript.md is its manual.
+export { Client, type ClientOptions, type RunInfo, type Triggered, type WaitOptions } from "./client.js";
+export type { Given, Span } from "./codec.js";
+export type * as api from "./contract.js";
+export * from "./errors.js";
+export { Executor, type ExecutorOptions, type HandlerOptions, type Logger, type Trial } from "./executor.js";
+export type { Connection } from "./nodes.js";
+export type { Facts, Run, Schema } from "./run.js";
+export type { Handler, ReminderSettings, Settings } from "./settings.js";

@@ -1,0 +1,142 @@
+// The link thread of an executor: it dials nodes and keeps the stream alive, whatever the handlers do to the main
+// thread (ALIVE-1).
+import type { StatusObject } from "@grpc/grpc-js";
+import { setTimeout as sleep } from "node:timers/promises";
+import { parentPort, workerData } from "node:worker_threads";
+import { contract, decode, encode, type Given } from "./codec.js";
+import type * as api from "./contract.js";
+import { InvalidArgument, OtherCluster, PermissionDenied, Unauthenticated, Unreachable } from "./errors.js";
+import { Leases } from "./leases.js";
+import { type Address, backoff, connect, proofOf } from "./nodes.js";
+import { type Refusal, refusalOf } from "./refusal.js";
+import type { LinkData, ToLink, ToMain } from "./threads.js";
+
+/** Times and counts of docs/protocol.md. */
+const BACKOFF_MAX_MS = 5000;
+const SILENT_INTERVALS_MAX = 3;
+const COMPLAIN_AGAIN_MS = 60_000;
+/** The time for a Welcome, and the time without one before a warning. An election takes about a second. */
+const WELCOME_MS = 5000;
+/** The time for the answer to a Begin or a completion. After it the next stream asks again. */
+const ANSWER_MS = 30_000;
+/** The time after the grace period in which code ends and its completion is delivered. */
+const LAST_WORDS_MS = 15_000;
+
+const { cluster, hello, graceMs } = workerData as LinkData;
+const [MESSAGE, REPLY] = [contract.lookupType("belfry.v1.ExecutorMessage"), contract.lookupType("belfry.v1.ExecutorReply")];
+const tellMain = (message: ToMain) => { parentPort?.postMessage(message); };
+const leases = new Leases(hello, tellMain);
+/** The last Welcome that was accepted. */
+let served: api.Welcome | undefined;
+const complainedAt = { warn: -Infinity, error: -Infinity };
+
+function complain(level: "warn" | "error", text: string): void {
+  if (performance.now() - complainedAt[level] < COMPLAIN_AGAIN_MS) return;
+  complainedAt[level] = performance.now();
+  tellMain({ kind: "log", level, text });
+}
+
+function endIfDrained(): void {
+  if (leases.isDraining && leases.table.size === 0) tellMain({ kind: "done" });
+}
+
+/** True for a cluster that a restore has replaced (DIAL-6). */
+function isReplaced({ originClusterId: origin, restoredUnixMs }: api.Welcome): boolean {
+  return !!served && restoredUnixMs < served.restoredUnixMs && ["", served.originClusterId].includes(origin);
+}
+
+/** Serves one stream to its end. Returns the cause of the end, and whether a leader had taken the stream. */
+async function session(node: Address): Promise<Refusal & { wasWelcomed?: boolean }> {
+  const { metadata, keys } = proofOf(cluster);
+  const client = await connect(node, keys);
+  const call = client.makeBidiStreamRequest(
+    "/belfry.v1.ExecutorService/Session",
+    (message: Given<api.ExecutorMessage>) => encode(MESSAGE, message),
+    (bytes) => decode(REPLY, bytes),
+    metadata,
+  );
+  call.write({ hello: { ...hello, held: leases.held() } });
+  return new Promise((resolve) => {
+    let [wasWelcomed, isOver, silent] = [false, false, 0];
+    const close = (refusal: Refusal | string) => {
+      if (isOver) return;
+      isOver = true;
+      clearTimeout(timer);
+      leases.disconnected();
+      call.cancel();
+      client.close();
+      const cause = typeof refusal === "string" ? { error: new Unreachable(`${node.text} ${refusal}`), retryAfter: 0 } : refusal;
+      resolve({ ...cause, wasWelcomed });
+    };
+    let timer = setTimeout(close, WELCOME_MS, "does not answer");
+    const welcomed = (welcome: api.Welcome) => {
+      [served, wasWelcomed] = [welcome, true];
+      clearTimeout(timer);
+      // Silence is counted, not timed: a process that was itself stopped has asked only once.
+      timer = setInterval(() => {
+        if (++silent > SILENT_INTERVALS_MAX || leases.longestWait() > ANSWER_MS) close("has stopped answering");
+        else call.write({ keepAlive: {} });
+      }, welcome.keepAliveMs);
+      leases.connected(welcome, (message) => call.write(message));
+      tellMain({ kind: "connected", is: !welcome.refusal });
+      if (welcome.refusal) complain("error", welcome.refusal);
+      else tellMain({ kind: "log", level: "info", text: `connected to ${node.text}` });
+    };
+    call.on("error", (status: StatusObject) => { close(refusalOf(status)); });
+    call.on("end", () => { close("has ended the stream"); });
+    call.on("data", (reply: api.ExecutorReply) => {
+      silent = 0;
+      if (isOver) return;
+      if (wasWelcomed) leases.heard(reply);
+      else if (reply.welcome && isReplaced(reply.welcome)) close("belongs to a cluster that a restore has replaced");
+      else if (reply.welcome) welcomed(reply.welcome);
+      endIfDrained();
+    });
+  });
+}
+
+async function dial(): Promise<void> {
+  let [failures, foreign, lostAt] = [0, 0, performance.now()];
+  for (let turn = 0; ; turn++) {
+    const { error, retryAfter, wasWelcomed } = await session(cluster.nodes[turn % cluster.nodes.length] as Address).catch(
+      (error: unknown) => ({ error: error as Error, retryAfter: 0, wasWelcomed: false }),
+    );
+    if (wasWelcomed) {
+      [failures, lostAt] = [0, performance.now()];
+      tellMain({ kind: "connected", is: false });
+    }
+    foreign = error instanceof OtherCluster ? foreign + 1 : 0;
+    const isRefused = [InvalidArgument, PermissionDenied, Unauthenticated].some((kind) => error instanceof kind);
+    if (isRefused || foreign >= cluster.nodes.length) {
+      if (!served) {
+        tellMain({ kind: "done", error: { name: error.name, message: error.message } });
+        return;
+      }
+      complain("error", `the executor is refused, and keeps trying: ${error.message}`);
+    } else if (performance.now() - lostAt > WELCOME_MS) {
+      complain("warn", `the executor has no leader, and keeps trying: ${error.message}`);
+    }
+    await sleep(Math.max(retryAfter, backoff(++failures, cluster.nodes.length, BACKOFF_MAX_MS)));
+  }
+}
+
+function giveUp(): void {
+  const runs = [...leases.table.values()].map(({ grant }) => grant.run);
+  const message = `${runs.length} runs were not reported, and may become UNKNOWN: ${runs.slice(0, 10).join(", ")}`;
+  tellMain({ kind: "done", error: { name: "OutcomeUnknown", message } });
+}
+
+parentPort?.on("message", (message: ToLink) => {
+  if (message.kind !== "stop") {
+    leases.reported(message);
+    return;
+  }
+  leases.drain();
+  endIfDrained();
+  setTimeout(() => {
+    leases.endAll();
+    setTimeout(giveUp, LAST_WORDS_MS);
+  }, Math.min(graceMs, 2 ** 31 - 1));
+});
+
+void dial();

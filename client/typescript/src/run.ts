@@ -1,0 +1,188 @@
+// The run that a handler gets, and the carrying out of one attempt on the main thread.
+import { AsyncLocalStorage } from "node:async_hooks";
+import { inspect } from "node:util";
+import type * as api from "./contract.js";
+import { Cancelled, NoRetry, NotStarted, ResultUnknown, Unanswered } from "./errors.js";
+import { type Ending, type Report, TOLD } from "./threads.js";
+
+/** Facts about one attempt of a run. */
+export interface Facts {
+  /** The resource name, which includes the namespace and the schedule. */
+  name: string;
+  namespace: string;
+  schedule: string;
+  /** The instant that the run is for, however late it is. Use this, not the clock. */
+  nominalTime: Date;
+  /** The instant at which it was meant to begin. */
+  scheduledTime: Date;
+  /** The run stands for all instants after this one, up to its nominal time. */
+  windowStart: Date;
+  /** The number of older instants that were merged into this run. */
+  mergedCount: number;
+  /** The number of this attempt, from 1. */
+  attempt: number;
+  maxAttempts: number;
+  /** Equal for all attempts of this run, and for no other run. */
+  idempotencyKey: string;
+  /** Larger for every later attempt of the schedule. */
+  fencingToken: bigint;
+  /** True if the run was triggered. */
+  manual: boolean;
+  /** True if the run makes up for an instant of the past. */
+  backfill: boolean;
+  /** The header `traceparent` for spans of this run. Empty if the cluster sends no traces. */
+  traceParent: string;
+  /** The payload of the schedule as it was stored. */
+  payload: Uint8Array;
+}
+
+/** `check`, `progress` and `extend` throw Cancelled once the run is to end, also while the event loop is blocked. */
+export interface Run extends Readonly<Facts> {
+  /** Aborts at a cancel, at the attempt timeout, and at the end of the executor's grace period. */
+  readonly signal: AbortSignal;
+  readonly check: () => void;
+  /** Notes how far the run is, for people: one line of at most 256 bytes. */
+  readonly progress: (note: string) => void;
+  /** Starts the attempt timeout again, because the run makes progress. */
+  readonly extend: () => void;
+  /** Adds to the output of the run, and prints nothing. */
+  readonly write: (output: string | Uint8Array) => void;
+}
+
+/** The part of https://standardschema.dev that is used here. Schemas of zod, valibot and ArkType have it. */
+export interface Schema<Payload = unknown, Input = Payload> {
+  readonly "~standard": {
+    readonly validate: (value: unknown) => Checked<Input> | Promise<Checked<Input>>;
+    readonly types?: { readonly input: Payload; readonly output: Input } | undefined;
+  };
+}
+type Checked<Input> = { readonly value: Input; readonly issues?: undefined } | { readonly issues: readonly Issue[] };
+interface Issue {
+  readonly message: string;
+  readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
+}
+
+export interface Code {
+  input?: Schema | undefined;
+  slots?: number | undefined;
+  work: (run: Run, input: never) => unknown;
+}
+
+/** The errors that say how an attempt has ended. A subclass stands before its parent. */
+const MARKS = [[Unanswered, "unanswered"], [ResultUnknown, "unknown"], [NoRetry, "failed for good"]] as const;
+/** Errors may be their own causes. */
+const CAUSES_MAX = 10;
+
+const current = new AsyncLocalStorage<Run>();
+let isCapturing = false;
+
+export function factsOf(grant: api.Grant, token: string): Facts {
+  const { run: name, mergedCount, attempt, maxAttempts, idempotencyKey, manual, backfill, traceParent, payload } = grant;
+  const [, namespace = "", , schedule = ""] = name.split("/");
+  return {
+    name, namespace, schedule, mergedCount, attempt, maxAttempts, idempotencyKey, manual, backfill, traceParent, payload,
+    nominalTime: new Date(grant.nominalUnixMs),
+    scheduledTime: new Date(grant.scheduledUnixMs),
+    windowStart: new Date(grant.windowStartUnixMs),
+    fencingToken: BigInt(token),
+  };
+}
+
+export class Attempt {
+  readonly run: Run;
+  readonly #control = new AbortController();
+
+  constructor(facts: Facts, private readonly cell: Int32Array, report: (report: Report) => void) {
+    const { signal } = this.#control;
+    const check = () => {
+      this.notice();
+      signal.throwIfAborted();
+    };
+    this.run = {
+      ...facts,
+      signal,
+      check,
+      // JavaScript may pass any value. An error in the link thread would lose the leases of all runs.
+      progress: (note: unknown) => { check(); report({ kind: "progress", text: String(note) }); },
+      extend: () => { check(); report({ kind: "extend" }); },
+      write: (output: unknown) => {
+        const data = output instanceof Uint8Array ? new Uint8Array(output) : new TextEncoder().encode(String(output));
+        report({ kind: "output", data });
+      },
+    };
+  }
+
+  /** Aborts the signal if the link thread has told the code to end. */
+  notice(): void {
+    const reason = TOLD[Atomics.load(this.cell, 0)];
+    if (reason) this.#control.abort(new Cancelled(reason));
+  }
+
+  /** Tells the code to end, because its executor has ended and nothing keeps its lease. */
+  abandon(): void {
+    this.#control.abort(new Cancelled("the executor has ended"));
+  }
+
+  /** Never throws. The stack of an error is added to the output. */
+  async carryOut(code: Code): Promise<Ending & { error?: unknown }> {
+    capturePrints();
+    try {
+      await current.run(this.run, async () => {
+        const input = code.input && (await inputOf(code.input, this.run.payload));
+        await code.work(this.run, input as never);
+      });
+      return { result: "succeeded", message: "" };
+    } catch (error) {
+      const ending = endingOf(error, this.run.signal);
+      if (ending.result !== "cancelled") this.run.write(`${inspect(error)}\n`);
+      return { ...ending, error };
+    }
+  }
+}
+
+async function inputOf(schema: Schema, payload: Uint8Array): Promise<unknown> {
+  let value: unknown;
+  try {
+    value = payload.length === 0 ? undefined : JSON.parse(Buffer.from(payload).toString());
+  } catch (cause) {
+    throw new NoRetry("the payload is not JSON", { cause });
+  }
+  const checked = await schema["~standard"].validate(value);
+  if (!checked.issues) return checked.value;
+  const words = checked.issues.map(({ path = [], message }) => {
+    const keys = path.map((part) => String(typeof part === "object" ? part.key : part));
+    return `${["payload", ...keys].join(".")}: ${message}`;
+  });
+  throw new NoRetry(words.join("; "));
+}
+
+/** Any value can be thrown, and some libraries put objects into the message of an error. */
+const wordsOf = (value: unknown) => (typeof value === "string" ? value : inspect(value));
+
+function endingOf(error: unknown, signal: AbortSignal): Ending {
+  if (!(error instanceof Error)) return { result: "failed", message: wordsOf(error) };
+  const chain = [error];
+  for (let cause = error.cause; cause instanceof Error && chain.length < CAUSES_MAX; cause = cause.cause) chain.push(cause);
+  // A caller may have had effects of its own, so NotStarted does not count as a cause.
+  const inherited = MARKS.find(([kind]) => chain.some((one) => one instanceof kind))?.[1];
+  const mark = error instanceof NotStarted ? "not started" : inherited;
+  const isAborted = signal.aborted && chain.some((one) => one === signal.reason || one.name === "AbortError");
+  // Errors such as that of `fetch` say little without their causes. Others repeat them.
+  const join = (text: string, { message }: Error) => (text.includes(wordsOf(message)) ? text : `${text}: ${wordsOf(message)}`);
+  const message = chain.reduce(join, mark ? wordsOf(error.message) : String(error));
+  return { result: mark ?? (isAborted ? "cancelled" : "failed"), message };
+}
+
+/** Copies all that the code of a run writes to stdout and stderr into the output of that run. */
+function capturePrints(): void {
+  if (isCapturing) return;
+  isCapturing = true;
+  for (const stream of [process.stdout, process.stderr]) {
+    const write = stream.write.bind(stream);
+    stream.write = (chunk: string | Uint8Array, ...rest: unknown[]) => {
+      const accepted = write(chunk, ...(rest as []));
+      current.getStore()?.write(chunk);
+      return accepted;
+    };
+  }
+}

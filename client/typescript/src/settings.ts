@@ -1,0 +1,89 @@
+// The settings of `ensure`, and the request that they stand for.
+//
+// The update mask has the target, all rules of the timing, and of the other fields those that the program names. So a
+// rule that is deleted from the program ends, and a setting that people added by hand stays.
+import { Type } from "protobufjs";
+import { contract, type Given, type Span } from "./codec.js";
+import type * as api from "./contract.js";
+import { invalid } from "./refusal.js";
+
+/** A handler by its name, with the type of its payload. `Executor.handler` gives one back. */
+export interface Handler<Payload = unknown> {
+  readonly name: string;
+  /** It exists only as a type. */
+  readonly payload?: Payload;
+}
+
+type Some<T> = T | readonly T[] | undefined;
+/** Fields that no update changes. */
+type Fixed = "name" | "uid" | "etag" | "generation" | "state" | "pause" | "createTime" | "updateTime" | "status";
+
+/** Every field of a schedule, as schedules.proto has it, and short forms for the common ones. */
+export interface ReminderSettings extends Given<Omit<api.Schedule, Fixed>> {
+  /** An IANA name such as `Europe/Berlin`. */
+  tz?: string | undefined;
+  /** Further attempts after a failed one. */
+  retries?: number | undefined;
+  /** Accepts one `at` that has passed. It runs at once. */
+  allowPast?: boolean | undefined;
+  /** Fields that take their defaults again, such as `policies.startDeadline`. */
+  reset?: Some<string>;
+}
+
+/** A schedule without a rule runs only when it is triggered. Of several rules all instants count. */
+export interface Settings<Payload = unknown> extends ReminderSettings {
+  cron?: Some<string>;
+  every?: Some<Span>;
+  at?: Some<Date>;
+  handler?: string | Handler<Payload> | undefined;
+  /** The input of the handler: bytes as they are, anything else as JSON. */
+  payload?: NoInfer<Payload> | undefined;
+}
+
+/** The rule of the other SDKs for a schedule that runs only by hand. */
+const NEVER = { cron: { expression: "0 0 31 2 *", allowNever: true } };
+const ALWAYS_NAMED = ["target", ...["include", "exclude", "timeZone", "startTime", "endTime"].map((name) => `timing.${name}`)];
+
+const all = <T>(some: Some<T>) => (some === undefined ? [] : ([some].flat() as T[]));
+
+export function bytesOf(payload: unknown): Uint8Array {
+  if (payload instanceof Uint8Array) return payload;
+  return Buffer.from(payload === undefined ? "" : JSON.stringify(payload));
+}
+
+export function requestOf(name: string, settings: Settings): Given<api.UpdateScheduleRequest> {
+  const { cron, every, at, tz, handler, payload, retries, allowPast, reset, ...schedule } = settings;
+  const include = [
+    ...(schedule.timing?.include ?? []),
+    ...all(cron).map((expression) => ({ cron: { expression } })),
+    ...all(every).map((span) => ({ interval: { every: span } })),
+    ...all(at).map((atTime) => ({ atTime })),
+  ];
+  // A rule whose value is undefined is a mistake, such as an unset variable. The node refuses the empty timing.
+  const isByHand = include.length === 0 && !["cron", "every", "at", "after"].some((rule) => rule in settings);
+  schedule.timing = { ...schedule.timing, include: isByHand ? [NEVER] : include, timeZone: tz ?? schedule.timing?.timeZone };
+  if (handler !== undefined) {
+    const target = { handler: typeof handler === "string" ? handler : handler.name, payload: bytesOf(payload) };
+    schedule.target = { ...schedule.target, handler: target };
+  } else if (payload !== undefined) {
+    throw invalid("payload", "needs a `handler`");
+  }
+  if (retries !== undefined) {
+    if (!Number.isInteger(retries) || retries < 0) throw invalid("retries", "must be an integer, 0 or more");
+    schedule.policies = { ...schedule.policies, retry: { ...schedule.policies?.retry, maxAttempts: retries + 1 } };
+  }
+  const named = [...ALWAYS_NAMED, ...pathsOf(contract.lookupType("belfry.v1.Schedule"), schedule), ...all(reset)];
+  const paths = [...new Set(named.map((path) => path.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)))];
+  return { schedule: { ...schedule, name }, updateMask: { paths }, allowMissing: true, allowPast };
+}
+
+/** The fields that are set, as exactly as a mask can name them. A duration is one value, and so is a choice. */
+function pathsOf(type: Type, message: object): string[] {
+  return Object.entries(message).flatMap(([name, value]: [string, unknown]) => {
+    const field = type.fields[name];
+    const inner = field && !field.repeated && !field.map ? field.resolvedType : null;
+    const hasParts = inner instanceof Type && inner.fullName.startsWith(".belfry.") && inner.oneofsArray.length === 0;
+    if (hasParts && typeof value === "object" && value) return pathsOf(inner, value).map((path) => `${name}.${path}`);
+    return value === undefined ? [] : [name];
+  });
+}

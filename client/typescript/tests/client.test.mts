@@ -1,0 +1,138 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer } from "node:net";
+import { test } from "node:test";
+import { Client, InvalidArgument, NoLeader, NotEnded, NotFound, OutcomeUnknown, Unreachable } from "belfry-sdk";
+import { Cluster, freeAddresses } from "./surroundings.mjs";
+
+const { endpoints } = await Cluster.start(1);
+const client = new Client({ endpoints });
+
+async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
+  const list = [];
+  for await (const item of items) list.push(item);
+  return list;
+}
+
+test("ensure stores each kind of field, and reads it back in the same form", async () => {
+  const startTime = new Date("2098-01-01T00:00:00.250Z");
+  const stored = await client.ensure("kinds", {
+    cron: ["0 9 * * *", "0 10 * * *"], every: "1h30m", tz: "Europe/Berlin", timing: { startTime },
+    handler: "h", payload: { é: 7 }, retries: 2, labels: { team: "shop" }, maxRuns: 2 ** 40,
+    policies: { overlapPolicy: "BUFFER_ALL", attemptTimeout: "1500ms", retry: { nonRetryableCodes: [64] } },
+  });
+  const { timing, policies, target } = stored;
+  assert.ok(timing);
+  const rules = timing.include.map((rule) => rule.cron?.expression ?? rule.interval?.every);
+  assert.deepEqual(rules, ["0 9 * * *", "0 10 * * *", "5400s"]);
+  assert.deepEqual([timing.timeZone, timing.startTime, timing.endTime], ["Europe/Berlin", startTime, undefined]);
+  assert.deepEqual([policies?.overlapPolicy, policies?.attemptTimeout], ["BUFFER_ALL", "1.5s"]);
+  assert.deepEqual([policies?.retry?.maxAttempts, policies?.retry?.nonRetryableCodes], [3, [64]]);
+  assert.equal(Buffer.from(target?.handler?.payload ?? "").toString(), '{"é":7}');
+  assert.deepEqual([stored.labels, stored.maxRuns, stored.state], [{ team: "shop" }, 2 ** 40, "ACTIVE"]);
+  assert.equal((await client.ensure("kinds", { timing, policies, target })).etag, stored.etag);
+});
+
+test("ensure replaces rules and target, and keeps a pause and what it does not name", async () => {
+  const first = { cron: "@daily", tz: "Asia/Tokyo", retries: 1, priority: 7, policies: { startDeadline: "1m" } } as const;
+  await client.ensure("kept", { ...first, target: { command: { shell: "date" } } });
+  await client.pause("kept", "the database is moving");
+  const stored = await client.ensure("kept", { every: "1h", handler: "h", policies: { retry: { maxBackoff: "2m" } } });
+  assert.deepEqual([stored.timing?.include.length, stored.target?.command], [1, undefined]);
+  assert.notEqual(stored.timing?.timeZone, "Asia/Tokyo");
+  assert.deepEqual([stored.state, stored.priority, stored.policies?.startDeadline], ["PAUSED", 7, "60s"]);
+  assert.deepEqual([stored.policies?.retry?.maxAttempts, stored.policies?.retry?.maxBackoff], [2, "120s"]);
+  const reset = await client.ensure("kept", { every: "1h", handler: "h", reset: "policies.startDeadline" });
+  assert.equal(reset.policies?.startDeadline, undefined);
+  assert.equal((await client.resume("kept")).state, "ACTIVE");
+});
+
+test("a wrong setting is refused by its name, and nothing is stored", async () => {
+  const wrong: [object, RegExp][] = [
+    [{ crom: "@daily" }, /crom: unknown field/],
+    [{ cron: undefined }, /timing\.include/],
+    [{ cron: "61 * * * *" }, /61/],
+    [{ tz: "Berlin" }, /Europe\/Berlin/],
+    [{ every: 60 }, /every: must be a duration/],
+    [{ every: "5 minutes" }, /every: must be a duration/],
+    [{ at: new Date("never") }, /atTime: must be a valid Date/],
+    [{ priority: -1 }, /priority: must be an integer/],
+    [{ retries: -1 }, /retries/],
+    [{ labels: new Map([["a", "b"]]) }, /labels: must be a plain object/],
+    [{ policies: { overlapPolicy: "skip" } }, /overlapPolicy: must be one of HOLD_ONE, SKIP/],
+    [{ target: { command: { shell: "date" } } }, /cannot be combined with `command`/],
+    [{ pause: { reason: "x" } }, /cannot be updated/],
+  ];
+  for (const [settings, message] of wrong) {
+    const error = await client.ensure("wrong", { handler: "h", ...settings }).catch((error: unknown) => error);
+    assert.ok(error instanceof InvalidArgument && error.fields.length > 0, JSON.stringify([settings, error]));
+    assert.match(error.message, message);
+  }
+  assert.equal(await client.findSchedule("wrong"), undefined);
+});
+
+test("a reminder is moved and forgotten", async () => {
+  const [first, second] = [new Date("2099-01-01T09:00Z"), new Date("2099-02-01T09:00Z")];
+  await client.remind("order-7", first, "remind", 7);
+  const moved = await client.remind("order-7", second, "remind", 7, { retries: 3 });
+  assert.deepEqual([moved.status?.nextTimes, moved.completionAction], [[second], "DELETE"]);
+  await client.forget("order-7");
+  await client.forget("order-7");
+  assert.equal(await client.findSchedule("order-7"), undefined);
+});
+
+test("a trigger is made once for its id, waited for, and cancelled", async () => {
+  assert.deepEqual((await client.ensure("by-hand", { handler: "absent" })).status?.nextTimes, []);
+  const run = await client.trigger("by-hand", { requestId: "export-4711" });
+  await assert.rejects(client.trigger("by-hand", { requestId: "export-4711" }).wait({ timeout: "50ms" }), NotEnded);
+  await assert.rejects(client.trigger("by-hand", { requestId: "" }), InvalidArgument);
+  assert.deepEqual((await all(client.runs("by-hand"))).map(({ name }) => name), [run.name]);
+  await assert.rejects(client.wait(run.name, { signal: AbortSignal.abort() }), { name: "AbortError" });
+  const ended = client.wait(run.name);
+  await client.cancel(run.name.replace(/.*schedules\/|runs\//g, ""), "started by mistake");
+  assert.equal((await ended).state, "CANCELLED");
+  assert.equal((await client.findRun(run.name))?.cancel?.reason, "started by mistake");
+  await assert.rejects(client.trigger("absent").wait(), (error) => error instanceof NotFound && !!error.reason);
+});
+
+test("lists have all pages, and names stay in the namespace of the client", async () => {
+  const many = new Client({ endpoints, namespace: "many" });
+  await Promise.all(Array.from({ length: 105 }, (_, number) => many.ensure(`s-${number}`, { handler: "h" })));
+  assert.equal((await all(many.schedules())).length, 105);
+  for (const name of ["many/s-1", "namespaces/many/schedules/s-1"]) await assert.rejects(client.forget(name), InvalidArgument);
+  assert.ok(await many.findSchedule("namespaces/many/schedules/s-1"));
+});
+
+test("a call goes on to the next node, and says why none served it", async () => {
+  const absent = await freeAddresses(1);
+  assert.equal(await new Client({ endpoints: [...absent, endpoints] }).findSchedule("none"), undefined);
+  await assert.rejects(new Client({ endpoints: absent, timeout: "200ms" }).forget("none"), Unreachable);
+  assert.throws(() => new Client({ endpoints: "localhost" }), /write host:port/);
+  const broken = await Cluster.start(3);
+  const leader = Number((await new Client({ endpoints: broken.endpoints }).call("GetClusterStatus", {})).leaderId);
+  await Promise.all([broken.kill(leader), broken.kill((leader % 3) + 1)]);
+  await assert.rejects(new Client({ endpoints: broken.endpoints, timeout: "5s" }).findSchedule("none"), NoLeader);
+});
+
+test("a trigger whose answer is lost makes one run", async (t) => {
+  let losses = 0;
+  const [host, port] = endpoints.split(":");
+  // It cuts the connection when the node's answer names the run.
+  const proxy = createServer((near) => {
+    const far = connect(Number(port), host);
+    near.on("error", () => undefined).on("close", () => far.destroy()).pipe(far);
+    far.on("data", (data) => (data.includes("/runs/") && losses-- > 0 ? near.destroy() : near.write(data)));
+  }).listen(0, "127.0.0.1");
+  await once(proxy, "listening");
+  const address = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+  const behind = (timeout: "2s" | "30s") => new Client({ endpoints: address, timeout });
+  const [patient, hasty] = [behind("30s"), behind("2s")];
+  t.after(() => { patient.close(); hasty.close(); proxy.close(); });
+  await client.ensure("lost", { handler: "absent" });
+  losses = 2;
+  await patient.trigger("lost");
+  assert.deepEqual([losses, (await all(client.runs("lost"))).length], [-1, 1]);
+  losses = Infinity;
+  await assert.rejects(hasty.trigger("lost"), OutcomeUnknown);
+  assert.equal((await all(client.runs("lost"))).length, 2);
+});

@@ -1,0 +1,160 @@
+import assert from "node:assert/strict";
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Client, Executor, type ExecutorOptions, InvalidArgument, NoRetry, NotStarted, ResultUnknown } from "belfry-sdk";
+import { z } from "zod";
+import { BELFRY, Cluster, exec, own, QUIET, serve, start, until } from "./surroundings.mjs";
+
+const { endpoints } = await Cluster.start(1);
+const client = new Client({ endpoints });
+const executorWith = (options: ExecutorOptions = {}) => new Executor({ endpoints, logger: QUIET, ...options });
+const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+
+test("the examples of the manual work, and end at SIGTERM", async () => {
+  const env = { BELFRY_ENDPOINT: endpoints, BELFRY_NAMESPACE: "shop" };
+  const shop = start("examples/shop.mjs", env);
+  const theirs = new Client({ endpoints, namespace: "shop" });
+  await until("the schedule is there", () => theirs.findSchedule("invoice"));
+  const { stdout } = await exec(process.execPath, [own("build/examples/trigger.mjs")], { env });
+  assert.match(stdout, /^SUCCEEDED an invoice for customer 7 as of 2/);
+  await theirs.remind("order-4711", new Date(Date.now() - 1000), "invoice", { customer: 12 });
+  await until("the reminder has run and is gone", async () => !(await theirs.findSchedule("order-4711")));
+  shop.child.kill("SIGTERM");
+  assert.equal(await shop.exit, 0);
+});
+
+test("values of a wrong type end only their own run", async (t) => {
+  const executor = executorWith();
+  executor.handler("untyped", (run) => {
+    run.progress(3 as never);
+    run.write(4 as never);
+    throw Object.assign(new NoRetry(), { message: { code: 5 } });
+  });
+  serve(t, executor);
+  await client.ensure("untyped", { handler: "untyped" });
+  const run = await client.trigger("untyped").wait();
+  assert.deepEqual([run.state, run.message, run.output[0]], ["FAILED", "{ code: 5 }", "4"]);
+});
+
+test("an error is retried and logged, and a wrong input fails for good", async (t) => {
+  const logged: unknown[] = [];
+  const executor = executorWith({ logger: { ...QUIET, error: (_, error) => logged.push(error) } });
+  const away = new Error("fetch failed", { cause: new Error("connection refused") });
+  const Input = z.object({ day: z.iso.date().transform((day) => new Date(day)) });
+  const handler = executor.handler("typed", { input: Input }, (run, input) => {
+    if (run.attempt === 1) throw away;
+    run.write(`${input.day.getUTCFullYear()} ${run.schedule} ${run.idempotencyKey} ${run.fencingToken}`);
+  });
+  serve(t, executor);
+  const retried = { retries: 3, policies: { retry: { initialBackoff: "100ms" } } } as const;
+  await client.ensure("typed", { handler, payload: { day: "2027-01-31" }, ...retried });
+  const run = await client.trigger("typed").wait();
+  assert.deepEqual([run.state, run.attempt, logged], ["SUCCEEDED", 2, [away]]);
+  assert.equal(run.output, `2027 typed ${run.idempotencyKey} ${run.fencingToken}`);
+  // @ts-expect-error: the payload has the type of the schema's input.
+  await client.ensure("typed", { handler, payload: { day: 31 } });
+  const failed = await client.trigger("typed").wait();
+  assert.deepEqual([failed.state, failed.attempt], ["FAILED", 1]);
+  assert.match(failed.message, /^payload\.day: /);
+});
+
+test("progress and output are seen while a run goes on, and a cancel aborts its signal", async (t) => {
+  const executor = executorWith();
+  executor.handler("long", async ({ progress, write, signal }) => {
+    progress("3 of\n10");
+    write("so far\n");
+    await sleep(600_000, undefined, { signal });
+  });
+  serve(t, executor);
+  await client.ensure("long", { handler: "long" });
+  const { name } = await client.trigger("long");
+  await until("the note arrives", async () => (await client.findRun(name))?.progress === "3 of 10");
+  const reader = spawn(BELFRY, ["--endpoint", endpoints, "run", "logs", "--follow", name]);
+  assert.equal(String(await once(reader.stdout, "data")), "so far\n");
+  await client.cancel(name, "wrong data");
+  const run = await client.wait(name);
+  assert.deepEqual([run.state, run.output], ["CANCELLED", "so far\n"]);
+  assert.match(run.message, /wrong data/);
+});
+
+test("a blocked event loop keeps its lease, and `check` sees the timeout", async (t) => {
+  const executor = executorWith();
+  executor.handler("blocks", (run) => {
+    for (;;) {
+      block(10);
+      run.check();
+    }
+  });
+  serve(t, executor);
+  await client.ensure("blocks", { handler: "blocks", policies: { leaseDuration: "2s", attemptTimeout: "3s" } });
+  assert.equal((await client.trigger("blocks").wait()).state, "TIMED_OUT");
+});
+
+test("a run that is cancelled while the event loop is blocked never starts", async (t) => {
+  const executor = executorWith({ slots: 2 });
+  let starts = 0;
+  executor.handler("queued", () => starts++);
+  serve(t, executor);
+  await client.ensure("queued", { handler: "queued" });
+  await until("the executor is connected", () => executor.isConnected());
+  const belfry = (...words: string[]) => execFileSync(BELFRY, ["--endpoint", endpoints, ...words], { stdio: "pipe" }).toString();
+  const name = belfry("schedule", "trigger", "queued", "-o", "name").trim();
+  while (!belfry("run", "get", name).includes("RUNNING"));
+  belfry("run", "cancel", name, "--reason", "too late");
+  while (!belfry("run", "get", name).includes("CANCELLED"));
+  assert.deepEqual([(await client.trigger("queued").wait()).state, starts], ["SUCCEEDED", 1]);
+});
+
+test("runs at the same time have their own prints, within the slots of their handler", async (t) => {
+  const executor = executorWith({ slots: 8 });
+  let [began, running, most] = [0, 0, 0];
+  executor.handler("prints", { slots: 2 }, async (run) => {
+    [began, most] = [began + 1, Math.max(most, ++running)];
+    await until("two have begun", () => began >= 2);
+    console.log(run.schedule);
+    running--;
+  });
+  serve(t, executor);
+  const names = ["prints-1", "prints-2", "prints-3"];
+  for (const name of names) await client.ensure(name, { handler: "prints" });
+  const runs = await Promise.all(names.map((name) => client.trigger(name).wait()));
+  assert.deepEqual([runs.map((run) => run.output.trim()), most], [names, 2]);
+});
+
+test("a trial says how a handler ends", async () => {
+  const executor = new Executor();
+  let thrown: unknown;
+  executor.handler("throws", () => { throw thrown; });
+  const wrapped = (cause: Error) => new Error("customer 7", { cause });
+  const endings = [
+    [wrapped(new Error("refused")), "failed", "Error: customer 7: refused"],
+    ["text", "failed", "text"],
+    [new NoRetry("gone"), "failed for good", "gone"],
+    [wrapped(new ResultUnknown("lost")), "unknown", "customer 7: lost"],
+    [new NotStarted("away"), "not started", "away"],
+    [wrapped(new NotStarted("away")), "failed", "Error: customer 7: away"],
+  ];
+  for (const [error, ...expected] of endings) {
+    thrown = error;
+    const { result, message } = await executor.trial("throws");
+    assert.deepEqual([result, message], expected);
+  }
+  executor.handler("facts", (run) => { run.progress(`${run.attempt} ${run.windowStart.toISOString()}`); });
+  const { progress } = await executor.trial("facts", undefined, { attempt: 3, nominalTime: new Date(0) });
+  assert.equal(progress, "3 1970-01-01T00:00:00.000Z");
+});
+
+test("a handler or an option that cannot work is refused", async () => {
+  const executor = executorWith();
+  executor.handler("one", () => undefined);
+  assert.throws(() => executor.handler("one", () => undefined), /exists already/);
+  assert.throws(() => executor.handler("steps", async function* () { yield await Promise.resolve(1); }), /generator/);
+  assert.throws(() => executor.handler("bare", z.string() as never, () => undefined), /input: schema/);
+  for (const options of [{ slots: -1 }, { slots: 0 }, { namespaces: [] }, { pool: "no pool" }]) {
+    const refused = executorWith(options);
+    refused.handler("one", () => undefined);
+    await assert.rejects(refused.run(), InvalidArgument);
+  }
+});
