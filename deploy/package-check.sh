@@ -20,8 +20,8 @@ mkdir "$work/tarball"
 tar -C "$work/tarball" --strip-components=1 -xzf "$work"/*.tar.gz
 installed=$work/tree/usr/bin/belfry
 
-# Both packages have the same files, but for the folder of zsh.
-files() { (cd "$1" && find . -type f | sed 's/site-functions/vendor-completions/' | sort); }
+# Both packages have the same files, but for the folder of zsh and lintian's exceptions.
+files() { (cd "$1" && find . -type f ! -path '*/lintian/*' | sed 's/site-functions/vendor-completions/' | sort); }
 diff <(files "$work/tree") <(files "$work/tarball") || fail "the .deb and the tarball differ"
 (cd "$work/tree" && md5sum --quiet --check "$work/control/md5sums")
 for file in share/bash-completion/completions/belfry share/zsh/vendor-completions/_belfry share/fish/vendor_completions.d/belfry.fish \
@@ -69,5 +69,10 @@ if command -v systemd-analyze >/dev/null; then
     done
 else
     echo "NOT RUN: systemd-analyze is missing, so nothing has read the units" >&2
+fi
+if command -v lintian >/dev/null; then
+    lintian --allow-root --fail-on error,warning "$work"/*.deb || fail "fix these findings, or explain them in package/lintian-overrides"
+else
+    echo "NOT RUN: lintian is missing" >&2
 fi
 echo "packages: $(files "$work/tree" | wc -l) files, units and configuration are sound"

@@ -9,7 +9,7 @@
 #   --fast             hardly compress: for tests
 #
 # The same checkout and the same program give the same packages, byte for byte. SOURCE_DATE_EPOCH is the time that their files carry; without
-# it that is the time of the last commit.
+# it that is the time of the last commit. DEBFULLNAME and DEBEMAIL name the maintainer of the .deb.
 set -euo pipefail
 umask 022
 export LC_ALL=C
@@ -93,6 +93,7 @@ echo "$to/$name.tar.gz"
 
 # The .deb. Debian's zsh looks elsewhere for the completions of packages.
 mv "$tree/usr/share/zsh/site-functions" "$tree/usr/share/zsh/vendor-completions"
+put 644 "$here/package/lintian-overrides" usr/share/lintian/overrides/belfry
 mkdir "$tree/DEBIAN"
 install -m 755 "$here"/package/debian/{postinst,prerm,postrm} "$tree/DEBIAN"
 (cd "$tree" && find etc -type f -printf '/%p\n' | sort) >"$tree/DEBIAN/conffiles"
@@ -103,7 +104,7 @@ libraries() {
     local library
     readelf -d "$tree/usr/bin/belfry" | sed -n 's/.*(NEEDED).*\[\(.*\)\]/\1/p' | while read -r library; do
         case $library in
-        libc.so.* | libm.so.* | ld-linux*) echo "libc6 (>= $(oldest_libc))" ;;
+        libc.so.* | libm.so.* | libdl.so.* | libpthread.so.* | librt.so.* | libutil.so.* | ld-linux*) echo "libc6 (>= $(oldest_libc))" ;;
         libgcc_s.so.1) echo libgcc-s1 ;;
         *) fail "no package is known for $library, which the program wants" ;;
         esac

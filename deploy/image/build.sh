@@ -4,6 +4,7 @@
 #   deploy/image/build.sh registry.example/belfry:0.1.0 FILE      takes a static binary that is there
 # CARGO_BUILD_TARGET=aarch64-unknown-linux-gnu compiles for another machine, where a linker for it is installed.
 # SSL_CERT_FILE names the certificate authorities, in PEM. The default is those of this machine.
+# DOCKER=podman builds with podman.
 set -euo pipefail
 
 fail() { printf '%s\n' "$*" >&2; exit 1; }
@@ -41,6 +42,6 @@ mkdir "$context/data"
 install -D -m 644 "$authorities" "$context/etc/ssl/certs/ca-certificates.crt"
 # 25 MB instead of 135. A cross compiler has its own strip.
 "${STRIP:-strip}" -o "$context/belfry" "$binary"
-docker build --platform "$platform" --tag "$image" --file deploy/image/Dockerfile \
+"${DOCKER:-docker}" build --platform "$platform" --tag "$image" --file deploy/image/Dockerfile \
     --build-arg VERSION="$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -1)" \
     --build-arg REVISION="$(git rev-parse HEAD 2>/dev/null)" "$context"

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Prints the licences of all crates that are linked into `belfry`: most ask that their text goes with the program. Crates with the same text share it.
+# Prints the licences of all crates that are linked into `belfry`, or into the crate $1: most ask that their text goes with the program.
+# Crates with the same text share it.
 set -euo pipefail
 export LC_ALL=C
 cd "$(dirname "$0")/../.."
@@ -10,7 +11,7 @@ while read -r manifest; do
     folder_of[${folder##*/}]=$folder
 done < <(cargo metadata --locked --format-version 1 | grep -o '"manifest_path":"[^"]*"' | cut -d'"' -f4)
 
-echo "Third-party crates in the program belfry:"
+echo "Third-party crates in ${1:-the program belfry}:"
 echo
 while IFS='|' read -r name version licence; do
     crate="$name ${version#v}"
@@ -21,7 +22,7 @@ while IFS='|' read -r name version licence; do
         crates_with[$text]+="${crates_with[$text]:+, }$crate"
         file_with[$text]=$file
     done
-done < <(cargo tree --locked -p belfry-cli --edges normal --prefix none --format '{p}|{l}' |
+done < <(cargo tree --locked -p "${1:-belfry-cli}" --edges normal --prefix none --format '{p}|{l}' |
     grep -v '(/' | sed -E 's/ \(.*\)//; s/^([^ ]+) (v[^ |]+)[^|]*\|/\1|\2|/' | sort -u)
 
 for text in $(printf '%s\n' "${!crates_with[@]}" | sort); do

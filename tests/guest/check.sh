@@ -16,14 +16,14 @@ trap '[ -z "$node" ] || kill -KILL "$node"; rm -rf "$work"' EXIT
 fail() { printf '%s\n' "$@" >&2; exit 1; }
 [ -x "$belfry" ] || fail "there is no $belfry: build it by cargo build, or set BELFRY_BINARY"
 
-# Packages. The build of the service stands for cargo's own verification, which would compile them five times.
+# Packages, as a release has them.
 cd "$root"
 cargo fetch --quiet --locked
 export CARGO_NET_OFFLINE=true
 crates=(belfry-{proto,schedule,sdk,timing,trust})
-published=$(cargo metadata --no-deps --format-version 1 | grep -o '"publish":null' | wc -l)
-[ "$published" = "${#crates[@]}" ] || fail "$published crates can be published, and only these should: ${crates[*]}"
-cargo package --quiet --locked --allow-dirty --no-verify --target-dir "$work" "${crates[@]/#/--package=}"
+deploy/release.sh --to "$work/package" crates >/dev/null
+published=("$work"/package/*.crate)
+[ "${#published[@]}" = "${#crates[@]}" ] || fail "${#published[@]} crates can be published, and only these should: ${crates[*]}"
 cp "$here"/{Cargo.toml,service.rs} Cargo.lock "$work"
 cd "$work"
 printf '\n[patch.crates-io]\n' >>Cargo.toml
