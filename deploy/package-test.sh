@@ -12,36 +12,11 @@ set -euo pipefail
     exit 2
 }
 deb=$1 suite=${3:-bookworm}
-fresh=$(realpath -m "$2")/$suite root=$(realpath -m "$2")/$suite.installed network=belfry-package-$$
+# shellcheck source-path=SCRIPTDIR source=package/fresh-debian.sh
+. "$(dirname "$0")/package/fresh-debian.sh"
 
-say() { printf '\n== %s\n' "$*"; }
-fail() {
-    echo "package-test.sh: $*" >&2
-    exit 1
-}
-# What a command needs of the machine is mounted for that command only.
-# shellcheck disable=SC2016 # the inner shell expands it
-in_root='mount -t proc proc "$0/proc" && exec chroot "$0" env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin TERM=dumb DEBIAN_FRONTEND=noninteractive "$@"'
-with_packages() { unshare --mount sh -c "$in_root" "$root" "$@"; }
-# A network of its own has every port free and reaches nobody.
-inside() { ip netns exec "$network" sh -c "$in_root" "$root" "$@"; }
-
-if [ ! -e "$fresh.ready" ]; then
-    say "a fresh Debian $suite"
-    rm -rf "$fresh" && mkdir -p "$fresh"
-    debootstrap --variant=minbase --include=systemd,man-db "$suite" "$fresh" >"$fresh.log" || fail "debootstrap did not get through: see $fresh.log"
-    touch "$fresh.ready"
-fi
-rm -rf "$root" && cp -a "$fresh" "$root"
+fresh_debian "$2" "$suite" systemd man-db
 cp "$deb" "$root/belfry.deb"
-services=()
-end_services() {
-    [ ${#services[@]} -eq 0 ] || { kill "${services[@]}" && wait "${services[@]}"; } || true
-    services=()
-}
-trap 'end_services; ip netns del "$network"' EXIT
-ip netns add "$network"
-ip -n "$network" link set lo up
 
 say "install"
 with_packages apt-get install -y --no-install-recommends /belfry.deb 2>&1 | grep -A99 '^Setting up belfry'
@@ -53,12 +28,9 @@ start() {
     local unit=$root/usr/lib/systemd/system/$1.service user folder command
     value() { sed -n "s/^$1=//p" "$unit" | tail -1; }
     user=$(value User) folder=$(value WorkingDirectory) command=$(value ExecStart)
-    # Not by `inside`: $! would be a shell around it.
     # shellcheck disable=SC2016 # the shell inside expands it
-    ip netns exec "$network" sh -c "$in_root" "$root" \
-        setpriv --reuid "$user" --regid "$user" --init-groups --no-new-privs \
-        sh -c 'cd "$1" && exec $2' sh "$folder" "$command" >"$root.$1.log" 2>&1 &
-    services+=($!)
+    service_inside setpriv --reuid "$user" --regid "$user" --init-groups --no-new-privs \
+        sh -c 'cd "$1" && exec $2' sh "$folder" "$command" >"$root.$1.log" 2>&1
 }
 belfry() { inside belfry "$@"; }
 
