@@ -27,7 +27,10 @@ export interface WaitOptions {
   signal?: AbortSignal | undefined;
 }
 
-/** Await it for the run that the trigger has made, or call `wait` for the end of that run. */
+/**
+ * Await it for the run that the trigger has made, or call `wait` for the end of that run. For a schedule with items `wait`
+ * waits for all of them, and gives the first run that did not succeed, or else the last one.
+ */
 export type Triggered = Promise<RunInfo> & { wait(options?: WaitOptions): Promise<RunInfo> };
 
 /** A wait reads its run often at first, and at last once a second. */
@@ -63,12 +66,18 @@ export class Client {
     await this.call("DeleteSchedule", { name: this.#schedule(name), allowMissing: true });
   }
 
-  /** Runs a schedule once, now. Triggers with the same `requestId` make one run. */
+  /** Runs a schedule once, now, with `params` for its parameters. Triggers with the same `requestId` make one run. */
   trigger(name: string, options: Given<Omit<api.TriggerScheduleRequest, "name">> = {}): Triggered {
     const made = (async () => infoOf(await this.call("TriggerSchedule", { ...options, name: this.#schedule(name) })))();
-    const wait = async (options?: WaitOptions) => {
+    const wait = async ({ timeout, signal }: WaitOptions = {}) => {
       const run = await made;
-      return this.wait(run.name, options).catch((cause: unknown) => {
+      const ended = async () => {
+        const [deadline, runs] = [deadlineOf(timeout), [] as RunInfo[]];
+        const names = run.item && !name.includes("@") ? await this.#triggeredWith(name, run) : [run.name];
+        for (const one of names) runs.push(await this.#ended(one, deadline, signal));
+        return runs.reduce((shown, next) => (shown.state === "SUCCEEDED" ? next : shown));
+      };
+      return ended().catch((cause: unknown) => {
         // Any other error would say that nothing was done, and the caller would trigger again.
         if (cause instanceof NotEnded) throw cause;
         throw new NotEnded(`${run.name} was triggered, and its end is not known: ${String(cause)}`, { cause });
@@ -79,16 +88,7 @@ export class Client {
 
   /** Waits until a run has ended, also through an outage of the cluster. */
   async wait(run: string, { timeout, signal }: WaitOptions = {}): Promise<RunInfo> {
-    const deadline = performance.now() + (timeout === undefined ? Infinity : millis(timeout, "timeout"));
-    for (let pause = LOOK_FIRST_MS; ; pause = Math.min(pause * 1.5, LOOK_MAX_MS)) {
-      const found = await this.call("GetRun", { name: this.#run(run) }).catch((error: unknown) => {
-        if (!(error instanceof Unreachable || error instanceof NoLeader)) throw error;
-      });
-      if (found && !["DUE", "RUNNING", "UNSPECIFIED"].includes(found.state)) return infoOf(found);
-      const left = deadline - performance.now();
-      if (left <= 0) throw new NotEnded(`${run} has not ended in time: it is ${found?.state ?? "out of reach"}`);
-      await sleep(Math.min(pause, left), undefined, { signal });
-    }
+    return this.#ended(run, deadlineOf(timeout), signal);
   }
 
   async findSchedule(name: string): Promise<api.Schedule | undefined> {
@@ -142,6 +142,27 @@ export class Client {
     this.#caller.close();
   }
 
+  async #ended(run: string, deadline: number, signal?: AbortSignal): Promise<RunInfo> {
+    for (let pause = LOOK_FIRST_MS; ; pause = Math.min(pause * 1.5, LOOK_MAX_MS)) {
+      const found = await this.call("GetRun", { name: this.#run(run) }).catch((error: unknown) => {
+        if (!(error instanceof Unreachable || error instanceof NoLeader)) throw error;
+      });
+      if (found && !["DUE", "RUNNING", "UNSPECIFIED"].includes(found.state)) return infoOf(found);
+      const left = deadline - performance.now();
+      if (left <= 0) throw new NotEnded(`${run} has not ended in time: it is ${found?.state ?? "out of reach"}`);
+      await sleep(Math.min(pause, left), undefined, { signal });
+    }
+  }
+
+  /** The names of the runs of all items that a trigger has made. They share the last part of their names. */
+  async #triggeredWith(schedule: string, first: RunInfo): Promise<string[]> {
+    const [names, id] = [new Set([first.name]), first.name.slice(first.name.lastIndexOf("/"))];
+    for await (const { name } of this.runs(schedule, { fromTime: first.nominalTime, pageSize: 1000 })) {
+      if (name.endsWith(id)) names.add(name);
+    }
+    return [...names].sort();
+  }
+
   #schedule(text: string): string {
     return this.#named(text, /^([^/]+)$/, "$1", "NAME");
   }
@@ -157,6 +178,10 @@ export class Client {
     if (!form.test(short)) throw invalid("name", `"${text}" is not a name in the namespace ${this.namespace}: write ${words}`);
     return prefix + short.replace(form, resource);
   }
+}
+
+function deadlineOf(timeout?: Span): number {
+  return performance.now() + (timeout === undefined ? Infinity : millis(timeout, "timeout"));
 }
 
 function infoOf({ outputTail, ...run }: api.Run): RunInfo {

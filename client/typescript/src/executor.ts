@@ -23,7 +23,7 @@ export interface ExecutorOptions extends Connection {
   ownNamespace?: boolean | undefined;
   /** Takes only the runs of these namespaces. Default: those of every namespace that uses the pool. */
   namespaces?: readonly string[] | undefined;
-  /** The name in `belfry executor list`. Default: host and process. */
+  /** Default: host and process. With a name it joins the rosters of `each.executors`, so keep the name across restarts. */
   name?: string | undefined;
   /** Labels for schedules that choose their executors. */
   labels?: Record<string, string> | undefined;
@@ -126,7 +126,7 @@ export class Executor {
       name: `namespaces/default/schedules/${schedule}/runs/trial`, namespace: "default", schedule,
       nominalTime, scheduledTime: nominalTime, windowStart: nominalTime, mergedCount: 0, attempt, maxAttempts: attempt,
       idempotencyKey: `trial-${randomUUID()}`, fencingToken: 1n, manual: true, backfill: false, traceParent: "",
-      payload: bytesOf(payload),
+      payload: bytesOf(payload), params: {}, item: undefined,
     };
     const [output, notes] = [[] as Uint8Array[], {} as { progress?: string }];
     const { result, message } = await new Attempt({ ...usual, ...facts }, Int32Array.of(Cell.STARTED), (report) => {
@@ -143,7 +143,8 @@ export class Executor {
     }
     const limited = [...this.#handlers].flatMap(([name, { slots }]) => (slots === undefined ? [] : [[name, slots] as const]));
     const hello = {
-      executorId: randomUUID(), displayName: name, version: VERSION, pool, labels, slots, sendsOutput: true,
+      executorId: randomUUID(), displayName: name, version: VERSION, pool, labels, slots,
+      sendsOutput: true, takesParams: true, knowsItems: true, hasFixedName: this.options.name !== undefined,
       handlers: [...this.#handlers.keys()],
       handlerSlots: Object.fromEntries(limited),
       namespaces: [...(this.options.ownNamespace ? [ownNamespace()] : []), ...(namespaces ?? [])],

@@ -10,6 +10,7 @@ export interface Facts {
   /** The resource name, which includes the namespace and the schedule. */
   name: string;
   namespace: string;
+  /** For an item: `SCHEDULE@ITEM`. */
   schedule: string;
   /** The instant that the run is for, however late it is. Use this, not the clock. */
   nominalTime: Date;
@@ -34,6 +35,10 @@ export interface Facts {
   traceParent: string;
   /** The payload of the schedule as it was stored. */
   payload: Uint8Array;
+  /** The values of the schedule's parameters: those that a trigger gave, and the defaults of the others. */
+  params: Record<string, string>;
+  /** The item to work on, if the schedule has `each`. */
+  item: string | undefined;
 }
 
 /** `check`, `progress` and `extend` throw Cancelled once the run is to end, also while the event loop is blocked. */
@@ -85,6 +90,8 @@ export function factsOf(grant: api.Grant, token: string): Facts {
     scheduledTime: new Date(grant.scheduledUnixMs),
     windowStart: new Date(grant.windowStartUnixMs),
     fencingToken: BigInt(token),
+    params: grant.params,
+    item: grant.item || undefined,
   };
 }
 

@@ -30,7 +30,7 @@ export interface ReminderSettings extends Given<Omit<api.Schedule, Fixed>> {
   reset?: Some<string>;
 }
 
-/** A schedule without a rule runs only when it is triggered. Of several rules all instants count. */
+/** All instants of all rules count. A schedule without a rule follows the first of `after`, or runs only when triggered. */
 export interface Settings<Payload = unknown> extends ReminderSettings {
   cron?: Some<string>;
   every?: Some<Span>;
@@ -60,7 +60,7 @@ export function requestOf(name: string, settings: Settings): Given<api.UpdateSch
     ...all(at).map((atTime) => ({ atTime })),
   ];
   // A rule whose value is undefined is a mistake, such as an unset variable. The node refuses the empty timing.
-  const isByHand = include.length === 0 && !["cron", "every", "at", "after"].some((rule) => rule in settings);
+  const isByHand = include.length === 0 && !schedule.after?.length && !["cron", "every", "at"].some((rule) => rule in settings);
   schedule.timing = { ...schedule.timing, include: isByHand ? [NEVER] : include, timeZone: tz ?? schedule.timing?.timeZone };
   if (handler !== undefined) {
     const target = { handler: typeof handler === "string" ? handler : handler.name, payload: bytesOf(payload) };

@@ -1,9 +1,12 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { test } from "node:test";
 import { Client, InvalidArgument, NoLeader, NotEnded, NotFound, OutcomeUnknown, Unreachable } from "belfry-sdk";
-import { Cluster, freeAddresses } from "./surroundings.mjs";
+import { BELFRY, Cluster, exec, freeAddresses, own } from "./surroundings.mjs";
+
+const FIXED = ["name", "uid", "etag", "generation", "state", "pause", "createTime", "updateTime", "status"];
 
 const { endpoints } = await Cluster.start(1);
 const client = new Client({ endpoints });
@@ -31,6 +34,22 @@ test("ensure stores each kind of field, and reads it back in the same form", asy
   assert.equal(Buffer.from(target?.handler?.payload ?? "").toString(), '{"é":7}');
   assert.deepEqual([stored.labels, stored.maxRuns, stored.state], [{ team: "shop" }, 2 ** 40, "ACTIVE"]);
   assert.equal((await client.ensure("kinds", { timing, policies, target })).etag, stored.etag);
+});
+
+test("each schedule of client/every-field.txt is read, and declared again without a change", async () => {
+  const belfry = (words: string) => exec("sh", ["-c", `"$0" --endpoint ${endpoints} -N fields ${words}`, BELFRY]);
+  const fields = new Client({ endpoints, namespace: "fields" });
+  for (const [n, name] of ["open", "closed", "frozen"].entries()) await belfry(`calendar set ${name} --day 2098-06-1${n}`);
+  for (const name of ["extract", "rates", "load"]) await fields.ensure(name, { every: "1h", handler: "h" });
+  const lines = readFileSync(own("../../client/every-field.txt"), "utf8").match(/^[^#\n].*/gm) ?? [];
+  assert.ok(lines.length > 0);
+  for (const line of lines) {
+    await belfry(`schedule create ${line.replace(":", "")}`);
+    const name = line.replace(/:.*/, "");
+    const stored = await fields.findSchedule(name);
+    const settings = Object.fromEntries(Object.entries(stored ?? {}).filter(([field]) => !FIXED.includes(field)));
+    assert.equal((await fields.ensure(name, settings)).etag, stored?.etag, line);
+  }
 });
 
 test("ensure replaces rules and target, and keeps a pause and what it does not name", async () => {

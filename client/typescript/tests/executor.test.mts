@@ -60,6 +60,50 @@ test("an error is retried and logged, and a wrong input fails for good", async (
   assert.match(failed.message, /^payload\.day: /);
 });
 
+test("a handler sees the parameters of its trigger, and the defaults of the others", async (t) => {
+  const executor = executorWith();
+  const handler = executor.handler("export", ({ params, item, write }) => { write(JSON.stringify([params, item])); });
+  serve(t, executor);
+  const params = [{ name: "region", defaultValue: "eu", choices: ["eu", "us"] }, { name: "customer_id", required: true }];
+  await client.ensure("export", { handler, params });
+  const run = await client.trigger("export", { params: { customer_id: "7" } }).wait();
+  assert.deepEqual(JSON.parse(run.output), [{ region: "eu", customer_id: "7" }, null]);
+  assert.deepEqual(run.params, { region: "eu", customer_id: "7" });
+  await assert.rejects(client.trigger("export", { params: { customer_id: "7", region: "mars" } }), InvalidArgument);
+  assert.equal((await executor.trial(handler, undefined, { params: { a: "b" }, item: "c" })).output, '[{"a":"b"},"c"]');
+});
+
+test("a handler sees its item, and a trigger waits for all items", async (t) => {
+  const executor = executorWith({ name: "web-1" });
+  const seen: unknown[] = [];
+  const handler = executor.handler("vacuum", ({ item }) => {
+    seen.push(item);
+    if (item === "b") throw new Error("the disk is full");
+  });
+  serve(t, executor);
+  await client.ensure("vacuum", { handler, each: { items: ["a", "b", "c"], maxRunning: 1 } });
+  const run = await client.trigger("vacuum").wait();
+  assert.deepEqual([run.item, run.state, seen.sort()], ["b", "FAILED", ["a", "b", "c"]]);
+  assert.deepEqual([(await client.trigger("vacuum@c").wait()).item, seen.length], ["c", 4]);
+  await client.ensure("rotate", { handler, each: { executors: true } });
+  await until("the executor has joined the roster", () => client.findSchedule("rotate@web-1"));
+  assert.deepEqual([(await client.trigger("rotate").wait()).state, seen.at(-1)], ["SUCCEEDED", "web-1"]);
+});
+
+test("a schedule without a rule follows the first one of `after`", async (t) => {
+  const executor = executorWith({ slots: 2 });
+  const order: string[] = [];
+  const handler = executor.handler("step", (run) => order.push(run.schedule));
+  serve(t, executor);
+  await client.ensure("extract", { handler, cron: "0 9 1 1 *", timing: { onHoliday: "NEXT" }, liveness: { doneWithin: "1h" } });
+  assert.deepEqual((await client.ensure("load", { handler, after: [{ schedule: "extract" }] })).timing?.include, []);
+  const { downstream } = await client.trigger("extract", { downstream: true });
+  await Promise.all(downstream.map((run) => client.wait(run)));
+  assert.deepEqual(order, ["extract", "load"]);
+  const alone = await client.ensure("load", { handler, after: [] });
+  assert.deepEqual([alone.after, alone.status?.nextTimes], [[], []]);
+});
+
 test("progress and output are seen while a run goes on, and a cancel aborts its signal", async (t) => {
   const executor = executorWith();
   executor.handler("long", async ({ progress, write, signal }) => {

@@ -7,6 +7,8 @@ const file = process.env.WITNESS ?? "";
 const executor = new Executor({ slots: 32 });
 executor.handler("witness", async ({ name, signal }) => {
   appendFileSync(file, `began ${name} ${process.pid}\n`);
+  // A blocked event loop keeps other runs between their lease and their start.
+  if (Math.random() < 0.02) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200);
   await sleep(Math.random() * 400, undefined, { signal });
   appendFileSync(file, `ended ${name} ${process.pid}\n`);
 });
