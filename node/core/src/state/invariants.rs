@@ -116,7 +116,7 @@ impl State {
             say("AFTER-1", format!("schedule {id} offers a run that waits for another schedule"));
         }
         let named = self.named_by(schedule).filter(|(other, _)| self.dependents.contains(&(other.id, id)));
-        if !deleted && named.count() != schedule.definition.links().len() {
+        if !deleted && schedule.item().is_none() && named.count() != schedule.definition.links().len() {
             say("AFTER-4", format!("schedule {id} names a schedule that does not know of it"));
         }
         if may_start && lanes.not_begun().any(is_released) && lanes.ready.is_empty() {

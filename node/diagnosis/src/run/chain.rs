@@ -24,8 +24,12 @@ pub(super) fn waits(state: &State, run: &Run) -> Vec<pb::Fact> {
         let Some(other) = state.schedule(wait.schedule) else { continue };
         let (awaited, condition) = awaited(state, &wait);
         let by_way_of = through.map_or_else(String::new, |name| format!(", through {name},"));
+        let group = other.item().and_then(|_| state.schedule_named(&other.key.declared()));
+        let items = group.and_then(|group| crate::items::counts(state, group));
+        let items =
+            items.map_or_else(String::new, |items| format!(", and for all other items ({})", items.summary));
         facts.push(pb::Fact {
-            text: format!("waits{by_way_of} for {}, {condition}", other.key.name),
+            text: format!("waits{by_way_of} for {}, {condition}{items}", other.key.name),
             run: awaited.map_or_else(String::new, |run| names::run_name(&other.key, run)),
             state: awaited.map(|run| names::run_state(&run.state)).unwrap_or_default().into(),
             wait: pb::fact::Wait::After.into(),

@@ -595,6 +595,8 @@ mod tests {
         assert_eq!(
             newer,
             [
+                "After schedule",
+                "After when",
                 "CalendarRule from_date",
                 "CalendarRule weeks",
                 "CalendarRule workdays",
@@ -603,6 +605,11 @@ mod tests {
                 "ContainerTarget network",
                 "ContainerTarget pull",
                 "ContainerTarget volumes",
+                "Each executors",
+                "Each forget_after",
+                "Each is_item",
+                "Each items",
+                "Each max_running",
                 "Liveness done_within",
                 "Liveness owes",
                 "Param choices",
@@ -612,16 +619,22 @@ mod tests {
                 "Quartz allow_never",
                 "Quartz expression",
                 "Rule quartz",
+                "Schedule after",
+                "Schedule each",
+                "Schedule params",
                 "Timing on_holiday",
                 "Timing workweek",
                 "on_holiday ON_HOLIDAY_NEXT",
                 "on_holiday ON_HOLIDAY_PREVIOUS",
                 "on_holiday ON_HOLIDAY_SKIP",
                 "on_holiday ON_HOLIDAY_UNSPECIFIED",
-                "Schedule params",
                 "owes OWES_EACH",
                 "owes OWES_LATEST",
-                "owes OWES_UNSPECIFIED"
+                "owes OWES_UNSPECIFIED",
+                "when WHEN_ENDED",
+                "when WHEN_FAILED",
+                "when WHEN_SUCCEEDED",
+                "when WHEN_UNSPECIFIED",
             ],
             "these came after feature level 6: let `define` refuse a new one below its level, and name it here"
         );
@@ -634,6 +647,14 @@ mod tests {
         let pulling = pb::Schedule { target, ..schedule(vec![at(1)]) };
         assert_eq!(define(pulling.clone(), 6).unwrap_err().needed, 7);
         assert_eq!(define(pulling, 7).unwrap().target.handler, "container+options");
+    }
+
+    #[test]
+    fn items_need_feature_level_7() {
+        let each = pb::Each { items: vec!["a".into()], ..Default::default() };
+        let group = pb::Schedule { each: Some(each.into()), ..schedule(vec![at(1)]) };
+        assert_eq!(define(group.clone(), 6).unwrap_err(), TooNew { what: "each", needed: 7 });
+        assert!(define(group, 7).unwrap().of_items().is_some());
     }
 
     #[test]

@@ -34,6 +34,7 @@ impl Step<'_> {
             let fire = Fire::new(id, schedule.generation, None);
             self.fire_one(window.end, fire, tally);
             next.extend(self.state.followers(id));
+            next.extend(self.state.items_under(&self.state.slots[&id].schedule).rev().map(|item| item.id));
         }
     }
 
@@ -47,8 +48,11 @@ impl Step<'_> {
             let state = &*self.state;
             let of_runs =
                 self.changes.runs.iter().filter_map(|id| state.runs.get(id)).map(|run| run.schedule);
+            let of_runs = of_runs.map(|id| state.declared(id));
             self.woken.extend(of_runs.flat_map(|id| state.dependents(id)).map(|dependent| dependent.id));
-            for (id, _) in &self.changes.schedules {
+            let changed: BTreeSet<_> =
+                self.changes.schedules.iter().map(|(id, _)| state.declared(*id)).collect();
+            for id in &changed {
                 // The next instant of a leader is that of its followers.
                 let followers = state.reach(*id, |_, dependent| dependent.definition.leader().is_some());
                 let named = followers.into_iter().chain([*id]);
@@ -60,8 +64,11 @@ impl Step<'_> {
                 break;
             }
             for id in std::mem::take(&mut self.woken) {
-                if self.state.schedule(id).is_some() {
-                    self.settle(id);
+                if let Some(schedule) = self.state.schedule(id) {
+                    let waiting =
+                        schedule.definition.chain.iter().flat_map(|_| self.state.items_under(schedule));
+                    let items: Vec<_> = waiting.map(|item| item.id).collect();
+                    items.into_iter().chain([id]).for_each(|id| self.settle(id));
                 }
             }
         }
@@ -70,7 +77,7 @@ impl Step<'_> {
 
     /// Has the dependents of a schedule judged at the end of the command, after a change that watchers do not hear of.
     pub(super) fn wake_dependents(&mut self, id: ScheduleId) {
-        self.woken.extend(self.state.dependents(id).map(|dependent| dependent.id));
+        self.woken.extend(self.state.dependents(self.state.declared(id)).map(|dependent| dependent.id));
     }
 
     /// Prunes. The time of an UNKNOWN run changes its state when the row goes.
@@ -173,10 +180,12 @@ impl Step<'_> {
         let Some(coverage) = self.state.slots[&id].schedule.coverage() else { return };
         let made_up = coverage.stretches.iter().map(|stretch| stretch.window().within(served));
         let made_up: Vec<_> = made_up.filter(|window| !window.is_empty()).collect();
+        let id = self.state.declared(id);
         let needs_it = |dependent: &&Schedule| {
             self.state.named_by(dependent).any(|(other, when)| other.id == id && when != When::Failed)
         };
-        let dependents: Vec<_> = self.state.dependents(id).filter(needs_it).map(|it| it.id).collect();
+        let dependents = self.state.dependents(id).filter(needs_it).flat_map(|it| self.state.with_items(it));
+        let dependents: Vec<_> = dependents.map(|it| it.id).collect();
         for dependent in dependents {
             let periods = self.state.periods(dependent);
             let touched = made_up.iter().flat_map(|window| {
@@ -262,6 +271,9 @@ fn may_merge(older: &[Wait], newer: &[Wait]) -> bool {
 impl State {
     /// Notes the schedules that a schedule names.
     pub(in crate::state) fn watch_links(&mut self, id: ScheduleId) {
+        if self.slots[&id].schedule.item().is_some() {
+            return;
+        }
         let named: Vec<_> =
             self.named_by(&self.slots[&id].schedule).map(|(other, _)| (other.id, id)).collect();
         self.dependents.extend(named);
@@ -274,7 +286,7 @@ impl State {
         definition: &Definition,
         assumed: &[String],
     ) -> Result<(), Rejection> {
-        let Some(chain) = &definition.chain else { return Ok(()) };
+        let Some(chain) = definition.chain.as_ref().filter(|_| key.item().is_none()) else { return Ok(()) };
         if !self.knows_level_7() {
             return Err(Rejection::Malformed { why: "schedules have no chains below feature level 7" });
         }
@@ -285,6 +297,7 @@ impl State {
         let own = self.schedule_named(key);
         for name in chain.links.iter().map(|link| &link.schedule).filter(|name| !assumed.contains(name)) {
             let other = self.beside(key, name).ok_or_else(|| refusal(ChainProblem::Missing(name.clone())))?;
+            Self::may_wait_for(key, definition, other)?;
             let leads = |definition: &Definition| definition.leader() == Some(name);
             if leads(definition) && !own.is_some_and(|own| leads(&own.definition)) && !self.goes_on(other) {
                 return Err(refusal(ChainProblem::Completed(name.clone())));
@@ -337,7 +350,9 @@ impl State {
         let (Action::TriggerSchedule { key, .. } | Action::CreateBackfill { key, .. }) = action else {
             return Err(Rejection::Malformed { why: "only triggers and backfills go downstream" });
         };
-        let followers = self.downstream(self.find(key)?);
+        let head = self.find(key)?;
+        let followers = self.downstream(head);
+        followers.iter().chain([&head]).try_for_each(|id| self.goes_downstream(*id))?;
         for id in &followers {
             let waiting = self.waiting_triggers(*id);
             if let Action::CreateBackfill { request, .. } = action {
@@ -354,6 +369,7 @@ impl State {
         if schedule.handed_until <= until {
             return schedule.handed_until;
         }
+        let schedule = self.items_under(schedule).min_by_key(|item| item.id).unwrap_or(schedule);
         let has_window = |run: &&Run| !run.window().is_empty();
         let older =
             self.rows_before(schedule.id, (until.next(), Series::Timing)).take(NEAR_MAX).find(has_window);

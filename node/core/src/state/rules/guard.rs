@@ -22,6 +22,8 @@ pub(super) struct Guard<'a> {
 
 struct Named<'a> {
     schedule: &'a Schedule,
+    /// The schedule that the link names. For an item, that is its group.
+    id: ScheduleId,
     when: When,
     is_leader: bool,
     periods: Periods,
@@ -45,7 +47,7 @@ impl Guard<'_> {
     pub(super) fn decide(&self, run: &Run) -> Decision {
         let mut waits = Vec::new();
         for named in &self.named {
-            match self.by_link(named, run) {
+            match self.by_items(named, run) {
                 Ok(wait) => waits.extend(wait),
                 Err(reason) => return Decision::Skip(reason, named.schedule.id),
             }
@@ -53,11 +55,36 @@ impl Guard<'_> {
         Decision::Waits(waits)
     }
 
+    /// The wait of a run for one schedule and all of its items, or the reason to skip it (EACH-5).
+    ///
+    /// One item in the way is enough. Items begin in order, so the search starts with the last one.
+    fn by_items(&self, named: &Named<'_>, run: &Run) -> Result<Option<Wait>, Reason> {
+        let (group, own) = (named.schedule, self.by_link(named, run));
+        let noted = self.schedule.awaited(run.id, group.id).or(named.is_leader.then_some(run.nominal_at));
+        let Some(newest) = noted.filter(|_| group.is_group() && run.is_guarded()) else { return own };
+        let mut decided = None;
+        for item in self.state.items_under(group).rev() {
+            if item.watermark < newest.min(group.watermark) {
+                return Ok(Some(Wait { schedule: item.id, at: newest, obstacle: Obstacle::NoRow }));
+            }
+            let periods = self.state.periods(item.id);
+            match self.by_link(&Named { schedule: item, id: group.id, periods, ..*named }, run) {
+                Ok(Some(wait)) => return Ok(Some(wait)),
+                // A newer item has no part in that time.
+                Ok(None) if item.created_at >= newest && named.when != When::Failed => {}
+                Ok(None) => decided = Some(Ok(None)),
+                Err(reason) => decided = decided.or(Some(Err(reason))),
+            }
+        }
+        // No run will ever serve an instant that had no item.
+        decided.unwrap_or_else(|| own.and_then(|wait| wait.map_or(Ok(None), |_| Err(Reason::AfterExcused))))
+    }
+
     /// The wait of a run for one schedule, or the reason to skip it.
     fn by_link(&self, named: &Named<'_>, run: &Run) -> Result<Option<Wait>, Reason> {
         let other = named.schedule;
         let wait = |at, obstacle| Ok(Some(Wait { schedule: other.id, at, obstacle }));
-        let noted = self.schedule.awaited(run.id, other.id);
+        let noted = self.schedule.awaited(run.id, named.id);
         if !run.is_guarded() {
             let Some(at) = noted else { return Ok(None) };
             let Some(awaited) = self.state.run_at(other.id, at, Series::Manual) else {
@@ -110,6 +137,7 @@ impl State {
         let follows = schedule.definition.chain.as_ref()?.follows;
         let named = self.named_by(schedule).enumerate().map(|(place, (other, when))| Named {
             schedule: other,
+            id: other.id,
             when,
             is_leader: follows && place == 0,
             periods: self.periods(other.id),
@@ -178,9 +206,9 @@ impl State {
 
     /// The schedules with a run that waits for a schedule, directly or not.
     pub fn held_up_by(&self, id: ScheduleId) -> BTreeSet<ScheduleId> {
-        self.reach(id, |named, dependent| {
-            let mut runs = self.active_runs(dependent.id).take(NEAR_MAX);
-            runs.any(|run| self.waits_of(run).iter().any(|wait| wait.schedule == named))
+        self.reach(self.declared(id), |named, dependent| {
+            let mut runs = self.with_items(dependent).flat_map(|it| self.active_runs(it.id)).take(NEAR_MAX);
+            runs.any(|run| self.waits_of(run).iter().any(|wait| self.declared(wait.schedule) == named))
         })
     }
 
@@ -239,8 +267,11 @@ impl State {
             return wanted_at;
         }
         let schedule = &self.slots[&run.schedule].schedule;
-        let ends = self.named_by(schedule).filter_map(|(other, when)| {
-            let from = schedule.awaited(run.id, other.id).unwrap_or(run.nominal_at).min(wanted_at);
+        let named = self.named_by(schedule);
+        let all =
+            named.flat_map(|(named, when)| self.with_items(named).map(move |other| (named.id, other, when)));
+        let ends = all.filter_map(|(named, other, when)| {
+            let from = schedule.awaited(run.id, named).unwrap_or(run.nominal_at).min(wanted_at);
             let releases = |row: &&Run| match row.state.ending() {
                 Some(Ending::Succeeded) => true,
                 Some(Ending::Merged { .. }) | None => false,

@@ -13,7 +13,7 @@ use crate::coverage::Window;
 use crate::definition::Definition;
 use crate::each::{ITEMS_MAX, RosterChange};
 use crate::ids::{Revision, ScheduleId, ScheduleKey, UnixMillis};
-use crate::params::Values;
+use crate::params::{Values, have_defaults};
 use crate::run::{RunState, Series, Trigger, Verdict};
 use crate::schedule::{Hold, Schedule};
 use crate::state::State;
@@ -27,6 +27,9 @@ const IS_GROUP: &str = "has items: name one of them, as SCHEDULE@ITEM";
 const NO_ITEMS: &str = "has no items yet: start an executor with a fixed name (--name) that fits it";
 const OTHER_KIND: &str =
     "cannot change between a list of items, a roster and no items: delete it and create it again";
+const NOT_DOWNSTREAM: &str = "has items, which --downstream cannot take along: leave the flag out, and name the schedules one after the other";
+const BOTH_HAVE_ITEMS: &str =
+    "has items, and cannot run after a schedule with items: put a schedule without items between them";
 
 impl Step<'_> {
     /// Carries out an action, also for the items of its schedule.
@@ -88,6 +91,12 @@ impl Step<'_> {
         };
         let (kept, removed): (Vec<_>, Vec<_>) = self.state.items_of(&key).partition(stays);
         let [kept, removed] = [kept, removed].map(|items| items.iter().map(|it| it.id).collect::<Vec<_>>());
+        if kept.iter().any(|id| self.state.open_backfill(*id).is_some()) {
+            have_defaults(&key, &definition)?;
+        }
+        if former.leader() != definition.leader() {
+            kept.iter().try_for_each(|id| self.caught_up(*id))?;
+        }
         if !added.is_empty() || !removed.is_empty() {
             removed.iter().chain([&group]).try_for_each(|id| self.caught_up(*id))?;
         }
@@ -146,7 +155,8 @@ impl Step<'_> {
 
     /// Checks the conditions of an action for one schedule of a group.
     fn may_act(&self, id: ScheduleId, action: &Action) -> Result<(), Rejection> {
-        let pause = self.state.slots[&id].schedule.pause.as_ref();
+        let Schedule { key, definition, pause, .. } = &self.state.slots[&id].schedule;
+        let pause = pause.as_ref();
         match action {
             Action::DeleteSchedule { .. } => self.caught_up(id),
             Action::PauseSchedule { reason, actor, until, .. } => {
@@ -161,12 +171,19 @@ impl Step<'_> {
                 if self.state.pause_without(id, reason.as_deref(), *missed, self.now)?.is_some() {
                     return Ok(());
                 }
+                if *missed != ResumeMissed::Skip {
+                    have_defaults(&key.declared(), definition)?;
+                }
                 if matches!(missed, ResumeMissed::FireAll { .. }) {
                     self.state.no_backfill_is_open(id)?;
                 }
                 self.caught_up(id)
             }
-            Action::TriggerSchedule { overlap, .. } => self.state.may_trigger(id, *overlap),
+            Action::TriggerSchedule { overlap, params, .. } => {
+                Values::resolve(&definition.params, params)
+                    .map_err(|error| Rejection::Params { key: key.declared(), error })?;
+                self.state.may_trigger(id, *overlap)
+            }
             _other => Ok(()),
         }
     }
@@ -275,6 +292,7 @@ impl Step<'_> {
         if let Some(pause) = &mut self.state.slot_mut(id).schedule.pause {
             pause.skipped += u64::from(pause.covers(nominal_at));
         }
+        self.wake_dependents(id);
         true
     }
 }
@@ -335,6 +353,25 @@ impl State {
         }
     }
 
+    /// Refuses a schedule that a trigger or a backfill cannot take downstream.
+    pub(super) fn goes_downstream(&self, id: ScheduleId) -> Result<(), Rejection> {
+        let schedule = &self.slots[&id].schedule;
+        let refusal = |_| Err(Rejection::Items { key: schedule.key.declared(), why: NOT_DOWNSTREAM });
+        schedule.definition.each.as_ref().map_or(Ok(()), refusal)
+    }
+
+    /// Refuses a link between two groups. The end of each item of one would judge each item of the other.
+    pub(super) fn may_wait_for(
+        key: &ScheduleKey,
+        own: &Definition,
+        other: &Schedule,
+    ) -> Result<(), Rejection> {
+        match own.each.is_some() && other.is_group() {
+            true => Err(Rejection::Items { key: key.clone(), why: BOTH_HAVE_ITEMS }),
+            false => Ok(()),
+        }
+    }
+
     /// Refuses to delete an item of a list, and a group whose items may not be deleted.
     pub(super) fn may_delete_items(&self, schedule: &Schedule, dismiss: bool) -> Result<(), Rejection> {
         if schedule.item().is_some() && !schedule.definition.has_roster() {
@@ -362,14 +399,31 @@ impl State {
     }
 
     /// The items of the schedule of a name, in order of name.
-    pub fn items_of<'a>(&'a self, group: &'a ScheduleKey) -> impl Iterator<Item = &'a Schedule> + 'a {
-        self.schedules_from(&group.with_item("")).take_while(|item| item.key.is_within(group))
+    pub fn items_of<'a>(
+        &'a self,
+        group: &ScheduleKey,
+    ) -> impl DoubleEndedIterator<Item = &'a Schedule> + use<'a> {
+        self.names.items(group).filter_map(|id| self.schedule(id))
     }
 
     /// The items of a schedule. It costs nothing for a schedule without any.
-    pub fn items_under<'a>(&'a self, schedule: &'a Schedule) -> impl Iterator<Item = &'a Schedule> + 'a {
+    pub fn items_under<'a>(
+        &'a self,
+        schedule: &Schedule,
+    ) -> impl DoubleEndedIterator<Item = &'a Schedule> + use<'a> {
         let has_items = schedule.is_group() && !schedule.is_deleted();
         has_items.then(|| self.items_of(&schedule.key)).into_iter().flatten()
+    }
+
+    /// The items of a schedule, and then the schedule itself.
+    pub(super) fn with_items<'a>(&'a self, schedule: &'a Schedule) -> impl Iterator<Item = &'a Schedule> {
+        self.items_under(schedule).chain([schedule])
+    }
+
+    /// The schedule that chains know in the place of this one: the group of an item, or else the schedule itself.
+    pub(super) fn declared(&self, id: ScheduleId) -> ScheduleId {
+        let item = self.schedule(id).filter(|schedule| schedule.item().is_some());
+        item.and_then(|item| self.names.get(&item.key.declared())).unwrap_or(id)
     }
 
     /// The removed items of a name that still have rows.

@@ -58,6 +58,17 @@ impl NameIndex {
         }
     }
 
+    /// The items of a group, in order of name. `A` is the character after the `@` of their names.
+    pub(crate) fn items(&self, group: &ScheduleKey) -> impl DoubleEndedIterator<Item = ScheduleId> + use<'_> {
+        let range = ArcStr::from(format!("{}@", group.name))..ArcStr::from(format!("{}A", group.name));
+        self.namespaces
+            .get(&group.namespace)
+            .map(|names| names.range(range))
+            .into_iter()
+            .flatten()
+            .map(|(_, id)| *id)
+    }
+
     /// Schedules in order, from a key on. The key itself need not exist.
     pub(crate) fn from(&self, key: &ScheduleKey) -> impl Iterator<Item = ScheduleId> + use<'_> {
         let first = self.namespaces.get(&key.namespace);

@@ -110,6 +110,67 @@ async fn items_that_fail_are_one_schedule_and_one_cause() {
 }
 
 #[tokio::test]
+async fn a_follower_waits_for_all_items_and_goes_on_after_the_repair_of_one() {
+    let alone = still().await;
+    put(&alone, hourly(listing(&["a", "b", "c"]))).await.unwrap();
+    let follower = |name: &str| pb::Schedule {
+        name: format!("namespaces/ops/schedules/{name}"),
+        timing: None,
+        after: vec![pb::After { schedule: "vacuum".into(), ..Default::default() }],
+        ..schedule()
+    };
+    let report = put(&alone, follower("report")).await.unwrap().name;
+    let both = pb::Schedule { each: Some(listing(&["a"]).into()), ..follower("both") };
+    let refusal = put(&alone, both).await.unwrap_err();
+    assert!(refusal.message().contains("put a schedule without items between them"), "{refusal}");
+    let mut hand = dial(&alone, hello("host")).await;
+    alone.clock.step_ms(HOUR);
+    let grants = hand.take(3).await;
+    let leases = hand.begin(&grants).await;
+    hand.fail(&leases[..1], "disk full").await;
+    hand.succeed(&leases[1..]).await;
+
+    let facts = why(&alone, &report).await.facts;
+    let told = "waits for vacuum@a, whose run is FAILED, and for all other items (2 of 3 done, 1 owed: a)";
+    assert!(facts.iter().any(|fact| fact.text == told), "{facts:#?}");
+    let request = pb::GetAttentionRequest { parent: "namespaces/-".into(), ..Default::default() };
+    let concerns = alone.runs().get_attention(request).await.unwrap().into_inner().concerns;
+    assert!(
+        matches!(&concerns[..], [one] if one.text.contains("; 1 schedule waits for it")),
+        "{concerns:#?}"
+    );
+
+    let request =
+        pb::RepeatRunRequest { name: grants[0].run.clone(), reason: "mended".into(), ..Default::default() };
+    alone.runs().repeat_run(request).await.unwrap();
+    let repeat = hand.take(1).await;
+    assert_eq!(repeat[0].item, "a");
+    let leases = hand.begin(&repeat).await;
+    hand.succeed(&leases).await;
+    assert!(hand.take(1).await[0].run.starts_with(&report));
+    alone.stop().await;
+}
+
+#[tokio::test]
+async fn every_item_gets_the_values_of_a_trigger() {
+    let alone = still().await;
+    let region = pb::Param { name: "region".into(), default_value: "eu".into(), ..Default::default() };
+    put(&alone, pb::Schedule { params: vec![region], ..hourly(listing(&["a", "b"])) }).await.unwrap();
+    let trigger = |name: &str| pb::TriggerScheduleRequest {
+        name: GROUP.into(),
+        params: [(name.to_owned(), "us".to_owned())].into(),
+        ..Default::default()
+    };
+    let refusal = alone.schedules().trigger_schedule(trigger("colour")).await.unwrap_err();
+    assert!(refusal.message().contains("colour"), "{refusal}");
+    alone.schedules().trigger_schedule(trigger("region")).await.unwrap();
+    let grants = dial(&alone, pb::Hello { takes_params: true, ..hello("host") }).await.take(2).await;
+    let given: Vec<_> = grants.iter().map(|grant| (&*grant.item, &*grant.params["region"])).collect();
+    assert_eq!(given, [("a", "us"), ("b", "us")]);
+    alone.stop().await;
+}
+
+#[tokio::test]
 async fn an_executor_that_does_not_know_items_gets_none() {
     let alone = still().await;
     put(&alone, hourly(listing(&["a"]))).await.unwrap();
