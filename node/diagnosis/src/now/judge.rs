@@ -223,6 +223,7 @@ impl Why {
         | Why::Unserved { schedule, .. }
         | Why::CannotStart { schedule }
         | Why::Overdue { schedule, .. }
+        | Why::After { schedule, .. }
         | Why::SuccessMissed { schedule }
         | Why::Slow { schedule, .. } = &mut self
         {

@@ -631,9 +631,9 @@ mod tests {
                 "owes OWES_EACH",
                 "owes OWES_LATEST",
                 "owes OWES_UNSPECIFIED",
-                "when WHEN_ENDED",
-                "when WHEN_FAILED",
-                "when WHEN_SUCCEEDED",
+                "when ENDED",
+                "when FAILED",
+                "when SUCCEEDED",
                 "when WHEN_UNSPECIFIED",
             ],
             "these came after feature level 6: let `define` refuse a new one below its level, and name it here"
