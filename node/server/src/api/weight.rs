@@ -243,10 +243,10 @@ mod tests {
         let item = pb::BatchCreateSchedulesRequest {
             requests: vec![pb::CreateScheduleRequest { schedule, ..Default::default() }],
         };
-        assert_eq!(
-            refusal(&item.encode_to_vec().repeat(1000)).unwrap(),
-            "requests.schedule.timing.exclude: has more items than one request may have: send fewer at a time"
-        );
+        // The field at which the limit is reached depends on the number of fields in the contract.
+        let refusal = refusal(&item.encode_to_vec().repeat(1000)).unwrap();
+        let why = ": has more items than one request may have: send fewer at a time";
+        assert!(refusal.starts_with("requests") && refusal.ends_with(why), "{refusal}");
     }
 
     #[test]

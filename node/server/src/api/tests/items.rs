@@ -188,7 +188,7 @@ async fn an_executor_that_does_not_know_items_gets_none() {
 #[tokio::test]
 async fn a_rolling_schedule_passes_an_executor_that_is_away_and_forgets_it() {
     let alone = still().await;
-    let forget_after = Some(belfry_schedule::duration(Duration::from_mins(40)));
+    let forget_after = Some(belfry_schedule::duration(Duration::from_mins(20)));
     put(&alone, hourly(pb::Each { executors: true, max_running: 1, forget_after, ..Default::default() }))
         .await
         .unwrap();
@@ -213,10 +213,10 @@ async fn a_rolling_schedule_passes_an_executor_that_is_away_and_forgets_it() {
     {
     }
 
-    alone.clock.step_ms(41 * 60_000);
+    alone.clock.step_ms(21 * 60_000);
     alone.until(|state| state.item_count(None) == 2).await;
     let last = runs(&alone).await.into_iter().find(|run| run.item == "a" && run.cancel.is_some()).unwrap();
-    assert_eq!(last.cancel.unwrap().reason, "the executor was away for 40m");
+    assert_eq!(last.cancel.unwrap().reason, "the executor was away for 20m");
     alone.stop().await;
 }
 

@@ -90,7 +90,7 @@ async fn the_examples_work_and_the_answers_fit_their_schemas() {
     );
 
     let schemas = &document["components"]["schemas"];
-    assert_eq!(schemas["ScheduleInput"]["required"], json!(["timing", "target"]));
+    assert_eq!(schemas["ScheduleInput"]["required"], json!(["target"]), "a follower has no timing");
     assert!(required(&schemas["Schedule"]).any(|name| name == "state"));
     assert_eq!(schemas["Schedule"]["properties"]["state"]["readOnly"], true);
     assert_eq!(schemas["Target"]["oneOf"].as_array().unwrap().len(), 4);
