@@ -27,7 +27,9 @@ const IS_GROUP: &str = "has items: name one of them, as SCHEDULE@ITEM";
 const NO_ITEMS: &str = "has no items yet: start an executor with a fixed name (--name) that fits it";
 const OTHER_KIND: &str =
     "cannot change between a list of items, a roster and no items: delete it and create it again";
-const NOT_DOWNSTREAM: &str = "has items, which --downstream cannot take along: leave the flag out, and name the schedules one after the other";
+const TOO_MANY: &str = "has more items than its namespace has room for: each counts as a schedule, so list fewer or raise schedules_max";
+const NOT_DOWNSTREAM: &str =
+    "has items, which --downstream cannot take along: leave the flag out, and name each schedule in turn";
 const BOTH_HAVE_ITEMS: &str =
     "has items, and cannot run after a schedule with items: put a schedule without items between them";
 
@@ -328,7 +330,7 @@ impl State {
         {
             let others = self.schedules_in(&key.namespace) - self.items_of(key).count() as u64;
             if others + listed.len() as u64 + u64::from(former.is_none()) > max {
-                return Err(Rejection::TooManySchedules { namespace: key.namespace.clone(), max });
+                return Err(Rejection::Items { key: key.clone(), why: TOO_MANY });
             }
         }
         Ok(added)
