@@ -46,7 +46,6 @@ jobs:
     permissions:
       contents: write
       packages: write
-      id-token: write
     strategy:
       fail-fast: false
       matrix:
@@ -82,6 +81,11 @@ jobs:
         run: mkdir dist && cp target/publish/*.whl dist
       - if: matrix.to == 'pypi'
         uses: pypa/gh-action-pypi-publish@release/v1
+        # A token, because a trusted publisher can create only one new project at a time.
+        with:
+          password: ${{ secrets.PYPI_TOKEN }}
+          attestations: false
+          skip-existing: true
 
       - if: matrix.to == 'npm'
         uses: actions/setup-node@v4
@@ -94,10 +98,15 @@ jobs:
           NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
           TAG: ${{ contains(github.ref_name, '-') && 'next' || 'latest' }}
 
-      # Cargo cannot upload a .crate file. It packs the same crates again from the tag.
+      # Cargo cannot upload a .crate file. It packs the same crates again from the tag, and refuses those that are published.
       - if: matrix.to == 'crates'
         run: |
           rustup default "$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)"
-          cargo publish --workspace --locked --no-verify
+          version=${GITHUB_REF_NAME#v} missing=()
+          for file in target/publish/*.crate; do
+            crate=$(basename "$file" "-$version.crate")
+            cargo info --quiet --registry crates-io "$crate@$version" || missing+=("--package=$crate")
+          done
+          [ ${#missing[@]} -eq 0 ] || cargo publish --locked --no-verify "${missing[@]}"
         env:
           CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN }}
