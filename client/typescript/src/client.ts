@@ -4,8 +4,8 @@ import { Caller } from "./calls.js";
 import { type Given, millis, type Span } from "./codec.js";
 import type * as api from "./contract.js";
 import { NoLeader, NotEnded, NotFound, Unreachable } from "./errors.js";
-import { clusterOf, type Connection, variable } from "./nodes.js";
-import { invalid } from "./refusal.js";
+import { clusterOf, CONNECTION, type Connection, variable } from "./nodes.js";
+import { invalid, refuseUnknown } from "./refusal.js";
 import { type Handler, type ReminderSettings, requestOf, type Settings } from "./settings.js";
 
 export interface ClientOptions extends Connection {
@@ -45,11 +45,15 @@ export class Client {
   readonly #caller: Caller;
 
   constructor(options: ClientOptions = {}) {
+    refuseUnknown(options, [...CONNECTION, "namespace", "timeout"]);
     this.namespace = options.namespace ?? ownNamespace();
     this.#caller = new Caller(clusterOf(options), millis(options.timeout ?? "10s", "timeout"));
   }
 
-  /** Creates a schedule, or changes it to these settings. A pause stays, and so does each setting that is not named. */
+  /**
+   * Creates a schedule, or changes it to these settings. It always replaces the target, the rules, the time zone, and
+   * `exclude`, `startTime` and `endTime` of the timing. A pause stays, and so does each other setting that is not named.
+   */
   async ensure<Payload>(name: string, settings: Settings<Payload>): Promise<api.Schedule> {
     return this.call("UpdateSchedule", requestOf(this.#schedule(name), settings));
   }
@@ -69,12 +73,12 @@ export class Client {
   /** Runs a schedule once, now, with `params` for its parameters. Triggers with the same `requestId` make one run. */
   trigger(name: string, options: Given<Omit<api.TriggerScheduleRequest, "name">> = {}): Triggered {
     const made = (async () => infoOf(await this.call("TriggerSchedule", { ...options, name: this.#schedule(name) })))();
-    const wait = async ({ timeout, signal }: WaitOptions = {}) => {
+    const wait = async (limits: WaitOptions = {}) => {
       const run = await made;
       const ended = async () => {
-        const [deadline, runs] = [deadlineOf(timeout), [] as RunInfo[]];
+        const [deadline, runs] = [deadlineOf(limits), [] as RunInfo[]];
         const names = run.item && !name.includes("@") ? await this.#triggeredWith(name, run) : [run.name];
-        for (const one of names) runs.push(await this.#ended(one, deadline, signal));
+        for (const one of names) runs.push(await this.#ended(one, deadline, limits.signal));
         return runs.reduce((shown, next) => (shown.state === "SUCCEEDED" ? next : shown));
       };
       return ended().catch((cause: unknown) => {
@@ -87,8 +91,8 @@ export class Client {
   }
 
   /** Waits until a run has ended, also through an outage of the cluster. */
-  async wait(run: string, { timeout, signal }: WaitOptions = {}): Promise<RunInfo> {
-    return this.#ended(run, deadlineOf(timeout), signal);
+  async wait(run: string, limits: WaitOptions = {}): Promise<RunInfo> {
+    return this.#ended(run, deadlineOf(limits), limits.signal);
   }
 
   async findSchedule(name: string): Promise<api.Schedule | undefined> {
@@ -180,8 +184,9 @@ export class Client {
   }
 }
 
-function deadlineOf(timeout?: Span): number {
-  return performance.now() + (timeout === undefined ? Infinity : millis(timeout, "timeout"));
+function deadlineOf(limits: WaitOptions): number {
+  refuseUnknown(limits, ["timeout", "signal"]);
+  return performance.now() + (limits.timeout === undefined ? Infinity : millis(limits.timeout, "timeout"));
 }
 
 function infoOf({ outputTail, ...run }: api.Run): RunInfo {

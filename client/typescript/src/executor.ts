@@ -7,11 +7,11 @@ import { ownNamespace } from "./client.js";
 import { contract, encode, millis, type Span } from "./codec.js";
 import { VERSION } from "./contract.js";
 import * as errors from "./errors.js";
-import { clusterOf, type Connection } from "./nodes.js";
-import { invalid } from "./refusal.js";
+import { clusterOf, CONNECTION, type Connection } from "./nodes.js";
+import { invalid, refuseUnknown } from "./refusal.js";
 import { Attempt, type Code, type Facts, factsOf, type Run, type Schema } from "./run.js";
 import { bytesOf, type Handler } from "./settings.js";
-import { Cell, type Ending, type LinkData, type Report, type ToLink, type ToMain } from "./threads.js";
+import { Cell, type Ending, type LinkData, now, type Report, type ToLink, type ToMain } from "./threads.js";
 
 export type Logger = Record<"info" | "warn" | "error", (message: string, error?: unknown) => void>;
 
@@ -54,12 +54,15 @@ const SIGNALS = ["SIGTERM", "SIGINT"] as const;
 export class Executor {
   readonly #handlers = new Map<string, Code>();
   readonly #attempts = new Map<string, Attempt>();
+  readonly #options: ExecutorOptions;
   readonly #logger: Logger;
   readonly #stopped = new AbortController();
   #serving: Promise<void> | undefined;
   #isConnected = false;
 
-  constructor(private readonly options: ExecutorOptions = {}) {
+  constructor(options: ExecutorOptions = {}) {
+    refuseUnknown(options, [...CONNECTION, "slots", "pool", "ownNamespace", "namespaces", "name", "labels", "grace", "logger"]);
+    this.#options = options;
     this.#logger = options.logger ?? CONSOLE;
   }
 
@@ -79,6 +82,7 @@ export class Executor {
     if ("~standard" in options || (work.length > 1 && !options.input)) {
       throw refuse("its input needs a schema: give `{ input: schema }`");
     }
+    refuseUnknown<Partial<Code>>(options, ["input", "slots"]);
     if (this.#handlers.has(name)) throw refuse("exists already: give each handler its own name");
     if (this.#serving) throw refuse("comes too late: add all handlers before `run`");
     this.#handlers.set(name, { ...options, work });
@@ -91,14 +95,15 @@ export class Executor {
    *
    * Throws if the cluster refuses it at its start, and if it ends with runs that it could not report.
    */
-  async run({ signals = true } = {}): Promise<void> {
+  async run(options: { signals?: boolean | undefined } = {}): Promise<void> {
+    refuseUnknown(options, ["signals"]);
     if (this.#serving) throw new Error("an executor runs only once: make a new one");
     this.#serving = this.#serve(this.#linkData());
     const stop = () => {
       for (const signal of SIGNALS) process.off(signal, stop);
       this.#stopped.abort();
     };
-    if (signals) for (const signal of SIGNALS) process.on(signal, stop);
+    if (options.signals ?? true) for (const signal of SIGNALS) process.on(signal, stop);
     await this.#serving.finally(stop);
   }
 
@@ -137,21 +142,21 @@ export class Executor {
   }
 
   #linkData(): LinkData {
-    const { slots = 1, pool, labels, name = `${hostname()}-${process.pid}`, grace = "30s", namespaces } = this.options;
+    const { slots = 1, pool, labels, name = `${hostname()}-${process.pid}`, grace = "30s", namespaces } = this.#options;
     if (namespaces?.length === 0) {
       throw invalid("namespaces", "is empty: name at least one, or leave it out to take the runs of all");
     }
     const limited = [...this.#handlers].flatMap(([name, { slots }]) => (slots === undefined ? [] : [[name, slots] as const]));
     const hello = {
       executorId: randomUUID(), displayName: name, version: VERSION, pool, labels, slots,
-      sendsOutput: true, takesParams: true, knowsItems: true, hasFixedName: this.options.name !== undefined,
+      sendsOutput: true, takesParams: true, knowsItems: true, hasFixedName: this.#options.name !== undefined,
       handlers: [...this.#handlers.keys()],
       handlerSlots: Object.fromEntries(limited),
-      namespaces: [...(this.options.ownNamespace ? [ownNamespace()] : []), ...(namespaces ?? [])],
+      namespaces: [...(this.#options.ownNamespace ? [ownNamespace()] : []), ...(namespaces ?? [])],
     };
     // A mistake would otherwise show only in the link thread, as a broken stream.
     encode(contract.lookupType("belfry.v1.Hello"), hello);
-    return { cluster: clusterOf(this.options), hello, graceMs: millis(grace, "grace") };
+    return { cluster: clusterOf(this.#options), hello, graceMs: millis(grace, "grace") };
   }
 
   async #serve(workerData: LinkData): Promise<void> {
@@ -180,13 +185,19 @@ export class Executor {
     }
   }
 
-  async #carryOut({ grant, token, cell }: ToMain & { kind: "start" }, post: (message: ToLink) => void): Promise<void> {
-    const code = this.#handlers.get(grant.handler);
-    if (!code || Atomics.compareExchange(cell, 0, Cell.WAITING, Cell.STARTED) !== Cell.WAITING) return;
+  async #carryOut({ grant, token, cell, startBy }: ToMain & { kind: "start" }, post: (message: ToLink) => void): Promise<void> {
     const { runId } = grant;
     const report = (report: Report) => { post({ ...report, runId, token }); };
+    // BEGIN-4. The link thread cannot decide this: after a freeze of the process, this thread may wake first.
+    if (now() >= Atomics.load(startBy, 0)) {
+      report({ kind: "too late" });
+      return;
+    }
+    const code = this.#handlers.get(grant.handler);
+    if (!code || Atomics.compareExchange(cell, 0, Cell.WAITING, Cell.STARTED) !== Cell.WAITING) return;
     const attempt = new Attempt(factsOf(grant, token), cell, report);
     this.#attempts.set(runId, attempt);
+    report({ kind: "started" });
     const { error, ...ending } = await attempt.carryOut(code);
     this.#attempts.delete(runId);
     report({ kind: "ended", ending });

@@ -5,7 +5,7 @@
 // An entry keeps its slot until it is removed. So the slots also limit the completions that wait for a leader.
 import type { Given } from "./codec.js";
 import type * as api from "./contract.js";
-import { Cell, type Ending, type LinkData, TOLD, type ToLink, type ToMain } from "./threads.js";
+import { Cell, type Ending, type LinkData, now, TOLD, type ToLink, type ToMain } from "./threads.js";
 
 /** Limits of the contract. */
 const MESSAGE_BYTES_MAX = 1024;
@@ -35,7 +35,9 @@ interface Running {
   grant: api.Grant;
   token: string;
   cell: Int32Array;
+  startBy: BigInt64Array;
   beganAt: number;
+  /** Infinity until the code has started. */
   deadline: number;
   timer?: NodeJS.Timeout;
   /** The reason for which it was told to end, in words. */
@@ -67,7 +69,6 @@ const COMPLETIONS: Record<Ending["result"], Completion> = {
   cancelled: { result: "FAILED" },
 };
 
-const now = () => performance.now();
 /** The name of a run may come again after retention, and its id after a restore. */
 const attemptOf = (grant: api.Grant) => `${grant.runId} ${grant.run} ${grant.attempt}`;
 const emptyBatch = () => ({ begins: [] as Asked[], ends: [] as Ended[], declines: [] as string[] });
@@ -144,11 +145,23 @@ export class Leases {
     this.#flushSoon();
   }
 
+  /** The leader has answered the KeepAlive of that time. It renews no lease that may have been lost before. */
+  renewed(sentAt: number): void {
+    for (const { grant, startBy } of this.#running()) {
+      const [end, later] = [Atomics.load(startBy, 0), leaseEnd(grant, sentAt)];
+      if (now() < end && later > end) Atomics.store(startBy, 0, later);
+    }
+  }
+
   /** Takes a message of the code of an attempt. */
   reported(report: Exclude<ToLink, { kind: "stop" }>): void {
     const entry = this.table.get(report.runId);
     if (entry?.state !== "running" || entry.token !== report.token) return;
-    if (report.kind === "ended") {
+    if (report.kind === "started") {
+      this.#startTimeout(entry);
+    } else if (report.kind === "too late") {
+      this.#withdraw(entry, { result: "NOT_STARTED", message: "the lease may have been lost before the code could start" });
+    } else if (report.kind === "ended") {
       this.#ended(entry, report.ending);
     } else if (report.kind === "output") {
       entry.outputBytes += report.data.length;
@@ -214,13 +227,25 @@ export class Leases {
       this.#end(grant, token, { result: "NOT_STARTED", message });
     } else {
       const cell = new Int32Array(new SharedArrayBuffer(4));
-      const times = { beganAt: now(), deadline: now() + grant.attemptTimeoutMs };
+      const startBy = new BigInt64Array(new SharedArrayBuffer(8)).fill(leaseEnd(grant, asked.sentAt));
+      const times = { startBy, beganAt: now(), deadline: Infinity };
       const entry: Running = { state: "running", grant, token, cell, ...times, output: [], outputBytes: 0, readers: new Map() };
       this.table.set(runId, entry);
       remember(this.#started.add(attemptOf(grant)), STARTED_MAX);
-      this.tellMain({ kind: "start", grant, token, cell });
-      this.#watch(entry);
+      const handBack = () => this.#withdraw(entry, { result: "NOT_STARTED", message: "the event loop was blocked for too long" });
+      entry.timer = setTimeout(handBack, Math.min(grant.attemptTimeoutMs, TIMER_MAX_MS));
+      this.tellMain({ kind: "start", grant, token, cell, startBy });
     }
+  }
+
+  /** TIMEOUT-1. The leader counts from the token and adds one lease, so a long wait for the main thread needs an extension. */
+  #startTimeout(entry: Running): void {
+    clearTimeout(entry.timer);
+    const { attemptTimeoutMs, leaseDurationMs } = entry.grant;
+    const unextended = entry.beganAt + attemptTimeoutMs + leaseDurationMs / 2;
+    entry.deadline = Math.min(now() + attemptTimeoutMs, Math.max(unextended, entry.beganAt + (this.#welcome?.attemptMaxMs ?? 0)));
+    if (entry.deadline > unextended) entry.extension = "new";
+    this.#watch(entry);
   }
 
   #watch(entry: Running): void {
@@ -323,6 +348,10 @@ export class Leases {
       }
     }
   }
+}
+
+function leaseEnd(grant: api.Grant, askedAt: number): bigint {
+  return BigInt(Math.floor(askedAt + grant.leaseDurationMs));
 }
 
 function timeLeft(entry: Running): number {

@@ -9,7 +9,7 @@ import { InvalidArgument, OtherCluster, PermissionDenied, Unauthenticated, Unrea
 import { Leases } from "./leases.js";
 import { type Address, backoff, connect, proofOf } from "./nodes.js";
 import { type Refusal, refusalOf } from "./refusal.js";
-import type { LinkData, ToLink, ToMain } from "./threads.js";
+import { type LinkData, now, type ToLink, type ToMain } from "./threads.js";
 
 /** Times and counts of docs/protocol.md. */
 const BACKOFF_MAX_MS = 5000;
@@ -58,6 +58,8 @@ async function session(node: Address): Promise<Refusal & { wasWelcomed?: boolean
   call.write({ hello: { ...hello, held: leases.held() } });
   return new Promise((resolve) => {
     let [wasWelcomed, isOver, silent] = [false, false, 0];
+    /** The times of the KeepAlives without an answer. The leader answers each, in order (ALIVE-2). */
+    const unanswered: number[] = [];
     const close = (refusal: Refusal | string) => {
       if (isOver) return;
       isOver = true;
@@ -74,8 +76,12 @@ async function session(node: Address): Promise<Refusal & { wasWelcomed?: boolean
       clearTimeout(timer);
       // Silence is counted, not timed: a process that was itself stopped has asked only once.
       timer = setInterval(() => {
-        if (++silent > SILENT_INTERVALS_MAX || leases.longestWait() > ANSWER_MS) close("has stopped answering");
-        else call.write({ keepAlive: {} });
+        if (++silent > SILENT_INTERVALS_MAX || leases.longestWait() > ANSWER_MS) {
+          close("has stopped answering");
+        } else {
+          unanswered.push(now());
+          call.write({ keepAlive: {} });
+        }
       }, welcome.keepAliveMs);
       leases.connected(welcome, (message) => call.write(message));
       tellMain({ kind: "connected", is: !welcome.refusal });
@@ -87,6 +93,7 @@ async function session(node: Address): Promise<Refusal & { wasWelcomed?: boolean
     call.on("data", (reply: api.ExecutorReply) => {
       silent = 0;
       if (isOver) return;
+      if (reply.keepAlive) leases.renewed(unanswered.shift() ?? 0);
       if (wasWelcomed) leases.heard(reply);
       else if (reply.welcome && isReplaced(reply.welcome)) close("belongs to a cluster that a restore has replaced");
       else if (reply.welcome) welcomed(reply.welcome);

@@ -22,6 +22,8 @@ export interface Connection {
   ca?: string | undefined;
 }
 
+export const CONNECTION = ["endpoints", "token", "tokenFile", "ca"] as const;
+
 export interface Address {
   host: string;
   port: number;
@@ -106,6 +108,10 @@ function textOf(option: string, file: string): string {
   try {
     return readFileSync(file, "utf8");
   } catch (error) {
+    // The error repeats the name. A JSON Web Token begins with `{"` in Base64.
+    if (/belfry_[0-9a-z]{26}_|\beyJ[\w-]+\./.test(file)) {
+      throw invalid(option, "must be the name of a file, but is a token: use `token` or BELFRY_TOKEN");
+    }
     throw invalid(option, `cannot be read: ${(error as Error).message}`);
   }
 }

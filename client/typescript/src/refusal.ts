@@ -62,3 +62,9 @@ function read(name: string, bytes: Uint8Array = new Uint8Array()): Details {
 export function invalid(field: string, description: string): errors.InvalidArgument {
   return Object.assign(new errors.InvalidArgument(`${field}: ${description}`), { fields: [{ field, description }] });
 }
+
+/** Only the type checker would notice a misspelt option, and JavaScript has none. */
+export function refuseUnknown<Options extends object>(options: Options, known: readonly (keyof Options & string)[]): void {
+  const unknown = Object.keys(options).find((name) => !known.some((one) => one === name));
+  if (unknown !== undefined) throw invalid(unknown, `unknown option: the options are ${known.join(", ")}`);
+}

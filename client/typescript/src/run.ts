@@ -130,7 +130,7 @@ export class Attempt {
     this.#control.abort(new Cancelled("the executor has ended"));
   }
 
-  /** Never throws. The stack of an error is added to the output. */
+  /** Never throws. The stacks of an error and its causes are added to the output. */
   async carryOut(code: Code): Promise<Ending & { error?: unknown }> {
     capturePrints();
     try {
@@ -141,7 +141,7 @@ export class Attempt {
       return { result: "succeeded", message: "" };
     } catch (error) {
       const ending = endingOf(error, this.run.signal);
-      if (ending.result !== "cancelled") this.run.write(`${inspect(error)}\n`);
+      if (ending.result !== "cancelled") this.run.write(`${stacksOf(error)}\n`);
       return { ...ending, error };
     }
   }
@@ -163,13 +163,31 @@ async function inputOf(schema: Schema, payload: Uint8Array): Promise<unknown> {
   throw new NoRetry(words.join("; "));
 }
 
-/** Any value can be thrown, and some libraries put objects into the message of an error. */
-const wordsOf = (value: unknown) => (typeof value === "string" ? value : inspect(value));
+/**
+ * Any value can be thrown, and some libraries put objects into the message of an error. Inner objects are left out: they
+ * may hold the headers of a request, and all readers of the run see these words.
+ */
+function wordsOf(value: unknown): string {
+  const words = (value as Partial<Error> | null | undefined)?.message ?? value;
+  return typeof words === "string" ? words : inspect(words, { depth: 0 });
+}
+
+function chainOf(error: Error): Error[] {
+  const chain = [error];
+  for (let cause = error.cause; cause instanceof Error && chain.length < CAUSES_MAX; cause = cause.cause) chain.push(cause);
+  return chain;
+}
+
+/** Leaves out the properties of the errors, which may hold credentials. */
+function stacksOf(error: unknown): string {
+  const chain = error instanceof Error ? chainOf(error) : [error];
+  const all = chain.flatMap((one) => (one instanceof AggregateError ? [one, ...(one.errors as unknown[])] : [one]));
+  return all.map((one) => wordsOf((one instanceof Error ? one.stack : undefined) ?? one)).join("\ncaused by ");
+}
 
 function endingOf(error: unknown, signal: AbortSignal): Ending {
   if (!(error instanceof Error)) return { result: "failed", message: wordsOf(error) };
-  const chain = [error];
-  for (let cause = error.cause; cause instanceof Error && chain.length < CAUSES_MAX; cause = cause.cause) chain.push(cause);
+  const chain = chainOf(error);
   // A caller may have had effects of its own, so NotStarted does not count as a cause.
   const inherited = MARKS.find(([kind]) => chain.some((one) => one instanceof kind))?.[1];
   const mark = error instanceof NotStarted ? "not started" : inherited;

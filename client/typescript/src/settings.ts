@@ -48,7 +48,17 @@ const all = <T>(some: Some<T>) => (some === undefined ? [] : ([some].flat() as T
 
 export function bytesOf(payload: unknown): Uint8Array {
   if (payload instanceof Uint8Array) return payload;
-  return Buffer.from(payload === undefined ? "" : JSON.stringify(payload));
+  return Buffer.from(payload === undefined ? "" : JSON.stringify(payload, onlyJson));
+}
+
+/** Refuses the values that JSON.stringify drops, or turns into `{}` or `null`. It gets `value` after its `toJSON`. */
+function onlyJson(this: Record<string, unknown>, key: string, value: unknown): unknown {
+  const kind = Object.prototype.toString.call(value).slice("[object ".length, -1);
+  const refuse = (what: string) => invalid("payload", `${what}${key && ` at \`${key}\``} cannot be stored as JSON: convert it`);
+  if (typeof value === "number" && !Number.isFinite(value)) throw refuse(String(value));
+  if (value === null && this[key] instanceof Date) throw refuse("an invalid Date");
+  if (!["Object", "Array", "String", "Number", "Boolean", "Null", "Undefined"].includes(kind)) throw refuse(`the ${kind}`);
+  return value;
 }
 
 export function requestOf(name: string, settings: Settings): Given<api.UpdateScheduleRequest> {
@@ -73,6 +83,8 @@ export function requestOf(name: string, settings: Settings): Given<api.UpdateSch
     schedule.policies = { ...schedule.policies, retry: { ...schedule.policies?.retry, maxAttempts: retries + 1 } };
   }
   const named = [...ALWAYS_NAMED, ...pathsOf(contract.lookupType("belfry.v1.Schedule"), schedule), ...all(reset)];
+  // With both named, the node sees a change from one to the other, and says how to make it.
+  if (schedule.each?.items?.length || schedule.each?.executors) named.push("each.items", "each.executors");
   const paths = [...new Set(named.map((path) => path.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)))];
   return { schedule: { ...schedule, name }, updateMask: { paths }, allowMissing: true, allowPast };
 }

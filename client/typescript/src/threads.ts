@@ -7,6 +7,9 @@
 import type * as api from "./contract.js";
 import type { Cluster } from "./nodes.js";
 
+/** A steady clock in milliseconds, which both threads share. It goes on while the process is frozen. */
+export const now = () => Number(process.hrtime.bigint()) / 1e6;
+
 /**
  * The values of an attempt's cell. Both threads leave WAITING by compare-and-exchange, so an attempt is either started
  * or withdrawn. The values after STARTED tell its code to end.
@@ -32,6 +35,8 @@ export interface LinkData {
 }
 
 export type Report =
+  | { kind: "started" }
+  | { kind: "too late" }
   | { kind: "output"; data: Uint8Array }
   | { kind: "progress"; text: string }
   | { kind: "extend" }
@@ -40,7 +45,8 @@ export type Report =
 export type ToLink = { kind: "stop" } | (Report & { runId: string; token: string });
 
 export type ToMain =
-  | { kind: "start"; grant: api.Grant; token: string; cell: Int32Array }
+  /** `startBy` is shared memory too: the time by `now` up to which the lease is certain. Renewals move it. */
+  | { kind: "start"; grant: api.Grant; token: string; cell: Int32Array; startBy: BigInt64Array }
   | { kind: "abort"; runId: string }
   | { kind: "connected"; is: boolean }
   | { kind: "log"; level: "info" | "warn" | "error"; text: string }

@@ -5,6 +5,7 @@ import { createSecureServer } from "node:http2";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
+import { inspect } from "node:util";
 import { Client, Executor, OtherCluster, PermissionDenied, Unauthenticated, Unreachable } from "belfry-sdk";
 import { BELFRY, Cluster, exec, folder, QUIET, serve } from "./surroundings.mjs";
 
@@ -44,6 +45,15 @@ test("wrong credentials are named", async () => {
   assert.throws(() => new Client({ endpoints, token: editor.slice(1) }), /no valid token/);
   assert.throws(() => new Client({ endpoints, tokenFile: join(folder, "none") }), /tokenFile: cannot be read/);
   assert.throws(() => new Client({ endpoints: "http://node.invalid:7400", token: editor }), /another host in plain/);
+});
+
+test("a token is printed neither with its client or executor, nor as the name of a file", () => {
+  const token = editor.trim();
+  assert.ok(!inspect([new Client({ endpoints, token }), executorWith(token)], { depth: null }).includes(token));
+  for (const tokenFile of [token, "eyJhbGciOiJub25lIn0.e30.c2ln"]) {
+    const message = "tokenFile: must be the name of a file, but is a token: use `token` or BELFRY_TOKEN";
+    assert.throws(() => new Client({ endpoints, tokenFile }), { message });
+  }
 });
 
 test("a JSON Web Token goes to the cluster that `ca` names", async () => {

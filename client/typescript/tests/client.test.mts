@@ -76,6 +76,9 @@ test("a wrong setting is refused by its name, and nothing is stored", async () =
     [{ every: "5 minutes" }, /every: must be a duration/],
     [{ at: new Date("never") }, /atTime: must be a valid Date/],
     [{ priority: -1 }, /priority: must be an integer/],
+    ...[new Set([1]), { a: new Map() }, [NaN], { at: new Date("never") }, () => 1].map((payload): [object, RegExp] => [
+      { payload }, /payload: .* cannot be stored as JSON/,
+    ]),
     [{ retries: -1 }, /retries/],
     [{ labels: new Map([["a", "b"]]) }, /labels: must be a plain object/],
     [{ policies: { overlapPolicy: "skip" } }, /overlapPolicy: must be one of HOLD_ONE, SKIP/],

@@ -1,16 +1,20 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client, Executor, type ExecutorOptions, InvalidArgument, NoRetry, NotStarted, ResultUnknown } from "belfry-sdk";
 import { z } from "zod";
-import { BELFRY, Cluster, exec, own, QUIET, serve, start, until } from "./surroundings.mjs";
+import { BELFRY, Cluster, exec, folder, own, QUIET, serve, start, until } from "./surroundings.mjs";
 
 const { endpoints } = await Cluster.start(1);
 const client = new Client({ endpoints });
 const executorWith = (options: ExecutorOptions = {}) => new Executor({ endpoints, logger: QUIET, ...options });
 const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+/** Runs a command, and blocks the event loop meanwhile. */
+const belfry = (...words: string[]) => execFileSync(BELFRY, ["--endpoint", endpoints, ...words], { stdio: "pipe" }).toString();
 
 test("the examples of the manual work, and end at SIGTERM", async () => {
   const env = { BELFRY_ENDPOINT: endpoints, BELFRY_NAMESPACE: "shop" };
@@ -88,6 +92,8 @@ test("a handler sees its item, and a trigger waits for all items", async (t) => 
   await client.ensure("rotate", { handler, each: { executors: true } });
   await until("the executor has joined the roster", () => client.findSchedule("rotate@web-1"));
   assert.deepEqual([(await client.trigger("rotate").wait()).state, seen.at(-1)], ["SUCCEEDED", "web-1"]);
+  await assert.rejects(client.ensure("vacuum", { handler, each: { executors: true } }), /delete it and create it again/);
+  await assert.rejects(client.ensure("rotate", { handler, each: { items: ["a"] } }), /delete it and create it again/);
 });
 
 test("a schedule without a rule follows the first one of `after`", async (t) => {
@@ -100,6 +106,7 @@ test("a schedule without a rule follows the first one of `after`", async (t) => 
   const { downstream } = await client.trigger("extract", { downstream: true });
   await Promise.all(downstream.map((run) => client.wait(run)));
   assert.deepEqual(order, ["extract", "load"]);
+  assert.equal((await client.ensure("load", { handler, cron: "0 9 1 1 *" })).after.length, 1);
   const alone = await client.ensure("load", { handler, after: [] });
   assert.deepEqual([alone.after, alone.status?.nextTimes], [[], []]);
 });
@@ -143,12 +150,65 @@ test("a run that is cancelled while the event loop is blocked never starts", asy
   serve(t, executor);
   await client.ensure("queued", { handler: "queued" });
   await until("the executor is connected", () => executor.isConnected());
-  const belfry = (...words: string[]) => execFileSync(BELFRY, ["--endpoint", endpoints, ...words], { stdio: "pipe" }).toString();
   const name = belfry("schedule", "trigger", "queued", "-o", "name").trim();
   while (!belfry("run", "get", name).includes("RUNNING"));
   belfry("run", "cancel", name, "--reason", "too late");
   while (!belfry("run", "get", name).includes("CANCELLED"));
   assert.deepEqual([(await client.trigger("queued").wait()).state, starts], ["SUCCEEDED", 1]);
+});
+
+test("the wait for a blocked event loop does not count towards the attempt timeout", async (t) => {
+  const executor = executorWith();
+  let allowedMs = 0;
+  executor.handler("patient", async ({ signal }) => {
+    const began = performance.now();
+    await once(signal, "abort");
+    allowedMs = performance.now() - began;
+  });
+  serve(t, executor);
+  await client.ensure("patient", { handler: "patient", policies: { leaseDuration: "2s", attemptTimeout: "5s" } });
+  await until("the executor is connected", () => executor.isConnected());
+  const name = belfry("schedule", "trigger", "patient", "-o", "name").trim();
+  while (!belfry("run", "get", name).includes("RUNNING"));
+  // Longer than the lease: without an extension the run would be UNKNOWN before its timeout.
+  block(3500);
+  assert.equal((await client.wait(name)).state, "TIMED_OUT");
+  assert.ok(allowedMs > 2500, `the handler had ${allowedMs} ms`);
+});
+
+test("a run whose lease was lost while the process was frozen does not start", async (t) => {
+  const [GATE, WITNESS] = [join(folder, "gate"), join(folder, "witness")];
+  const { child, exit } = start("tests/frozen.mjs", { BELFRY_ENDPOINT: endpoints, GATE, WITNESS });
+  t.after(() => child.kill("SIGKILL"));
+  await client.ensure("gate", { handler: "gate" });
+  await client.ensure("late", { handler: "late", policies: { leaseDuration: "2s" } });
+  await client.trigger("gate");
+  await until("the event loop is blocked", () => existsSync(WITNESS));
+  const { name } = await client.trigger("late");
+  const becomes = (state: string) => until(`the run is ${state}`, async () => (await client.findRun(name))?.state === state);
+  await becomes("RUNNING");
+  // The answer to a further change follows the token of the run.
+  await client.ensure("gate", { handler: "gate", priority: 1 });
+  child.kill("SIGSTOP");
+  await becomes("UNKNOWN");
+  writeFileSync(GATE, "");
+  child.kill("SIGCONT");
+  await until("the run is reported", async () => (await client.findRun(name))?.state !== "UNKNOWN");
+  assert.deepEqual([readFileSync(WITNESS, "utf8"), (await client.findRun(name))?.state], ["blocked", "SKIPPED"]);
+  child.kill("SIGTERM");
+  assert.equal(await exit, 0);
+});
+
+test("after its timeout an attempt is TIMED_OUT and retried, whatever the handler throws", async (t) => {
+  const executor = executorWith();
+  const handler = executor.handler("overdue", async ({ attempt, signal }) => {
+    await once(signal, "abort");
+    throw attempt === 1 ? new NoRetry("declined") : new ResultUnknown("payment sent");
+  });
+  serve(t, executor);
+  await client.ensure("overdue", { handler, retries: 1, policies: { attemptTimeout: "1s", retry: { initialBackoff: "100ms" } } });
+  const { state, attempt, message } = await client.trigger("overdue").wait();
+  assert.deepEqual([state, attempt, message], ["TIMED_OUT", 2, "the attempt timeout passed: payment sent"]);
 });
 
 test("runs at the same time have their own prints, within the slots of their handler", async (t) => {
@@ -188,6 +248,30 @@ test("a trial says how a handler ends", async () => {
   executor.handler("facts", (run) => { run.progress(`${run.attempt} ${run.windowStart.toISOString()}`); });
   const { progress } = await executor.trial("facts", undefined, { attempt: 3, nominalTime: new Date(0) });
   assert.equal(progress, "3 1970-01-01T00:00:00.000Z");
+});
+
+test("a failed run has the stacks of its error, but not its properties", async () => {
+  const executor = new Executor();
+  const request = { config: { headers: { Authorization: "Bearer SECRET" } } };
+  const failed = Object.assign(new Error("status 500"), request);
+  const thrown: unknown[] = [
+    failed, new Error("customer 7", { cause: failed }), new AggregateError([failed]),
+    { message: "status 500", token: "SECRET" }, { status: 500, ...request },
+  ];
+  executor.handler("request", (run) => { throw thrown[run.attempt - 1]; });
+  for (const [index, error] of thrown.entries()) {
+    const { message, output } = await executor.trial("request", undefined, { attempt: index + 1 });
+    assert.doesNotMatch(message + output, /SECRET/);
+    assert.match(output, error instanceof Error ? /Error: status 500\n +at / : /status:? 500/);
+  }
+});
+
+test("an unknown option is refused by its name", async () => {
+  assert.throws(() => new Client({ endpoint: endpoints } as object), /endpoint: unknown option: .*endpoints/);
+  assert.throws(() => new Executor({ namespace: "shop" } as object), /namespace: unknown option: .*namespaces/);
+  assert.throws(() => executorWith().handler("one", { slot: 1 } as object, () => undefined), /slot: unknown option/);
+  await assert.rejects(executorWith().run({ signal: false } as object), /signal: unknown option/);
+  await assert.rejects(client.wait("none/1", { timeoutMs: 1 } as object), /timeoutMs: unknown option/);
 });
 
 test("a handler or an option that cannot work is refused", async () => {

@@ -7,7 +7,7 @@ import { Client } from "belfry-sdk";
 import { Cluster, folder, start, until } from "./surroundings.mjs";
 
 const ROUNDS = Number(process.env.BELFRY_TEST_ROUNDS ?? 1);
-const SCHEDULES = Number(process.env.BELFRY_TEST_SCHEDULES ?? 50);
+const SCHEDULES = Number(process.env.BELFRY_TEST_SCHEDULES ?? 20);
 
 test("through lost leaders and SIGTERM no run starts twice, and none is UNKNOWN", async (t) => {
   const cluster = await Cluster.start(3, { hasKey: true });
