@@ -80,7 +80,14 @@ class Client(_Base):
         """Deletes many schedules, in batches. Gives back an error or None for each, in their order."""
         return list(_wait(self._client.forget_all(list(names))))
 
-    def trigger(self, name: str, *, params: Mapping[str, str] | None = None, request_id: str | None = None, downstream: bool = False) -> Triggered:
+    def trigger(
+        self,
+        name: str,
+        *,
+        params: Mapping[str, str] | None = None,
+        request_id: str | None = None,
+        downstream: bool = False,
+    ) -> Triggered:
         """Runs a schedule once, now, with these values for its parameters. The answer can be waited for.
 
         Triggers with the same ``request_id`` make one run, for as long as the cluster remembers the id (1 hour).
@@ -139,7 +146,9 @@ class Client(_Base):
         NOT_OWED if it is served or another run holds it, and with RUN_UNKNOWN until the run is resolved. A run
         that has failed by ``on_unknown="fail"`` is repeated.
         """
-        return result_of(Triggered, _wait(self._client.repeat(run, reason, force)) | {"client": self, "has_items": False})
+        return result_of(
+            Triggered, _wait(self._client.repeat(run, reason, force)) | {"client": self, "has_items": False}
+        )
 
     def dismiss(self, name: str, reason: str, *, start: datetime | None = None, end: datetime | None = None) -> int:
         """Ends the debts of a schedule without a run, from ``start`` on and before ``end``. Gives back their number."""
@@ -204,9 +213,18 @@ class AsyncClient(_Base):
         """Deletes many schedules, in batches. Gives back an error or None for each, in their order."""
         return list(await _answer(self._client.forget_all(list(names))))
 
-    async def trigger(self, name: str, *, params: Mapping[str, str] | None = None, request_id: str | None = None, downstream: bool = False) -> RunInfo:
+    async def trigger(
+        self,
+        name: str,
+        *,
+        params: Mapping[str, str] | None = None,
+        request_id: str | None = None,
+        downstream: bool = False,
+    ) -> RunInfo:
         """Runs a schedule once, now, and once for each ``request_id``. :meth:`wait` waits for its end."""
-        return run_of(await _answer(self._client.trigger(name, _request_id(request_id), dict(params or {}), downstream)))
+        return run_of(
+            await _answer(self._client.trigger(name, _request_id(request_id), dict(params or {}), downstream))
+        )
 
     async def wait(self, run: str, timeout: float | None = None) -> RunInfo:
         """Waits until a run has ended, by its name. After ``timeout`` seconds it raises :class:`belfry.NotEnded`."""

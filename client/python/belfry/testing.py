@@ -4,8 +4,8 @@ They need no node and never wait. Settings and names are checked by the code of 
 stand-in has its own schedules and runs, which ``find_schedule``, ``schedules``, ``runs`` and ``find_run`` read back.
 
 Nothing runs: a triggered run stays DUE, and an instant makes no run. Calendars, pools and rights do not exist, and a
-schedule is ACTIVE or PAUSED and has no warnings. ``wait``, ``watch``, ``cancel``, ``resolve``, ``repeat`` and
-``dismiss`` raise :class:`NotImplementedError`.
+schedule is ACTIVE or PAUSED and has no warnings. ``wait``, ``watch``, ``cancel``, ``resolve``, ``repeat``,
+``dismiss`` and a trigger with ``downstream`` raise :class:`NotImplementedError`.
 """
 
 from __future__ import annotations

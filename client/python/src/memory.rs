@@ -11,6 +11,7 @@ use belfry_schedule::names::last;
 use belfry_schedule::{INVALID_FIELD, Limits, Mask, Reader, Violations, compile, span, timestamp};
 use belfry_sdk::{ClientError, Refusal, RunState, Schedule, ScheduleState, UnixMillis, names, pb};
 use belfry_timing::HashSeed;
+use pyo3::exceptions::PyNotImplementedError;
 use pyo3::types::{PyAnyMethods as _, PyDict};
 use pyo3::{Bound, PyResult, Python, pyclass, pymethods};
 
@@ -94,7 +95,12 @@ impl Memory {
         schedule: &str,
         request_id: String,
         params: BTreeMap<String, String>,
+        downstream: bool,
     ) -> PyResult<Call> {
+        if downstream {
+            let why = "a stand-in has no chains, so it has no `downstream`: test that against `belfry dev`";
+            return Err(PyNotImplementedError::new_err(why));
+        }
         let now = now(py)?;
         Ok(self.answer(|kept| kept.trigger(schedule, request_id, &params, now)))
     }

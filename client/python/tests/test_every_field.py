@@ -74,6 +74,7 @@ KEYWORDS: dict[str, Settings] = {
     "working": Settings(cron="0 9 * * *", on_holiday="skip", handler="h"),
     "never": Settings(cron="0 0 30 2 *", quartz="0 0 0 30 2 ?", allow_never=True, handler="h"),
     "delay": Settings(delay=HOUR, handler="h", payload={"order": 7}),
+    "chain": Settings(after=["extract", "rates:ended", "load:failed"], handler="h"),
     "shell": Settings(
         every=HOUR, command="date", env={"A": "b"}, secrets={"KEY": "shop"}, workdir="/data", user="shop", stdin=b"text"
     ),
@@ -177,6 +178,8 @@ KEYWORDS: dict[str, Settings] = {
 def client(node: Node) -> belfry.Client:
     for day, calendar in enumerate(("open", "closed", "frozen"), start=1):
         node("-N", "fields", "calendar", "set", calendar, "--day", f"2098-06-0{day}")
+    for named in ("extract", "rates", "load"):
+        node("schedule", "create", f"fields/{named}", "--cron", "0 0 1 1 *", "--handler", "h")
     return belfry.Client(node.endpoint, namespace="fields")
 
 

@@ -200,6 +200,8 @@ def test_the_stand_in_says_what_it_does_not_do() -> None:
     client.ensure("export", handler="export")
     with pytest.raises(NotImplementedError, match="a stand-in runs nothing, so it has no `wait`"):
         client.trigger("export").wait()
+    with pytest.raises(NotImplementedError, match="no `downstream`"):
+        client.trigger("export", downstream=True)
     assert FakeClient().find_schedule("export") is None
 
 
