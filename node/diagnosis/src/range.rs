@@ -364,7 +364,7 @@ impl WrongNow {
         looked_at: &mut usize,
     ) -> Self {
         let late = now::Late::of(state, schedule, (now, freeze), looked_at).and_then(|late| {
-            let run = state.run(late.id)?;
+            let run = state.run(late.id?)?;
             let open = discrepancy(state, schedule, run, run, Kind::Open, None);
             Some(pb::Discrepancy { message: late.text, cause: late.cause.into(), steps: late.steps, ..open })
         });

@@ -5,46 +5,79 @@
 
 use std::time::Duration;
 
+use belfry_core::chain::{Wait, When};
 use belfry_core::command::Freeze;
+use belfry_core::coverage::{Kind, Window};
 use belfry_core::liveness::wanted_at;
-use belfry_core::run::{RunState, Series};
+use belfry_core::run::{RunState, Series, Trigger};
 use belfry_core::{Run, RunId, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_timing::{TimeZone, format_clock, format_duration};
 use pb::concern::Cause;
 
 use super::facts::NamedRun;
-use crate::{names, steps};
+use crate::account::owes_each;
+use crate::{Unserved, names, steps};
 
 /// Runs of one schedule that are judged, the oldest first.
 const JUDGED_MAX: usize = 8;
 
-/// Pieces of work that the expectation of one run looks at.
+/// Pieces of work that the expectation of one run looks at. The items of a schedule count as one.
 const WORK_MAX: usize = 64;
+
+/// The end of work that only a person can bring about.
+const NEVER: UnixMillis = UnixMillis(i64::MAX);
 
 /// A run that is not done in time, or is expected not to be.
 #[derive(Clone, Debug)]
 pub struct Late {
     /// NOT_DONE or AT_RISK.
     pub(crate) cause: Cause,
-    pub(crate) id: RunId,
-    pub(super) run: NamedRun,
-    /// The limit if that has passed, and else the instant of the run.
+    /// `None` if the instant has no row yet, and for a schedule with items.
+    pub(crate) id: Option<RunId>,
+    pub(super) run: Option<NamedRun>,
+    /// The limit if that has passed, and else the instant of the work at the head of its chain.
     pub(super) since: UnixMillis,
+    /// The expected end.
+    pub(super) end: UnixMillis,
     pub(crate) text: String,
     pub(crate) steps: Vec<pb::Step>,
 }
 
-/// A run that is not over, with all that must end before it can begin.
+/// Work that is not done, with all that must end before it can begin.
 #[derive(Clone, Debug, Default)]
 struct Work {
     /// The resource name of its schedule.
     schedule: String,
-    /// The resource name of the run, if it is running, and the begin of its attempt.
-    running: Option<(String, UnixMillis)>,
+    instant: UnixMillis,
+    stand: Stand,
     not_before: UnixMillis,
     usual: Option<Duration>,
     waits_for: Vec<Work>,
+}
+
+/// The state of work. A run is given by its resource name.
+#[derive(Clone, Debug, Default)]
+enum Stand {
+    /// Its instant has no row yet.
+    #[default]
+    Ahead,
+    Waiting(String),
+    /// The run, and the begin of its attempt.
+    Running(String, UnixMillis),
+    /// Items that are not over, and the number that may run at once.
+    Rolling(usize, u32),
+    /// It is not under way: a clause that says why, and the remedy.
+    Stuck(String, Vec<pb::Step>),
+}
+
+/// Reads work from the ledger.
+struct Reader<'a> {
+    state: &'a State,
+    now: UnixMillis,
+    /// Pieces of work that it may still follow.
+    left: usize,
+    looked_at: &'a mut usize,
 }
 
 impl Late {
@@ -62,77 +95,225 @@ impl Late {
         let is_held = |run: &Run| {
             is_stopped && run.series() == Series::Timing && matches!(run.state, RunState::Due { .. })
         };
-        let runs = state
-            .active_runs(schedule.id)
-            .take(WORK_MAX)
-            .filter(|run| !run.window().is_empty() && !is_held(run));
-        let limited = runs.filter_map(|run| {
-            // A run that others were merged into counts from the first of their instants, without the spread.
-            let first = wanted_at(state, run, looked_at).minus(run.scheduled_at.since(run.nominal_at));
-            let due_at = first.plus(within);
+        // A trigger has the limit of the rows that it has taken in.
+        let has_instant =
+            |run: &Run| !run.window().is_empty() && (run.trigger != Trigger::Manual || run.merged_count > 0);
+        let runs = state.active_runs(schedule.id).take(WORK_MAX);
+        let limited = runs.filter(|run| has_instant(run) && !is_held(run)).filter_map(|run| {
+            let due_at = first_instant(state, run, looked_at).plus(within);
             // A person who asks for work after its limit knows that it is late.
             let is_asked_late = run.is_remedy() && run.created_at >= due_at || schedule.created_at >= due_at;
             (!is_asked_late).then_some((due_at, run))
         });
         let mut limited: Vec<_> = limited.collect();
         limited.sort_by_key(|(due_at, _)| *due_at);
-        limited.into_iter().take(JUDGED_MAX).find_map(|(due_at, run)| {
-            let mut left = WORK_MAX;
-            let work = Work::of(state, schedule, run, &mut left);
-            *looked_at += WORK_MAX - left;
-            let zone =
-                || TimeZone::parse(&schedule.definition.timing.time_zone).unwrap_or_else(|_| TimeZone::utc());
-            let (cause, text) = work.judge(due_at, || format_clock(due_at.0, &zone()), now)?;
-            let name = names::run_name(&schedule.key, run);
-            let steps = match &work.first(now).running {
-                Some((running, _)) => steps::running(running),
-                None => vec![steps::see_wait(&name)],
+        let mut reader = Reader { state, now, left: 0, looked_at };
+        let late = |work: Work, due_at: UnixMillis, run: Option<&Run>| {
+            let due = || {
+                let zone = TimeZone::parse(&state.timed_by(schedule).definition.timing.time_zone);
+                format_clock(due_at.0, &zone.unwrap_or_else(|_| TimeZone::utc()))
             };
-            let since = if cause == Cause::NotDone { due_at } else { run.nominal_at };
-            Some(Self { cause, id: run.id, run: (run.nominal_at, name), since, text, steps })
-        })
+            let ((cause, text), first) = (work.judge(due_at, due, now)?, work.first(now));
+            let steps = match &first.stand {
+                Stand::Ahead | Stand::Rolling(..) => vec![steps::see_runs(&first.schedule)],
+                Stand::Waiting(run) => vec![steps::see_wait(run)],
+                Stand::Running(run, _) => steps::running(run),
+                Stand::Stuck(_, steps) => steps.clone(),
+            };
+            let since = if cause == Cause::NotDone { due_at } else { first.instant.min(now) };
+            let named = run.map(|run| (run.nominal_at, names::run_name(&schedule.key, run)));
+            Some(Self {
+                cause,
+                id: run.map(|run| run.id),
+                run: named,
+                since,
+                end: work.end(now),
+                text,
+                steps,
+            })
+        };
+        // A run that needs a failure is not needed as long as it waits.
+        let is_standby = schedule.definition.links().iter().any(|link| link.when == When::Failed);
+        for (due_at, run) in limited.into_iter().take(JUDGED_MAX) {
+            reader.left = WORK_MAX;
+            if (!is_standby || state.waits_of(run).is_empty())
+                && let Some(late) = late(reader.run(schedule, run), due_at, Some(run))
+            {
+                return Some(late);
+            }
+        }
+        reader.left = WORK_MAX;
+        if is_stopped || is_standby {
+            return None;
+        }
+        if schedule.is_group() {
+            // Each item is judged by itself. Only their queue is a matter of the group.
+            schedule.items_running_max()?;
+            let work =
+                reader.items(schedule, schedule.watermark, Wanted { when: When::Ended, is_lenient: true })?;
+            let due_at = work.instant.plus(within);
+            let is_queued = matches!(work.first(now).stand, Stand::Rolling(..)) && now <= due_at;
+            return is_queued.then(|| late(work, due_at, None))?;
+        }
+        // The work that the next instant will wait for may be late already.
+        schedule.definition.chain.as_ref()?;
+        let work = reader.ahead(schedule, state.next_instant(schedule)?);
+        let due_at = work.instant.plus(within);
+        (!matches!(work.first(now).stand, Stand::Ahead)).then(|| late(work, due_at, None))?
     }
 }
 
-impl Work {
-    /// Reads a run and what it waits for. It reads at most `left` pieces.
-    fn of(state: &State, schedule: &Schedule, run: &Run, left: &mut usize) -> Self {
-        *left = left.saturating_sub(1);
-        let mut work = Self {
-            schedule: names::schedule_name(&schedule.key),
-            not_before: run.not_before(),
-            usual: state.usual_duration(schedule),
-            ..Self::default()
-        };
+/// The first instant that a run stands for. Moved instants are not evenly spaced, so the merged rows go before an estimate.
+fn first_instant(state: &State, run: &Run, looked_at: &mut usize) -> UnixMillis {
+    let Some(older) = (run.merged_count as usize).checked_sub(1) else { return run.nominal_at };
+    let rows = state.rows_before(run.schedule, (run.nominal_at, Series::Timing)).take(WORK_MAX);
+    let first = rows.inspect(|_| *looked_at += 1).filter(|row| row.series() == Series::Timing).nth(older);
+    match first.filter(|first| run.window().has(first.nominal_at)) {
+        Some(first) => first.nominal_at,
+        None => wanted_at(state, run, looked_at).minus(run.scheduled_at.since(run.nominal_at)),
+    }
+}
+
+/// The result that a run needs of a schedule, and whether a later success will do.
+#[derive(Clone, Copy)]
+struct Wanted {
+    when: When,
+    is_lenient: bool,
+}
+
+impl Wanted {
+    fn of(schedule: &Schedule, other: &Schedule, when: When) -> Self {
+        Self { when, is_lenient: !owes_each(schedule) && !owes_each(other) }
+    }
+}
+
+impl Reader<'_> {
+    fn work(&mut self, schedule: &Schedule, instant: UnixMillis, stand: Stand) -> Work {
+        (self.left, *self.looked_at) = (self.left.saturating_sub(1), *self.looked_at + 1);
+        let (usual, schedule) = (self.state.usual_duration(schedule), names::schedule_name(&schedule.key));
+        Work { schedule, instant, stand, usual, ..Work::default() }
+    }
+
+    /// A run that is not over.
+    fn run(&mut self, schedule: &Schedule, run: &Run) -> Work {
+        let (state, name) = (self.state, names::run_name(&schedule.key, run));
         if let RunState::Running(lease) = &run.state {
-            work.running = Some((names::run_name(&schedule.key, run), lease.begun_at));
+            return self.work(schedule, run.nominal_at, Stand::Running(name, lease.begun_at));
+        }
+        let mut work = self.work(schedule, run.nominal_at, Stand::Waiting(name));
+        work.not_before = run.not_before();
+        if let Some(pause) = &schedule.pause
+            && pause.holds(self.now)
+            && run.series() == Series::Timing
+        {
+            let why = format!("{} is paused", names::short(&work.schedule));
+            work.stand = Stand::Stuck(why, vec![steps::resume(&work.schedule)]);
+            work.not_before = pause.until.unwrap_or(NEVER);
+        }
+        if self.left == 0 {
             return work;
         }
         let is_alone = schedule.definition.policies.overlap.running_max() == 1;
         let is_running = |other: &&Run| matches!(other.state, RunState::Running(_)) && !other.beside;
-        let ahead = state.open_runs(schedule.id).find(is_running).filter(|_| is_alone && *left > 0);
-        work.waits_for.extend(ahead.map(|ahead| Self::of(state, schedule, ahead, left)));
+        let earlier = state.open_runs(schedule.id).find(is_running).filter(|_| is_alone);
+        work.waits_for.extend(earlier.map(|earlier| self.run(schedule, earlier)));
+        let waits = state.waits_of(run);
+        for (other, when) in state.named_by(schedule) {
+            let is_for_it =
+                |wait: &&Wait| state.schedule(wait.schedule).is_some_and(|it| it.key.is_within(&other.key));
+            if let Some(wait) = waits.iter().find(is_for_it) {
+                work.waits_for.extend(self.awaited(other, wait.at, Wanted::of(schedule, other, when)));
+            }
+        }
         work
     }
 
+    /// The run of an instant that has no row yet.
+    fn ahead(&mut self, schedule: &Schedule, instant: UnixMillis) -> Work {
+        let mut work = Work { not_before: instant, ..self.work(schedule, instant, Stand::Ahead) };
+        for (other, when) in self.state.named_by(schedule) {
+            work.waits_for.extend(self.awaited(other, instant, Wanted::of(schedule, other, when)));
+        }
+        work
+    }
+
+    /// The newest work of a schedule up to a moment, unless that is done.
+    fn awaited(&mut self, schedule: &Schedule, until: UnixMillis, wanted: Wanted) -> Option<Work> {
+        let (state, next) = (self.state, self.state.next_instant(schedule));
+        if self.left == 0 {
+            return None;
+        } else if let Some(next) = next.filter(|next| *next <= until) {
+            return Some(self.ahead(schedule, next));
+        } else if schedule.is_group() {
+            return self.items(schedule, until, wanted);
+        }
+        let (periods, at) = (state.periods(schedule.id), until.min(schedule.handed_until));
+        let span = periods.spans(Window::of_range(at, at.next())).next()?;
+        let is_owed = span.kind.is_debt() && wanted.when == When::Succeeded;
+        let name = names::schedule_name(&schedule.key);
+        let (stand, not_before) = if span.kind == Kind::Open {
+            return Some(
+                self.run(schedule, state.active_runs(schedule.id).find(|run| run.window().has(at))?),
+            );
+        } else if span.kind == Kind::Unknown {
+            let why = format!("the result of {} is unknown", names::short(&name));
+            let run = state.unknown_runs(schedule.id).find(|run| run.window().has(at));
+            let settle = run.map(|run| steps::settle(&names::run_name(&schedule.key, run), ""));
+            (Stand::Stuck(why, settle.into_iter().collect()), NEVER)
+        } else if !is_owed || wanted.is_lenient && !span.is_latest {
+            return None;
+        } else if let Some(later) = state.active_runs(schedule.id).find(|run| !run.has_own_values())
+            && wanted.is_lenient
+        {
+            return Some(self.run(schedule, later));
+        } else {
+            let owed = Unserved::of_period(state, schedule, &span, at);
+            let stand = Stand::Stuck(super::words::unserved(&owed, 0), steps::serve(&owed));
+            (stand, next.filter(|_| wanted.is_lenient).unwrap_or(NEVER))
+        };
+        Some(Work { not_before, ..self.work(schedule, at, stand) })
+    }
+
+    /// The items of a schedule that are not done: the one that ends last, and their queue under `--each-max`.
+    fn items(&mut self, group: &Schedule, until: UnixMillis, wanted: Wanted) -> Option<Work> {
+        let (state, now, left) = (self.state, self.now, self.left);
+        let (mut last, mut count, mut needed) = (None::<(UnixMillis, &Schedule)>, 0, Duration::ZERO);
+        for item in state.items_under(group) {
+            (self.left, *self.looked_at) = (1, *self.looked_at + 1);
+            let Some(work) = self.awaited(item, until, wanted) else { continue };
+            let end = work.end(now);
+            if matches!(work.stand, Stand::Waiting(_) | Stand::Running(..)) {
+                (count, needed) = (count + 1, needed + end.since(now.max(work.not_before)));
+            }
+            if last.is_none_or(|(last, _)| end > last) {
+                last = Some((end, item));
+            }
+        }
+        self.left = left;
+        let last = self.awaited(last?.1, until, wanted)?;
+        let Some(max) = group.items_running_max() else { return Some(last) };
+        let (schedule, stand) = (names::schedule_name(&group.key), Stand::Rolling(count, max));
+        let not_before = now.plus(needed / max.max(1));
+        Some(Work { schedule, instant: last.instant, stand, not_before, usual: None, waits_for: vec![last] })
+    }
+}
+
+impl Work {
     /// The expected end (DONE-2).
     fn end(&self, now: UnixMillis) -> UnixMillis {
         let usual = self.usual.unwrap_or_default();
-        match self.running {
+        if let Stand::Running(_, begun_at) = self.stand {
             // A run that is over its usual duration needs as much again as it is over, up to a whole further run.
-            Some((_, begun_at)) => now.plus(usual.abs_diff(now.since(begun_at)).min(usual)),
-            None => self
-                .waits_for
-                .iter()
-                .map(|work| work.end(now))
-                .fold(now.max(self.not_before), Ord::max)
-                .plus(usual),
+            return now.plus(usual.abs_diff(now.since(begun_at)).min(usual));
         }
+        let ends = self.waits_for.iter().map(|work| work.end(now));
+        ends.fold(now.max(self.not_before), Ord::max).plus(usual)
     }
 
     /// The work at the head of the longest way to this one.
     fn first(&self, now: UnixMillis) -> &Self {
-        self.waits_for.iter().max_by_key(|work| work.end(now)).map_or(self, |work| work.first(now))
+        let last = self.waits_for.iter().max_by_key(|work| work.end(now));
+        last.filter(|work| work.end(now) >= self.not_before).map_or(self, |work| work.first(now))
     }
 
     /// The cause and its sentence, if the work is not expected to be done by `due_at`. `due` writes that time.
@@ -149,16 +330,24 @@ impl Work {
             (false, true) => "an earlier run".to_owned(),
             (false, false) => names::short(&first.schedule),
         };
-        let why = match (&first.running, first.usual.map(roughly)) {
-            (Some((_, at)), Some(usual)) => {
+        let why = match (&first.stand, first.usual.map(roughly)) {
+            (Stand::Stuck(why, _), _) => why.clone(),
+            (Stand::Rolling(count, max), _) => {
+                format!("{subject} has {count} items left, of which {max} may run at once")
+            }
+            (Stand::Running(_, at), Some(usual)) => {
                 format!("{subject} has run for {}, usually {usual}", roughly(now.since(*at)))
             }
-            (Some(_), None) => format!("{subject} is still running"),
-            (None, Some(usual)) => format!("{subject} has yet to run, and usually takes {usual}"),
-            (None, None) => format!("{subject} has yet to run"),
+            (Stand::Running(..), None) => format!("{subject} is still running"),
+            (Stand::Ahead | Stand::Waiting(_), Some(usual)) => {
+                format!("{subject} has yet to run, and usually takes {usual}")
+            }
+            (Stand::Ahead | Stand::Waiting(_), None) => format!("{subject} has yet to run"),
         };
         Some(if now > due_at {
             (Cause::NotDone, format!("{name} was due at {due} and is not done: {why}"))
+        } else if matches!(first.stand, Stand::Stuck(..)) {
+            (Cause::AtRisk, format!("{name} is due at {due} and will miss that without help: {why}"))
         } else {
             let late = roughly(end.since(due_at));
             (Cause::AtRisk, format!("{name} is due at {due} and will end about {late} later: {why}"))
@@ -187,7 +376,7 @@ mod tests {
 
     /// Work that began at minute 0.
     fn running(name: &str, usual: Option<u64>) -> Work {
-        Work { running: Some((String::new(), at(0))), ..work(name, usual, vec![]) }
+        Work { stand: Stand::Running(String::new(), at(0)), ..work(name, usual, vec![]) }
     }
 
     /// The judgement at a minute of work that is due at minute 180.

@@ -225,6 +225,7 @@ impl Why {
         | Why::Overdue { schedule, .. }
         | Why::After { schedule, .. }
         | Why::SuccessMissed { schedule }
+        | Why::Late { schedule, .. }
         | Why::Slow { schedule, .. } = &mut self
         {
             name.clone_into(schedule);
@@ -471,11 +472,7 @@ fn slow(suspect: &Suspect) -> Option<Found> {
 
 fn late(suspect: &Suspect) -> Option<Found> {
     let late = suspect.late.as_ref()?;
-    Some((
-        Why::Late { cause: late.cause, schedule: suspect.name.clone() },
-        Some(late.run.clone()),
-        late.since,
-    ))
+    Some((Why::Late { cause: late.cause, schedule: suspect.name.clone() }, late.run.clone(), late.since))
 }
 
 /// The greatest cause from which a schedule suffers (ATTENTION-1).
@@ -596,8 +593,7 @@ fn alike(why: &Why, suspect: &Suspect) -> Option<Why> {
         Why::Unserved { can_wait: false, .. } => {
             format!("their runs are {}", words::fate(suspect.unserved.as_ref()?)?)
         }
-        Why::Late { cause: Cause::NotDone, .. } => "are not done in time".to_owned(),
-        Why::Late { .. } => "are expected to end too late".to_owned(),
+        Why::Late { cause, .. } => words::are_late(*cause).to_owned(),
         Why::CannotStart { .. } => suspect.not_started.as_ref()?.message.clone(),
         _other => return None,
     };

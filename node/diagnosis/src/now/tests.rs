@@ -111,15 +111,9 @@ fn told(facts: &Facts) -> Vec<String> {
 #[test]
 fn late_schedules_share_one_cause_and_a_failure_does_not_end_it() {
     let late = |name: &str| {
-        let (id, text) = (belfry_core::RunId(1), format!("{name} is late"));
-        let late = super::Late {
-            cause: pb::concern::Cause::NotDone,
-            id,
-            run: run(name),
-            since: NOW,
-            text,
-            steps: vec![],
-        };
+        let (cause, text) = (pb::concern::Cause::NotDone, format!("{name} is late"));
+        let end = if name == "a" { NOW.next() } else { NOW };
+        let late = super::Late { cause, id: None, run: None, since: NOW, end, text, steps: vec![] };
         Suspect { late: Some(late), ..suspect(name) }
     };
     let failed =

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use belfry_core::each::Taker;
 use belfry_proto::v1 as pb;
+use belfry_schedule::each::SEPARATOR;
 use pb::concern::Cause;
 
 use super::facts::{Limit, Need, Suspect};
@@ -26,7 +27,8 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
     };
     let suspect = affected.named().find_map(|(_, suspect)| suspect);
     let late = || {
-        suspect.and_then(|suspect| suspect.late.as_ref()).map(|late| late.text.clone()).unwrap_or_default()
+        let all = affected.schedules.values().flatten().filter_map(|suspect| suspect.late.as_ref());
+        all.max_by_key(|late| late.end).map(|late| late.text.clone()).unwrap_or_default()
     };
     match why {
         Why::NoLeader => format!("No leader is known: {NOTHING_FIRES}"),
@@ -68,7 +70,16 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
         Why::Alike { cause: Cause::CannotStart, message } => {
             format!("{count} schedules cannot start: {message}")
         }
-        Why::Late { .. } => late(),
+        Why::Late { cause, .. } => {
+            let items = || affected.schedules.keys().filter_map(|name| Some(name.split_once(SEPARATOR)?.1));
+            match (items().count(), &only) {
+                (count @ 2.., Some(group)) => {
+                    let (are, items) = (are_late(*cause), items::listed(items()));
+                    format!("{count} items of {group} {are}: {items}. For example, {}", late())
+                }
+                _ => late(),
+            }
+        }
         Why::Alike { cause: Cause::NotDone | Cause::AtRisk, message } => {
             format!("{count} schedules {message}. For example, {}", late())
         }
@@ -149,6 +160,11 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
             format!("{paused}{} for more than a day, without an end: {reason}", by(actor))
         }
     }
+}
+
+/// The predicate for several schedules or items that are late for their limit.
+pub(super) fn are_late(cause: Cause) -> &'static str {
+    if cause == Cause::NotDone { "are not done in time" } else { "are expected to end too late" }
 }
 
 /// The end of a cause's sentence: the schedules that wait in a chain. Empty if none does.

@@ -1,7 +1,7 @@
 //! The usual duration of the runs of a schedule. No decision of the state machine depends on it.
 //!
 //! Retention keeps too few rows of a monthly schedule, so the durations are stored beside the account. Only schedules
-//! whose end is watched have them.
+//! whose end is watched, and those that others run after, have them.
 
 use std::time::Duration;
 
@@ -52,7 +52,10 @@ impl State {
 
     /// Reports whether an expected end may depend on the durations of a schedule.
     fn is_timed(&self, schedule: &Schedule) -> bool {
+        let is_named = |schedule: &Schedule| self.dependents(schedule.id).next().is_some();
+        let group = || schedule.item().and_then(|_| self.schedule_named(&schedule.key.declared()));
         schedule.definition.liveness.done_within.is_some()
+            || !self.dependents.is_empty() && (is_named(schedule) || group().is_some_and(is_named))
     }
 
     /// The durations that the ledger has, oldest first. So a limit that is set later needs no five new runs.

@@ -9,6 +9,7 @@ mod channels;
 mod clocks;
 mod coverage;
 mod debts;
+mod done;
 mod edge;
 mod executors;
 mod explain;

@@ -23,13 +23,13 @@ async fn start() -> Alone {
     alone
 }
 
-fn webhook(name: &str, url: &str) -> pb::Channel {
+pub(super) fn webhook(name: &str, url: &str) -> pb::Channel {
     let webhook = pb::channel::Webhook { url: url.into(), signing_secret: Some("s3cr3t".into()) };
     let (name, receiver) = (format!("namespaces/team/channels/{name}"), Some(Receiver::Webhook(webhook)));
     pb::Channel { name, receiver, ..Default::default() }
 }
 
-async fn put(alone: &Alone, channel: pb::Channel) -> Result<pb::Channel, Status> {
+pub(super) async fn put(alone: &Alone, channel: pb::Channel) -> Result<pb::Channel, Status> {
     let request = pb::PutChannelRequest { channel: Some(channel), ..Default::default() };
     Ok(ChannelServiceClient::new(alone.channel.clone()).put_channel(request).await?.into_inner())
 }
@@ -44,7 +44,7 @@ async fn arrives(hook: &TcpListener, status: &str) -> Arrived {
     tokio::time::timeout(PATIENCE, take(hook, status)).await.expect("a message")
 }
 
-async fn event(hook: &TcpListener) -> Value {
+pub(super) async fn event(hook: &TcpListener) -> Value {
     arrives(hook, "200 OK").await.event()
 }
 
