@@ -146,14 +146,16 @@ impl State {
         self.knows_level_6() && matches!(trigger, Trigger::Backfill(_) | Trigger::Repeat)
     }
 
-    /// Reports whether a run has succeeded with values of its own while the latest work of its schedule is owed. Such a
+    /// Reports whether a run has succeeded with values of its own while the latest work of its schedule is not done. Such a
     /// success must not end an alert (PARAMS-2).
     fn is_aside(&self, run: &Run) -> bool {
         let coverage = self.slots[&run.schedule].schedule.coverage();
         let mut stretches = coverage.into_iter().flat_map(|coverage| &coverage.stretches);
         run.has_own_values()
             && run.state.ending() == Some(Ending::Succeeded)
-            && stretches.any(|stretch| stretch.kind.is_debt() && stretch.is_latest)
+            && (stretches.any(|stretch| stretch.kind.is_debt() && stretch.is_latest)
+                || (self.active_runs(run.schedule).chain(self.unknown_runs(run.schedule)))
+                    .any(|other| !other.window().is_empty()))
     }
 
     /// Failures in a row, with one more run that ended.

@@ -121,3 +121,29 @@ async fn values_outlast_a_restart_and_an_edit_and_pass_an_older_executor_over() 
     }
     alone.stop().await;
 }
+
+/// PARAMS-2: `success_within` counts from the last success.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dry_run_is_not_the_last_success_while_the_real_run_hangs() {
+    let alone = Alone::start_by(Arc::new(StillClock(UnixMillis(1_800_000_001_000))), |_| {}).await;
+    declare(&alone, "* * * * *", vec![param("dry", Some("no"), &[])]).await.unwrap();
+    let (executor_id, handlers) = ("new".into(), vec!["bill".into()]);
+    let hello = pb::Hello { executor_id, handlers, slots: 2, takes_params: true, ..Default::default() };
+    let mut hand = Hand::dial_with(alone.channel.clone(), hello).await;
+    super::report::pass(&alone, std::time::Duration::from_secs(60)).await;
+    let grants = hand.take(1).await;
+    let real = hand.begin(&grants).await;
+    let mut request = trigger(&[("dry", "yes")]);
+    request.set_overlap(pb::trigger_schedule_request::Overlap::Allow);
+    alone.schedules().trigger_schedule(request).await.unwrap();
+    let grants = hand.take(1).await;
+    let dry = hand.begin(&grants).await;
+    let key = belfry_core::ScheduleKey::new("team", "export");
+    let has_succeeded =
+        |state: &State| state.schedule_named(&key).unwrap().counters.last_success.get().is_some();
+    hand.succeed(&dry).await;
+    assert!(!alone.replica().read(has_succeeded));
+    hand.succeed(&real).await;
+    assert!(alone.replica().read(has_succeeded));
+    alone.stop().await;
+}
