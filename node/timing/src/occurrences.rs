@@ -5,11 +5,11 @@
 //! passed, all others of its series have passed whose day and time of day are both not later. A few points cover them all.
 //!
 //! - ONCE-1: an instant does not fire if all of its occurrences have had a row.
-//! - ONCE-2: an occurrence that a calendar moves into the past is overdue, unless it meets one that has passed there.
+//! - ONCE-2: an occurrence that a calendar moves into the past is overdue, unless it meets one that has had a row there.
 
 use crate::{
-    Budget, Spent, Timing,
-    civil::DAY_SECONDS,
+    Budget, HORIZON_UNIX_MILLIS, Spent, Timing,
+    civil::{DAY_SECONDS, format_day},
     rule::{Kind, Rule},
     wall::{DstRule, Walker},
     zone::TimeZone,
@@ -70,7 +70,7 @@ impl Occurrences {
         Occurrences(vec![point(day, second), point(day - 1, DAY_SECONDS - 1)])
     }
 
-    /// Notes that the instants up to `until` have passed. `has_row` is false if the schedule was created or edited then.
+    /// Notes that the instants up to `until` have passed. `has_row` is false if the schedule or a calendar was changed then.
     pub fn note(
         &mut self,
         timing: &Timing,
@@ -93,12 +93,20 @@ impl Occurrences {
         Ok(())
     }
 
+    /// Forgets the days before `instant`. A timing that does not move has no use for them.
+    pub fn forget_before(&mut self, instant: i64) {
+        // No zone is a whole day behind UTC.
+        self.0.retain(|point| point.day >= split(instant.div_euclid(1000)).0 - 1);
+    }
+
     /// Reports whether an occurrence is overdue at `until` (ONCE-2).
     pub fn has_overdue(&self, timing: &Timing, until: i64, budget: &mut Budget) -> Result<bool, Spent> {
         let all = movable(timing, budget)?;
         for series in &all {
             for wall in series.latest(until).filter(|wall| !self.covers(series.at(*wall).1)) {
-                let meets = |other: &Series<'_>| other.walker.contains(wall) && self.covers(other.at(wall).0);
+                let meets = |other: &Series<'_>| {
+                    other.walker.contains(wall) && self.covers(Point { has_row: true, ..other.at(wall).0 })
+                };
                 let instant = series.zone.first_instant(wall) * 1000;
                 if !all.iter().any(meets) && budget.next(timing, instant - 1)? == Some(instant) {
                     return Ok(true);
@@ -155,6 +163,31 @@ impl Occurrences {
             let is_later = known.day >= point.day && known.second >= point.second;
             is_later && known.number == point.number && (known.has_row || !point.has_row)
         })
+    }
+}
+
+impl Timing {
+    /// An occurrence after `now` that a holiday has moved to where the timing does not fire: its day, and that instant.
+    /// It looks at the next instant of each rule, and at those beside the start and the end.
+    pub fn moved_away(&self, now: i64, budget: &mut Budget) -> Option<(String, i64)> {
+        let Kind::Composed(composed) = &self.rule().kind else { return None };
+        let (start, end) = (composed.start_at.unwrap_or(0), composed.end_at.unwrap_or(HORIZON_UNIX_MILLIS));
+        for series in movable(self, budget).ok()?.iter().filter(|series| series.number == 0) {
+            let wall = |instant: i64| series.zone.last_wall_passed(instant.div_euclid(1000));
+            let instant = |wall: i64| series.zone.first_instant(wall) * 1000;
+            let after = |at: i64| series.walker.from(wall(at) + 1);
+            for moved in
+                [series.walker.until(wall(start - 1)), after(now), after(end - 1)].into_iter().flatten()
+            {
+                let (Point { day, second, .. }, at) = (series.at(moved).0, instant(moved));
+                let unmoved = instant(day * DAY_SECONDS + second);
+                let is_meant = unmoved != at && (start..end).contains(&unmoved) && unmoved.max(at) > now;
+                if is_meant && budget.next(self, at - 1).ok()? != Some(at) {
+                    return Some((format_day(day), at));
+                }
+            }
+        }
+        None
     }
 }
 

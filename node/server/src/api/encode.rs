@@ -7,14 +7,14 @@ use belfry_core::run::{Ending, OutputFile, Report, RunState, Trigger, Verdict};
 use belfry_core::schedule::Pause;
 use belfry_core::{Definition, Run, Schedule, ScheduleId, State, UnixMillis};
 use belfry_proto::v1 as pb;
-use belfry_timing::Budget;
+use belfry_timing::{Budget, Occurrences};
 
 use crate::codec::definition;
 pub(super) use crate::codec::normal::{duration, timestamp};
 use crate::freeze::{self, Freeze};
 use crate::names;
 pub(super) use crate::names::run_state;
-use crate::timings::{Assumed, Calendars, CompiledTiming, Timings};
+use crate::timings::{Assumed, Calendars, CompiledTiming, Timings, occurrences};
 
 /// Next times shown for one schedule, and for each schedule of a list.
 pub(super) const NEXT_TIMES: usize = 10;
@@ -97,6 +97,7 @@ pub(super) struct Uncompiled {
     /// The definition that has the timing. For a follower it is that of the head of its chain.
     pub(super) definition: Arc<Definition>,
     calendars: Option<Calendars>,
+    occurrences: Occurrences,
 }
 
 impl Uncompiled {
@@ -105,10 +106,11 @@ impl Uncompiled {
     }
 
     fn assuming(state: &State, timings: &Timings, schedule: &Schedule, assumed: &Assumed) -> Self {
-        let definition = state.timed_by(schedule).definition.clone();
+        let head = state.timed_by(schedule);
+        let (definition, occurrences) = (head.definition.clone(), occurrences(head, &head.definition.timing));
         let calendars =
             timings.calendars_assuming(state, &schedule.key.namespace, &definition.timing, assumed);
-        Self { timings: timings.clone(), definition, calendars: calendars.ok() }
+        Self { timings: timings.clone(), definition, calendars: calendars.ok(), occurrences }
     }
 
     /// The time of the last change to one of its calendars.
@@ -239,7 +241,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
     // A timing that this build cannot read has no further times to show, and neither has a fixed delay. A
     // paused schedule shows its next times, too: they become SKIPPED rows unless it is resumed before.
     let mut next = Vec::with_capacity(next_times);
-    let occurrences = crate::timings::occurrences(schedule, &schedule.definition.timing);
+    let occurrences = &timing.occurrences;
     let mut candidate = schedule.next_fire_at.filter(|_| next_times > 0);
     while let Some(at) = candidate {
         let Some(timing) = &compiled else {
@@ -254,7 +256,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
     }
     let freeze = compiled.as_ref().zip(schedule.next_fire_at);
     let warnings = compiled.as_ref().map_or(&[][..], |compiled| compiled.warnings());
-    let done = compiled.as_ref().filter(|_| !schedule.rare().occurrences.is_empty()).and_then(|timing| {
+    let done = compiled.as_ref().filter(|_| *occurrences != Occurrences::default()).and_then(|timing| {
         let first = budget.next(timing, now.max(schedule.watermark).0).ok()??;
         let is_done = occurrences.next(timing, first - 1, &mut budget).ok()? != Some(first);
         is_done.then(|| {
@@ -263,6 +265,13 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
                 belfry_timing::format_time(first)
             )
         })
+    });
+    let moved_away = compiled.as_ref().filter(|_| timing.definition.timing.moves).and_then(|timing| {
+        let (day, at) = timing.moved_away(now.0, &mut budget)?;
+        Some(format!(
+            "{day} gets no run: it moves to {}, which the start, the end, an exclusion or a calendar leaves out",
+            belfry_timing::format_time(at)
+        ))
     });
     let count = |size: usize| u32::try_from(size).unwrap_or(u32::MAX);
     pb::ScheduleStatus {
@@ -275,7 +284,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         not_started_count: counters.not_started.into(),
         last_success_time: counters.last_success.get().map(|(_, at)| timestamp(at)),
         last_failure_time: counters.last_failure.get().map(|(_, at)| timestamp(at)),
-        warnings: warnings.iter().map(ToString::to_string).chain(done).collect(),
+        warnings: warnings.iter().map(ToString::to_string).chain(done).chain(moved_away).collect(),
         consecutive_failures: counters.consecutive_failures,
         begun_count: counters.begun,
         dependents: dependents.clone(),

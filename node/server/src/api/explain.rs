@@ -158,8 +158,9 @@ impl Api {
         let next_after = |at: UnixMillis| compiled.as_ref()?.next(at.0).map(UnixMillis);
         let Reading { time, next_fire_at, .. } = reading;
         // An instant that has fired on another day is passed over.
+        let moves = reading.timing.definition.timing.moves;
         let is_passed_over =
-            timing.moves && time > reading.watermark && next_fire_at.is_some_and(|next| time < next);
+            moves && time > reading.watermark && next_fire_at.is_some_and(|next| time < next);
         let is_named = next_after(UnixMillis(time.0 - 1)) == Some(time);
         let is_instant = (is_named && !is_passed_over) || next_fire_at == Some(time);
         let has_row = reading.found.is_some();
@@ -186,7 +187,7 @@ impl Api {
                 pause = pause.filter(|_| found.run.run.series() == Series::Timing && !is_paused);
                 explanation.facts = found.facts;
                 let nominal = explanation.facts.iter_mut().find(|fact| fact.kind() == Kind::Nominal);
-                if let Some(nominal) = nominal.filter(|_| timing.moves) {
+                if let Some(nominal) = nominal.filter(|_| moves) {
                     let at = found.run.run.nominal_at;
                     nominal.text = match compiled.as_ref().and_then(|timing| timing.mark(at.0)) {
                         Some(mark @ belfry_timing::Mark::MovedByHoliday { .. }) => mark.to_string(),

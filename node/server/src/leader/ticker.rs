@@ -103,9 +103,14 @@ impl StaleSchedule {
         let next = if self.cause != Staleness::Calendar {
             occurrences.note(timing, watermark, self.cause == Staleness::Row, budget)?;
             occurrences.next(timing, watermark, budget)?
-        } else if self.definition.timing.moves && occurrences.has_overdue(timing, after.0, budget)? {
+        } else if !self.definition.timing.moves {
+            occurrences.forget_before(watermark);
+            occurrences.next(timing, after.0, budget)?
+        } else if occurrences.has_overdue(timing, after.0, budget)? {
             Some(after.0.max(watermark + 1))
         } else {
+            // An occurrence that had passed without a row may be ahead again.
+            occurrences.note(timing, after.0, false, budget)?;
             occurrences.next(timing, after.0, budget)?
         };
         Ok(Retimed {

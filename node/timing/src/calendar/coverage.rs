@@ -1,12 +1,15 @@
 //! The coverage of a calendar in one zone. It consists of half-open spans, so that a search jumps over long
 //! periods.
 
-use std::sync::{Arc, OnceLock};
+use std::{
+    ops::Range,
+    sync::{Arc, OnceLock},
+};
 
 use crate::{
     HORIZON_UNIX_MILLIS,
     civil::{DAY_SECONDS, Month},
-    wall::month_index,
+    wall::{Times, month_index},
     zone::TimeZone,
 };
 
@@ -14,9 +17,17 @@ use crate::{
 #[derive(Clone, Debug)]
 pub struct Coverage(Arc<Table>);
 
-/// Spans in order, not empty, with room between them, and the whole days in them once they are asked for.
+/// Spans in order, not empty, with room between them, and their days once they are asked for.
 #[derive(Debug)]
-pub(super) struct Table(Vec<(i64, i64)>, OnceLock<Arc<[u32]>>);
+pub(super) struct Table(Vec<(i64, i64)>, OnceLock<CoveredDays>);
+
+#[derive(Debug)]
+struct CoveredDays {
+    /// The days that are covered from midnight to midnight, as bits of each month.
+    whole: Arc<[u32]>,
+    /// The other days, each with its covered seconds.
+    parts: Vec<(i64, Range<u32>)>,
+}
 
 impl Table {
     pub(super) fn new(mut spans: Vec<(i64, i64)>) -> Table {
@@ -31,6 +42,15 @@ impl Table {
         }
         joined.shrink_to_fit();
         Table(joined, OnceLock::new())
+    }
+}
+
+/// Sets the bit of a day.
+fn insert(months: &mut Vec<u32>, day: i64) {
+    let (month, day) = Month::containing(day);
+    if let Some(index) = month_index(month) {
+        months.resize(months.len().max(index + 1), 0);
+        months[index] |= 1 << day;
     }
 }
 
@@ -72,24 +92,35 @@ impl Coverage {
         self.around(instant).map_or(instant, |(start, _)| start - 1)
     }
 
-    /// The days that it covers from midnight to midnight, as bits of each month. `zone` is the zone of its days.
-    pub(crate) fn whole_days(&self, zone: &TimeZone) -> Arc<[u32]> {
-        let months = || {
-            let mut months = Vec::new();
-            let wall = |instant: i64| {
-                zone.last_wall_passed((instant.clamp(0, HORIZON_UNIX_MILLIS) - 1).div_euclid(1000))
-            };
-            for (start, end) in &self.0.0 {
-                let days = wall(*start).div_euclid(DAY_SECONDS) + 1..(wall(*end) + 1).div_euclid(DAY_SECONDS);
-                for (month, day) in days.map(Month::containing) {
-                    let Some(index) = month_index(month) else { continue };
-                    months.resize(months.len().max(index + 1), 0);
-                    months[index] |= 1 << day;
+    /// The days that it covers wholly, or at one of some `times`, as bits of each month. `zone` is the zone of its days.
+    pub(crate) fn days_off(&self, zone: &TimeZone, times: &[&Times]) -> Arc<[u32]> {
+        let CoveredDays { whole, parts } = self.0.1.get_or_init(|| self.days(zone));
+        let is_hit =
+            |part: &Range<u32>| times.iter().filter_map(|it| it.from(part.start)).any(|at| at < part.end);
+        let mut hit = parts.iter().filter(|(_, part)| is_hit(part)).peekable();
+        if hit.peek().is_none() {
+            return whole.clone();
+        }
+        let mut months = whole.to_vec();
+        hit.for_each(|(day, _)| insert(&mut months, *day));
+        months.into()
+    }
+
+    fn days(&self, zone: &TimeZone) -> CoveredDays {
+        let (mut whole, mut parts) = (Vec::new(), Vec::new());
+        let wall =
+            |at: i64| zone.last_wall_passed((at.clamp(0, HORIZON_UNIX_MILLIS) - 1).div_euclid(1000)) + 1;
+        for (start, end) in self.0.0.iter().map(|(start, end)| (wall(*start), wall(*end))) {
+            for day in start.div_euclid(DAY_SECONDS)..=(end - 1).div_euclid(DAY_SECONDS) {
+                let second =
+                    |wall: i64| u32::try_from((wall - day * DAY_SECONDS).min(DAY_SECONDS)).unwrap_or(0);
+                match second(start)..second(end) {
+                    Range { start: 0, end: 86_400 } => insert(&mut whole, day),
+                    part => parts.push((day, part)),
                 }
             }
-            months.into()
-        };
-        self.0.1.get_or_init(months).clone()
+        }
+        CoveredDays { whole: whole.into(), parts }
     }
 
     /// The span that contains an instant.

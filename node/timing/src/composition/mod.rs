@@ -10,7 +10,7 @@
 //! - COMP-3: instants inside a freeze calendar stay instants. They are shown and counted, and their runs are
 //!   skipped with a reason.
 //! - COMP-4: a composition of one include and nothing else is that include.
-//! - COMP-5: instants move to working days first. Excludes, calendars and bounds judge the moved instants.
+//! - COMP-5: instants move to working days first. Excludes, included calendars and bounds judge the moved instants.
 
 mod dense;
 mod error;
@@ -185,7 +185,12 @@ impl Composed {
         let Composition { start_at, end_at, on_holiday, .. } = *composition;
         if let Some(week) = workweek {
             let excluded = calendars.iter().filter(|used| used.mode == CalendarMode::Exclude);
-            let holidays = excluded.map(|used| used.coverage.whole_days(&zone)).collect();
+            let is_moving = matches!(on_holiday, Some(OnHoliday::Next | OnHoliday::Previous));
+            let walkers =
+                composition.include.iter().flat_map(|it| it.rule().wall_rules()).map(|it| &it.walker);
+            let movable = walkers.filter(|walker| is_moving || !walker.days.numbers().is_empty());
+            let times: Vec<_> = movable.map(|walker| &walker.times).collect();
+            let holidays = excluded.map(|used| used.coverage.days_off(&zone, &times)).collect();
             let working = Arc::new(Working { week, holidays });
             include.iter_mut().for_each(|rule| *rule = on_working_days(rule, &working, on_holiday));
             exclude.iter_mut().for_each(|rule| *rule = on_working_days(rule, &working, None));

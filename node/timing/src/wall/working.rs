@@ -1,6 +1,7 @@
 //! Working days, and the parts of a rule that no shape of a month can tell.
 //!
-//! - WORK-1: a working day is a day of the workweek that no excluded calendar covers from midnight to midnight.
+//! - WORK-1: a working day is a day of the workweek that no excluded calendar covers from midnight to midnight,
+//!   or at a time of a rule that can move. So a half day off moves an instant, and never removes it.
 //! - WORK-2: a move keeps the time of day and the order of days. Days that meet are one day.
 
 use std::{fmt, str::FromStr, sync::Arc};

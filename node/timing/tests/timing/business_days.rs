@@ -91,6 +91,37 @@ fn a_holiday_is_a_date_in_any_zone_and_a_whole_day_of_a_period() {
 }
 
 #[test]
+fn a_half_day_off_moves_the_instants_in_it() {
+    let half = |start, end| Calendar::parse("half", None, &[], &[(start, end)]).unwrap();
+    let afternoon = || half("2026-12-31T12:00", "2027-01-01T00:00");
+    check(&timing(&["workdays=-1 times=18:00"], None, afternoon()), &["12-30T18:00", "01-29T18:00"]);
+    check(&timing(&["workdays=-1 times=11:59"], None, afternoon()), &["12-31T11:59"]);
+    check(&timing(&["0 12 31 * *"], Some(OnHoliday::Next), afternoon()), &["01-01T12:00"]);
+    check(&timing(&["0 9,12 31 * *"], Some(OnHoliday::Skip), afternoon()), &["12-31T09:00", "03-31T09:00"]);
+    let weekend = || half("FRI 17:00", "MON 06:00");
+    check(&timing(&["days=25 times=18:00"], Some(OnHoliday::Previous), weekend()), &["12-24T18:00"]);
+    check(
+        &timing(&["days=25 times=06:00"], Some(OnHoliday::Next), weekend()),
+        &["12-25T06:00", "01-25T06:00"],
+    );
+}
+
+#[test]
+fn an_occurrence_that_moves_out_of_bounds_is_named() {
+    let moved_away = |policy, start: &str, end: &str, now: &str| {
+        let pay = composition(&["days=25 times=09:00"], Some(policy), days(&["2026-12-25"]), berlin());
+        let pay = Composition { start_at: Some(at(start)), end_at: Some(at(end)), ..pay };
+        Timing::compose(&pay, NeverFiring::Allow).unwrap().moved_away(at(now), &mut budget())
+    };
+    let (before, after) = ("2026-06-01T00:00", "2027-06-01T00:00");
+    let lost = |time| Some(("2026-12-25".to_owned(), at(time)));
+    assert_eq!(moved_away(OnHoliday::Next, before, "2026-12-26T00:00", before), lost("2026-12-28T09:00"));
+    assert_eq!(moved_away(OnHoliday::Previous, "2026-12-25T00:00", after, before), lost("2026-12-24T09:00"));
+    assert_eq!(moved_away(OnHoliday::Previous, "2026-12-25T00:00", after, "2026-12-26T00:00"), None);
+    assert_eq!(moved_away(OnHoliday::Next, before, after, "2026-12-01T00:00"), None);
+}
+
+#[test]
 fn rules_that_cannot_work_are_refused_with_the_way_out() {
     let refused = |text: &str, on_holiday, workweek: Option<Workweek>| {
         let composition = Composition { workweek, ..composition(&[text], on_holiday, days(&[]), berlin()) };
@@ -164,6 +195,17 @@ fn an_occurrence_that_only_an_edit_has_passed_can_come_back() {
         passed.note(&early, noon, has_row, &mut budget()).unwrap();
         assert_eq!(passed.has_overdue(&early, noon, &mut budget()), Ok(false));
         assert_eq!(passed.next(&usual, noon, &mut budget()), Ok(Some(at(next))));
+    }
+}
+
+#[test]
+fn an_occurrence_does_not_meet_one_that_never_had_a_row() {
+    let pay = |holidays| timing(&["days=24,25 times=09:00"], Some(OnHoliday::Previous), days(holidays));
+    let noon = at("2026-12-24T12:00");
+    for has_row in [false, true] {
+        let mut passed = Occurrences::default();
+        passed.note(&pay(&[]), noon, has_row, &mut budget()).unwrap();
+        assert_eq!(passed.has_overdue(&pay(&["2026-12-25"]), noon, &mut budget()), Ok(!has_row));
     }
 }
 

@@ -100,10 +100,14 @@ impl Step<'_> {
         // A trigger may have taken the time beyond an instant that got its row late.
         let start = schedule.handed_until.min(nominal_at);
         schedule.handed_until = schedule.handed_until.max(nominal_at);
-        if schedule.definition.timing.moves {
+        // After an edit, a timing that does not move passes over the occurrences that have had their rows, too.
+        let timing = &schedule.definition.timing;
+        let has_occurrences = !schedule.rare().occurrences.is_empty();
+        let has_rules = || timing.fixed_delay.is_none() && schedule.definition.leader().is_none();
+        if timing.moves || (has_occurrences && has_rules()) {
             schedule.timed_with = Schedule::UNTIMED;
             self.state.stale.insert(fire.schedule);
-        } else if !schedule.rare().occurrences.is_empty() {
+        } else if has_occurrences {
             schedule.change_rare(|rare| rare.occurrences = Vec::new());
         }
         start

@@ -215,7 +215,7 @@ impl Step<'_> {
         items.iter().filter_map(act).collect()
     }
 
-    /// Adds an item. It has the next instant, the pause and the generation of its group.
+    /// Adds an item. It has the next instant, the passed occurrences, the pause and the generation of its group.
     fn add_item(&mut self, group: ScheduleId, item: &str) {
         let group = &self.state.slots[&group].schedule;
         let Some(definition) = group.definition.of_items().cloned() else { return };
@@ -223,11 +223,15 @@ impl Step<'_> {
         let uid = Ulid(xxhash_rust::xxh3::xxh3_128_with_seed(group.uid.as_bytes(), id.0)).into();
         let pause = group.pause.as_deref().filter(|pause| pause.holds(self.now)).cloned();
         let Schedule { next_fire_at, timed_with, generation, .. } = *group;
-        let key = group.key.with_item(item);
+        let (key, occurrences) = (group.key.with_item(item), group.rare().occurrences.clone());
         let made = self.create_schedule(key, uid, definition, next_fire_at, timed_with, pause);
         debug_assert!(made.is_ok(), "EACH-1: item {item} was checked, and is refused with {made:?}");
         if made.is_ok() {
-            self.state.slot_mut(id).schedule.generation = generation;
+            let schedule = &mut self.state.slot_mut(id).schedule;
+            schedule.generation = generation;
+            if !occurrences.is_empty() {
+                schedule.change_rare(|rare| rare.occurrences = occurrences);
+            }
         }
     }
 

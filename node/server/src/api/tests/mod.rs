@@ -16,6 +16,7 @@ mod explain;
 mod flood;
 mod freezes;
 mod hand;
+mod holidays;
 mod items;
 mod levels;
 mod lists;

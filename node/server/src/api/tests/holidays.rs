@@ -1,0 +1,187 @@
+//! Instants that holidays move, with followers and items, over edits of the calendar.
+
+use belfry_proto::v1::calendar_service_client::CalendarServiceClient;
+use belfry_timing::{TimeZone, format_time, parse_time};
+
+use super::*;
+
+/// A Friday. The 22nd of January is a Friday, too, and those of February and March are Mondays.
+const START: &str = "01-15T08:00";
+
+fn at(time: &str) -> UnixMillis {
+    UnixMillis(parse_time(&format!("2027-{time}"), &TimeZone::utc()).unwrap())
+}
+
+fn shown(time: &prost_types::Timestamp) -> String {
+    format_time(time.seconds * 1000)[5..16].to_owned()
+}
+
+fn name(id: &str) -> String {
+    format!("namespaces/ops/schedules/{id}")
+}
+
+fn paying(rule: &str, on_holiday: pb::OnHoliday) -> pb::Schedule {
+    let rule = pb::rule::Rule::Calendar(belfry_schedule::parse_calendar_rule(rule).unwrap());
+    let used = pb::CalendarUse { calendar: "holidays".into(), mode: pb::calendar_use::Mode::Exclude.into() };
+    let (include, on_holiday) = (vec![pb::Rule { rule: Some(rule) }], on_holiday.into());
+    let timing = pb::Timing { include, calendars: vec![used], on_holiday, ..Default::default() };
+    pb::Schedule { name: name("pay"), timing: Some(timing), ..schedule() }
+}
+
+fn payday() -> pb::Schedule {
+    paying("days=22 times=09:00", pb::OnHoliday::Previous)
+}
+
+fn follower() -> pb::Schedule {
+    let after = vec![belfry_schedule::after::parse("pay").unwrap()];
+    pb::Schedule { name: name("book"), timing: None, after, ..schedule() }
+}
+
+/// A node with a clock that the test moves. Each method returns when the ticker has nothing left to do.
+struct Office(Alone);
+
+impl Office {
+    async fn open(holidays: &[&str]) -> Office {
+        let office = Office(Alone::start_by(Arc::new(StillClock(at(START))), |_| {}).await);
+        office.holidays(holidays).await;
+        office
+    }
+
+    async fn rest(&self) {
+        let now = self.0.clock.now();
+        self.0.until(|state| state.stale().next().is_none() && state.due().until(now).next().is_none()).await;
+    }
+
+    async fn go_to(&self, time: &str) {
+        self.0.clock.step_ms(at(time).0 - self.0.clock.now().0);
+        self.rest().await;
+    }
+
+    async fn holidays(&self, days: &[&str]) {
+        let days = days.iter().map(|day| format!("2027-{day}")).collect();
+        let calendar =
+            pb::Calendar { name: "namespaces/ops/calendars/holidays".into(), days, ..Default::default() };
+        let request = pb::PutCalendarRequest { calendar: Some(calendar), ..Default::default() };
+        CalendarServiceClient::new(self.0.channel.clone()).put_calendar(request).await.unwrap();
+        self.rest().await;
+    }
+
+    async fn put(&self, schedule: pb::Schedule) {
+        let request =
+            pb::UpdateScheduleRequest { schedule: Some(schedule), allow_missing: true, ..Default::default() };
+        self.0.schedules().update_schedule(request).await.unwrap();
+        self.rest().await;
+    }
+
+    async fn rows(&self, id: &str) -> Vec<String> {
+        let request = pb::ListRunsRequest { parent: name(id), ..Default::default() };
+        let runs = self.0.runs().list_runs(request).await.unwrap().into_inner().runs;
+        let mut times: Vec<_> = runs.iter().map(|run| shown(&run.nominal_time.unwrap())).collect();
+        times.sort();
+        times
+    }
+
+    /// The next time of a schedule, and its warnings.
+    async fn outlook(&self, id: &str) -> String {
+        let status = self.0.get(&name(id)).await.status.unwrap();
+        status.next_times.iter().take(1).map(shown).chain(status.warnings).collect::<Vec<_>>().join("; ")
+    }
+
+    async fn why(&self, id: &str, at: &str) -> pb::RunExplanation {
+        let request = pb::ExplainRunRequest { name: name(id), at: format!("2027-{at}") };
+        self.0.runs().explain_run(request).await.unwrap().into_inner()
+    }
+}
+
+#[tokio::test]
+async fn a_follower_has_the_moved_instants_of_its_leader() {
+    let office = Office::open(&["01-22"]).await;
+    office.put(payday()).await;
+    office.put(follower()).await;
+    assert_eq!(office.outlook("book").await, "01-21T09:00");
+    office.go_to("01-21T12:00").await;
+    let facts = office.why("book", "01-21T09:00").await.facts;
+    assert!(facts.iter().any(|fact| fact.text.contains("for 2027-01-22")), "{facts:?}");
+    office.holidays(&[]).await;
+    let passed_over = "02-22T09:00; 2027-01-22T09:00:00Z does not fire: it has already fired on another day";
+    for id in ["pay", "book"] {
+        assert_eq!(office.outlook(id).await, passed_over);
+        assert_eq!(office.why(id, "01-22T09:00").await.finding(), pb::run_explanation::Finding::NotAnInstant);
+    }
+    office.go_to("02-20T12:00").await;
+    office.holidays(&["02-22"]).await;
+    office.go_to("03-23T12:00").await;
+    for id in ["pay", "book"] {
+        assert_eq!(office.rows(id).await, ["01-21T09:00", "02-20T12:00", "03-22T09:00"], "{id}");
+    }
+    office.0.stop().await;
+}
+
+#[tokio::test]
+async fn each_item_has_one_row_for_each_occurrence() {
+    let with = |items: &str| {
+        let each = pb::Each { items: items.split(' ').map(str::to_owned).collect(), ..Default::default() };
+        pb::Schedule { each: Some(Box::new(each)), ..payday() }
+    };
+    let office = Office::open(&["01-22"]).await;
+    office.put(with("a")).await;
+    office.put(follower()).await;
+    office.go_to("01-21T12:00").await;
+    office.put(with("a b")).await;
+    office.holidays(&[]).await;
+    office.put(with("a b c")).await;
+    office.go_to("02-20T12:00").await;
+    office.holidays(&["02-22"]).await;
+    office.put(with("a b c d")).await;
+    let office = Office(office.0.be_away_for(60_000).await);
+    office.holidays(&[]).await;
+    office.go_to("03-23T12:00").await;
+    let all = ["01-21T09:00", "02-20T12:00", "03-22T09:00"];
+    for (id, first) in [("pay@a", 0), ("book", 0), ("pay@b", 1), ("pay@c", 1), ("pay@d", 2)] {
+        assert_eq!(office.rows(id).await, all[first..], "{id}");
+    }
+    office.0.stop().await;
+}
+
+#[tokio::test]
+async fn a_holiday_that_comes_back_loses_no_payday() {
+    let office = Office::open(&["01-22"]).await;
+    office.go_to("01-21T12:00").await;
+    office.put(payday()).await;
+    office.holidays(&[]).await;
+    assert_eq!(office.outlook("pay").await, "01-22T09:00");
+    office.go_to("01-21T13:00").await;
+    office.holidays(&["01-22"]).await;
+    assert_eq!(office.rows("pay").await, ["01-21T13:00"]);
+    office.0.stop().await;
+}
+
+#[tokio::test]
+async fn a_timing_that_moves_no_more_repeats_no_occurrence() {
+    let rule = "days=21,22 times=09:00,18:00";
+    let office = Office::open(&["01-22"]).await;
+    office.put(paying(rule, pb::OnHoliday::Previous)).await;
+    office.go_to("01-21T12:00").await;
+    office.holidays(&[]).await;
+    office.put(paying(rule, pb::OnHoliday::Unspecified)).await;
+    office.go_to("02-21T12:00").await;
+    assert_eq!(office.rows("pay").await, ["01-21T09:00", "01-21T18:00", "01-22T18:00", "02-21T09:00"]);
+    let key = belfry_core::ScheduleKey::new("ops", "pay");
+    assert!(
+        office.0.replica().read(|state| state.schedule_named(&key).unwrap().rare().occurrences.is_empty())
+    );
+    office.0.stop().await;
+}
+
+#[tokio::test]
+async fn a_payday_that_moves_past_the_end_is_named() {
+    let mut last = paying("days=22 times=09:00", pb::OnHoliday::Next);
+    last.timing.as_mut().unwrap().end_time = Some(crate::codec::normal::timestamp(at("01-23T00:00")));
+    let office = Office::open(&[]).await;
+    office.put(last).await;
+    office.holidays(&["01-22"]).await;
+    assert!(
+        office.outlook("pay").await.starts_with("2027-01-22 gets no run: it moves to 2027-01-25T09:00:00Z")
+    );
+    office.0.stop().await;
+}
