@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import random
+import subprocess
 import urllib.request
 from datetime import date, datetime, timedelta
 from pathlib import Path
@@ -11,7 +12,7 @@ from typing import Any, Literal
 
 import numpy as np
 import pytest
-from conftest import Node
+from conftest import BELFRY, Node
 from dateutil import rrule
 
 NAMES = ["MON", "TUE", "WED", "THU", "FRI", "SAT", "SUN"]
@@ -115,6 +116,21 @@ def test_an_import_expands_rules_as_dateutil_does(node: Node, tmp_path: Path, se
     assert stored["complete_until"] == "2031-12-31"
 
 
+def test_an_import_leaves_out_working_days_and_names_events_without_a_length(node: Node, tmp_path: Path) -> None:
+    events = [
+        "SUMMARY:Rest\nDTSTART;VALUE=DATE:20271001\nX-APPLE-SPECIAL-DAY:WORK-HOLIDAY",
+        "SUMMARY:Work\nDTSTART;VALUE=DATE:20271009\nX-APPLE-SPECIAL-DAY:ALTERNATE-WORKDAY",
+        "SUMMARY:Moment\nDTSTART:20271225T000000",
+    ]
+    text = "".join(f"BEGIN:VEVENT\n{event}\nEND:VEVENT\n" for event in events)
+    file = tmp_path / "feed.ics"
+    file.write_text(f"BEGIN:VCALENDAR\n{text}END:VCALENDAR\n")
+    words = ["calendar", "import", "days/marked", str(file), "--from", "2027-01-01", "-o", "json"]
+    done = subprocess.run([BELFRY, "--endpoint", node.endpoint, *words], capture_output=True, text=True, check=True)
+    assert json.loads(done.stdout)["days"] == ["2027-10-01"]
+    assert "event `Moment` has no length" in done.stderr
+
+
 def test_an_import_takes_events_by_name_and_notes_the_end_of_the_file(node: Node) -> None:
     samples = Path(__file__).parents[2] / "cli/tests/data/calendars"
 
@@ -125,4 +141,4 @@ def test_an_import_takes_events_by_name_and_notes_the_end_of_the_file(node: Node
     assert imported("holidays.ics", national)["days"] == ["2027-05-31", "2027-12-27"]
     assert imported("holidays.ics", f"{national} --also village")["days"] == ["2027-05-31", "2027-07-14", "2027-12-27"]
     company = imported("company.ics", "--only move")
-    assert (company["days"], len(company["periods"]), company["complete_until"]) == ([], 1, "2028-03-02")
+    assert (company["days"], len(company["periods"]), company["complete_until"]) == ([], 1, "2027-06-01")

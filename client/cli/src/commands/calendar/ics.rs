@@ -3,6 +3,8 @@
 //! `calcard` parses the file, expands recurrence rules and maps the names of zones. It passes over much that it cannot
 //! read, so this module checks each value that it uses. A lost holiday would go unnoticed.
 
+use std::collections::BTreeMap;
+
 use calcard::common::PartialDateTime;
 use calcard::common::timezone::Tz;
 use calcard::icalendar::timezone::TzResolver;
@@ -33,6 +35,10 @@ pub(super) struct Event {
     pub(super) periods: Vec<(String, String)>,
     /// The last day that it touches, also before the range. `None` if its rule goes on after the range.
     pub(super) last_day: Option<Date>,
+    /// It occurs in the range, at a time of day and without a length. So it covers nothing.
+    pub(super) is_moment: bool,
+    /// Apple's feeds mark the weekend days on which people work in exchange for a holiday.
+    pub(super) is_working_day: bool,
 }
 
 /// A date or a time, as it was written.
@@ -54,15 +60,38 @@ pub(super) fn read(bytes: Vec<u8>, (first, last): (Date, Date)) -> Result<Vec<Ev
             Entry::Eof => return Ok(events),
             _text_around_it => continue,
         };
-        let is_event = |it: &&ICalendarComponent| it.component_type == ICalendarComponentType::VEvent;
-        let all = || calendar.components.iter().filter(is_event);
+        let current = current_events(&calendar);
+        let all = || current.iter().copied();
         let replacements = all().filter(|it| it.has_property(&Property::RecurrenceId)).collect();
-        let reader = Reader { zones: calendar.build_tz_resolver(), replacements, first, last };
+        let zone = calendar
+            .components
+            .first()
+            .map(|head| text_of(head, &Property::Other("X-WR-TIMEZONE".to_owned())));
+        let zone = zone.and_then(|name| TimeZone::get(&name).ok());
+        let reader = Reader { zones: calendar.build_tz_resolver(), zone, replacements, first, last };
         for event in all().filter(|event| event.status() != Some(&ICalendarStatus::Cancelled)) {
             let name = || text_of(event, &Property::Summary);
             events.push(reader.event(event).map_err(|why| format!("event `{:.80}`: {why}", name()))?);
         }
     }
+}
+
+/// The events without those that a version with a higher SEQUENCE replaces.
+fn current_events(calendar: &ICalendar) -> Vec<&ICalendarComponent> {
+    let first = |event: &ICalendarComponent, property| event.property(&property)?.values.first().cloned();
+    let key =
+        |event: &ICalendarComponent| format!("{:?} {:?}", event.uid(), first(event, Property::RecurrenceId));
+    let version =
+        |event: &ICalendarComponent| first(event, Property::Sequence).and_then(|it| it.as_integer());
+    let all = || calendar.components.iter().filter(|it| it.component_type == ICalendarComponentType::VEvent);
+    let mut newest = BTreeMap::<String, i64>::new();
+    for event in all().filter(|event| event.uid().is_some()) {
+        let known = newest.entry(key(event)).or_default();
+        *known = version(event).unwrap_or(0).max(*known);
+    }
+    all()
+        .filter(|event| newest.get(&key(event)).is_none_or(|known| version(event).unwrap_or(0) >= *known))
+        .collect()
 }
 
 /// The text with whole lines. Refuses a file whose BEGIN and END lines do not match, or whose rules have unknown parts.
@@ -116,6 +145,11 @@ fn unfolded(bytes: Vec<u8>) -> Result<String, String> {
                 "the RRULE `{rule:.80}` has the unknown part `{name:.40}`: correct or remove it"
             ));
         }
+        if rule.contains("COUNT=-") || rule.contains("INTERVAL=-") {
+            return Err(format!(
+                "the RRULE `{rule:.80}` has a negative COUNT or INTERVAL: correct or remove it"
+            ));
+        }
     }
     Ok(text.lines().flat_map(|line| [line.trim_end(), "\n"]).collect())
 }
@@ -123,6 +157,8 @@ fn unfolded(bytes: Vec<u8>) -> Result<String, String> {
 /// Reads the events of one VCALENDAR.
 struct Reader<'a> {
     zones: TzResolver<&'a str>,
+    /// The zone of events that name none, if the calendar has one.
+    zone: Option<TimeZone>,
     /// The events that replace one occurrence of another.
     replacements: Vec<&'a ICalendarComponent>,
     first: Date,
@@ -131,13 +167,18 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     fn event(&self, event: &ICalendarComponent) -> Result<Event, String> {
-        let start = self.times(event, &Property::Dtstart)?.pop().ok_or("DTSTART is missing")?;
+        let mut start = self.times(event, &Property::Dtstart)?.pop().ok_or("DTSTART is missing")?;
+        if !start.is_date && start.zone == Ok(None) {
+            start.zone = Ok(self.zone.clone());
+        }
         let length = self.length(event, &start)?;
         // Some programs end a whole day at 23:59.
         let is_whole = !length.is_zero() && (length.as_secs() + 60) % DAY.as_secs() <= 60;
         let is_days = start.is_date || (start.civil.time() == Time::midnight() && is_whole);
         let (starts, goes_on) = self.starts(event, &start, is_days)?;
         let (mut days, mut periods, mut last_day) = (Vec::new(), Vec::new(), start.civil.date());
+        let is_in_range = |begin: &DateTime| (self.first..=self.last).contains(&begin.date());
+        let is_moment = !is_days && length.is_zero() && starts.iter().any(is_in_range);
         for begin in starts {
             let end = begin.saturating_add(length);
             let until = end.saturating_sub(SignedDuration::from_secs(1)).max(begin).date();
@@ -156,7 +197,10 @@ impl Reader<'_> {
         }
         let (name, description) =
             (text_of(event, &Property::Summary), text_of(event, &Property::Description));
-        Ok(Event { name, description, days, periods, last_day: (!goes_on).then_some(last_day) })
+        let is_working_day =
+            text_of(event, &Property::Other("X-APPLE-SPECIAL-DAY".to_owned())) == "ALTERNATE-WORKDAY";
+        let last_day = (!goes_on).then_some(last_day);
+        Ok(Event { name, description, days, periods, last_day, is_moment, is_working_day })
     }
 
     /// The length of an event on the clock of its start.
@@ -239,7 +283,7 @@ impl Reader<'_> {
             let time = value.as_partial_date_time().and_then(|time| self.written(time, entry.tz_id()));
             time.ok_or_else(|| unreadable(property, value, "20261225 or 20261225T180000"))
         };
-        values.map(read).collect()
+        values.filter(|(_, value)| value.as_text() != Some("")).map(read).collect()
     }
 
     fn written(&self, time: &PartialDateTime, zone: Option<&str>) -> Option<Written> {
@@ -249,7 +293,11 @@ impl Reader<'_> {
             date.to_datetime(Time::new(small(time.hour)?, small(time.minute)?, small(time.second)?, 0).ok()?);
         let named = |name: &str| match self.zones.resolve(name) {
             Some(Tz::Tz(zone)) => TimeZone::get(zone.name()).ok(),
-            Some(Tz::Fixed(_) | Tz::Floating) | None => None,
+            Some(Tz::Fixed(_) | Tz::Floating) => None,
+            // Some programs write a name in another case, or behind a path of their own.
+            None => (0..name.len().min(200))
+                .filter(|at| *at == 0 || name.as_bytes()[at - 1] == b'/')
+                .find_map(|at| TimeZone::get(&name[at..]).ok()),
         };
         let zone = match ((time.tz_hour, time.tz_minute), zone) {
             ((Some(0), Some(0)), _) => Ok(Some(TimeZone::UTC)),
@@ -334,6 +382,7 @@ fn text_of(event: &ICalendarComponent, property: &Property) -> String {
 
 fn unreadable(property: &Property, value: &Value, example: &str) -> String {
     let text = match value {
+        Value::Period(_) => ", which is a period".to_owned(),
         Value::PartialDateTime(time) => {
             let [month, day] = [time.month, time.day].map(Option::unwrap_or_default);
             format!(" `{:04}{month:02}{day:02}`", time.year.unwrap_or_default())
@@ -397,6 +446,29 @@ mod tests {
     }
 
     #[test]
+    fn versions_and_zones_are_read_as_their_programs_mean_them() {
+        let event =
+            |lines: &str| format!("BEGIN:VEVENT\nSUMMARY:A\n{}\nEND:VEVENT\n", lines.replace(' ', "\n"));
+        let file = [
+            event("UID:1 SEQUENCE:2 DTSTART:20270102"),
+            event("UID:1 SEQUENCE:1 DTSTART:20270101"),
+            event("UID:2 DTSTART:20270201 EXDATE:"),
+            event("UID:2 DTSTART:20270202"),
+            event("DTSTART:20270301T090000 DURATION:PT1H"),
+            event("DTSTART;TZID=/example.org/Europe/berlin:20270301T090000 DURATION:PT1H"),
+        ];
+        let expected = [
+            "A: 2027-01-02",
+            "A: 2027-02-01",
+            "A: 2027-02-02",
+            "A: 2027-03-01T00:00:00Z/2027-03-01T01:00:00Z",
+            "A: 2027-03-01T08:00:00Z/2027-03-01T09:00:00Z",
+        ];
+        let file = format!("BEGIN:VCALENDAR\nX-WR-TIMEZONE:Asia/Tokyo\n{}END:VCALENDAR\n", file.concat());
+        assert_eq!(lines(file).unwrap(), expected);
+    }
+
+    #[test]
     fn a_file_that_would_lose_a_day_is_refused_with_the_cause() {
         for (right, wrong, cause) in [
             ("DATE:20260302", "DATE:20260230", "event `Founding day`: cannot read DTSTART `20260230`"),
@@ -407,6 +479,7 @@ mod tests {
             ("FREQ=YEARLY", "FREQ=ANNUALLY", "cannot read RRULE"),
             ("FREQ=YEARLY", "FREQ=YEARLY;BYEASTER=1", "unknown part `BYEASTER`"),
             ("FREQ=YEARLY", "FREQ=YEARLY;BYMONTH=13", "RRULE"),
+            ("FREQ=YEARLY", "FREQ=YEARLY;COUNT=-1", "negative COUNT"),
             ("FREQ=YEARLY", "FREQ=MINUTELY", "recurs too often"),
             ("W. Europe", "Middle Earth", "unknown time zone `Middle Earth Standard Time`"),
             ("Founding day\nEND:VEVENT", "Founding day", "line 22: `END:VCALENDAR` does not match"),

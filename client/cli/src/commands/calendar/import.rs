@@ -36,7 +36,7 @@ pub(crate) struct ImportArgs {
     #[arg(long, value_name = "DATE", value_parser = day)]
     from: Option<Date>,
     /// The last day to import, up to which the calendar counts as complete. Unless given, five more years are imported,
-    /// and the calendar ends with the file's last event.
+    /// and the calendar ends with the last event that is taken.
     #[arg(long, value_name = "DATE", value_parser = day)]
     until: Option<Date>,
     #[command(flatten)]
@@ -50,7 +50,14 @@ pub(super) async fn run(context: &Context, args: &ImportArgs) -> Result<(), Fail
     let bytes = belfry_files::read_bytes(&args.file).map_err(|error| Failure::usage(error.to_string()))?;
     let refused = |why: String| Failure::usage(format!("{}: {why}", belfry_files::title(&args.file)));
     let events = ics::read(bytes, (first, last)).map_err(refused)?;
-    let until = args.until.unwrap_or_else(|| end_of(&events, today).map_or(last, |end| end.min(last)));
+    // A feed may list observances for more years than days off.
+    let wanted: Vec<_> = events.iter().filter(|event| args.takes(event)).collect();
+    let until = args.until.unwrap_or_else(|| end_of(&wanted, today).map_or(last, |end| end.min(last)));
+    for name in wanted.iter().filter(|it| it.is_moment).map(|it| &it.name).collect::<BTreeSet<_>>() {
+        warning(&format!(
+            "event `{name:.80}` has no length, and is left out: give it an end, or make it an all-day event"
+        ));
+    }
     let events: Vec<_> = events.iter().filter(|it| it.days.len() + it.periods.len() > 0).collect();
     if events.is_empty() {
         return Err(refused(format!(
@@ -87,7 +94,8 @@ pub(super) async fn run(context: &Context, args: &ImportArgs) -> Result<(), Fail
 impl ImportArgs {
     fn takes(&self, event: &Event) -> bool {
         let any = |texts: &[String]| texts.iter().any(|text| has(event, text));
-        any(&self.also) || ((self.only.is_empty() || any(&self.only)) && !any(&self.except))
+        let is_left_out = event.is_working_day || any(&self.except);
+        any(&self.also) || ((self.only.is_empty() || any(&self.only)) && !is_left_out)
     }
 
     /// One row for each name. Those that are taken come first.
@@ -117,7 +125,7 @@ impl ImportArgs {
 
 /// The last day of the events that end. Files with endless rules list moving feasts one by one, so these end them too.
 /// Beside such rules, single events that are all over end nothing.
-fn end_of(events: &[Event], today: Date) -> Option<Date> {
+fn end_of(events: &[&Event], today: Date) -> Option<Date> {
     let goes_on = events.iter().any(|event| event.last_day.is_none());
     events.iter().filter_map(|event| event.last_day).max().filter(|end| !goes_on || *end >= today)
 }
