@@ -92,7 +92,7 @@ fn a_repeated_import_changes_nothing() {
         ("kubernetes", "cronjobs.yaml", &["--target", "command"], 4),
         ("kubernetes", "cronjobs.yaml", &["--target", "handler=k"], 5),
         ("kubernetes", "cronjobs.yaml", &[], 5),
-        ("dkron", "dkron.json", &["--target", "handler=k"], 8),
+        ("dkron", "dkron.json", &["--target", "handler=k"], 9),
     ] {
         let node = StandIn::start();
         let flags = [flags, &["--apply", "--accept-changes", "-o", "json"]].concat();
@@ -117,6 +117,24 @@ fn another_meaning_is_created_only_when_it_is_accepted() {
     let ended = import(Some(&node), "kubernetes", "cronjobs.yaml", &flags);
     assert_eq!(results(&ended), ["left_out", "left_out", "created", "created", "created"]);
     assert_eq!(node.calls(), ["create heartbeat", "create tokyo", "create sidecar"]);
+}
+
+#[test]
+fn a_dependent_job_is_created_after_its_parent_or_not_at_all() {
+    let job = |name: &str, more: &str| {
+        let rest = r#""tags": {"role": "db:1"}, "executor": "shell", "executor_config": {"command": "a"}"#;
+        format!(r#"{{"name": "{name}", {more}, {rest}}}"#)
+    };
+    let jobs = job("c", r#""parent_job": "b""#)
+        + &job("b", r#""parent_job": "a""#)
+        + &job("a", r#""schedule": "@daily""#);
+    let node = StandIn::start();
+    // Without a zone, the meaning of the first job changes.
+    let ended = import_bytes(Some(&node), "dkron", "a", jobs.as_bytes(), &["--apply", "-o", "json"]);
+    assert_eq!(results(&ended), ["left_out"; 3], "{}", ended.stderr);
+    let ended = import_bytes(Some(&node), "dkron", "a", jobs.as_bytes(), &["--apply", "--tz", "UTC"]);
+    assert_eq!(ended.code, Some(0), "{}", ended.stderr);
+    assert_eq!(node.calls(), ["create a", "create b", "create c"]);
 }
 
 #[test]

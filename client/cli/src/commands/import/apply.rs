@@ -6,6 +6,9 @@
 //! A label keeps a fingerprint of the imported fields. While it matches, no user has changed the schedule, so
 //! any difference comes from the source (IMPORT-3).
 
+use std::collections::BTreeSet;
+
+use belfry_schedule::after;
 use belfry_sdk::{Client, ClientError, pb};
 use prost::Message as _;
 use serde::Serialize;
@@ -78,12 +81,26 @@ pub(super) fn run(
     let result = converse(async {
         let (client, actor) = (context.client()?, local_user());
         let (mut done, total) = (0, plans.len());
-        for mut call in in_calls(&mut *plans, |plan| plan.definition.encoded_len()) {
-            Box::pin(import(&client, origin, args, &actor, &mut call)).await?;
-            let before = done;
-            done += call.len();
-            if done < total && done / PROGRESS_EVERY > before / PROGRESS_EVERY {
-                prose(&format!("{done} of {total} schedules are done"));
+        let mut absent = BTreeSet::<String>::new();
+        for round in after::in_rounds(plans.iter_mut().collect(), |plan| Some(&*plan.definition)) {
+            let (held, free): (Vec<_>, Vec<_>) = round
+                .into_iter()
+                .partition(|plan| after::named(&plan.definition).any(|name| absent.contains(&name)));
+            for plan in held {
+                plan.remarks.change("parent_job", "the job that it runs after was not imported");
+                plan.result = Some(Outcome::LeftOut);
+                absent.insert(plan.name.clone());
+            }
+            for mut call in in_calls(free, |plan| plan.definition.encoded_len()) {
+                Box::pin(import(&client, origin, args, &actor, &mut call)).await?;
+                let is_absent =
+                    |plan: &&&mut Plan| matches!(plan.result, Some(Outcome::LeftOut | Outcome::NameTaken));
+                absent.extend(call.iter().filter(is_absent).map(|plan| plan.name.clone()));
+                let before = done;
+                done += call.len();
+                if done < total && done / PROGRESS_EVERY > before / PROGRESS_EVERY {
+                    prose(&format!("{done} of {total} schedules are done"));
+                }
             }
         }
         Ok(())
@@ -210,10 +227,13 @@ fn creation(planned: &pb::Schedule, reason: &str, actor: String) -> pb::CreateSc
 
 /// A request that changes only the fields that the source decides. The pause and the users' own labels stay.
 fn change(planned: &pb::Schedule, existing: pb::Schedule, origin: &Origin) -> pb::UpdateScheduleRequest {
+    // Older nodes refuse a mask with a field that they do not know.
+    let is_plain = [planned, &existing].iter().all(|it| it.after.is_empty() && it.each.is_none());
+    let paths = origin.paths.iter().copied().filter(|path| !(is_plain && matches!(*path, "after" | "each")));
     let mut labels = existing.labels;
     labels.remove(mailto::LABEL);
     labels.extend(planned.labels.clone());
-    let paths = origin.paths.iter().copied().chain(["labels"]).map(str::to_owned).collect();
+    let paths = paths.chain(["labels"]).map(str::to_owned).collect();
     pb::UpdateScheduleRequest {
         schedule: Some(pb::Schedule { etag: existing.etag, labels, ..planned.clone() }),
         update_mask: Some(prost_types::FieldMask { paths }),
@@ -234,6 +254,8 @@ fn declared(schedule: &pb::Schedule, origin: &Origin) -> pb::Schedule {
             "max_runs" => declared.max_runs = schedule.max_runs,
             "completion_action" => declared.completion_action = schedule.completion_action.max(1),
             "executor_labels" => declared.executor_labels.clone_from(&schedule.executor_labels),
+            "after" => declared.after.clone_from(&schedule.after),
+            "each" => declared.each.clone_from(&schedule.each),
             "history" => {
                 declared.history = schedule.history.filter(|history| *history != pb::History::default());
             }

@@ -138,14 +138,19 @@ impl Plan {
             Ok(outlook) => outlook,
             Err(reason) => return Err(Rejected { place, text: expression, reason }),
         };
-        for warning in warnings {
+        // A draft that runs after another one has that one's `when`, to show its next fires.
+        let follows = !schedule.after.is_empty();
+        for warning in warnings.into_iter().filter(|_| !follows) {
             if !remarks.notes.contains(&warning) {
                 remarks.notes.push(warning);
             }
         }
         let mut definition = schedule;
         definition.name.clone_from(&name);
-        definition.timing = Some(when.proto(next.is_empty()));
+        definition.timing = Some(match follows {
+            true => pb::Timing { time_zone: when.time_zone.clone(), ..Default::default() },
+            false => when.proto(next.is_empty()),
+        });
         // A dry run refuses what a node would refuse, as far as that does not depend on its configuration.
         let (seed, mut found) = (seed(&name), Violations::default());
         let reader =
@@ -165,8 +170,8 @@ impl Plan {
         Ok(Self {
             place,
             name,
+            timing: if follows { expression.clone() } else { when.shown() },
             expression,
-            timing: when.shown(),
             time_zone: when.time_zone,
             command: what,
             next: next.into_iter().map(Instant).collect(),

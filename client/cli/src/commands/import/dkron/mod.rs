@@ -3,6 +3,8 @@
 mod target;
 mod words;
 
+use std::collections::BTreeMap;
+
 use belfry_files::{Shape, Syntax};
 use belfry_sdk::pb;
 use belfry_timing::TimeZone;
@@ -33,6 +35,8 @@ const ORIGIN: Origin = Origin {
         "max_runs",
         "completion_action",
         "executor_labels",
+        "after",
+        "each",
     ],
 };
 
@@ -40,6 +44,8 @@ const ORIGIN: Origin = Origin {
 const RUNNING_MAX: u32 = 100;
 /// The most attempts that a node accepts.
 const ATTEMPTS_MAX: u64 = 100;
+/// The most jobs that may stand before a dependent job. A circle passes any limit.
+const PARENTS_MAX: usize = 100;
 /// Delay before a retry. Dkron tries again at once; a second is close enough.
 const BACKOFF: std::time::Duration = std::time::Duration::from_secs(1);
 
@@ -102,12 +108,18 @@ struct Reader<'a> {
     now: i64,
 }
 
+/// The jobs of the input by their names.
+type Jobs<'a> = BTreeMap<&'a str, &'a Value>;
+
 impl Reader<'_> {
     fn read(&self, jobs: &[Value]) -> Found {
         let mut found = Found::default();
+        let all: Jobs<'_> =
+            jobs.iter().rev().filter_map(|job| Some((job.get("name")?.as_str()?, job))).collect();
         for (index, job) in jobs.iter().enumerate() {
             let place = format!("job {}", index + 1);
-            match self.draft(&Node::root(job), &place) {
+            match self.parent(job, &all).and_then(|parent| self.draft(&Node::root(job), &place, parent, &all))
+            {
                 Ok(draft) => found.drafts.push(draft),
                 Err(reason) => {
                     let name = job.get("name").and_then(Value::as_str);
@@ -119,35 +131,82 @@ impl Reader<'_> {
         found
     }
 
-    fn draft(&self, job: &Node<'_>, place: &str) -> Result<Draft, String> {
+    /// The draft of the job that a job runs after. All jobs before it must be importable.
+    fn parent<'a>(&self, job: &'a Value, all: &Jobs<'a>) -> Result<Option<Draft>, String> {
+        let mut line = vec![Node::root(job)];
+        while let Some(name) = line[line.len() - 1].non_empty("parent_job")? {
+            let missing = || {
+                format!("parent_job: `{name}` is not in the input: give both jobs, and choose with --only")
+            };
+            line.push(Node::root(all.get(name).copied().ok_or_else(missing)?));
+            if line.len() > PARENTS_MAX {
+                return Err(format!(
+                    "parent_job: leads in a circle, or through {PARENTS_MAX} jobs: give one of them a schedule"
+                ));
+            }
+        }
+        line[1..].iter().rev().try_fold(None, |parent, job| {
+            let name = job.non_empty("name")?.unwrap_or_default();
+            match self.draft(job, "", parent, all) {
+                Ok(draft) if matches!(draft.when.source, Some(Source::Never)) => Err(format!(
+                    "parent_job: `{name}` runs only by hand, so it has no instants to follow: call both from one command"
+                )),
+                Ok(draft) => Ok(Some(draft)),
+                Err(_its_own_reason) => Err(format!("parent_job: `{name}` is not imported: fix that job first")),
+            }
+        })
+    }
+
+    fn draft(
+        &self,
+        job: &Node<'_>,
+        place: &str,
+        parent: Option<Draft>,
+        all: &Jobs<'_>,
+    ) -> Result<Draft, String> {
         let short = job.non_empty("name")?.ok_or("name: is missing")?;
         let name = self.args.import.name(self.namespace, short)?;
-        if let Some(parent) = job.non_empty("parent_job")? {
-            return Err(format!(
-                "parent_job: runs after `{parent}` and at no time of its own; Belfry starts nothing after something else: call it at the end of that command"
-            ));
-        }
-        let mut remarks = Remarks::default();
-        let expression = job.non_empty("schedule")?.ok_or("schedule: is missing")?;
-        let mut when = self.when(job, short, expression, &mut remarks)?;
-        when.start = instant(job, "starts_at")?;
+        let (mut remarks, mut after) = (Remarks::default(), Vec::new());
+        let (start, end) = (instant(job, "starts_at")?, instant(job, "expires_at")?);
         // `expires_at` includes the last instant in Dkron; the end excludes it in Belfry.
-        when.end = instant(job, "expires_at")?.map(|end| end.saturating_add(1));
-        if when.end.is_some_and(|end| end <= self.now) {
+        let end = end.map(|end| end.saturating_add(1));
+        if end.is_some_and(|end| end <= self.now) {
             return Err("expires_at: has passed".to_owned());
         }
+        // Dkron ignores the schedule of a dependent job.
+        let (expression, when) = if let Some(parent) = parent {
+            let schedule = text::short_name(&parent.name).to_owned();
+            remarks.note(format!("a trigger of {schedule} starts it only with --downstream"));
+            if parent.schedule.each.is_some() {
+                remarks.change(
+                    "parent_job",
+                    format!("here it waits for {schedule} on all hosts, also on one that is away"),
+                );
+            }
+            let bounds = [("starts_at", start.filter(|start| *start > self.now)), ("expires_at", end)];
+            remarks.not_carried.extend(bounds.iter().filter(|it| it.1.is_some()).map(|it| it.0.to_owned()));
+            let expression = format!("after {schedule}");
+            after.push(pb::After { schedule, when: pb::after::When::Succeeded.into() });
+            (expression, When { source: None, ..parent.when })
+        } else {
+            let expression = job.non_empty("schedule")?.ok_or("schedule: is missing")?;
+            (expression.to_owned(), When { start, end, ..self.when(job, short, expression, &mut remarks)? })
+        };
         let (target, what) = target::read(job, self.args.target.as_deref(), &mut remarks)?;
         let (max_runs, completion_action) = completion(job, &when, &mut remarks)?;
-        let children = job.texts("dependent_jobs")?;
+        let mut children = job.texts("dependent_jobs")?;
+        children.retain(|child| !all.contains_key(&**child));
         if !children.is_empty() {
-            remarks.not_carried.push(format!("dependent_jobs: {} start after it there", children.join(", ")));
+            remarks
+                .not_carried
+                .push(format!("dependent_jobs that are not in the input ({})", children.join(", ")));
         }
         for processor in job.keys("processors")? {
             remarks.note(format!(
                 "processor `{processor}`: the tail of the output is in the ledger, `belfry run get`"
             ));
         }
-        let executor_labels = executor_labels(job, &mut remarks)?;
+        let (executor_labels, is_fan_out) = executor_labels(job, &mut remarks)?;
         let attempt_timeout = target::attempt_timeout(job, self.args.import.attempt_timeout, &mut remarks)?;
         let pause = job.flag("disabled")?.then(|| "disabled in Dkron".to_owned());
         remarks.not_carried.extend(job.besides(&KNOWN));
@@ -156,12 +215,12 @@ impl Reader<'_> {
             ..Default::default()
         };
         overlap(job, &mut policies, &mut remarks)?;
-        policies.retry = retry(job, &mut remarks)?;
+        policies.retry = retry(job, is_fan_out, &mut remarks)?;
         Ok(Draft {
             place: place.to_owned(),
             name,
             identity: None,
-            expression: expression.to_owned(),
+            expression,
             what,
             schedule: Box::new(pb::Schedule {
                 labels: labels(job)?,
@@ -170,6 +229,8 @@ impl Reader<'_> {
                 policies: Some(policies),
                 pool: self.args.import.pool.clone(),
                 executor_labels,
+                after,
+                each: is_fan_out.then(|| Box::new(pb::Each { executors: true, ..Default::default() })),
                 max_runs,
                 completion_action: completion_action.into(),
                 ..Default::default()
@@ -266,6 +327,13 @@ fn overlap(job: &Node<'_>, policies: &mut pb::Policies, remarks: &mut Remarks) -
             policies.overlap_limit = RUNNING_MAX;
             remarks.note(format!("concurrency allow: at most {RUNNING_MAX} runs at once here"));
         }
+        // SKIP would judge at the instant of the parent, long before the job's turn.
+        "forbid" if job.non_empty("parent_job")?.is_some() => {
+            remarks.change(
+                "concurrency",
+                "if it still runs when its parent ends, the next run is dropped there; here it waits",
+            );
+        }
         "forbid" => {
             policies.set_overlap_policy(pb::OverlapPolicy::Skip);
             remarks.note("concurrency forbid drops an instant while a run is running, and so does SKIP; Belfry's own HOLD_ONE would let it wait");
@@ -275,7 +343,7 @@ fn overlap(job: &Node<'_>, policies: &mut pb::Policies, remarks: &mut Remarks) -
     Ok(())
 }
 
-fn retry(job: &Node<'_>, remarks: &mut Remarks) -> Result<Option<pb::Retry>, String> {
+fn retry(job: &Node<'_>, is_fan_out: bool, remarks: &mut Remarks) -> Result<Option<pb::Retry>, String> {
     let retries = job.whole("retries")?.unwrap_or(0);
     if retries == 0 {
         return Ok(None);
@@ -284,9 +352,10 @@ fn retry(job: &Node<'_>, remarks: &mut Remarks) -> Result<Option<pb::Retry>, Str
     if attempts > ATTEMPTS_MAX {
         remarks.change("retries", format!("at most {ATTEMPTS_MAX} attempts are possible here"));
     }
-    remarks.note(
-        "retries: Dkron tries again at once and on the same node; here after a second, on any executor",
-    );
+    let executor = if is_fan_out { "the same" } else { "any" };
+    remarks.note(format!(
+        "retries: Dkron tries again at once and on the same node; here after a second, on {executor} executor"
+    ));
     Ok(Some(pb::Retry {
         max_attempts: u32::try_from(attempts.min(ATTEMPTS_MAX)).unwrap_or(u32::MAX),
         initial_backoff: Some(text::proto_duration(BACKOFF)),
@@ -319,12 +388,13 @@ fn completion(
     }
 }
 
-/// Translates tags. In Dkron they choose nodes, and the number of nodes that run the job at once.
+/// Translates tags. In Dkron they choose nodes, and the number of nodes that run the job at once. Also returns true
+/// if the job is to run on each of them.
 fn executor_labels(
     job: &Node<'_>,
     remarks: &mut Remarks,
-) -> Result<std::collections::BTreeMap<String, String>, String> {
-    let mut labels = std::collections::BTreeMap::new();
+) -> Result<(BTreeMap<String, String>, bool), String> {
+    let mut labels = BTreeMap::new();
     let mut count: Option<u64> = None;
     for (tag, value) in job.pairs("tags")? {
         let (value, number) = match value.split_once(':') {
@@ -339,25 +409,32 @@ fn executor_labels(
         labels.insert(tag, value);
         count = [count, number].into_iter().flatten().min();
     }
+    let is_fan_out = count.is_none() && !job.flag("ephemeral")?;
     match count {
         Some(1) => {}
         Some(count) => {
             remarks.change("tags", format!("there {count} nodes run it at once; here one executor does"))
         }
-        None if labels.is_empty() => {
-            remarks.change("tags", "without any, every node runs it there; here one executor does");
+        None if !is_fan_out => {
+            remarks.change("tags", "there every node that fits runs it; here one executor does, because it is ephemeral");
         }
-        None => remarks.change("tags", "there every node that has them runs it; here one executor does"),
+        None if labels.is_empty() => remarks.change(
+            "tags",
+            "without any, every node runs it there, servers too; here every executor of the pool that has a --name does",
+        ),
+        None => remarks.note(
+            "tags without a count: every executor that fits and has a --name runs it; one that is away does when it is back",
+        ),
     }
     if !labels.is_empty() {
         let shown: Vec<String> = labels.iter().map(|(tag, value)| format!("{tag}={value}")).collect();
         remarks.note(format!("runs on executors with the label {}", shown.join(", ")));
     }
-    Ok(labels)
+    Ok((labels, is_fan_out))
 }
 
-fn labels(job: &Node<'_>) -> Result<std::collections::BTreeMap<String, String>, String> {
-    let mut labels: std::collections::BTreeMap<_, _> = job.pairs("metadata")?.into_iter().collect();
+fn labels(job: &Node<'_>) -> Result<BTreeMap<String, String>, String> {
+    let mut labels: BTreeMap<_, _> = job.pairs("metadata")?.into_iter().collect();
     for key in ["owner", "owner_email"] {
         if let Some(value) = job.non_empty(key)? {
             labels.entry(key.to_owned()).or_insert_with(|| value.to_owned());
@@ -440,6 +517,59 @@ mod tests {
     fn other_executors_are_handed_over() {
         let pb::target::Target::Handler(handler) = target(&draft("stream")) else { panic!("not a handler") };
         assert_eq!(&handler.payload[..], br#"{"executor":"kafka","executor_config":{"topic":"ticks"}}"#);
+    }
+
+    #[test]
+    fn chains_and_fan_outs_are_the_same_only_where_they_are() {
+        let job = |name: &str, more: &str| {
+            let tags = if more.contains("tags") { "" } else { r#""tags": {"dc": "ams:1"},"# };
+            format!(
+                r#"{{"name": "{name}", {tags} {more}, "executor": "shell", "executor_config": {{"command": "a"}}}}"#
+            )
+        };
+        let before = [
+            job("head", r#""schedule": "@daily""#),
+            job("link", r#""parent_job": "head""#),
+            job("hosts", r#""schedule": "@daily", "tags": {"role": "web"}"#),
+            job("manual", r#""schedule": "@manually""#),
+            job("broken", r#""schedule": "soon""#),
+        ];
+        for (more, expected) in [
+            (r#""parent_job": "link", "schedule": "@hourly""#, "after x-link, one: "),
+            (r#""parent_job": "head", "tags": {"role": "web"}"#, "after x-head, each: "),
+            (r#""parent_job": "hosts""#, "after x-hosts, one: parent_job"),
+            (r#""parent_job": "head", "concurrency": "forbid""#, "after x-head, one: concurrency"),
+            (
+                r#""parent_job": "head", "expires_at": "2030-01-01T00:00:00Z""#,
+                "after x-head, one: expires_at",
+            ),
+            (r#""schedule": "@daily", "tags": {}"#, "@daily, each: tags"),
+            (r#""schedule": "@daily", "tags": {"a": "b", "c": "d:1"}"#, "@daily, one: "),
+            (r#""schedule": "@daily", "tags": {"a": "b"}, "ephemeral": true"#, "@daily, one: ephemeral tags"),
+            (r#""parent_job": "manual""#, "parent_job: `manual` runs only by hand"),
+            (r#""parent_job": "broken""#, "parent_job: `broken` is not imported"),
+            (r#""parent_job": "gone""#, "parent_job: `gone` is not in the input"),
+            (r#""parent_job": "it""#, "parent_job: leads in a circle"),
+        ] {
+            let mut found = read(&(before.concat() + &job("it", more)), &["--prefix", "x-"]).unwrap();
+            let Some(draft) = found.drafts.pop().filter(|draft| draft.name.ends_with("/x-it")) else {
+                assert!(found.rejected[1].reason.starts_with(expected), "{:?}", found.rejected);
+                continue;
+            };
+            let plan = super::super::plan::Plan::of(draft, "dkron", NOW, &mut Default::default()).unwrap();
+            let fields = plan
+                .remarks
+                .changes
+                .iter()
+                .map(|it| it.field.clone())
+                .chain(plan.remarks.not_carried.clone());
+            let each = if plan.definition.each.is_some() { "each" } else { "one" };
+            assert_eq!(
+                format!("{}, {each}: {}", plan.timing, fields.collect::<Vec<_>>().join(" ")),
+                expected
+            );
+            assert_eq!(plan.next[0].0, NOW + 86_400_000);
+        }
     }
 
     #[test]
