@@ -75,7 +75,7 @@ async fn a_calendar_that_changes_pays_nobody_twice() {
     let described = cli(&cluster, "schedule describe moved", &[]).await;
     assert!(described.contains("already fired on another day") || now_ms() >= due, "{described}");
     let report = cluster.cli(&[1], &["report"]).await.unwrap().stdout;
-    assert!(report.contains("Calendar holidays end") && report.contains(&today), "{report}");
+    assert!(report.contains("Calendar default/holidays end") && report.contains(&today), "{report}");
 
     let last = format!("schedule create last --allow-past --at {}", format_time(due + 1000));
     cli(&cluster, &last, &["--command", &format!("echo last >> {}", witness.display())]).await;

@@ -482,7 +482,7 @@ mod tests {
             ("FREQ=YEARLY", "FREQ=YEARLY;COUNT=-1", "negative COUNT"),
             ("FREQ=YEARLY", "FREQ=MINUTELY", "recurs too often"),
             ("W. Europe", "Middle Earth", "unknown time zone `Middle Earth Standard Time`"),
-            ("Founding day\nEND:VEVENT", "Founding day", "line 22: `END:VCALENDAR` does not match"),
+            ("Founding day\nEND:VEVENT", "Founding day", "line 21: `END:VCALENDAR` does not match"),
             ("Move\nEND:VEVENT\nEND:VCALENDAR", "Mo", "END:VEVENT is missing"),
             (COMPANY, "<html>Please sign in</html>", "no line BEGIN:VCALENDAR"),
         ] {
