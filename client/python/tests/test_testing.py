@@ -53,6 +53,17 @@ def test_a_trigger_gives_declared_parameters_only(client: belfry.Client) -> None
         client.trigger("export", params={"customer": "8"}, request_id="export-7")
 
 
+def test_a_chain_is_stored_and_triggered_as_a_whole(client: belfry.Client) -> None:
+    load = belfry.Settings(handler="nobody", after=["extract:ended"])
+    client.ensure_all([("load", load), ("extract", belfry.Settings(handler="nobody", cron="@yearly"))])
+    assert load.items() <= found(client, "load").settings.items()
+    assert found(client, "load").next_time == found(client, "extract").next_time
+    client.trigger("extract", downstream=True)
+    assert [run.state for run in client.runs("load")] == ["DUE"]
+    with pytest.raises(belfry.BelfryError, match="makes a circle"):
+        client.ensure("extract", handler="nobody", after="load")
+
+
 def test_a_reminder_is_read_back_moved_and_forgotten(client: belfry.Client) -> None:
     @belfry.Executor().handler("send-reminder")
     def send(_: belfry.Run, order: dict[str, int]) -> None: ...

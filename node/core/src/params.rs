@@ -90,6 +90,13 @@ impl Values {
         Ok(if differs { Self(lines.into()) } else { Self::default() })
     }
 
+    /// Marks the values as those of a run that serves no period, even if all of them are defaults.
+    pub(crate) fn as_own(&self, declared: &[Param]) -> Self {
+        let lines: Vec<_> =
+            self.by_name(declared).iter().map(|(name, value)| format!("{name}={value}")).collect();
+        Self((lines.join("\n") + "\n").into())
+    }
+
     /// All values by name. `declared` belongs to the definition of the run.
     pub fn by_name(&self, declared: &[Param]) -> BTreeMap<String, String> {
         if self.0.is_empty() {

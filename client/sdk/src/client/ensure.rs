@@ -44,7 +44,7 @@ impl Client {
     }
 
     /// Stores many schedules as [`Client::ensure`] does, in batches. Answers for each one, in order. If the call fails as a whole, call it
-    /// again: what was stored already stays as it is. A schedule that [`Schedule::after`] names must exist before the call.
+    /// again: what was stored already stays as it is. Each schedule is stored after those that [`Schedule::after`] names.
     ///
     /// ```no_run
     /// # use std::time::SystemTime;
@@ -64,13 +64,25 @@ impl Client {
         &self,
         schedules: impl IntoIterator<Item = Schedule>,
     ) -> Call<'_, Vec<ItemResult<StoredSchedule>>> {
-        let requests: Vec<_> =
-            schedules.into_iter().map(|schedule| schedule.into_request(&self.namespace)).collect();
+        let requests: Vec<_> = schedules
+            .into_iter()
+            .map(|schedule| schedule.into_request(&self.namespace))
+            .enumerate()
+            .collect();
         Box::pin(async move {
             let name = |request: &pb::UpdateScheduleRequest| {
                 request.schedule.as_ref().map(|schedule| schedule.name.clone()).unwrap_or_default()
             };
-            in_batches(requests, name, |batch| self.batch_update_schedules(batch)).await
+            let rounds =
+                belfry_schedule::after::in_rounds(requests, |(_, it)| it.as_ref().ok()?.schedule.as_ref());
+            let mut answers = Vec::new();
+            for round in rounds {
+                let (places, requests): (Vec<_>, Vec<_>) = round.into_iter().unzip();
+                let stored = in_batches(requests, name, |batch| self.batch_update_schedules(batch)).await?;
+                answers.extend(places.into_iter().zip(stored));
+            }
+            answers.sort_by_key(|(place, _)| *place);
+            Ok(answers.into_iter().map(|(_, answer)| answer).collect())
         })
     }
 

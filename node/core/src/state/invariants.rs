@@ -120,7 +120,8 @@ impl State {
             say("AFTER-4", format!("schedule {id} names a schedule that does not know of it"));
         }
         if may_start && lanes.not_begun().any(is_released) && lanes.ready.is_empty() {
-            say("DUE-1", format!("schedule {id} has a run that could begin and is not offered"));
+            let invariant = if schedule.definition.chain.is_some() { "AFTER-2" } else { "DUE-1" };
+            say(invariant, format!("schedule {id} has a run that could begin and is not offered"));
         }
         if slot.keeps_empty_lanes() {
             say("LANES-1", format!("schedule {id} sleeps and has lanes"));

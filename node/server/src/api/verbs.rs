@@ -194,13 +194,13 @@ impl Api {
         let now = self.0.clock.now();
         let found = self.0.replica.read(|state| {
             let schedule = state.schedule_named(key)?;
-            let timing = &schedule.definition.timing;
+            let timing = &state.timed_by(schedule).definition.timing;
             let calendars = self.0.timings.calendars(state, &key.namespace, timing);
             let paused_at = schedule.pause.as_ref().map(|pause| pause.paused_at)?;
-            Some((schedule.definition.clone(), calendars, paused_at))
+            Some((schedule.definition.clone(), timing.fixed_delay, calendars, paused_at))
         });
-        let Some((definition, calendars, paused_at)) = found else { return Ok(ResumeMissed::Skip) };
-        if definition.timing.fixed_delay.is_some() {
+        let Some((definition, delay, calendars, paused_at)) = found else { return Ok(ResumeMissed::Skip) };
+        if delay.is_some() {
             // A fixed delay has no instants, so one run stands for the pause.
             return Ok(ResumeMissed::Coalesce);
         }

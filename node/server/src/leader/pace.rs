@@ -92,13 +92,14 @@ pub(super) fn haste_of_completions(state: &State, now: UnixMillis, runs: &[RunId
     }
 }
 
-/// True if other runs may wait for the end of this one: of its schedule, or for its slot.
+/// True if other runs may wait for the end of this one: of its schedule, of its chain, or for its slot.
 fn holds_others(state: &State, id: RunId) -> bool {
     let Some(run) = state.run(id) else { return false };
     let Some(schedule) = state.schedule(run.schedule) else { return false };
     let (waiting, _running) = state.active_counts(run.schedule);
     let pool = state.pool(&schedule.definition_of(run.generation).pool);
     waiting > 0
+        || state.dependents(run.schedule).next().is_some()
         || matches!(run.trigger, Trigger::Backfill(_))
         || pool.is_some_and(|pool| pool.slots.is_some())
         || state.namespace(&schedule.key.namespace).is_some_and(|namespace| namespace.running_max.is_some())
@@ -106,6 +107,7 @@ fn holds_others(state: &State, id: RunId) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use belfry_core::chain::{Chain, Link, When};
     use belfry_core::object::{Declared, Pool};
     use belfry_core::{Action, Command, LogPosition};
 
@@ -150,6 +152,24 @@ mod tests {
         assert_eq!(haste_of_completions(&state, due_at.minus(FIRES.apart), &[run]), Haste::AtOnce);
         assert_eq!(haste_of_completions(&state, due_at.plus(2 * FIRES.apart), &[run]), Haste::AtOnce);
         assert_eq!(haste_of_completions(&state, due_at, &[run; OWN_WRITE_FROM]), Haste::AtOnce);
+
+        let mut chained = running().0;
+        let leader = chained.schedule(chained.run(run).unwrap().schedule).unwrap().clone();
+        let links = vec![Link { schedule: leader.key.name.to_string(), when: When::Succeeded }];
+        let chain = Some(Box::new(Chain { links, follows: true }));
+        let follower = Action::CreateSchedule {
+            key: belfry_core::ScheduleKey::new(leader.key.namespace, "follower"),
+            uid: leader.uid,
+            definition: belfry_core::Definition { chain, ..(*leader.definition).clone() }.into(),
+            next_fire_at: None,
+            calendars: belfry_core::Revision::default(),
+            pause: None,
+        };
+        for (index, action) in (98..).zip([Action::RaiseFeatureLevel(7), follower]) {
+            let command = Command { now: NOW, request: None, note: None, action };
+            chained.apply(LogPosition { term: 1, index }, command).outcome.unwrap();
+        }
+        assert_eq!(haste_of_completions(&chained, due_at, &[run]), Haste::AtOnce);
 
         let name = state.schedule(state.run(run).unwrap().schedule).unwrap().definition.pool.as_str().into();
         let pool = Pool { name, slots: Some(1), rate: None, paused: None, description: String::new() };

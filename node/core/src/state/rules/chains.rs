@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::chain::{ChainProblem, DEPENDENTS_MAX, Obstacle, Wait, When};
-use crate::command::{Action, Fire, FireTally, Outcome, Prune, Rejection};
+use crate::command::{Action, Fire, FireTally, Outcome, Prune, Rejection, TriggerOverlap};
 use crate::coverage::{Kind, Window};
 use crate::definition::Definition;
 use crate::ids::{RunId, ScheduleId, ScheduleKey, UnixMillis};
@@ -13,7 +13,6 @@ use crate::schedule::Schedule;
 use crate::state::State;
 use crate::state::rules::fire::APART_MAX;
 use crate::state::rules::guard::{Decision, NEAR_MAX};
-use crate::state::rules::triggers::MANUAL_WAITING_MAX;
 use crate::state::step::Step;
 
 impl Step<'_> {
@@ -211,26 +210,21 @@ impl Step<'_> {
         if let Outcome::Run(first) = &outcome {
             self.trigger_followers(first, &followers);
         } else if let Some(request) = request {
-            followers.into_iter().for_each(|id| drop(self.add_backfill(id, request.clone())));
+            followers.into_keys().for_each(|id| drop(self.add_backfill(id, request.clone())));
         }
         Ok(outcome)
     }
 
-    fn trigger_followers(&mut self, first: &Run, followers: &BTreeSet<ScheduleId>) {
+    fn trigger_followers(&mut self, first: &Run, followers: &BTreeMap<ScheduleId, Values>) {
         let mut runs = BTreeMap::from([(first.schedule, first.id)]);
-        for id in followers {
-            runs.insert(
-                *id,
-                self.add_manual(
-                    first.nominal_at,
-                    *id,
-                    Trigger::Manual,
-                    first.actor.clone(),
-                    Values::default(),
-                ),
-            );
+        for (id, values) in followers {
+            // PARAMS-2: work that follows a dry run serves no period either.
+            let declared = &self.state.slots[id].schedule.definition.params;
+            let values = if first.has_own_values() { values.as_own(declared) } else { values.clone() };
+            let run = self.add_manual(first.nominal_at, *id, Trigger::Manual, first.actor.clone(), values);
+            runs.insert(*id, run);
         }
-        for id in followers {
+        for id in followers.keys() {
             let (state, run) = (&*self.state, runs[id]);
             let schedule = &state.slots[id].schedule;
             let is_paused = schedule.pause.is_some();
@@ -345,21 +339,27 @@ impl State {
         })
     }
 
-    /// The followers that a trigger or a backfill takes along. An error if one of them cannot take part.
-    pub fn downstream_of(&self, action: &Action) -> Result<BTreeSet<ScheduleId>, Rejection> {
+    /// The followers that a trigger or a backfill takes along, each with those of the given values that it declares.
+    /// An error if one of them cannot take part.
+    pub fn downstream_of(&self, action: &Action) -> Result<BTreeMap<ScheduleId, Values>, Rejection> {
         let (Action::TriggerSchedule { key, .. } | Action::CreateBackfill { key, .. }) = action else {
             return Err(Rejection::Malformed { why: "only triggers and backfills go downstream" });
         };
-        let head = self.find(key)?;
-        let followers = self.downstream(head);
-        followers.iter().chain([&head]).try_for_each(|id| self.goes_downstream(*id))?;
-        for id in &followers {
-            let waiting = self.waiting_triggers(*id);
+        let (head, mut followers) = (self.find(key)?, BTreeMap::new());
+        self.goes_downstream(head)?;
+        for id in self.downstream(head) {
+            self.goes_downstream(id)?;
+            let Schedule { key, definition, .. } = &self.slots[&id].schedule;
+            let mut given = BTreeMap::new();
             if let Action::CreateBackfill { request, .. } = action {
-                self.backfill_possible(*id, request.mode, request.from_at, request.until_at)?;
-            } else if waiting >= MANUAL_WAITING_MAX {
-                return Err(Rejection::TooManyWaiting { key: self.slots[id].schedule.key.clone(), waiting });
+                self.backfill_possible(id, request.mode, request.from_at, request.until_at)?;
+            } else if let Action::TriggerSchedule { params, .. } = action {
+                self.may_trigger(id, TriggerOverlap::Wait)?;
+                given.clone_from(params);
+                given.retain(|name, _| definition.params.iter().any(|param| param.name == *name));
             }
+            let values = Values::resolve(&definition.params, &given);
+            followers.insert(id, values.map_err(|error| Rejection::Params { key: key.clone(), error })?);
         }
         Ok(followers)
     }

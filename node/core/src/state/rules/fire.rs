@@ -118,8 +118,9 @@ impl Step<'_> {
         let until =
             self.state.totals.restored_until.filter(|until| window.start < *until && *until < window.end);
         let Some(until) = until.filter(|_| self.state.knows_level_7()) else { return window.start };
+        let timing = &self.state.timed_by(&self.state.slots[&id].schedule).definition.timing;
+        let Some(delay) = timing.fixed_delay else { return window.start };
         let schedule = &mut self.state.slot_mut(id).schedule;
-        let Some(delay) = schedule.definition.timing.fixed_delay else { return window.start };
         let runs = until.since(window.start).as_millis() / delay.as_millis().max(1);
         if runs == 0 {
             return window.start;
