@@ -70,7 +70,7 @@ const under = (at, policies) => (/** @type {any} */ around) => policies.test(aro
 
 /** @type {Field[]} */
 export const SCHEDULE = [
-  { at: "timing.include", label: "Fires", item: [rule("Fires"), { cron: {} }, "Another rule"], attributes: required() },
+  { at: "timing.include", label: "Fires", item: [rule("Fires"), { cron: {} }, "Another rule"], attributes: required(), unless: "after" },
   { at: "timing.time_zone", label: "In the time zone", attributes: { list: "zones", placeholder: "UTC" } },
   { at: "pool", label: "Pool", attributes: { list: "pools" } },
   { at: "target", label: "Runs", kinds: {
@@ -114,6 +114,12 @@ export const SCHEDULE = [
     { at: "start_time", label: "Not before", type: time, hint: "In your zone" },
     { at: "end_time", label: "Only before", type: time, hint: "In your zone" },
     { at: "spread", label: "Spread", type: duration, hint: "Runs begin up to this much later" },
+  ] },
+  { label: "After other schedules", hint: "without a rule of its own, it has the instants of the first", when: (schedule) => schedule.after, fold: [
+    { at: "after", label: "Runs after", item: [[
+      { at: "schedule", label: "Schedule", attributes: required("extract"), hint: "Of the same namespace" },
+      { at: "when", label: "Once it has", choices: { SUCCEEDED: "succeeded", ENDED: "ended with any result", FAILED: "failed" } },
+    ], { when: "SUCCEEDED" }, "A schedule"] },
   ] },
   { label: "Parameters", hint: "values that a run by hand may set", when: (schedule) => schedule.params, fold: [
     { at: "params", label: "Parameters", item: [[

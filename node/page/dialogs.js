@@ -321,12 +321,14 @@ export async function trigger(schedule) {
     await Promise.all([readLatest(`v1/${name}:attention`), readLatest("v1/executors"), readLatest(`v1/${name}/runs?page_size=${NAMED}`)]);
   const has = (/** @type {string} */ cause) => concerns.some((concern) => concern.cause === cause);
   const before = runs.find((run) => run.trigger === "MANUAL");
+  /** @type {Field[]} */
+  const followers = status.dependents ? [{ name: "downstream", label: "Its followers", choices: [["", "do not run"], ["yes", "run after it"]] }] : [];
   ask({
     title: `Run ${short(name)} now`,
-    fields: params.map(({ name: label, default_value: value = "", required = false, choices = [] }) => ({
+    fields: followers.concat(params.map(({ name: label, default_value: value = "", required = false, choices = [] }) => ({
       name: `params.${label}`, label, value, isOpen: required, attributes: { required, maxlength: 4096 },
       choices: choices.length ? choices.map((choice) => [choice, choice]) : undefined,
-    })),
+    }))),
     button: has("UNKNOWN_OUTCOME") || isStopped(schedule) ? "Run it anyway" : "Run now",
     isGrave: has("UNKNOWN_OUTCOME") || isStopped(schedule),
     about: () => [
@@ -337,9 +339,9 @@ export async function trigger(schedule) {
       concerns.filter(({ can_wait }) => !can_wait).map(({ text }) => h("p.notice.wait", {}, text)),
       !has("NO_EXECUTOR") && !executors.some((one) => one.pool === pool && !one.draining) && h("p.notice.wait", {}, `Pool ${pool} has no executor, so the run will wait.`),
     ],
-    async send({ actor, ...given }, request_id) {
+    async send({ actor, downstream, ...given }, request_id) {
       const values = params.length ? Object.fromEntries(params.map((one) => [one.name, given[`params.${one.name}`].trim()])) : undefined;
-      return started(await change("POST", `v1/${name}:trigger`, { actor, request_id, params: values }));
+      return started(await change("POST", `v1/${name}:trigger`, { actor, request_id, params: values, downstream: downstream ? true : undefined }));
     },
   });
 }

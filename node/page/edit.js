@@ -39,7 +39,8 @@ export function editPage(shell) {
       return change("PATCH", withQuery(`v1/${name}`, { ...query, update_mask: edited.join() || "description" }), draft);
     },
     done: (saved) => [short(saved.name), link(saved.name)],
-    async meaning({ name: typed, timing }) {
+    async meaning({ name: typed, timing, after }) {
+      if (after && !timing.include) return [h("h2", {}, "It fires"), h("p", {}, `At the instants of ${after[0].schedule || "the first schedule that it runs after"}.`)];
       // Before the name is typed, the question goes to a namespace that the reader may view.
       const unnamed = viewable()[0] === "-" ? "" : `${viewable()[0]}/`;
       const answer = await preview(isNew ? `namespaces/${split(typed || unnamed).join("/schedules/")}` : name, timing).catch(() => undefined);

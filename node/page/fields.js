@@ -26,6 +26,7 @@ import { fromWall, wall } from "./zone.js";
  * @property {Record<string, [label: string, fields: Field[], initial?: any]>} [kinds] - A oneof. Members that share their
  *   fields share a key, with spaces between them.
  * @property {[fields: Field[], initial: any, add: string]} [item] - A list of messages.
+ * @property {string} [unless] - A field of the document with which a required list may be empty.
  * @property {Field[]} [fold] - Fields that are folded away.
  * @property {string[]} [clears] - Fields beside it that depend on its value.
  * @property {(around: any, errors: string) => unknown} [when] - The condition for showing it, or for opening a fold.
@@ -189,13 +190,13 @@ function oneOf(field, path, editor) {
 }
 
 /** @param {Field} field @param {string} path @param {Editor} editor */
-function list({ label, item: [fields, initial, add] = [[], {}, ""], attributes }, path, editor) {
+function list({ label, item: [fields, initial, add] = [[], {}, ""], attributes, unless = "" }, path, editor) {
   /** @type {any[]} */
   const items = get(editor.draft, path) ?? [];
   const write = (/** @type {any[]} */ next) => () => editor.write(path, next.length ? next : undefined);
   return h("div.items", { role: "group", "aria-label": label },
     items.map((_, index) => h("div.item", { "data-key": index }, controls(fields, `${path}[${index}]`, editor),
-      (items.length > 1 || !attributes?.required) && h("button.quiet", { type: "button", "aria-label": `Remove ${index + 1} of ${label}`, onclick: write(items.toSpliced(index, 1)) }, "Remove"))),
+      (items.length > 1 || !attributes?.required || editor.draft[unless]) && h("button.quiet", { type: "button", "aria-label": `Remove ${index + 1} of ${label}`, onclick: write(items.toSpliced(index, 1)) }, "Remove"))),
     errorsOf(path, editor),
     h("button.quiet", { type: "button", "data-key": "add", onclick: write([...items, structuredClone(initial)]) }, `+ ${add}`));
 }

@@ -2,6 +2,7 @@
 
 import { Refused, may, read, readLatest, readSchedules, withQuery } from "./api.js";
 import { backfill, backfillNotice } from "./backfills.js";
+import { chain, readChain } from "./chain.js";
 import { changesOf } from "./changes.js";
 import { card, doubts } from "./concerns.js";
 import { account } from "./coverage.js";
@@ -46,13 +47,15 @@ export function schedulePage({ path: name, redraw }) {
   /** The newest run that did not succeed, with its output. @type {Run | undefined} */
   let failure;
   let failureOf = "";
+  /** @type {import("./chain.js").Member[]} */
+  let members = [];
   const changes = changesOf(name, redraw);
 
   /** The timing in words, and its next instants by its own clocks. An older node cannot say them. */
   const describe = async (/** @type {Schedule} */ schedule) => {
     const key = `${schedule.etag} ${schedule.status?.next_times?.[0]}`;
     if (key === previewed) return;
-    preview = await previewOf(name, schedule.timing).catch(() => ({}));
+    preview = schedule.timing.include ? await previewOf(name, schedule.timing).catch(() => ({})) : {};
     previewed = key;
   };
 
@@ -111,7 +114,7 @@ export function schedulePage({ path: name, redraw }) {
       [schedule, runs, attention] = [one, rows.runs ?? [], judged];
       revision ||= rows.revision ?? 0;
       backfills = (open.backfills ?? []).filter((/** @type {Backfill} */ { state }) => state === "RUNNING" || state === "PAUSED");
-      await Promise.all([changes.load(one), one && describe(one), one && findFailure(one)]);
+      [members] = await Promise.all([one ? readChain(one) : [], changes.load(one), one && describe(one), one && findFailure(one)]);
     },
     stream: () => ({ path: `v1/${name}/runs:watch`, revision, receive }),
     draw() {
@@ -136,6 +139,7 @@ export function schedulePage({ path: name, redraw }) {
         doubts(attention),
         h("div.concerns", {}, attention.concerns?.map((concern) => card(concern, undefined, name))),
         failure && lastFailure(failure, attention),
+        chain(members),
         // The runs and the account of a schedule with items are those of its items.
         status.items ? items(name, status.items) : [account(name, coverage, runs, preview.fires ?? []), history(fires)],
         h("div.columns", {},

@@ -98,6 +98,7 @@ export interface Target {
 export interface Status {
   items?: { summary?: string };
   next_times?: string[];
+  dependents?: string[];
   due_count?: number;
   running_count?: number;
   succeeded_count?: number;
@@ -122,6 +123,7 @@ export interface Schedule {
   labels?: Record<string, string>;
   description?: string;
   timing: Timing;
+  after?: { schedule: string; when?: string }[];
   target: Target;
   params?: { name: string; default_value?: string; required?: boolean; choices?: string[] }[];
   pool?: string;

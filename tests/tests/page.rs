@@ -6,6 +6,7 @@
 
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 
+mod chain;
 mod channels;
 mod edits;
 mod items;
