@@ -38,12 +38,12 @@ fn lines(witness: &Path) -> BTreeMap<String, usize> {
     counts
 }
 
-async fn cli(cluster: &Cluster, line: &str) -> belfry_tests::cluster::Ended {
+pub(crate) async fn cli(cluster: &Cluster, line: &str) -> belfry_tests::cluster::Ended {
     cluster.cli(&[1, 2, 3], &line.split(' ').collect::<Vec<_>>()).await.unwrap()
 }
 
 /// Repeats a command until it prints a text, and returns its output with single spaces.
-async fn until(cluster: &Cluster, line: &str, text: &str) -> String {
+pub(crate) async fn until(cluster: &Cluster, line: &str, text: &str) -> String {
     let start = Instant::now();
     loop {
         let ended = cli(cluster, line).await;

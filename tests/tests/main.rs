@@ -5,6 +5,7 @@ mod audit;
 mod backlog;
 mod business_days;
 mod causes;
+mod chains;
 mod channel_commands;
 mod comments;
 mod crash;
