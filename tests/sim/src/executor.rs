@@ -10,7 +10,7 @@ use belfry_sdk::executor::{Cancellation, Executor, Outcome, RunContext};
 use tokio::sync::Notify;
 
 use crate::chance::Chance;
-use crate::invariants::{api_1, each_4, params_1};
+use crate::invariants::{after, api_1, each_4, params_1};
 use crate::net;
 use crate::node::api;
 use crate::record::{End, Phase, Record, Start};
@@ -81,6 +81,7 @@ impl Place {
             api_1::starts(&self.record, &name, run.attempt, at);
             self.record.lock().starts.push(start);
         }
+        after::starts(&self.record, &run);
         params_1::starts(&self.record, &run);
         each_4::starts(&self.record, &run, &self.host);
         let working = Working::begin(&self.record, &run);

@@ -13,7 +13,7 @@ use belfry_core::state::COUNTER_GAP;
 use belfry_core::{RunId, State, UnixMillis};
 use belfry_sdk::executor::RunContext;
 
-use crate::invariants::period_1;
+use crate::invariants::{after, period_1};
 use crate::record::Record;
 
 /// The witness of all schedules that have an operator.
@@ -23,6 +23,8 @@ pub struct Witness {
     pub pages: BTreeMap<String, Page>,
     /// The tokens of the attempts whose result the cluster did not learn in time.
     pub lost: BTreeSet<u64>,
+    /// The choices of the operator of the chain.
+    pub chain: after::Chain,
     /// The time at which the snapshot was saved.
     pub saved_at: Option<Duration>,
     /// The instant of the restore.

@@ -4,6 +4,7 @@
 //! executors' record of their starts. The users check API-1 and API-2 when answers arrive. PERIOD-1
 //! and PERIOD-2 are checked against the witness.
 
+pub mod after;
 pub mod api_1;
 pub mod api_2;
 mod apply_1;

@@ -10,7 +10,7 @@ use crate::chance::Chance;
 use crate::record::Record;
 
 /// The parameter that every schedule has, and its default.
-const NOTE: (&str, &str) = ("note", "plain");
+pub const NOTE: (&str, &str) = ("note", "plain");
 
 /// Parameters of a schedule. Edits add and remove the second one, and change its default.
 pub fn declared(chance: &mut Chance) -> Vec<pb::Param> {

@@ -26,7 +26,7 @@ pub fn never_clean(record: &Record, report: &pb::ScheduleReport) {
 }
 
 /// The oldest part of a range that lies in none of the windows.
-fn first_gap(range: Window, mut windows: Vec<Window>) -> Option<Window> {
+pub(super) fn first_gap(range: Window, mut windows: Vec<Window>) -> Option<Window> {
     windows.retain(|window| !window.within(range).is_empty());
     windows.sort_by_key(|window| window.start);
     let mut reached = range.start;

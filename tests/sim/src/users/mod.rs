@@ -44,7 +44,7 @@ const SCHEDULES_MAX: usize = 4;
 /// The number of users that finish their requests after healing, with the operator of the members.
 pub fn finishing(workload: Workload) -> usize {
     match workload {
-        Workload::Requests => USERS + 2,
+        Workload::Requests => USERS + 3,
         Workload::Periods => KEEPERS + 1,
     }
 }
@@ -103,8 +103,13 @@ pub async fn all(seed: u64, nodes: u64, founders: u64, record: Record) -> turmoi
     let mut chance = Chance::new(seed, "keeper of items");
     let client = connect(&mut chance);
     let items = Keeper::new(KEEPERS, chance, client, record.clone()).keep_items();
+    let mut chance = Chance::new(seed, "keeper of the chain");
+    let client = connect(&mut chance);
+    let chain = Keeper::new(KEEPERS + 1, chance, client, record.clone()).keep_chain();
     match Workload::of(seed) {
-        Workload::Requests => _ = tokio::join!(join_all(users), reader, operator, Box::pin(items)),
+        Workload::Requests => {
+            _ = tokio::join!(join_all(users), reader, operator, Box::pin(items), Box::pin(chain))
+        }
         Workload::Periods => _ = tokio::join!(join_all(keepers), operator),
     }
     std::future::pending().await

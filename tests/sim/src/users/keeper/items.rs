@@ -10,6 +10,7 @@ use belfry_sdk::{Owes, Schedule, pb};
 use super::{Keeper, instant};
 use crate::executor::HANDLER;
 use crate::invariants::each_4;
+use crate::invariants::params_1::NOTE;
 use crate::record::Phase;
 
 const LIST: &str = "namespaces/fans/schedules/list";
@@ -99,6 +100,7 @@ impl Keeper {
         let schedule = Schedule::every(Duration::from_secs(self.chance.within(2..5)))
             .named(name.rsplit('/').next().unwrap_or(name))
             .handler(HANDLER, &self.chance.within(0..2))
+            .param(NOTE.0, NOTE.1)
             .lease(Duration::from_secs(4))
             .attempt_timeout(Duration::from_secs(8))
             .owes(Owes::Each);
@@ -117,7 +119,7 @@ impl Keeper {
     }
 
     /// Resumes a schedule, whose items then owe the time of the pause.
-    async fn resume_items(&mut self, name: &str) {
+    pub(super) async fn resume_items(&mut self, name: &str) {
         let missed = pb::resume_schedule_request::Missed::Coalesce.into();
         let request = pb::ResumeScheduleRequest { name: name.to_owned(), missed, ..Default::default() };
         self.ask(Some("resume_items"), |client, request_id| {

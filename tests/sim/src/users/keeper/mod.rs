@@ -3,6 +3,7 @@
 //! It notes its own words before it sends them: repetitions that it allows go to the witness (PERIOD-1), and time that
 //! it does not want worked to its excuses (PERIOD-2). After the faults it applies remedies until the report is clean.
 
+mod chain;
 mod changes;
 mod excuses;
 mod items;
