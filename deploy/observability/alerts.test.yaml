@@ -126,7 +126,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: belfry, severity: critical}
             exp_annotations:
-              summary: "Nothing fires: 1 nodes answer, which is no majority."
+              summary: "Nothing fires: 1 nodes answer, which is not a majority."
               runbook: docs/runbooks.md#belfrynomajority
       - {alertname: BelfryNoLeader, eval_time: 3m, exp_alerts: []}
 
@@ -162,14 +162,14 @@ tests:
         exp_alerts:
           - exp_labels: {job: belfry, instance: b, severity: warning}
             exp_annotations:
-              summary: "b lacks 2600 entries: it is no help in a failure."
+              summary: "b lacks 2600 entries, so it cannot help in a failure."
               runbook: docs/runbooks.md#belfryfollowerbehind
       - alertname: BelfryLedgerFull
         eval_time: 80m
         exp_alerts:
           - exp_labels: {job: belfry, instance: a, severity: warning}
             exp_annotations:
-              summary: "The ledger of a is full: it forgets rows earlier than their retention says."
+              summary: "The ledger of a is full: it drops rows before their retention ends."
               runbook: docs/runbooks.md#belfryledgerfull
 
   - name: an executor that is cut off, and one whose disk takes no more outputs

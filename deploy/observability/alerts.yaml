@@ -128,7 +128,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Nothing fires: {{ $value }} nodes answer, which is no majority."
+          summary: "Nothing fires: {{ $value }} nodes answer, which is not a majority."
           runbook: docs/runbooks.md#belfrynomajority
       - alert: BelfryNoLeader
         expr: max by (job, namespace) (belfry_raft_has_leader) == 0
@@ -142,7 +142,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not answer. Of three nodes, one more and nothing fires."
+          summary: "{{ $labels.instance }} does not answer. In a cluster of three, nothing fires if another node fails."
           runbook: docs/runbooks.md#belfrynodeaway
       - alert: BelfryLeadershipMoves
         expr: max by (job, namespace) (changes(belfry_raft_term[1h])) > 5
@@ -162,7 +162,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "One sync in a hundred takes {{ $value | humanizeDuration }} on {{ $labels.instance }}. Near raft.election_max_ms the leader gets lost."
+          summary: "One sync in a hundred takes {{ $value | humanizeDuration }} on {{ $labels.instance }}. Near raft.election_max_ms the leader is replaced."
           runbook: docs/runbooks.md#belfryslowdisk
       - alert: BelfryFollowerBehind
         expr: |
@@ -170,24 +170,24 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} lacks {{ $value }} entries: it is no help in a failure."
+          summary: "{{ $labels.instance }} lacks {{ $value }} entries, so it cannot help in a failure."
           runbook: docs/runbooks.md#belfryfollowerbehind
       - alert: BelfryDiskNearlyFull
         expr: belfry_data_free_bytes / belfry_data_size_bytes < 0.1
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left, and ends when it is full."
+          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left, and stops when it is full."
           runbook: docs/runbooks.md#belfrydisknearlyfull
       - alert: BelfryLedgerFull
         expr: sum by (job, namespace, instance) (belfry_runs) / on (job, namespace, instance) belfry_rows_max > 0.95
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The ledger of {{ $labels.instance }} is full: it forgets rows earlier than their retention says."
+          summary: "The ledger of {{ $labels.instance }} is full: it drops rows before their retention ends."
           runbook: docs/runbooks.md#belfryledgerfull
       - alert: BelfryEventsLost
         expr: sum by (job, namespace) (increase(belfry_webhooks_total{outcome=~"failed|dropped"}[15m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanize }} events reached no webhook. `belfry report` has what they would have told."
+          summary: "{{ $value | humanize }} events reached no webhook. `belfry report` shows what they would have reported."
           runbook: docs/runbooks.md#belfryeventslost

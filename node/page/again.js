@@ -82,9 +82,9 @@ export async function runAgain(parent, query, isOwed) {
     about: () => [
       h("ul", {}, [...counts].slice(0, NAMED).map(([schedule, many]) => h("li", {}, h("b", {}, short(schedule)), h("span.soft", {}, ` ${count(many, "run")}`)))),
       counts.size > NAMED && h("p.soft", {}, `and ${count(counts.size - NAMED, "more schedule")}`),
-      pieces.length > 0 && h("p", {}, "Each gets a new run for the same period. If an earlier run began, a part of the work may be done already."),
+      pieces.length > 0 && h("p", {}, "Each gets a new run for the same period. If an earlier run began, part of the work may already be done."),
       leftOut.length > 0 && h("p.notice", {}, h("b", {}, "Left out: "), leftOut.map(([many, why]) => `${many} ${why}`).join(", "), "."),
-      !isWhole && h("p.notice.wait", {}, "The selection is too large to count at once, so this is a part of it. Ask again afterwards, or choose a shorter time."),
+      !isWhole && h("p.notice.wait", {}, "The selection is too large to count at once, so this is a part of it. Repeat this afterwards, or choose a shorter range."),
     ],
     fields: [reason("the disk has space again")],
     async send({ reason, actor }, id, progress) {

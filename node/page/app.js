@@ -197,7 +197,7 @@ function alarmInWords() {
   if (!cluster || cluster.writable) return [];
   const silent = (cluster.nodes ?? []).filter((node) => node.answers === false).map((node) => node.node_id);
   const who = silent.length ? `Node ${silent.join(" and node ")} ${silent.length > 1 ? "do" : "does"} not answer.` : "No majority of the nodes answers.";
-  return ["Nothing fires: no node leads.", `${who} Once a majority does, what was missed runs late, as its rules say.`];
+  return ["Nothing fires: there is no leader.", `${who} Once a majority does, missed instants are handled by each schedule's policy.`];
 }
 
 // ---- the clock, and times that move on

@@ -14,7 +14,7 @@ const SCOPES = {
   missing: ["that never began, also in a pause or a freeze", {}],
   failed: ["that never began or that failed", { include_failed: true }],
   partial: ["that never began, with parts of windows", { include_partial: true }],
-  reprocess: ["all, also those that ran", { mode: "REPROCESS" }],
+  reprocess: ["all, including those that ran", { mode: "REPROCESS" }],
 };
 
 /**
@@ -36,7 +36,7 @@ export function backfill(schedule, from = now() - DAY, to = now(), scope = "miss
     title: `Backfill ${short(name)}`,
     button: "Start the backfill",
     isGrave: (values) => values.scope === "reprocess" || isStopped(schedule),
-    about: () => [h("p", {}, `This runs past instants one at a time, with the present target. Times are in ${zoneName()}.`), stops(schedule)],
+    about: () => [h("p", {}, `This runs past instants one at a time, with the current target. Times are in ${zoneName()}.`), stops(schedule)],
     fields: [
       { name: "from", label: "From", value: wall(from), attributes: TYPES.time.attributes },
       { name: "to", label: "Until", value: wall(to), attributes: TYPES.time.attributes },
@@ -60,9 +60,9 @@ export function backfill(schedule, from = now() - DAY, to = now(), scope = "miss
 
 /** The consequence of each verb. @type {Record<string, string>} */
 const VERBS = {
-  Pause: "It makes no further runs until it is resumed.",
-  Resume: "It goes on with its next instant.",
-  Cancel: "It ends for good. Its waiting run is cancelled, and a running one goes on to its end.",
+  Pause: "It creates no more runs until it is resumed.",
+  Resume: "It continues with its next instant.",
+  Cancel: "It ends for good. Its waiting run is cancelled, and a running one finishes.",
 };
 
 /** @param {string} name - The backfill. @param {string} verb */

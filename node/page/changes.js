@@ -49,11 +49,11 @@ export function changesOf(name, redraw) {
     draw(schedule) {
       const lines = withResults(changes, schedule).slice(0, wanted).map(({ one, after, isLast }) => h("li", { "data-key": one.id },
         h("p", {}, h("b", {}, VERBS[one.method]), ` by ${authorOf(one)}`, one.reason && [": ", h("bdi", {}, one.reason)], h("span.soft", {}, ` · ${moment(one.change_time)}`)),
-        one.method === "UpdateSchedule" && (one.former && after ? difference(SCHEDULE, one.former, after) : h("p.soft", {}, "The difference is not kept any more.")),
+        one.method === "UpdateSchedule" && (one.former && after ? difference(SCHEDULE, one.former, after) : h("p.soft", {}, "The details are no longer kept.")),
         one.former && schedule && may("EDIT", name) &&
-          h("button.quiet", { onclick: () => about(name, (present) => goBack(present, one)) }, isLast ? "Take it back…" : "Go back to before this…")));
+          h("button.quiet", { onclick: () => about(name, (present) => goBack(present, one)) }, isLast ? "Undo…" : "Revert to before this…")));
       return h("section.changes", {}, h("h2", {}, "What changed?"),
-        lines.length ? h("ol", {}, lines) : h("p.soft", {}, next ? "Nothing among the newest changes of the cluster." : "No change is on record."),
+        lines.length ? h("ol", {}, lines) : h("p.soft", {}, next ? "Nothing among the newest changes of the cluster." : "No changes are recorded."),
         (next || changes.length > wanted) && h("p", {}, h("button.quiet", { onclick: older }, "Older changes")));
     },
   };
@@ -79,16 +79,16 @@ async function goBack(schedule, undone) {
   const changes = difference(SCHEDULE, schedule, former);
   const fires = isSame(timing, former.timing) ? undefined : await preview(name, former.timing).catch(() => undefined);
   ask({
-    title: `Put ${short(name)} back as it was before ${moment(undone.change_time)}`,
-    button: "Put it back",
+    title: `Revert ${short(name)} to its state before ${moment(undone.change_time)}`,
+    button: "Revert",
     isBarred: !changes,
     isUnsigned: true,
     about: () => (changes ? [difference(SCHEDULE, schedule, former), fires && consequences(fires, former.timing.time_zone), h("p.soft", {}, "Pauses and past runs stay as they are.")]
-      : [h("p", {}, "It has that definition already.")]),
+      : [h("p", {}, "It already has that definition.")]),
     again: () => about(name, (present) => goBack(present, undone)),
     async send(_, request_id) {
       await change("PATCH", withQuery(`v1/${name}`, { request_id, update_mask: "*" }), { ...former, etag });
-      return [`${short(name)} is as it was`];
+      return [`${short(name)} was reverted`];
     },
   });
 }

@@ -24,7 +24,7 @@ const RECEIVERS = {
   slack: ["Slack", [url("slack", "https://hooks.slack.com/services/…")]],
   pagerduty: ["PagerDuty", [
     { at: "pagerduty.routing_key", label: "Routing key", hint: KEPT, isSecret: true, attributes: { required: true } },
-    { at: "pagerduty.url", label: "URL", isSecret: true, attributes: { placeholder: "that of PagerDuty", class: "wide" } },
+    { at: "pagerduty.url", label: "URL", isSecret: true, attributes: { placeholder: "PagerDuty's default", class: "wide" } },
   ]],
   mail: ["Mail", [{ at: "mail.to", label: "To", type: TYPES.words, attributes: { required: true, placeholder: "ops@example.org", class: "wide" } }]],
   alertmanager: ["Alertmanager", [url("alertmanager", "http://alertmanager:9093")]],
@@ -39,7 +39,7 @@ const CHANNEL = [
   { at: "selector", label: "Only schedules with the labels", attributes: { placeholder: "team=billing,tier!=test" } },
   { at: "remind", label: "Remind after", type: TYPES.duration, attributes: { placeholder: "never, or 4h" } },
   { at: "urgent_only", label: "Leave out what can wait until morning", type: TYPES.flag },
-  { at: "cluster", label: "Add the causes of the cluster, such as a node that is away", type: TYPES.flag, when: isAdmin },
+  { at: "cluster", label: "Include cluster problems, such as a node that is down", type: TYPES.flag, when: isAdmin },
   { at: "every_run", label: "Also send a message for", flags: EVERY_RUN },
   { at: "description", label: "Description", attributes: { class: "wide" } },
 ];
@@ -85,7 +85,7 @@ function card(channel) {
   const receiver = /** @type {Record<string, any>} */ (channel)[kind] ?? {};
   const isFailing = failed && !(Date.parse(delivered ?? "") >= Date.parse(failed));
   const ago = (/** @type {string} */ time) => h("time", { datetime: time }, away(time));
-  const told = [isUrgent ? "urgent causes" : "all causes", selector && `of schedules with ${selector}`, cluster && "and of the cluster"].filter(Boolean).join(" ");
+  const told = [isUrgent ? "urgent problems" : "all problems", selector && `of schedules with ${selector}`, cluster && "and of the cluster"].filter(Boolean).join(" ");
   return h(`article.concern.channel.${isFailing ? "bad" : "idle"}`, { "data-key": name },
     h("div.affected", {},
       h("h2", {}, shortName(name)), h("span", {}, RECEIVERS[kind]?.[0], " ", receiver.to?.join(", ") ?? receiver.url),
@@ -123,7 +123,7 @@ const remove = ({ name, etag, status: { incidents = [] } = {} }) => ask({
   button: "Delete it",
   isGrave: true,
   isUnsigned: true,
-  about: () => [h("p", {}, "It sends nothing more, and its secrets are gone.", incidents.length > 0 && ` Its receiver will not hear the end of ${count(incidents.length, "open incident")}.`)],
+  about: () => [h("p", {}, "It sends nothing more, and its secrets are gone.", incidents.length > 0 && ` Its receiver will not be notified of the end of ${count(incidents.length, "open incident")}.`)],
   again: () => about(name, remove),
   async send(_, request_id) {
     await change("DELETE", withQuery(`v1/${name}`, { etag, request_id }));
@@ -149,7 +149,7 @@ export function channelPage(shell) {
       // The call creates or replaces.
       if (isNew && !(query.request_id && query.request_id === isFreeFor)) {
         const found = await readLatest(path).catch((error) => (error instanceof Refused && error.code < 500 ? undefined : Promise.reject(error)));
-        if (found) throw new Refused({ code: 409, reason: "CHANNEL_EXISTS", message: "a channel has this name already" });
+        if (found) throw new Refused({ code: 409, reason: "CHANNEL_EXISTS", message: "a channel with this name already exists" });
         isFreeFor = query.request_id ?? isFreeFor;
       }
       return change("PUT", withQuery(path, query), { ...draft, name: undefined });

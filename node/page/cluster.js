@@ -44,10 +44,10 @@ export function clusterPage(shell) {
         h("div.head", {}, h("h1", {}, "Cluster"), h("p.soft.health", {}, `Belfry ${version} · ${id}`)),
         h("h2", {}, "Nodes"),
         table("nodes", ["Node", "Address", "State", "Behind", "Clock"], nodes.map((node) => nodeRow(node, cluster))),
-        h("h2", {}, "The coming hour"),
+        h("h2", {}, "The next hour"),
         hour.draw(drawHour),
         h("h2", {}, "Executors"),
-        executors ? byPool(executors, pools, hour.answer) : h("p.soft", {}, "Only the node that leads knows them, and it does not answer."),
+        executors ? byPool(executors, pools, hour.answer) : h("p.soft", {}, "Only the leader knows them, and it does not answer."),
         namespaces.length > 0 && [h("h2", {}, "Namespaces with limits"),
           table("limits", ["Namespace", "Running", "Schedules", "Weight"], namespaces.map((one) => [
             one.name.replace("namespaces/", ""), of(one.running_count, one.running_max), of(one.schedule_count, one.schedules_max), one.weight ?? 1,

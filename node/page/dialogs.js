@@ -113,13 +113,13 @@ function carryOver(dialog, given) {
     const name = one.getAttribute("name") ?? "";
     if (name in given) Object.assign(one, { value: given[name] }).dispatchEvent(new Event("input", { bubbles: true }));
   }
-  dialog.querySelector("[role=alert]")?.append("Another person was faster. This is the present state: decide again.");
+  dialog.querySelector("[role=alert]")?.append("Someone else changed this first. Check the current state and decide again.");
 }
 
 /** @param {any} error @param {boolean} [isRepeated] @returns {string} */
 function inWords(error, isRepeated) {
   if (error.fields?.length) return error.fields.map((/** @type {{ field: string, message: string }} */ { field, message }) => `${plain(field.split(".").at(-1) ?? "")}: ${message}`).join(". ");
-  return error instanceof Unanswered && !isRepeated ? "There is no answer. Press again: it is carried out once, even if the first try has arrived." : error.message;
+  return error instanceof Unanswered && !isRepeated ? "No response. Try again: the change is applied only once, even if the first try arrived." : error.message;
 }
 
 /** @param {Field} field */
@@ -155,7 +155,7 @@ export function say(text) {
 /** @type {Field} */
 const HOW_LONG = {
   name: "hours", label: "For how long?",
-  choices: [["1", "an hour"], ["8", "8 hours"], ["24", "a day"], ["168", "a week"], ["", "until a person resumes it"]],
+  choices: [["1", "an hour"], ["8", "8 hours"], ["24", "a day"], ["168", "a week"], ["", "until someone resumes it"]],
 };
 /** The end of a pause, counted from the time at which the dialog was opened: a second try is the same request (ACT-1). @param {string} hours */
 const end = (hours) => (hours ? new Date(askedAt + Number(hours) * 3_600_000).toISOString() : undefined);
@@ -166,7 +166,7 @@ export const holdsOf = ({ status, pause }) => status?.holds ?? (pause ? [pause] 
 /** @param {Pause} hold @returns {Child[]} */
 export const holdInWords = ({ actor, reason, pause_time: since, until }) => [
   h("b", {}, `Paused${actor ? ` by ${actor}` : ""}${since ? ` ${away(since)}` : ""}: `), h("bdi", {}, reason),
-  h("span.soft", {}, ` · ${until ? `ends ${away(until)}` : "until a person resumes it"}`),
+  h("span.soft", {}, ` · ${until ? `ends ${away(until)}` : "until someone resumes it"}`),
 ];
 
 /** A notice for each hold of a schedule and for its freeze. A run that a person asks for passes them (ACT-4). @param {Schedule} schedule */
@@ -213,8 +213,8 @@ export const pause = (schedule) => ask({
     const skipped = next.filter((time) => !until || time < until).length;
     const many = skipped === next.length && skipped > 1 ? `${skipped} or more instants` : count(skipped, "instant");
     return [
-      h("p", {}, until ? `Skips ${skipped ? many : "nothing"} until ${dayAndClock(until)}.` : "Skips every instant until a person resumes it.",
-        schedule.status?.running_count ? " The run that is running goes on." : ""),
+      h("p", {}, until ? `Skips ${skipped ? many : "nothing"} until ${dayAndClock(until)}.` : "Skips every instant until someone resumes it.",
+        schedule.status?.running_count ? " The current run continues." : ""),
       staying([schedule]),
     ];
   },
@@ -228,7 +228,7 @@ export const pause = (schedule) => ask({
 
 /** @type {Field} */
 const MISSED = {
-  name: "missed", label: "What was skipped meanwhile",
+  name: "missed", label: "The skipped work",
   choices: [["MISSED_SKIP", "stays skipped"], ["MISSED_COALESCE", "gets one run for all of it"], ["MISSED_FIRE_ALL", "gets a run each, one after the other"]],
 };
 
@@ -333,7 +333,7 @@ export async function trigger(schedule) {
     isGrave: has("UNKNOWN_OUTCOME") || isStopped(schedule),
     about: () => [
       h("p", {}, status.running_count ? "It is running at the moment. The new run waits until that one has ended." : "This starts one extra run. The timing stays as it is."),
-      params.some(({ required }) => !required) && h("p", {}, "With other values than the defaults, it makes up for no lost run."),
+      params.some(({ required }) => !required) && h("p", {}, "With values other than the defaults, it does not make up for a lost run."),
       before && h("p", {}, "It was run by hand before: ", whoRan(before)),
       stops(schedule),
       concerns.filter(({ can_wait }) => !can_wait).map(({ text }) => h("p.notice.wait", {}, text)),
@@ -369,7 +369,7 @@ export const makeUp = (schedule, time) => ask({
   title: `Run ${short(schedule.name)} of ${dayAndClock(time)} again`,
   button: isStopped(schedule) ? "Run it anyway" : "Run it again",
   isGrave: isStopped(schedule),
-  about: () => [h("p", {}, "This starts a new run for that period. If an earlier run began, a part of the work may be done already."), stops(schedule)],
+  about: () => [h("p", {}, "This starts a new run for that period. If an earlier run began, part of the work may already be done."), stops(schedule)],
   fields: [reason("the disk has space again")],
   async send({ reason, actor }, request_id) {
     return started(await change("POST", `v1/${schedule.name}:makeUp`, { nominal_time: time, reason, actor, request_id }));
@@ -401,7 +401,7 @@ const RUN_IT = "RUN_IT";
 /** @param {Run} run */
 export const resolve = (run) => ask({
   title: `What became of ${title(run)}?`,
-  button: "Put it on record",
+  button: "Record the result",
   about: () => [
     h("p", {}, `Check whether its work was done${run.executor_name ? ` on ${run.executor_name}` : ""}. It used this key:`),
     h("p", {}, h("code", {}, run.idempotency_key)),
@@ -414,9 +414,9 @@ export const resolve = (run) => ask({
   ],
   async send({ outcome, reason, actor }, request_id) {
     await change("POST", `v1/${run.name}:resolve`, { outcome: outcome === RUN_IT ? "DID_NOT_RUN" : outcome, reason, actor, request_id });
-    if (outcome !== RUN_IT) return ["It is on record"];
+    if (outcome !== RUN_IT) return ["The result is recorded"];
     return change("POST", `v1/${run.name}:repeat`, { reason, actor, request_id: `${request_id}-run`, unless_served: true })
-      .then(started, (error) => (error instanceof Refused && error.code < 500 ? [`It is on record, but was not run: ${error.message}`] : Promise.reject(error)));
+      .then(started, (error) => (error instanceof Refused && error.code < 500 ? [`The result is recorded, but no run was started: ${error.message}`] : Promise.reject(error)));
   },
 });
 
@@ -426,12 +426,12 @@ export const cancel = (run) => ask({
   button: run.state === "RUNNING" ? "End it" : "Cancel it",
   isGrave: run.state === "RUNNING",
   about: () => [h("p", {}, run.state === "RUNNING"
-    ? "It is told to end, and killed if it does not. What it has done so far stays done."
+    ? "It is asked to stop, and killed if it does not. Work that it has done is not undone."
     : "It has not begun, and will not.")],
   fields: [reason("it works on the wrong data")],
   async send({ reason, actor }, request_id) {
     await change("POST", `v1/${run.name}:cancel`, { reason, actor, request_id });
-    return ["It was told to end"];
+    return ["It was asked to stop"];
   },
 });
 
@@ -463,8 +463,8 @@ export async function repeat(run) {
       before && h("p", {}, "It was repeated before: ", whoRan(before)),
       stopped.map(stops),
       period?.state !== "OPEN" && h("p", {}, isUndone
-        ? ["This starts a new run for the same period.", (begun || period?.cause === "FAILED") && " An earlier run began, so a part of the work may be done already."]
-        : "Make sure that its work may be done twice: the new run has another idempotency key."),
+        ? ["This starts a new run for the same period.", (begun || period?.cause === "FAILED") && " An earlier run began, so part of the work may already be done."]
+        : "Make sure that its work is safe to do twice: the new run has another idempotency key."),
     ],
     fields: [reason("the disk has space again")],
     async send({ reason, actor }, request_id) {
@@ -534,7 +534,7 @@ const poolsHold = ({ pause }) => pause && h("p", {}, holdInWords({ ...pause, pau
 /** A pool has one pause, so a second one would replace it. @param {Pool} pool @returns {void} */
 export const pausePool = (pool) => changePool(pool, pausePool, {
   title: "Pause", button: "Pause the pool", isBarred: Boolean(pool.pause), fields: [reason("the database is being moved")],
-  about: () => [poolsHold(pool) || h("p", {}, "No run of any namespace begins in it until a person resumes it. Running runs go on. Due runs wait, up to their start deadlines.")],
+  about: () => [poolsHold(pool) || h("p", {}, "No run of any namespace begins in it until someone resumes it. Runs in progress continue. Due runs wait, up to their start deadlines.")],
 }, ({ reason, actor }) => ({ pause: { reason, actor } }), "is paused");
 
 /** @param {Pool} pool @returns {void} */
@@ -547,5 +547,5 @@ export const resumePool = (pool) => changePool(pool, resumePool, {
 export const limitPool = (pool) => changePool(pool, limitPool, {
   title: "Set the slots of", button: "Set the slots", isUnsigned: true,
   about: () => [h("p", {}, pool.slots ? `It has ${count(pool.slots, "slot")} now. ` : "It has no limit now. ", h("bdi", {}, pool.description))],
-  fields: [{ name: "slots", label: "Most runs at once (0: no limit)", value: String(pool.slots ?? 0), attributes: { type: "number", min: 0 } }],
+  fields: [{ name: "slots", label: "Maximum runs at once (0: no limit)", value: String(pool.slots ?? 0), attributes: { type: "number", min: 0 } }],
 }, ({ slots }) => ({ slots: Number(slots) }), "has its new limit");

@@ -75,7 +75,7 @@ export const TYPES = {
   pairs: {
     show: (map) => Object.entries(map).map(([key, value]) => `${key}=${value && quoted(value)}`).join("\n"),
     read: (text) => Object.fromEntries(linesOf(text).map((line) => line.split(/\s*=\s*(.*)/s)).map(([key, value = ""]) => [key, unquoted(value)])),
-    attributes: { rows: 2, placeholder: "name=value, one in each line" },
+    attributes: { rows: 2, placeholder: "name=value, one per line" },
   },
 };
 

@@ -34,7 +34,7 @@ export function forecastChart(redraw) {
     });
     return h("div.forecast", {},
       h("p.soft.scale", {}, `${fires(most)} in ${span(step)}`),
-      h("svg.bars", { ...slider(scale, at, choose), height: HEIGHT, "aria-label": "Fires to come", "aria-valuetext": `${brief(from + at * step)}, ${fires(sums[at])}` },
+      h("svg.bars", { ...slider(scale, at, choose), height: HEIGHT, "aria-label": "Upcoming fires", "aria-valuetext": `${brief(from + at * step)}, ${fires(sums[at])}` },
         h("rect.at", { x: place(scale, from + at * step), width: `${100 / sums.length}%`, height: HEIGHT }), bars),
       axis(scale),
       h("div.detail", {},

@@ -74,7 +74,7 @@ export function formPage({ redraw }, { title, back, isNew, isAllowed, fields, re
     const both = structuredClone(merged(stored, draft, newer));
     keepKinds(fields, both, draft);
     const theirs = difference(fields, stored, newer);
-    conflict = [h("p", {}, h("b", {}, "Not saved: another person was faster. "), "Your changes now apply to their version. Check them, and save again.", theirs && " They changed:"), theirs];
+    conflict = [h("p", {}, h("b", {}, "Not saved: someone else changed it first. "), "Your changes now apply to their version. Check them, and save again.", theirs && " They changed:"), theirs];
     [stored, draft, refusal] = [newer, both, undefined];
     check();
   };

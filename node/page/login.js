@@ -46,8 +46,8 @@ export async function askForLogin(trouble, start) {
   const token = h("input", { type: "password", name: "token", required: true, autocomplete: "current-password" });
   // Browsers keep a password only together with a name.
   const username = h("input", { name: "username", value: "belfry", autocomplete: "username", hidden: true });
-  const form = h("form.login", {}, h("h1", {}, "Who are you?"), byProvider, wrong,
-    h("p", {}, sso ? "Or use a token. " : "This cluster asks for a token. ", h("code", {}, "belfry account token NAME"), " makes one."),
+  const form = h("form.login", {}, h("h1", {}, "Log in to Belfry"), byProvider, wrong,
+    h("p", {}, sso ? "Or use a token. " : "This cluster requires a token. ", h("code", {}, "belfry account token NAME"), " makes one."),
     username, h("label", {}, "Token", token), h("div.do", {}, h(sso ? "button" : "button.main", {}, "Log in")));
   form.onsubmit = async (/** @type {Event} */ event) => {
     event.preventDefault();
@@ -56,7 +56,7 @@ export async function askForLogin(trouble, start) {
     } catch (error) {
       fail(error);
       const isNone = error instanceof Refused && ["NO_TOKEN", "INVALID_LOGIN"].includes(error.reason ?? "");
-      if (isNone) wrong.textContent = "This is no token of Belfry. It begins with belfry_.";
+      if (isNone) wrong.textContent = "This is not a Belfry token. Tokens begin with belfry_.";
       return;
     }
     await start().catch(fail);
@@ -82,7 +82,7 @@ async function showToken() {
   const dialog = /** @type {HTMLDialogElement} */ (byId("dialog"));
   const field = h("input", { name: "token", readonly: true, value: token, onfocus: () => field.select() });
   dialog.replaceChildren(h("form", { method: "dialog" }, h("h2", {}, "Token for the command line"),
-    h("p", {}, "Run ", h("code", {}, "belfry login NODE:7400"), ` and paste it. It has your rights, and expires ${away(end)} or when you log out here.`),
+    h("p", {}, "Run ", h("code", {}, "belfry login NODE:7400"), ` and paste it. It has your permissions, and expires ${away(end)} or when you log out here.`),
     h("label", {}, "Token", field), h("div.do", {}, h("button.main", {}, "Close"))));
   dialog.addEventListener("close", () => field.remove(), { once: true });
   dialog.showModal();

@@ -72,7 +72,7 @@ export function runPage({ path: name, redraw, reload }) {
           facts.filter(isToCome).sort(byTime).map((fact) => line(fact, name, "later"))),
         h("h2", {}, isOpen ? "Its output so far" : "The end of its output",
           !output.isEmpty() && h("a.aside", { href: link(name), download: `${short(name).replaceAll("/", "_")}.txt`, onclick: download }, "Download")),
-        isCut(run) && h("p.soft", {}, `It wrote ${run.output_bytes?.toLocaleString("en")} bytes. The ledger keeps only their end.`),
+        isCut(run) && h("p.soft", {}, `It wrote ${run.output_bytes?.toLocaleString("en")} bytes. The ledger keeps only the last part.`),
         output.isEmpty() && h("p.soft", {}, run.output_note ?? (state === "DUE" ? "It has not begun." : "None."))),
         !output.isEmpty() && output.node,
         h("dl.ids", {}, ids(run).map(([label, value]) => [h("dt", {}, label), h("dd", {}, value)])),

@@ -105,11 +105,11 @@ export function runsPage({ query, redraw }) {
       wrong ? h("p.wrong", { role: "alert" }, wrong) : rows.length
         ? h("table.runs", {}, h("thead", {}, h("tr", {}, ["Due", "Schedule", "Result", "Is its work done?"].map((head) => h("th", {}, head)))),
           h("tbody", {}, rows.map((one) => ("name" in one ? runRow(one) : owedRow(one)))))
-        : h("p.calm", {}, next ? "Nothing fits so far, and there is more to look at." : isOwed ? "No such period is owed." : "The ledger has no such run."),
+        : h("p.calm", {}, next ? "No matches so far, but there is more to search." : isOwed ? "No such period is owed." : "The ledger has no such run."),
       h("div.pages", {},
         page && h("a.button", { href: address(given.range ? { from: "", to: "" } : {}) }, "First page"),
         // A token holds only for the same range.
-        next && h("a.button", { href: address({ from: stamp(from), to: stamp(to), page: next }) }, rows.length < ROWS ? "Look further" : isOwed ? "Next page" : "Older")),
+        next && h("a.button", { href: address({ from: stamp(from), to: stamp(to), page: next }) }, rows.length < ROWS ? "Search further" : isOwed ? "Next page" : "Older")),
     ],
   };
 }

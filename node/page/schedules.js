@@ -80,20 +80,20 @@ export function schedulesPage({ query, redraw }) {
       schedules.length > 0
         ? h("table.schedules", {},
           h("thead", {}, h("tr", {},
-            h("th.pick", {}, choosable().length > 0 && h("input", { type: "checkbox", "aria-label": "Choose all on this page", checked: choosable().every(({ name }) => chosen.has(name)), onchange: toggleAll })),
+            h("th.pick", {}, choosable().length > 0 && h("input", { type: "checkbox", "aria-label": "Select all on this page", checked: choosable().every(({ name }) => chosen.has(name)), onchange: toggleAll })),
             ["Schedule", "Fires", "Next"].map((head) => h("th", {}, head)), h("th.cells", {}, "Last 60 instants"))),
           h("tbody", {}, schedules.map((schedule) => row(schedule, chosen.has(schedule.name), () => toggle(schedule)))))
         : nothing(filter, wrong),
       h("div.pages", {},
         query.get("from") && h("a.button", { href: address({ filter }) }, "First page"),
-        next && h("a.button", { href: address({ filter, from: next }) }, schedules.length < ROWS ? "Look further" : "Next page")),
+        next && h("a.button", { href: address({ filter, from: next }) }, schedules.length < ROWS ? "Search further" : "Next page")),
       schedules.length > 0 && legend(),
-      chosen.size > 0 && h("div.chosen", { role: "region", "aria-label": "Chosen schedules" },
+      chosen.size > 0 && h("div.chosen", { role: "region", "aria-label": "Selected schedules" },
         h("b", {}, `${count(chosen.size, "schedule")} chosen`),
-        next && chosen.size < CHANGED_MAX && h("button", { onclick: chooseMatching }, filter ? "Choose all that match" : "Choose all"),
+        next && chosen.size < CHANGED_MAX && h("button", { onclick: chooseMatching }, filter ? "Select all that match" : "Select all"),
         h("button", { onclick: () => pauseMany([...chosen.values()]) }, "Pause…"),
         h("button", { onclick: () => resume([...chosen.values()]) }, "Resume…"),
-        h("button", { onclick: () => { chosen.clear(); redraw(); } }, "Choose none")),
+        h("button", { onclick: () => { chosen.clear(); redraw(); } }, "Select none")),
     ],
   };
 }

@@ -213,7 +213,7 @@ function inWords({ run, fire, isMissing }) {
   if (!fire) return [];
   const time = dayAndClock(fire.time);
   return [
-    h("p", {}, h("b", {}, time), h("span", {}, isMissing ? "has come, and has no row yet" : away(fire.time))),
-    h("p.soft", {}, fire.note || (isMissing ? "Its run will be late, and not lost." : "to come")),
+    h("p", {}, h("b", {}, time), h("span", {}, isMissing ? "is due, and has no row yet" : away(fire.time))),
+    h("p.soft", {}, fire.note || (isMissing ? "Its run will be late, but not lost." : "to come")),
   ];
 }

@@ -113,7 +113,7 @@ export function timelineChart(redraw, filter) {
       h("p.verdict", {}, summary),
       rows.length > 0 && h("div.timeline", {}, h("div.lane.top", {}, axis(scale)), rows),
       further && h("p.soft", {}, `and ${count(further, "more namespace")}`),
-      whole && Date.parse(whole) > scale.from && h("p.soft", {}, `There is too much to draw all: before ${brief(whole)}, marks and runs that did not fail may be missing.`),
+      whole && Date.parse(whole) > scale.from && h("p.soft", {}, `There is too much to draw: before ${brief(whole)}, marks and runs that did not fail may be missing.`),
       h("p.keys.soft", {},
         Object.entries(OUTCOMES).map(([outcome, [words]]) => has(outcome) && h("span", {}, h("svg.sign", { width: 9, height: HEIGHT, "aria-hidden": "true" }, cell(outcome, 0.75, 7.5, 0)), words)),
         Object.entries(MARKS).map(([kind, [words]]) => has(kind) && h("span", {}, sign(kind), words))),

@@ -50,7 +50,7 @@ export function consequences({ description, warnings = [], fires = [], added = [
   return [
     h("p", {}, description),
     warnings.map((warning) => h("p.wait", {}, warning)),
-    changes.length > 0 && h("p.soft", {}, `Among the coming times, ${added.length} are new and ${removed.length} are gone:`),
+    changes.length > 0 && h("p.soft", {}, `Among the upcoming times, ${added.length} added and ${removed.length} removed:`),
     h("ol.fires", {}, (changes.length ? changes : fires.map((fire) => ({ fire, kind: "fire" }))).slice(0, LISTED).map(({ fire, kind }) => fireLine(fire, zone, "", kind))),
     changes.length > LISTED && h("p.soft", {}, `and ${changes.length - LISTED} more`),
   ];

@@ -10,8 +10,8 @@ export const STATES = {
   FAILED: { letter: "F", tone: "bad", means: "ran, and did not do its work" },
   TIMED_OUT: { letter: "T", tone: "bad", means: "took too long, and was killed" },
   UNKNOWN: { letter: "U", tone: "unknown", means: "may or may not have done its work" },
-  SKIPPED: { letter: "K", tone: "", means: "never began, as the rules of its schedule say" },
-  MERGED: { letter: "M", tone: "", means: "never began, and a newer run stands for it" },
+  SKIPPED: { letter: "K", tone: "", means: "never began, because of its schedule's policies" },
+  MERGED: { letter: "M", tone: "", means: "never began, and a newer run covers it" },
   EXPIRED: { letter: "E", tone: "bad", means: "never began, because no executor took it before its deadline" },
   CANCELLED: { letter: "C", tone: "", means: "was cancelled" },
 };

@@ -113,7 +113,7 @@ def test_the_newest_failed_job_is_kept(belfry: Installation, name: str, witness:
         ("evict", 143, "FAILED", "evicted: its node is being drained"),
         ("evict", 0, "UNKNOWN", "evicted: its node is being drained"),
         ("pods", 0, "UNKNOWN", "was deleted; exit code 0 does not say"),
-        ("jobs", 143, "UNKNOWN", "somebody deleted its Job"),
+        ("jobs", 143, "UNKNOWN", "someone deleted its Job"),
     ],
     ids=["evicted", "evicted-0", "pod-deleted-0", "job-deleted"],
 )

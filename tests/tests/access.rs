@@ -177,7 +177,7 @@ async fn a_spoilt_key_file_leaves_the_key_in_force() {
     let token = account(&cluster, "viewer", "view").await;
     cluster.key().spoil("-----BEGIN PRIVATE KEY-----\nMIGH").unwrap();
     for node in nodes {
-        cluster.wait_for_log(node, "the former content of the file stays in force").await.unwrap();
+        cluster.wait_for_log(node, "keeping the previous keys").await.unwrap();
         let schedules =
             pb::ListSchedulesRequest { parent: "namespaces/default".into(), ..Default::default() };
         assert_eq!(told(client(&cluster, node, &token).list_schedules(schedules).await), "done");

@@ -89,7 +89,7 @@ async fn a_call_goes_on_without_its_entry_if_the_cluster_cannot_write() {
         }
         ClusterServiceClient::new(channel).transfer_leadership(request).await.unwrap_err();
         others.into_iter().for_each(|node| cluster.wake_node(node).unwrap());
-        if cluster.log(leader).unwrap().contains("the call goes on without an entry in the audit") {
+        if cluster.log(leader).unwrap().contains("the call continues without an audit entry") {
             return;
         }
     }

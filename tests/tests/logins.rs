@@ -123,7 +123,7 @@ async fn a_person_signs_on_at_a_real_provider_and_logs_out_everywhere() {
     sign_on(&browser, &balancer, followers, "").await;
     browser.see("The provider refused the sign-on: no name was given").await.unwrap();
     sign_on(&browser, &balancer, followers, "guest").await;
-    browser.see("no account has a login that fits \"guest@example.com\"").await.unwrap();
+    browser.see("no account has a login that matches \"guest@example.com\"").await.unwrap();
     browser.command("Network.clearBrowserCookies", json!({})).await.unwrap();
 
     sign_on(&browser, &balancer, followers, "anna").await;
@@ -167,7 +167,7 @@ async fn a_person_signs_on_at_a_real_provider_and_logs_out_everywhere() {
     // Logging out ends the cookie, the token and open streams on every node.
     let watched = watch(&cluster, leader, &cookie).await;
     browser.press("Log out").await.unwrap();
-    browser.see("Who are you?").await.unwrap();
+    browser.see("Log in to Belfry").await.unwrap();
     assert!(rest_of(watched).await.contains("TOKEN_UNKNOWN"));
     for node in 1..=3 {
         answers(&cluster, node, SCHEDULES, &cookie, "401 Unauthorized").await;
@@ -230,6 +230,6 @@ async fn commands_warn_of_logins_and_tokens_that_will_disappoint() {
     }
     cli("account delete ci").await.ok().unwrap();
     said.read_to_string(&mut text).await.unwrap();
-    assert!(text.contains("goes on: do not start it again"), "{text}");
+    assert!(text.contains("continues: do not start it again"), "{text}");
     assert_eq!(waiting.wait().await.unwrap().code(), Some(4));
 }

@@ -61,7 +61,7 @@ async fn nodes_are_added_removed_and_replaced_while_schedules_fire() {
     let added = cluster.cli(&[2], &["cluster", "add", &peer]).await.unwrap();
     assert!(added.stderr.contains("node 4 is a member and votes"), "{added:?}");
     let again = cluster.cli(&[3], &["cluster", "add", &peer]).await.unwrap();
-    assert!(again.code == Some(0) && again.stderr.contains("node 4 is a member already"), "{again:?}");
+    assert!(again.code == Some(0) && again.stderr.contains("node 4 is already a member"), "{again:?}");
     assert_eq!(votes(&cluster, &[4]).await, [1, 2, 3, 4]);
 
     // Remove the leader: it hands over, ends, and logs advice.
@@ -75,7 +75,7 @@ async fn nodes_are_added_removed_and_replaced_while_schedules_fire() {
     cluster.wait_for_log(gone, "was removed from the cluster").await.unwrap();
     assert_eq!(votes(&cluster, &left).await, left);
     let again = cluster.cli(&left, &["cluster", "remove", &id]).await.unwrap();
-    assert!(again.code == Some(0) && again.stderr.contains("is no member"), "{again:?}");
+    assert!(again.code == Some(0) && again.stderr.contains("is not a member"), "{again:?}");
     // Started again, it notices that it was removed.
     cluster.start_node(gone).unwrap();
     assert_eq!(cluster.wait_for_exit(gone).await.unwrap().code(), Some(NO_MEMBER));
@@ -87,7 +87,10 @@ async fn nodes_are_added_removed_and_replaced_while_schedules_fire() {
     let living = &left[..2];
     cluster.wait_for_leader().await.unwrap();
     let other = left[1].to_string();
-    refused(&cluster.cli(living, &["cluster", "remove", &other]).await.unwrap(), "are needed to go on");
+    refused(
+        &cluster.cli(living, &["cluster", "remove", &other]).await.unwrap(),
+        "are needed: start the others",
+    );
     assert_eq!(votes(&cluster, living).await, left);
     cluster.cli(living, &["cluster", "remove", &dead.to_string()]).await.unwrap().ok().unwrap();
     assert_eq!(votes(&cluster, living).await, living);

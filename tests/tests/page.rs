@@ -62,7 +62,7 @@ impl Site {
     }
 
     async fn log_in(&self, token: &str) {
-        self.see("Who are you?").await;
+        self.see("Log in to Belfry").await;
         self.browser.enter("main [name=token]", token).await.unwrap();
         self.press("Log in").await;
     }
@@ -311,7 +311,7 @@ async fn people_change_schedules_with_a_reason_and_not_over_each_other() {
     site.cli(&["schedule", "resume", "a"]).await.ok().unwrap();
     site.cli(&["schedule", "pause", "a", "--reason", "ben was first"]).await.ok().unwrap();
     site.run(pause).await;
-    site.see("Another person was faster").await;
+    site.see("Someone else changed this first").await;
     assert_eq!(site.get("a").await["pause"]["reason"], "ben was first");
     // ACT-2: the dialog has the present state, so a second try can succeed.
     site.browser.wait("document.querySelector('dialog').innerText.includes('ben was first')").await.unwrap();
@@ -348,7 +348,7 @@ async fn people_end_repeat_and_settle_runs() {
     site.see("it works on the wrong data").await;
 
     site.press("Run it again…").await;
-    site.see("a part of the work may be done already").await;
+    site.see("part of the work may already be done").await;
     site.fill("reason", "the data is right now").await;
     site.submit().await;
     site.press("See how it goes").await;
@@ -652,7 +652,7 @@ async fn people_log_in_and_see_what_they_may_do() {
     let schedule = "#/namespaces/default/schedules/backup";
     site.browser.open(&format!("http://{}/{schedule}", site.cluster.web(1).await.unwrap())).await.unwrap();
     site.log_in("belfry_wrong").await;
-    site.see("This is no token of Belfry").await;
+    site.see("This is not a Belfry token").await;
 
     // PAGE-5
     site.log_in(&reader).await;

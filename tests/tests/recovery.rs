@@ -71,7 +71,7 @@ async fn restore(cluster: &mut Cluster, file: &str, id: u64) -> String {
     ];
     let restored = cluster.cli(&[], &restore).await.unwrap().ok().unwrap();
     let again = cluster.cli(&[], &restore).await.unwrap();
-    assert!(again.code == Some(1) && again.stderr.contains("is used already"), "{again:?}");
+    assert!(again.code == Some(1) && again.stderr.contains("is already in use"), "{again:?}");
     restored
 }
 

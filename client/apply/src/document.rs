@@ -202,7 +202,7 @@ pub(crate) fn lines(found: &Violations) -> Vec<String> {
         .all()
         .iter()
         .map(line)
-        .chain((more > 0).then(|| format!("{more} more mistakes are not shown")))
+        .chain((more > 0).then(|| format!("{more} more error(s) not shown")))
         .collect()
 }
 

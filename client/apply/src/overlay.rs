@@ -39,7 +39,7 @@ pub fn overlay(
         more => return Err(vec![format!("the text has {} documents: write one mapping", more.len())]),
     };
     let (mut reader, mut paths) = (Reader::new(Dialect::File), Vec::new());
-    let forbidden = [forbidden, &[("name", "the schedule has its name already")]].concat();
+    let forbidden = [forbidden, &[("name", "the schedule already has a name")]].concat();
     collect("", document, &forbidden, &mut reader.found, &mut paths);
     // The mistakes within a forbidden field do not matter.
     std::mem::take(&mut reader.found).check().map_err(|found| lines(&found))?;
@@ -210,6 +210,6 @@ liveness: {disabled: true}
             assert!(mistakes[0].contains(expected), "{mistakes:?}");
         }
         let many = laid(&(0..100).map(|n| format!("x{n}: 1\n")).collect::<String>()).unwrap_err();
-        assert_eq!((many.len(), many[32].as_str()), (33, "68 more mistakes are not shown"));
+        assert_eq!((many.len(), many[32].as_str()), (33, "68 more error(s) not shown"));
     }
 }

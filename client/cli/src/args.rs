@@ -35,7 +35,7 @@ pub(crate) struct Cli {
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Global options")]
 pub(crate) struct GlobalArgs {
-    /// Node to talk to, as host:port or http://host:port; repeat it, or separate several by commas.
+    /// Node to talk to, as host:port or http://host:port; repeatable or comma-separated.
     #[arg(long, global = true, value_name = "URL", value_delimiter = ',', default_value = LOCAL_NODE)]
     pub(crate) endpoint: Vec<String>,
     /// Namespace for names that do not include one.
@@ -44,26 +44,26 @@ pub(crate) struct GlobalArgs {
     /// True if the user chose the namespace.
     #[arg(skip)]
     pub(crate) names_namespace: bool,
-    /// File with the token of an account. Without it: the token in BELFRY_TOKEN, or that of `belfry login`.
+    /// File with the token of an account. Default: the token in BELFRY_TOKEN, or that of `belfry login`.
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) token_file: Option<PathBuf>,
-    /// File with the cluster key, whose holder may do everything.
+    /// File with the cluster key, which gives full access.
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) key_file: Option<PathBuf>,
-    /// Cluster key to trust with a JSON Web Token: its fingerprint, or a file that `belfry key ca` made. Tokens of Belfry
-    /// name their cluster themselves.
+    /// Cluster key to trust with a JSON Web Token: its fingerprint, or a file that `belfry key ca` made. Belfry's
+    /// own tokens already identify their cluster.
     #[arg(long, global = true, value_name = "FINGERPRINT|FILE")]
     pub(crate) ca: Option<String>,
-    /// Time limit of one call, with all its tries.
+    /// Time limit for one call, including retries.
     #[arg(long, global = true, value_name = "DURATION", default_value = "10s", value_parser = belfry_timing::parse_duration)]
     pub(crate) timeout: Duration,
     /// Format of the data on stdout.
     #[arg(short, long, global = true, value_name = "FORMAT", value_enum, default_value_t)]
     pub(crate) output: Format,
-    /// Print no colours. The variable NO_COLOR does this too.
+    /// Disable colours. The variable NO_COLOR does this too.
     #[arg(long, global = true)]
     pub(crate) no_color: bool,
-    /// Log more to stderr; repeat it for still more.
+    /// Log more to stderr; repeat for more detail.
     #[arg(short, long, global = true, action = ArgAction::Count)]
     pub(crate) verbose: u8,
 }
@@ -71,72 +71,72 @@ pub(crate) struct GlobalArgs {
 /// The commands of `belfry`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Create, change, look at and start schedules.
+    /// Create, change, inspect and trigger schedules.
     #[command(subcommand)]
     Schedule(schedule::ScheduleCommand),
-    /// Look at runs: the ledger of what happened.
+    /// Inspect and manage the runs in the ledger.
     #[command(subcommand)]
     Run(run::RunCommand),
-    /// Create or change the schedules that documents in files declare.
+    /// Create or update schedules from YAML or JSON files.
     Apply(apply::ApplyArgs),
     /// Show the changes that an apply would make, with the fires that move. Exits with 1 when there are
     /// differences.
     Diff(apply::DiffArgs),
     /// Write schedules as documents for `belfry apply`.
     Export(apply::ExportArgs),
-    /// Run instants of the past.
+    /// Run a schedule for past instants.
     #[command(subcommand)]
     Backfill(backfill::BackfillCommand),
     /// Simulate an outage: the instants that it misses, and the runs that make up for them.
     Simulate(simulate::SimulateArgs),
-    /// Name days and periods that schedules keep to, leave out or freeze in.
+    /// Manage calendars: holidays, maintenance windows, freezes.
     #[command(subcommand)]
     Calendar(calendar::CalendarCommand),
-    /// Tell people by Slack, PagerDuty, mail, Alertmanager or a webhook when something needs attention.
+    /// Manage notification channels: Slack, PagerDuty, mail, Alertmanager, webhooks.
     #[command(subcommand)]
     Channel(channel::ChannelCommand),
     /// Limit how many runs use a resource at once, and pause them.
     #[command(subcommand)]
     Pool(pool::PoolCommand),
-    /// Give namespaces limits and shares.
+    /// Manage the limits and shares of namespaces.
     #[command(subcommand)]
     Namespace(namespace::NamespaceCommand),
-    /// Say who may use the cluster, and make their tokens.
+    /// Manage accounts, their permissions and their tokens.
     #[command(subcommand)]
     Account(account::AccountCommand),
-    /// Keep a token for later commands. It is read from the terminal or from stdin.
+    /// Save a token for later commands. It is read from the terminal or from stdin.
     Login(login::LoginArgs),
     /// Forget the token of `belfry login`. A token from the dashboard is ended, too.
     Logout,
-    /// List and end the sessions of the dashboard, and the tokens that it gave out.
+    /// List and end dashboard sessions and the tokens that they issued.
     #[command(subcommand)]
     Session(session::SessionCommand),
-    /// Show your account, and what it may do.
+    /// Show your account and its permissions.
     Whoami,
-    /// List the changes that people and programs made, the newest first.
+    /// List the changes that people and programs made, newest first.
     Audit(audit::AuditArgs),
-    /// List the schedules that did not run as they should. Exits with 1 if there are any.
+    /// List the schedules that did not run as expected. Exits with 1 if there are any.
     Report(report::ReportArgs),
     /// Explain why a run is in its state, or why there is none, and what to do.
     Why(why::WhyArgs),
     /// Manage the cluster.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
-    /// Make and change the key of a cluster, which secures it.
+    /// Create and rotate the key that secures a cluster.
     #[command(subcommand)]
     Key(key::KeyCommand),
     /// Turn the jobs of other schedulers into schedules.
     #[command(subcommand)]
     Import(import::ImportCommand),
-    /// Execute runs: commands and HTTP requests.
+    /// Execute runs: commands, HTTP requests, containers and Kubernetes Jobs.
     Executor(executor::ExecutorArgs),
     /// Run a node of a cluster.
     Node(node::NodeArgs),
     /// Try Belfry: a cluster in this process, with an executor and a schedule.
     Dev(dev::DevArgs),
-    /// Measure the speed of a cluster, under a load of its own.
+    /// Benchmark a cluster with a generated load.
     Bench(bench::BenchArgs),
-    /// Write the completion script of a shell to stdout.
+    /// Write a shell completion script to stdout.
     #[command(after_help = completion::WHERE)]
     Completion(completion::CompletionArgs),
     /// Write the manual pages, one for each command, into a folder.
@@ -286,7 +286,7 @@ mod tests {
             ),
             (
                 "dev --nodes 2",
-                "invalid value '2' for '--nodes <NODES>': choose 1, 3 or 5: an even number survives no more failures than one less",
+                "invalid value '2' for '--nodes <NODES>': choose 1, 3 or 5: an even number of nodes tolerates no extra failure",
             ),
         ] {
             assert_eq!(refusal(&parse(line).unwrap_err()).to_string(), expected);

@@ -47,11 +47,11 @@ pub(crate) const EXIT_CODES: &str = "Exit codes:
   2    wrong usage, or a value was refused; nothing was changed
   3    not found
   4    not authenticated or not allowed
-  5    conflict: the name is taken, or it was changed meanwhile
+  5    conflict: the name is taken, or there was a concurrent change
   6    no leader, or no node reachable
   7    outcome unknown: repeat with the request id that is printed
-  8    what was waited for did not come true
-  9    this node is no member any more: do not start it again
+  8    --wait ended without success
+  9    this node is no longer a member: do not start it again
   130  interrupted
 
 Every flag can also be given as an environment variable: --page-size as BELFRY_PAGE_SIZE.";
@@ -182,7 +182,7 @@ impl From<&ClientError> for Failure {
             ClientError::OutcomeUnknown { request_id: Some(id), cause } => Self::new(
                 Exit::OutcomeUnknown,
                 format!(
-                    "outcome unknown ({cause}): repeat the same command with --request-id {id} to learn it; that is not a second write"
+                    "outcome unknown ({cause}): repeat the same command with --request-id {id} to find out; the change is applied only once"
                 ),
             ),
             ClientError::OutcomeUnknown { request_id: None, .. } => {

@@ -46,8 +46,7 @@ impl Login {
 
     /// Writes the file (LOGIN-2), and returns its path.
     pub(crate) fn save(&self) -> Result<PathBuf, Failure> {
-        let path =
-            path().ok_or_else(|| Failure::usage("HOME is not set: there is no place for the login"))?;
+        let path = path().ok_or_else(|| Failure::usage("HOME is not set: the login cannot be saved"))?;
         let refused = |error: io::Error| {
             Failure::new(Exit::Failed, format!("cannot write the login to {}: {error}", path.display()))
         };
@@ -100,7 +99,7 @@ fn read(path: &Path) -> Result<Option<Login>, String> {
     };
     let login = Shape::one_yaml(&text);
     login.map(Some).map_err(|error| {
-        format!("the login in {} is damaged ({error}): `belfry login` makes it anew", path.display())
+        format!("the login in {} is damaged ({error}): run `belfry login` again", path.display())
     })
 }
 
@@ -124,6 +123,6 @@ mod tests {
         let path = folder.path().join("login.yaml");
         assert_eq!(read(&path), Ok(None));
         fs::write(&path, "endpoints: a").unwrap();
-        assert!(read(&path).unwrap_err().ends_with("`belfry login` makes it anew"));
+        assert!(read(&path).unwrap_err().ends_with("run `belfry login` again"));
     }
 }

@@ -25,7 +25,7 @@ static DETACHED: OnceLock<Outlet> = OnceLock::new();
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum LogFormat {
-    /// Lines for people.
+    /// Human-readable lines.
     #[default]
     Text,
     /// One JSON object per line.
@@ -74,7 +74,7 @@ pub(crate) fn start_with_filter(format: LogFormat, filter: &str) -> Result<(), F
         Err(_not_set) => filter.to_owned(),
     };
     let filter = EnvFilter::try_new(&filter)
-        .map_err(|error| Failure::usage(format!("log.level `{filter}` is no filter: {error}")))?;
+        .map_err(|error| Failure::usage(format!("log.level `{filter}` is not a valid filter: {error}")))?;
     install(format, filter);
     Ok(())
 }

@@ -168,7 +168,7 @@ fn what_never_fires_must_be_meant() {
     let ended = run(&["schedule", "next", "0 0 30 2 *", "--allow-never", "-o", "json"]);
     assert_eq!((ended.code, ended.stdout.as_str()), (Some(0), "{\"next\":[]}\n"));
     let nothing = ["schedule", "next", "--at", "2027-01-01T02:00:00Z", "--exclude-cron", "0 2 * * *"];
-    check_refused(&nothing, "has no instant: loosen its excludes");
+    check_refused(&nothing, "has no instant: loosen its exclusions");
 }
 
 #[test]
@@ -228,7 +228,7 @@ fn marks_say_what_the_clocks_did() {
     let words =
         ["schedule", "next", "30 2 * * *", "--tz", "Europe/Berlin", "--from", "2026-03-28T12:00", "-n", "2"];
     let expected = "UTC                   LOCAL                         AWAY      CLOCKS\n\
-                    2026-03-29T01:00:00Z  Sun 2026-03-29 03:00:00 CEST  in 14h    for 2026-03-29T02:30:00, which the clocks jump over\n\
+                    2026-03-29T01:00:00Z  Sun 2026-03-29 03:00:00 CEST  in 14h    for 2026-03-29T02:30:00, which a clock change skips\n\
                     2026-03-30T00:30:00Z  Mon 2026-03-30 02:30:00 CEST  in 1d13h\n";
     assert_eq!(run(&words).stdout, expected);
 }
@@ -241,7 +241,7 @@ fn a_timing_is_explained_without_a_cluster() {
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
     for part in [
         "30 2 1 * MON",
-        "Means    At 02:30 on day 1 of the month and also on Monday by the clocks of Europe/Berlin.\n",
+        "Means    At 02:30 on day 1 of the month and also on Monday in Europe/Berlin time.\n",
         "Warning",
         "cron reads two restricted day fields",
         "LOCAL",
@@ -311,7 +311,7 @@ fn refused_values_are_one_line_that_says_where() {
     check_refused(&["schedule", "set", "x"], "nothing to change");
     check_refused(&["schedule", "list", "--endpoint", "https://a:1"], "needs a token");
     check_refused(&["executor", "--endpoint", "nowhere"], "it has no port");
-    check_refused(&["executor", "--jobs"], "this process is in no pod that has a service account");
+    check_refused(&["executor", "--jobs"], "this process is not in a pod with a service account");
     check_refused(&["executor", "--jobs", "--pair-namespace=a", "--pair-namespace=a=b"], "names a twice");
     check_refused(&["import", "crontab", "-", "--per-user"], "not stdin");
 }

@@ -129,7 +129,7 @@ fn a_pause_names_who_and_why_and_describe_repeats_it() {
     for part in [
         "PAUSED by anna",
         "disk is full",
-        "At 03:00 every day by the clocks of Europe/Berlin.",
+        "At 03:00 every day in Europe/Berlin time.",
         "x/r2  FAILED",
         "belfry schedule resume x",
         "belfry run get x/r2",
@@ -171,7 +171,7 @@ fn what_a_selector_matches_is_listed_and_changed_after_a_yes() {
     assert_eq!((ended.code, ended.stdout.as_str()), (Some(2), ""));
     assert_eq!(
         ended.stderr,
-        "  a\n  c\nerror: would pause 2 schedule(s), and nobody is there to ask: repeat it with --yes\n"
+        "  a\n  c\nerror: would pause 2 schedule(s), but cannot ask for confirmation: add --yes\n"
     );
     assert_eq!(node.calls().len(), created);
     let preview = run(&node, &["schedule", "delete", "-l", "team=ops", "--dry-run"]);

@@ -154,7 +154,7 @@ fn a_one_off_of_the_past_runs_once_if_that_is_asked_for() {
     dev.json(&[&["schedule", "create", "waits", "--pool", "nobody", "--command", "true"], &at[..]].concat());
     while dev.json(&["schedule", "get", "waits"])["status"]["due_count"] != 1 {}
     let moved = dev.run(&["schedule", "set", "waits", "--at", "2100-01-01T00:00:00Z"]);
-    assert!(moved.stderr.contains("a run for the former time is still waiting"), "{}", moved.stderr);
+    assert!(moved.stderr.contains("a run for the old time is still waiting"), "{}", moved.stderr);
 }
 
 #[test]
@@ -287,7 +287,7 @@ fn a_drained_executor_ends_and_the_cluster_goes_on() {
     let drained = dev.run(&["executor", "drain", "dev", "--wait"]);
     assert_eq!(drained.code, Some(0), "{}", drained.stderr);
     let line = dev.line_with("the executor was drained");
-    assert!(line.contains("its runs wait for another one"), "{line}");
+    assert!(line.contains("runs wait for another executor"), "{line}");
     let waiting = dev.json(&["schedule", "trigger", "greet"]);
     assert_eq!(waiting["state"], "DUE");
     // Another executor takes the waiting run.
@@ -452,7 +452,7 @@ fn an_executor_keeps_whole_outputs_and_answers_probes() {
     let (_executor, mut log) = executor_with_log(&dev, &outputs);
     let mut line_with =
         |message: &str| log.find(|line| line["fields"]["message"] == message).expect("it goes on");
-    let address = line_with("answers probes and scrapes")["fields"]["address"].as_str().unwrap().to_owned();
+    let address = line_with("serving probes and metrics")["fields"]["address"].as_str().unwrap().to_owned();
     assert!(get(&address, "/healthz").starts_with("HTTP/1.0 200 OK"));
 
     let create = |name, words: &[&str]| {

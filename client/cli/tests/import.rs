@@ -243,7 +243,7 @@ fn entries_keep_their_schedules_while_others_are_taken_over() {
 #[test]
 fn what_has_nothing_to_import_fails() {
     for (source, name, text, expected) in [
-        ("crontab", "crontab", "", "nothing to import: the input has no entry"),
+        ("crontab", "crontab", "", "nothing to import: the input has no crontab entries"),
         ("crontab", "crontab", "# only words\nA=b\n", "nothing to import"),
         ("kubernetes", "a.yaml", "", "nothing to import: the input has no CronJob"),
         (
@@ -268,8 +268,8 @@ fn crontabs_of_another_kind_are_refused_whole() {
             "17 * * * * cd / && x\n5 3 * * * www-data php /a.php\n",
             "line 2 has a user before the command",
         ),
-        ("web1", "7 25 cron.weekly nice run-parts /etc/cron.weekly\n", "line 1 is one of an anacrontab"),
-        ("cron.d/a", "START_HOURS_RANGE=3-22\n", "line 1 is one of an anacrontab"),
+        ("web1", "7 25 cron.weekly nice run-parts /etc/cron.weekly\n", "line 1 is an anacrontab entry"),
+        ("cron.d/a", "START_HOURS_RANGE=3-22\n", "line 1 is an anacrontab entry"),
         (
             "cron/crontabs/web1",
             "0 3 * * * root /a\n0 4 * * * anna /b\n",
@@ -520,7 +520,7 @@ fn a_name_of_the_table_chooses_its_cron_job() {
 #[test]
 fn what_is_no_input_is_refused() {
     for (source, file, expected) in [
-        ("dkron", "cronjobs.yaml", "is no JSON: "),
+        ("dkron", "cronjobs.yaml", "is not valid JSON: "),
         ("dkron", "missing", "cannot read "),
         ("kubernetes", "cron.d", "nothing to import"),
         ("systemd", "dkron.json", "nothing to import: the input has no timer"),

@@ -388,7 +388,7 @@ fn an_outage_is_reckoned_from_the_schedules_of_the_cluster() {
     }
     let screen = ok(&node, &[&outage[..], &["--budget", "1"]].concat());
     for part in
-        ["13h, from 2026", "2 of 3 miss something", "793 missed: 2 run, 791 merged", "the last after 1s"]
+        ["13h, from 2026", "2 of 3 miss instants", "793 missed: 2 run, 791 merged", "the last after 1s"]
     {
         assert!(screen.contains(part), "{part} in {screen}");
     }

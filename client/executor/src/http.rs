@@ -203,7 +203,7 @@ enum HttpError {
         "the header {name:?} cannot be sent: its name or its value has characters that HTTP does not allow"
     )]
     Header { name: String },
-    #[error("the header {name:?} cannot be set: it follows from the body, which has {body_bytes} bytes")]
+    #[error("the header {name:?} cannot be set: it is computed from the body, which has {body_bytes} bytes")]
     Framing { name: String, body_bytes: usize },
     #[error("success code {code} is not an HTTP status: give codes from 100 to 999")]
     SuccessCode { code: u32 },
@@ -354,7 +354,7 @@ async fn judge(mut response: Response, success_codes: &[StatusCode], run: &RunCo
         biased;
         ended = read_start(&mut response, &mut body) => {
             if let Err(error) = &ended {
-                message.push_str(&format!(", its body broke off: {}", innermost(error)));
+                message.push_str(&format!(", its body was cut off: {}", innermost(error)));
             }
             ended.is_err() || body.len() == OUTPUT_TAIL_BYTES
         }

@@ -33,7 +33,7 @@ pub enum ClusterAccess {
 pub enum AccessError {
     /// The process has no service account.
     #[error(
-        "this process is in no pod that has a service account ({cause}): name --kubeconfig FILE, or --kube-server URL with the address that `kubectl proxy` prints"
+        "this process is not in a pod with a service account ({cause}): name --kubeconfig FILE, or --kube-server URL with the address that `kubectl proxy` prints"
     )]
     NoPod {
         /// The part that is missing.
@@ -62,10 +62,12 @@ pub enum AccessError {
         text: String,
     },
     /// No namespace is known.
-    #[error("no Kubernetes namespace is known in which Jobs may be created: name --kube-namespace NS")]
+    #[error("there is no Kubernetes namespace to create Jobs in: give --kube-namespace NS")]
     NoNamespace,
     /// The name cannot be that of a namespace.
-    #[error("{name:?} cannot be the name of a Kubernetes namespace: it has 1 to 63 of a-z, 0-9 and -")]
+    #[error(
+        "{name:?} cannot be the name of a Kubernetes namespace: use 1 to 63 characters from a-z, 0-9 and -"
+    )]
     Namespace {
         /// The name as given.
         name: String,

@@ -41,7 +41,7 @@ const STRICT: (&str, &str) = ("fieldValidation", "Strict");
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ApiError {
     /// Nothing was carried out. The same call may succeed a moment later.
-    #[error("the API server takes no calls now: {cause}")]
+    #[error("the API server is not accepting calls: {cause}")]
     NotNow { cause: String, retry_after: Option<Duration> },
     /// The namespace has no room now. Others may have some.
     #[error("the namespace has no room now: {cause}")]
@@ -50,7 +50,7 @@ pub enum ApiError {
     #[error("another client was faster: {cause}")]
     Conflict { cause: String },
     /// This executor does not have the right.
-    #[error("this executor has no right to do that in Kubernetes: {cause}")]
+    #[error("this executor lacks the Kubernetes permission for this: {cause}")]
     NoRight { cause: String },
     /// The call may have been carried out.
     #[error("the API server did not answer: {cause}")]

@@ -91,7 +91,7 @@ async def carry_out_async(handler: Handler, run: Run, around: Around | None) -> 
 
 def _plain(manager: object) -> contextlib.AbstractContextManager[object]:
     if not isinstance(manager, contextlib.AbstractContextManager):
-        raise TypeError(f"around gave a {type(manager).__name__}: a handler with `def` needs a plain context manager")
+        raise TypeError(f"around returned a {type(manager).__name__}: a `def` handler needs a plain context manager")
     return manager
 
 

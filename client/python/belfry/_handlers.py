@@ -75,7 +75,7 @@ class Handler:
             value = read(payload)
         except (json.JSONDecodeError, UnicodeDecodeError) as error:
             raise NoRetry(
-                f"the payload is no JSON ({error}): correct the schedule, or annotate {self._parameter} with bytes"
+                f"the payload is not JSON ({error}): correct the schedule, or annotate {self._parameter} with bytes"
             ) from None
         except ValueError as error:
             raise NoRetry(f"{error}: correct the schedule, or {self._parameter}") from None

@@ -55,7 +55,7 @@ def encode(payload: object, field: str = "payload") -> bytes:
     try:
         return json.dumps(payload, ensure_ascii=False, separators=(",", ":"), default=_plain).encode()
     except (TypeError, ValueError) as error:
-        raise ValueError(f"{field}: {error}: give bytes, a dataclass, a model, or a value that JSON has") from None
+        raise ValueError(f"{field}: {error}: give bytes, a dataclass, a model, or a JSON-serializable value") from None
 
 
 def _plain(value: Any) -> object:
@@ -78,7 +78,7 @@ def _dumped(model: Any) -> object:
     dumped = model.model_dump(mode="json", by_alias=True, round_trip=True)
     sent, received = model.model_dump(), type(model).model_validate_json(json.dumps(dumped)).model_dump()
     if changed := [name for name in sent if sent[name] != received.get(name)]:
-        raise ValueError(f"{type(model).__name__}.{changed[0]} changes on its way through JSON, as a SecretStr does")
+        raise ValueError(f"{type(model).__name__}.{changed[0]} changes when converted to JSON, as a SecretStr does")
     return dumped
 
 

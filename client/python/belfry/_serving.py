@@ -117,7 +117,7 @@ class Serving:
             if isinstance(event, Seat):
                 self._add_thread(event)
             elif event.interrupt(_interrupt, Cancelled):
-                self.log(logging.ERROR, "a function goes on although its run was told to end: it is interrupted")
+                self.log(logging.ERROR, "a function ignores the cancellation of its run: interrupting it")
             # The seat of a thread that has ended must be free for the next one.
             del event
         self.totals = self.engine.summary()

@@ -180,7 +180,7 @@ class Triggered(RunInfo):
         except NotEnded:
             raise
         except BelfryError as error:
-            raise NotEnded(f"{self.name} was triggered, and its end is not known: {error}") from error
+            raise NotEnded(f"{self.name} was triggered, and its result is not known: {error}") from error
 
 
 class AsyncClient(_Base):

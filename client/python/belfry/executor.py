@@ -221,7 +221,7 @@ class Executor:
         before = self._serving
         if before is not None and not before.ended.is_set():
             before.engine.check_process()
-            raise RuntimeError("the executor was started before and still runs: start it once, or make another one")
+            raise RuntimeError("the executor is already running: start it once, or make another one")
         functions = [handler.name for handler in self._handlers if not handler.is_coroutine]
         if functions and self._around and inspect.isasyncgenfunction(inspect.unwrap(self._around)):
             raise TypeError(f"around is asynchronous, and the handler {functions[0]!r} is not: use a plain hook")
@@ -280,7 +280,7 @@ def _summary(serving: Serving) -> Summary:
     if serving.failure is not None:
         raise serving.failure
     if not serving.totals:
-        raise BelfryError("the executor was ended before it had drained")
+        raise BelfryError("the executor was stopped before it had drained")
     return Summary(**serving.totals)
 
 

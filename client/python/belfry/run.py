@@ -32,7 +32,7 @@ def _millis(field: str, moment: datetime) -> int:
 class Run:
     """Facts about one attempt of a run, and ways to talk to the cluster.
 
-    :meth:`check`, :meth:`progress`, :meth:`extend` and :meth:`sleep` raise :class:`Cancelled` once the run is to end.
+    :meth:`check`, :meth:`progress`, :meth:`extend` and :meth:`sleep` raise :class:`Cancelled` once cancelling the run.
     All instants are aware datetimes in UTC.
     """
 
@@ -221,7 +221,7 @@ class Run:
     def command(self, arguments: _command.Arguments, *, check: bool = True, **options: Any) -> int:
         """Runs a child process as part of the run, and returns its exit code. Not for coroutines.
 
-        Its output is the run's. If the run is to end, its process group gets SIGTERM, and SIGKILL 5 seconds later.
+        Its output is the run's. If cancelling the run, its process group gets SIGTERM, and SIGKILL 5 seconds later.
         With ``check`` another exit code than 0 raises :class:`belfry.CommandFailed`. The ``options`` are those of
         :class:`subprocess.Popen`, such as ``cwd``, ``env`` and ``shell``.
         """

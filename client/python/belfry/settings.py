@@ -103,7 +103,7 @@ class Settings(ReminderSettings, total=False):
     at: datetime | list[datetime]
     """Single instants, with a time zone."""
     at_local: str | list[str]
-    """Instants by the clocks of ``tz``: 2026-12-24T18:00."""
+    """Local times in ``tz``: 2026-12-24T18:00."""
     calendar_rule: str | list[str]
     """Times on matching days: ``days=-1 times=09:00`` is the last day of each month at 9."""
     delay: Span

@@ -353,7 +353,7 @@ impl Attempt {
             "not started" => Outcome::NotStarted { message },
             "unknown" => self.run()?.unknown(message),
             "unanswered" => self.run()?.unanswered(message),
-            _ => return Err(PyValueError::new_err(format!("result: {result:?} is none"))),
+            _ => return Err(PyValueError::new_err(format!("result: unknown value {result:?}"))),
         };
         let Begun { stage, ending, .. } = self.begun()?;
         let is_heard = stage.stage.swap(ENDED, Ordering::AcqRel) == RUNNING;
@@ -370,7 +370,7 @@ impl Attempt {
 /// A span of time from Python, whose numbers may be anything.
 pub(crate) fn duration(name: &str, seconds: f64) -> PyResult<Duration> {
     Duration::try_from_secs_f64(seconds)
-        .map_err(|error| PyValueError::new_err(format!("{name}: {seconds} is no span of time: {error}")))
+        .map_err(|error| PyValueError::new_err(format!("{name}: {seconds} is not a valid duration: {error}")))
 }
 
 /// A function that goes on although its run was given up.

@@ -41,7 +41,7 @@ impl Call {
     fn take(&self) -> PyResult<Answering> {
         self.generation.check()?;
         let future = self.future.lock().unwrap_or_else(PoisonError::into_inner).take();
-        future.ok_or_else(|| PyRuntimeError::new_err("the call was made before"))
+        future.ok_or_else(|| PyRuntimeError::new_err("the call was already made"))
     }
 }
 

@@ -123,7 +123,7 @@ impl Engine {
     fn start(&self, level: u8) -> PyResult<()> {
         self.generation.check()?;
         let executor = lock(&self.executor).take();
-        let executor = executor.ok_or_else(|| PyRuntimeError::new_err("the executor was started before"))?;
+        let executor = executor.ok_or_else(|| PyRuntimeError::new_err("the executor was already started"))?;
         log::listen(&self.log, level);
         let (shutdown, ended) = (self.shutdown.clone(), Arc::clone(&self.ended));
         let events = Arc::clone(&self.events);

@@ -43,7 +43,7 @@ impl Handler for Function {
     async fn run(&self, run: RunContext) -> Outcome {
         let Some(place) = self.pool.place() else {
             run.hold_offers(NO_THREAD);
-            let message = "all threads are taken by functions that go on although they were told to end";
+            let message = "all threads are taken by functions that ignore cancellation";
             return Outcome::NotStarted { message: message.to_owned() };
         };
         let cancelled = run.cancelled.clone();

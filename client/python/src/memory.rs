@@ -283,7 +283,7 @@ fn values(
         return Ok(values);
     }
     let why = format!(
-        "the values {given:?} do not fit the parameters: {}",
+        "the values {given:?} do not match the parameters: {}",
         belfry_schedule::params::words(declared)
     );
     Err(ClientError::InvalidArgument(refusal("INVALID_PARAMS", why)))

@@ -37,7 +37,7 @@ impl Generation {
             return Ok(());
         }
         Err(PyRuntimeError::new_err(
-            "this belongs to the process from which this one was forked, and none of its threads are here: start \
+            "this object belongs to the parent process, and its threads did not survive the fork: start \
              executors after the fork, or start processes with the method \"spawn\"",
         ))
     }

@@ -57,7 +57,7 @@ def test_bad_input_names_the_parameter_and_is_not_retried() -> None:
 
     executor = executor_with(work)
     for payload, words in [
-        (b"no json", "the payload is no JSON"),
+        (b"no json", "the payload is not JSON"),
         (b"", "the schedule has no payload"),
         ([1], "the payload is of the type list"),
     ]:

@@ -120,7 +120,7 @@ def test_a_model_that_would_arrive_changed_is_not_sent() -> None:
     class Login(pydantic.BaseModel):
         password: pydantic.SecretStr
 
-    with pytest.raises(ValueError, match=r"payload: Login\.password changes on its way through JSON"):
+    with pytest.raises(ValueError, match=r"payload: Login\.password changes when converted to JSON"):
         belfry.Run.trial(Login(password=pydantic.SecretStr("correct horse")))
 
 

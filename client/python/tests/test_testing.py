@@ -60,7 +60,7 @@ def test_a_chain_is_stored_and_triggered_as_a_whole(client: belfry.Client) -> No
     assert found(client, "load").next_time == found(client, "extract").next_time
     client.trigger("extract", downstream=True)
     assert [run.state for run in client.runs("load")] == ["DUE"]
-    with pytest.raises(belfry.BelfryError, match="makes a circle"):
+    with pytest.raises(belfry.BelfryError, match="forms a cycle"):
         client.ensure("extract", handler="nobody", after="load")
 
 
@@ -129,7 +129,7 @@ def test_a_payload_is_read_back_so_that_ensure_keeps_its_bytes(
         ("appointment:7", {}, belfry.InvalidArgument, "replace the other characters, as in `appointment-7`"),
         ("x" * 129, {}, belfry.InvalidArgument, "129 bytes: at most 128"),
         ("wrong", {"cron": "every day"}, belfry.InvalidArgument, r"timing.include\[0\]"),
-        ("wrong", {"at": datetime(2020, 1, 1, tzinfo=BERLIN)}, belfry.InvalidArgument, "must lie in the future"),
+        ("wrong", {"at": datetime(2020, 1, 1, tzinfo=BERLIN)}, belfry.InvalidArgument, "must be in the future"),
         ("wrong", {"payload": bytes(300_000)}, belfry.InvalidArgument, "limits.payload_bytes_max"),
         ("wrong", {"lease": 1}, belfry.InvalidArgument, "lease_duration"),
         ("wrong", {"tz": "Berlin"}, belfry.InvalidArgument, "Europe/Berlin"),

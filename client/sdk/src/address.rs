@@ -45,7 +45,7 @@ impl Address {
         let uri: Uri = full.parse().map_err(|_| bad("it cannot be read as a URI"))?;
         match uri.scheme_str() {
             Some(PLAIN) if has_credentials && !uri.host().is_some_and(is_this_host) => {
-                return Err(bad("a token never goes to another host in plain: leave out http://"));
+                return Err(bad("a token is never sent to another host unencrypted: leave out http://"));
             }
             Some(PLAIN) => {}
             Some(SECURED) if has_credentials => {}
@@ -59,7 +59,11 @@ impl Address {
             // An IPv6 address has colons of its own, between brackets.
             let behind_host = uri.authority().and_then(|authority| authority.as_str().rsplit(']').next());
             let has_text = behind_host.is_some_and(|rest| rest.contains(':'));
-            return Err(bad(if has_text { "its port is no number up to 65535" } else { "it has no port" }));
+            return Err(bad(if has_text {
+                "its port is not a number up to 65535"
+            } else {
+                "it has no port"
+            }));
         }
         if uri.path() != "/" || uri.query().is_some() {
             return Err(bad("it has a path"));
@@ -188,7 +192,7 @@ mod tests {
         for text in ["http://127.0.0.1:1", "http://[::1]:1", "http://localhost:1"] {
             assert_eq!(with_token(text).as_deref(), Ok(text));
         }
-        assert!(with_token("http://a:1").unwrap_err().cause.contains("in plain"));
+        assert!(with_token("http://a:1").unwrap_err().cause.contains("unencrypted"));
         let mut directory = Directory::new(vec![Address::parse("a:1", true).unwrap()]).unwrap();
         assert!(directory.follow(&Address::parse("a:1", true).unwrap(), "b:1"));
         assert_eq!(directory.target().to_string(), "https://b:1");
@@ -213,7 +217,7 @@ mod tests {
         }
         let cause = |text| Address::parse(text, false).unwrap_err().cause;
         assert_eq!([cause("a"), cause("[::1]")], ["it has no port"; 2]);
-        assert_eq!([cause("a:x"), cause("[::1]:70000")], ["its port is no number up to 65535"; 2]);
+        assert_eq!([cause("a:x"), cause("[::1]:70000")], ["its port is not a number up to 65535"; 2]);
     }
 
     #[test]

@@ -30,7 +30,7 @@ pub enum ClientError {
     #[error("already exists: {0}; choose another name or update the existing one")]
     AlreadyExists(Box<Refusal>),
     /// Another caller has changed the resource meanwhile: the etag is not the current one.
-    #[error("conflict: {0}; read it again and repeat the change on what you read")]
+    #[error("conflict: {0}; read it again and retry the change")]
     Conflict(Box<Refusal>),
     /// The request breaks the rules of the contract; [`ClientError::fields`] says where.
     #[error("invalid request: {0}")]
@@ -52,7 +52,7 @@ pub enum ClientError {
     #[error("too far behind: {0}")]
     Compacted(Box<Refusal>),
     /// Nodes answer, but none of them leads or knows a leader.
-    #[error("no leader: {0}; check that most nodes are up, then try again")]
+    #[error("no leader: {0}; check that a majority of nodes are up, then try again")]
     NoLeader(Box<Refusal>),
     /// No node answered in time. A mutation that fails so was certainly not carried out.
     #[error("no node answered at {}: {cause}; check the endpoints and the network", endpoints.join(", "))]
@@ -287,7 +287,7 @@ pub(crate) fn innermost(error: &dyn std::error::Error) -> String {
 
 fn not_ended(limit: Duration, cause: Option<&ClientError>) -> String {
     match cause {
-        Some(cause) => format!("the run was made, and its end is not known ({cause})"),
+        Some(cause) => format!("the run was created, but its result is not known ({cause})"),
         None => format!("the run has not ended within {}", belfry_timing::format_duration(limit)),
     }
 }
@@ -295,9 +295,11 @@ fn not_ended(limit: Duration, cause: Option<&ClientError>) -> String {
 fn advice(request_id: Option<&str>) -> String {
     match request_id {
         Some(id) => {
-            format!("repeat the same request with request id {id} to learn it, that is not a second write")
+            format!(
+                "repeat the same request with request id {id} to find out; the change is applied only once"
+            )
         }
-        None => "look at the current state before you repeat it".to_owned(),
+        None => "check the current state before you retry".to_owned(),
     }
 }
 
@@ -307,7 +309,7 @@ fn code_words(code: Code) -> &'static str {
         Code::Unimplemented => {
             "the node does not know this call, its release may be older or this is not its API port"
         }
-        Code::Internal | Code::DataLoss => "the node failed, its log says more",
+        Code::Internal | Code::DataLoss => "the node failed, see its log",
         Code::Cancelled => "the call was cancelled",
         Code::DeadlineExceeded => "the node ran out of time",
         Code::Unavailable => "the node is not available now, try again",
@@ -355,15 +357,12 @@ mod tests {
         let details = ErrorDetails::with_error_info("ETAG_MISMATCH", "belfry", []);
         let conflict = ClientError::refused(status(Code::Aborted, "etag is 4, not 3", details));
         assert_eq!(conflict.reason(), Some("ETAG_MISMATCH"));
-        assert_eq!(
-            conflict.to_string(),
-            "conflict: etag is 4, not 3; read it again and repeat the change on what you read"
-        );
+        assert_eq!(conflict.to_string(), "conflict: etag is 4, not 3; read it again and retry the change");
         let unknown =
             ClientError::OutcomeUnknown { request_id: Some("R".into()), cause: "connection lost".into() };
         assert_eq!(
             unknown.to_string(),
-            "outcome unknown: connection lost; repeat the same request with request id R to learn it, that is not a second write"
+            "outcome unknown: connection lost; repeat the same request with request id R to find out; the change is applied only once"
         );
     }
 

@@ -84,7 +84,7 @@ export class Client {
       return ended().catch((cause: unknown) => {
         // Any other error would say that nothing was done, and the caller would trigger again.
         if (cause instanceof NotEnded) throw cause;
-        throw new NotEnded(`${run.name} was triggered, and its end is not known: ${String(cause)}`, { cause });
+        throw new NotEnded(`${run.name} was triggered, and its result is not known: ${String(cause)}`, { cause });
       });
     };
     return Object.assign(made, { wait });

@@ -83,7 +83,7 @@ export class Executor {
       throw refuse("its input needs a schema: give `{ input: schema }`");
     }
     refuseUnknown<Partial<Code>>(options, ["input", "slots"]);
-    if (this.#handlers.has(name)) throw refuse("exists already: give each handler its own name");
+    if (this.#handlers.has(name)) throw refuse("already exists: give each handler its own name");
     if (this.#serving) throw refuse("comes too late: add all handlers before `run`");
     this.#handlers.set(name, { ...options, work });
     return { name };

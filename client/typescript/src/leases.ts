@@ -223,7 +223,7 @@ export class Leases {
     } else if (asked.cancel?.fencingToken === token) {
       this.#end(grant, token, { result: "CANCELLED", message: `cancelled before it began: ${asked.cancel.reason}` });
     } else if (this.isDraining || now() - asked.sentAt >= grant.leaseDurationMs) {
-      const message = this.isDraining ? "the executor is draining" : "the answer to the begin took longer than the lease";
+      const message = this.isDraining ? "the executor is draining" : "the answer to the start request took longer than the lease";
       this.#end(grant, token, { result: "NOT_STARTED", message });
     } else {
       const cell = new Int32Array(new SharedArrayBuffer(4));

@@ -86,7 +86,7 @@ function addressOf(given: string, hasToken: boolean): Address {
   const isSecured = scheme ? scheme.toLowerCase() === "https" : hasToken;
   if (isSecured && !hasToken) throw invalid("endpoints", "https needs a token, which says which nodes to trust");
   if (hasToken && !isSecured && !/^(localhost|127(\.\d+){3}|\[::1\])$/i.test(name)) {
-    throw invalid("endpoints", "a token never goes to another host in plain: leave out http://");
+    throw invalid("endpoints", "a token is never sent to another host unencrypted: leave out http://");
   }
   return { host: name.replace(/[[\]]/g, ""), port: Number(port), text: `${name}:${Number(port)}`, isSecured };
 }
@@ -168,13 +168,13 @@ async function authorityOf({ host, port, text }: Address, servername: string, ke
     if (authority && keys.includes(fingerprintOf(authority))) return authority.toString();
   } catch (error) {
     const { code = "", message } = error as NodeJS.ErrnoException;
-    const cause = code.startsWith("ERR_SSL") ? "it speaks no TLS, so it has no cluster key or this is not its API port"
+    const cause = code.startsWith("ERR_SSL") ? "it does not use TLS, so it has no cluster key or this is not its API port"
       : code === "ABORT_ERR" ? "no answer in time" : message;
     throw new Unreachable(`cannot connect to ${text}: ${cause}`);
   } finally {
     socket.destroy();
   }
-  throw new OtherCluster(`the node at ${text} belongs to another cluster than the token`);
+  throw new OtherCluster(`the node at ${text} belongs to a different cluster than the token`);
 }
 
 /** The wait after so many failed tries in a row: none within a round over the nodes, and longer after each round. */

@@ -44,7 +44,7 @@ test("wrong credentials are named", async () => {
   await assert.rejects(new Client({ endpoints, timeout: "1s" }).findSchedule("work"), /token/);
   assert.throws(() => new Client({ endpoints, token: editor.slice(1) }), /no valid token/);
   assert.throws(() => new Client({ endpoints, tokenFile: join(folder, "none") }), /tokenFile: cannot be read/);
-  assert.throws(() => new Client({ endpoints: "http://node.invalid:7400", token: editor }), /another host in plain/);
+  assert.throws(() => new Client({ endpoints: "http://node.invalid:7400", token: editor }), /another host unencrypted/);
 });
 
 test("a token is printed neither with its client or executor, nor as the name of a file", () => {

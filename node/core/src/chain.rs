@@ -128,10 +128,10 @@ pub enum ChainProblem {
     #[error("`after` names {0}, which does not exist in its namespace: create {0} first")]
     Missing(String),
     /// The path from the schedule back to itself.
-    #[error("`after` makes a circle ({}): remove one of these links", .0.join(" after "))]
+    #[error("`after` forms a cycle ({}): remove one of these links", .0.join(" after "))]
     Circle(Vec<String>),
     /// The leader has no instant left.
-    #[error("it cannot follow {0}, which is COMPLETED: give one of them a timing with instants to come")]
+    #[error("it cannot follow {0}, which is COMPLETED: give one of them a timing with future instants")]
     Completed(String),
     /// The named schedule has as many dependents as it may.
     #[error("{DEPENDENTS_MAX} schedules run after {0}, which is the limit: name one of those instead")]

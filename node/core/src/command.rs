@@ -660,7 +660,7 @@ pub enum Rejection {
         key: ScheduleKey,
     },
     /// Another caller changed the schedule in between.
-    #[error("{key} was changed in between: its etag is now {current}")]
+    #[error("{key} was changed concurrently: its etag is now {current}")]
     RevisionMismatch {
         /// The name.
         key: ScheduleKey,
@@ -689,7 +689,7 @@ pub enum Rejection {
         waiting: usize,
     },
     /// A trigger that wants to run alone found other runs.
-    #[error("{key} has runs that wait or run already")]
+    #[error("{key} already has waiting or running runs")]
     Busy {
         /// The name.
         key: ScheduleKey,
@@ -770,7 +770,7 @@ pub enum Rejection {
         reason: String,
     },
     /// A schedule of this name has had the instant that has passed.
-    #[error("{key} has had this instant already, so it does not run again")]
+    #[error("{key} already had this instant, so it does not run again")]
     AlreadyFired {
         /// The name.
         key: ScheduleKey,
@@ -787,7 +787,7 @@ pub enum Rejection {
     },
     /// The cluster does not know any more what the run executed.
     #[error(
-        "{key} was changed since this run, and its definition of then (generation {then}) is not known any more: run the instant with the present one (generation {current}) by a backfill in the mode REPROCESS"
+        "{key} was changed since this run, and its definition at that time (generation {then}) is not known any more: run the instant with the current one (generation {current}) using a backfill in REPROCESS mode"
     )]
     DefinitionForgotten {
         /// The schedule.
@@ -804,7 +804,7 @@ pub enum Rejection {
         name: ObjectName,
     },
     /// Another caller changed the object in between.
-    #[error("{name} was changed in between: its etag is now {current}")]
+    #[error("{name} was changed concurrently: its etag is now {current}")]
     ObjectRevisionMismatch {
         /// Its name.
         name: ObjectName,
@@ -820,7 +820,7 @@ pub enum Rejection {
         by: ScheduleKey,
     },
     /// The account has as many tokens as it may.
-    #[error("account {account} has {TOKENS_MAX} tokens, as many as it may: revoke one")]
+    #[error("account {account} has {TOKENS_MAX} tokens, which is the limit: revoke one")]
     TooManyTokens {
         /// The account.
         account: ArcStr,
@@ -840,10 +840,10 @@ pub enum Rejection {
         why: &'static str,
     },
     /// The token is that of another account.
-    #[error("the token is that of another account: make a new one")]
+    #[error("the token belongs to another account: make a new one")]
     TokenTaken,
     /// The namespace has as many schedules as it may.
-    #[error("namespace {namespace} has {max} schedules, as many as it may (schedules_max)")]
+    #[error("namespace {namespace} has {max} schedules, which is the limit (schedules_max)")]
     TooManySchedules {
         /// The namespace.
         namespace: ArcStr,

@@ -71,7 +71,7 @@ impl Fault {
         match self {
             Fault::Overdue => "Schedules with a start that is overdue",
             Fault::SuccessMissed => "Schedules that miss a success",
-            Fault::Ahead => "Schedules that start nothing until a time to come, because a clock was ahead",
+            Fault::Ahead => "Schedules that start nothing until a future time, because a clock was ahead",
             Fault::Slow => "Schedules with a run that takes longer than expected",
         }
     }

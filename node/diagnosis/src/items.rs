@@ -112,5 +112,5 @@ pub fn left_out(state: &State, group: &Schedule, executors: &[pb::ExecutorStatus
         true => "the roster or the namespace (schedules_max) is full",
         false => "they need this release, and a --name of letters, digits, `-`, `_` and `.`",
     };
-    (!names.is_empty()).then(|| format!("these executors fit, but are not on the roster: {names}; {why}"))
+    (!names.is_empty()).then(|| format!("these executors match, but are not on the roster: {names}; {why}"))
 }

@@ -47,7 +47,7 @@ pub enum NameError {
     Segment(#[from] SegmentError),
     /// It is not the id of a run.
     #[error(
-        "`{text}` is not the id of a run: write its nominal time in UTC, as in 20261123T020000Z, with -manual behind it if it was triggered, -backfill7 if backfill 7 made it, or -repeat and its number if it repeats another run"
+        "`{text}` is not the id of a run: write its nominal time in UTC, as in 20261123T020000Z, followed by -manual if it was triggered, -backfill7 if backfill 7 made it, or -repeat and its number if it repeats another run"
     )]
     Run {
         /// As given, cut if it is long.

@@ -18,7 +18,7 @@ use crate::{Owing, Unserved, wire};
 
 /// The remedy for a run whose work cannot begin.
 pub(crate) const REMOVE_OBSTACLE: &str =
-    "Fix what the message names. The run is tried again until its attempt timeout is over";
+    "Fix the problem in the message. The run is retried until its attempt timeout passes";
 
 /// Advice that no single call carries out.
 pub(crate) fn advice(text: impl Into<String>, command: impl Into<String>) -> Step {
@@ -103,7 +103,7 @@ pub(crate) fn trigger(schedule: &str, text: &str) -> Step {
 
 pub(crate) fn allow_more_runs(schedule: &str) -> Step {
     let command = format!("belfry schedule set {} --max-runs N", short(schedule));
-    advice("The schedule has reached its limit of runs. Raise the limit if it should go on", command)
+    advice("The schedule has reached its limit of runs. Raise the limit if it should continue", command)
 }
 
 pub(crate) fn resume_pool(pool: &str) -> Step {
@@ -190,7 +190,7 @@ pub(crate) fn serve(unserved: &Unserved) -> Vec<Step> {
     }
     let (flag, text) = match owing {
         Owing::Failed => (" --failed", "Fix the cause, then run it again"),
-        Owing::Missed | Owing::Blurred => ("", "Run it if its work is still wanted"),
+        Owing::Missed | Owing::Blurred => ("", "Run it if its work is still needed"),
     };
     match run {
         _ if *owing == Owing::Blurred => steps.push(advice(

@@ -89,7 +89,9 @@ impl Elections {
         let Some(leader) = leader.filter(|_| leader != former) else { return };
         let text = match (self.sentences.is_empty(), now.since(self.lost_at).as_secs()) {
             (true, _) => {
-                format!("Node {own} started, with node {leader} as the leader. It knows no earlier ones")
+                format!(
+                    "Node {own} started, with node {leader} as the leader. It has no record of earlier leaders"
+                )
             }
             (false, 0) => format!("Node {leader} became the leader"),
             (false, gap) => format!("Node {leader} became the leader, after {gap} s without one"),
@@ -352,7 +354,7 @@ mod tests {
         }
         let sentences: Vec<_> = elections.sentences.iter().rev().map(|(_, text)| text.as_str()).collect();
         let expected = [
-            "Node 3 started, with node 1 as the leader. It knows no earlier ones",
+            "Node 3 started, with node 1 as the leader. It has no record of earlier leaders",
             "Node 2 became the leader, after 3 s without one",
             "Node 3 became the leader",
         ];

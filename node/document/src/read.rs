@@ -175,7 +175,7 @@ impl Reader {
 
     fn check_rivals(&mut self, field: &FieldDescriptor, given: &[&FieldDescriptor]) -> Option<()> {
         if self.is_file() && given.contains(&field) {
-            return self.refuse("is given as text and as base64: give one of the two");
+            return self.refuse("is given both as text and as base64: give one of the two");
         }
         let Some(oneof) = field.containing_oneof() else { return Some(()) };
         match oneof.fields().find(|rival| rival != field && given.contains(&rival)) {
@@ -257,7 +257,7 @@ impl Reader {
                 Some(text) if shape.descriptor.name() == "Weekday" => dynamic(kind, &self.weekday(text)?),
                 _ => Some(Dynamic::Message(self.dynamic(value, shape, zone, &[]))),
             },
-            Form::Error | Form::Map(_) => self.refuse("appears in answers only: leave it out"),
+            Form::Error | Form::Map(_) => self.refuse("is output only: leave it out"),
         }
     }
 

@@ -90,7 +90,7 @@ fn the_dialects_differ_as_their_table_says() {
         (json!({ "pol": null }), Err("unknown field `pol`: did you mean `pool`?"), Ok(json!({}))),
         (
             handler(json!({ "payload": "a", "payload_base64": "Yg==" })),
-            Err("is given as text and as base64"),
+            Err("is given both as text and as base64"),
             Ok(handler(json!({ "payload": "b" }))),
         ),
     ] {

@@ -66,10 +66,10 @@ pub enum Fault {
     #[error("is not the UTF-16 that the file's first bytes announce: save the file as UTF-8")]
     NotUtf16,
     /// Binary data, or UTF-16 without its mark.
-    #[error("has a zero byte: the file is no text, or UTF-16 without a byte-order mark; save it as UTF-8")]
+    #[error("has a zero byte: the file is binary, or UTF-16 without a byte-order mark; save it as UTF-8")]
     Zero,
     /// A ZIP archive, such as a spreadsheet or another office document.
-    #[error("begins a ZIP archive, as a spreadsheet (.xlsx, .ods) is one: save it as text, a table as CSV")]
+    #[error("starts a ZIP archive, such as a spreadsheet (.xlsx, .ods): save it as text, a table as CSV")]
     Archive,
 }
 
@@ -169,13 +169,11 @@ fn blemish_of(line: &str, syntax: Syntax) -> Option<&'static str> {
     } else if body.starts_with("//") || body.starts_with("/*") {
         Some("begins with a comment of another language: write `#`, or none in JSON")
     } else if indent.contains('\t') && syntax == Syntax::Yaml {
-        Some("is indented by a tab: write blanks")
+        Some("is indented with a tab: use spaces")
     } else if indent.contains('\u{a0}') || has(&[":\u{a0}", "-\u{a0}", "=\u{a0}", "\u{a0}="]) {
-        Some("has a no-break space, as text from web pages has: write a plain one")
+        Some("has a no-break space, which is common in text from web pages: use a plain space")
     } else if body.starts_with("{{") || has(&[": {{", "- {{"]) {
-        Some(
-            "has `{{`, which belongs to a template: use what the template makes, as `helm template` prints it",
-        )
+        Some("has `{{`, which belongs to a template: use the rendered template, as `helm template` prints it")
     } else {
         None
     }
@@ -230,7 +228,7 @@ mod tests {
     fn what_breaks_a_text_is_found_with_its_line() {
         for (text, expected) in [
             ("```yaml\nname: a\n```\n", "line 1 begins with ```"),
-            ("name: a\n\tpool: b\n", "line 2 is indented by a tab"),
+            ("name: a\n\tpool: b\n", "line 2 is indented with a tab"),
             ("# // {{\nname:\u{a0}a\n", "line 2 has a no-break space"),
             ("name: {{ .Values.name }}\n", "line 1 has `{{`"),
             ("// later\n{}", "line 1 begins with a comment"),

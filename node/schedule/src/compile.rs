@@ -116,7 +116,7 @@ pub(crate) enum ModeProblem {
     #[error("is required: INCLUDE, EXCLUDE or FREEZE")]
     Unset,
     /// A newer cluster may have it.
-    #[error("{0} is no mode that this release knows: it has INCLUDE, EXCLUDE and FREEZE")]
+    #[error("unknown mode {0}: this release supports INCLUDE, EXCLUDE and FREEZE")]
     Unknown(i32),
 }
 

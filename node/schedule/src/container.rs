@@ -46,7 +46,7 @@ impl<'a> Volume<'a> {
 /// Checks a path or the name of a volume. The engine would read a comma or a quote as the start of another option.
 pub fn check_source(source: &str) -> Result<(), &'static str> {
     if source.contains([',', '"', ':']) || source.contains(char::is_control) || source.trim() != source {
-        Err("has a comma, a colon, a quote or a stray blank in a path: use a symbolic link with a plain name")
+        Err("has a comma, a colon, a quote or a stray space in a path: use a symbolic link with a plain name")
     } else if source.split('/').any(|part| part == "..") {
         Err("has `..` in a path: write the path without it")
     } else if source.starts_with('/') || is_name(source) {
@@ -97,7 +97,7 @@ pub(crate) fn check_options(container: &pb::ContainerTarget, found: &mut Violati
         if let Some(volume) = found.take(&field, Volume::parse(volume))
             && !targets.insert(std::path::Path::new(volume.target))
         {
-            found.add(field, "has the same place in the container as an earlier volume: choose another");
+            found.add(field, "has the same mount point as an earlier volume: choose another");
         }
     }
     for (name, text, checked) in [

@@ -108,7 +108,7 @@ impl NamePart {
         if !name.bytes().chain(namespace_end.unwrap_or_default().bytes()).all(fits) {
             let word: String = word.chars().take(80).collect();
             return Err(format!(
-                "`{word}` is no condition: write a part of the name, a label such as team=billing, or state:paused"
+                "`{word}` is not a valid condition: write a part of the name, a label such as team=billing, or state:paused"
             ));
         }
         Ok(Self { namespace_end: namespace_end.map(str::to_owned), name: name.to_owned() })
@@ -138,7 +138,7 @@ impl Wanted {
             other => {
                 let other: String = other.chars().take(80).collect();
                 Err(format!(
-                    "`state:{other}` is no condition: write state:active, state:paused, state:completed or state:failing"
+                    "`state:{other}` is not a valid condition: write state:active, state:paused, state:completed or state:failing"
                 ))
             }
         }

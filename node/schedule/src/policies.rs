@@ -74,7 +74,8 @@ impl Reader<'_> {
         if policies.window_policy() == pb::WindowPolicy::SinceSuccess
             && policies.overlap_policy() == pb::OverlapPolicy::Allow
         {
-            let why = "SINCE_SUCCESS needs runs that follow each other: with ALLOW two would stand for the same time";
+            let why =
+                "SINCE_SUCCESS needs runs that do not overlap: with ALLOW, two would cover the same time";
             found.add(field("window_policy"), why);
         }
         policies
@@ -124,7 +125,7 @@ fn read_misfire_window(
             check_duration(field("misfire_window"), given, (Duration::from_secs(1), LONG), found);
         }
         Some(_) => {
-            found.add(field("misfire_window"), "means something with SKIP and FIRE_ALL only: leave it out");
+            found.add(field("misfire_window"), "applies only to SKIP and FIRE_ALL: leave it out");
         }
     }
 }
@@ -137,7 +138,7 @@ fn read_count(name: &str, value: &mut u32, count: Option<Count>, goes_with: &str
             found.add(field(name), format_args!("{given} is more than {}", count.max));
         }
         (None, 1..) => {
-            found.add(field(name), format_args!("means something with {goes_with} only: leave it 0"));
+            found.add(field(name), format_args!("applies only to {goes_with}: leave it 0"));
         }
         (Some(_), _) | (None, 0) => {}
     }

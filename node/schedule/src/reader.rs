@@ -185,6 +185,6 @@ pub(crate) fn choose<T: TryFrom<i32> + Into<i32>>(
     if *value == 0 {
         *value = default.into();
     } else if T::try_from(*value).is_err() {
-        found.add(field, format_args!("{value} is no policy that this release knows: it has {known}"));
+        found.add(field, format_args!("unknown policy {value}: this release supports {known}"));
     }
 }

@@ -113,11 +113,12 @@ pub fn read_pool(given: &pb::Pool, limits: &Limits, found: &mut Violations) {
     found.limit("pool.description", given.description.len(), max, "bytes");
     if let Some(rate) = &given.rate {
         if rate.count == 0 {
-            found.add("pool.rate.count", "must be at least 1: to let nothing begin, pause the pool");
+            found
+                .add("pool.rate.count", "must be at least 1: to stop all runs from starting, pause the pool");
         }
         match rate.per {
             Some(per) => check_duration("pool.rate.per", per, PER, found),
-            None => found.add("pool.rate.per", "is required: so many starts in how long?"),
+            None => found.add("pool.rate.per", "is required: give the period that the count applies to"),
         }
     }
     if let Some(pause) = &given.pause {
@@ -128,7 +129,7 @@ pub fn read_pool(given: &pb::Pool, limits: &Limits, found: &mut Violations) {
 /// Reads the actor and the reason of a pause. `prefix` is its path in the request, with the dot behind it.
 pub fn read_pause(prefix: &str, (actor, reason): (&str, &str), limits: &Limits, found: &mut Violations) {
     if reason.trim().is_empty() {
-        let why = "is required: whoever finds it paused at night wants to know why";
+        let why = "is required: say why it is paused";
         found.add(format_args!("{prefix}reason"), why);
     }
     found.limit(format_args!("{prefix}reason"), reason.len(), limits.description_bytes_max, "bytes");

@@ -79,7 +79,9 @@ impl Condition {
         let key = condition.key();
         if key.is_empty() || key.contains(['!', '=', ' ']) {
             let text: String = text.chars().take(80).collect();
-            return Err(format!("`{text}` is no condition: write key=value, key!=value, key or !key"));
+            return Err(format!(
+                "`{text}` is not a valid condition: write key=value, key!=value, key or !key"
+            ));
         }
         Ok(condition)
     }

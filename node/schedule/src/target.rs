@@ -99,7 +99,7 @@ pub fn plain_secrets(target: &Kind) -> Vec<String> {
     plain
         .map(|(name, _)| {
             format!(
-                "the {what} {name} seems to have a secret, which everybody reads who may view the schedule: \
+                "the {what} {name} seems to contain a secret, which anyone who can view the schedule can read: \
                  {flag} {name}=NAME takes it from the executor's host"
             )
         })
@@ -144,7 +144,7 @@ fn check_container(container: &pb::ContainerTarget, found: &mut Violations) {
     }
     if let Some(command) = &container.command {
         if !command.secrets.is_empty() {
-            let why = "are not for containers: have the engine or the image bring them";
+            let why = "are not supported for containers: provide them through the engine or the image";
             found.add("schedule.target.container.command.secrets", why);
         }
         if !command.working_directory.is_empty() && !command.working_directory.starts_with('/') {

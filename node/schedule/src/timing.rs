@@ -142,12 +142,12 @@ impl Reader<'_> {
                 let hint = if (0..=now).contains(&at) { ALLOW_PAST } else { "" };
                 let [shown, now] = [at, now].map(format_time);
                 let why = format_args!(
-                    "{shown} must lie in the future (it is {now}) and before the year 2101{hint}"
+                    "{shown} must be in the future (it is {now}) and before the year 2101{hint}"
                 );
                 found.add(field, why);
             }
             None if at >= HORIZON_UNIX_MILLIS => {
-                found.add(field, format_args!("{} must lie before the year 2101", format_time(at)));
+                found.add(field, format_args!("{} must be before the year 2101", format_time(at)));
             }
             Some(_) | None => {}
         }
@@ -177,13 +177,14 @@ impl Reader<'_> {
     ) {
         let is_delay = |rule: &pb::Rule| matches!(rule.rule, Some(Kind::FixedDelay(_)));
         if timing.exclude.iter().any(is_delay) {
-            found.add(format_args!("{FIELD}.exclude"), "cannot have a fixed_delay: it names no instants");
+            found.add(format_args!("{FIELD}.exclude"), "cannot have a fixed_delay, which has no instants");
             return;
         }
         if timing.include.iter().any(is_delay) {
             let alone = timing.include.len() == 1 && timing.exclude.is_empty() && timing.calendars.is_empty();
             if !alone {
-                let why = "has a fixed_delay with something beside it: it goes with no other rule, exclude or calendar";
+                let why =
+                    "a fixed_delay (--delay) cannot be combined with other rules, exclusions or calendars";
                 found.add(format_args!("{FIELD}.include"), why);
             }
             if has_business_days(timing) {
@@ -209,7 +210,7 @@ impl Reader<'_> {
                 true => "name days that exist in its workweek, or ",
                 false => "",
             };
-            let why = format_args!("has no instant{when}: {days}loosen its excludes, its start or its end");
+            let why = format_args!("has no instant{when}: {days}loosen its exclusions, its start or its end");
             found.add(FIELD, why);
         }
     }

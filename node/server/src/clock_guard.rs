@@ -108,9 +108,7 @@ impl ClockGuard {
 
     async fn hand_over(&self, comparison: &Comparison) {
         let Some(to) = successor(&self.replica.status(), comparison, self.clock.bound()) else {
-            tracing::error!(
-                "no other voter has a clock to be trusted and has answered: this node goes on leading"
-            );
+            tracing::error!("no other voter with a trusted clock has answered: this node remains the leader");
             return;
         };
         match self.replica.transfer_leadership(Some(to)).await {
@@ -128,7 +126,7 @@ pub(crate) async fn may_lead(clock: &GuardedClock, leadership: watch::Receiver<L
         biased;
         () = clock.compared() => {}
         () = led_for(leadership, FIRST_COMPARISON_TIMEOUT) => {
-            tracing::warn!("no other member tells its time: this node's clock is believed");
+            tracing::warn!("no other member reports its time: trusting this node's clock");
         }
     }
 }
@@ -178,7 +176,7 @@ impl Verdict {
                 apart_ms = comparison.latest.0 - comparison.reference.0,
                 bound_ms,
                 "two clocks differ by more than clock.offset_max, and no third one decides: runs follow the earlier \
-                 one, and no timing can start; set the clocks right, or start the nodes that are away"
+                 one, and no timing can start; correct the clocks, or start the nodes that are down"
             ),
             (Verdict::Good | Verdict::Split, Verdict::Out) => tracing::error!(
                 ahead_ms,
@@ -201,12 +199,12 @@ fn say_jump(before: Jump, now: Jump) {
     match (before, now) {
         (Jump::None | Jump::Lasted(_), Jump::Held(ahead_ms)) => tracing::warn!(
             ahead_ms,
-            "this node's clock jumped ahead: it is not believed before the jump has lasted for clock.jump_held_for; \
+            "this node's clock jumped ahead: it is not trusted until the jump has lasted for clock.jump_held_for; \
              is its time service running (chronyc tracking, timedatectl)?"
         ),
         (_, Jump::Lasted(ahead_ms)) => tracing::warn!(
             ahead_ms,
-            "this node's clock stays ahead and is believed now: the instants that it jumped over count as missed"
+            "this node's clock stays ahead and is now trusted: the instants that it jumped over count as missed"
         ),
         (Jump::Held(_), Jump::None) => tracing::info!("this node's clock is back where it was"),
         (Jump::Held(_), Jump::Held(_)) | (Jump::None | Jump::Lasted(_), Jump::None) => {}

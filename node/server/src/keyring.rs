@@ -182,7 +182,7 @@ impl KeyFile {
         });
         let error = (!errors.is_empty()).then(|| errors.join("; "));
         if error.is_some() && self.said != error {
-            tracing::error!(error, "the former content of the file stays in force");
+            tracing::error!(error, "keeping the previous keys");
         }
         self.said = error;
         if keys == former.keys && own == self.own {

@@ -71,7 +71,7 @@ pub enum NodeError {
     Folder(#[from] FolderError),
     /// A new node would let everybody in who reaches it.
     #[error(
-        "this node has no cluster key, and listens on an address that other hosts reach ({address}): whoever reaches it could run commands on every executor; make a key by `belfry key new cluster.key`, copy it to every node and set security.key_file, or give --insecure"
+        "this node has no cluster key, and listens on an address that other hosts reach ({address}): anyone who can reach it could run commands on every executor; create a key with `belfry key new cluster.key`, copy it to every node and set security.key_file, or give --insecure"
     )]
     Open {
         /// The address.
@@ -152,7 +152,7 @@ async fn bind_web(config: &Config) -> Result<Option<TcpListener>, NodeError> {
     let mut members = config.members().into_iter().flat_map(|member| [member.api, member.peer]);
     if listen.web_is_usual() && members.any(|address| is_of_member(&address)) {
         tracing::warn!(
-            "this node has no dashboard: a member uses its usual port; choose another one by listen.web"
+            "this node has no dashboard: a member uses its usual port; choose another one with listen.web"
         );
         return Ok(None);
     }
@@ -486,7 +486,7 @@ async fn remind_of_key(address: String, stop: CancellationToken) {
     while stop.run_until_cancelled(hours.tick()).await.is_some() {
         tracing::error!(
             address,
-            "this cluster has no key: whoever reaches the address can run commands on every executor; see docs/security.md"
+            "this cluster has no key: anyone who can reach the address can run commands on every executor; see docs/security.md"
         );
     }
 }

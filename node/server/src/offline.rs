@@ -53,7 +53,7 @@ pub enum OfflineError {
     },
     /// The counters of the new cluster would not fit into JSON numbers.
     #[error(
-        "the clock of this host is past the year 2254, and fencing tokens begin at its time: set the clock right"
+        "the clock of this host is past the year 2254, and fencing tokens begin at its time: correct the clock"
     )]
     ClockAhead,
     /// The file cannot be written.

@@ -43,7 +43,7 @@ impl Owner {
 
     /// An owner that logs the end of each task. Its user starts the task again, after [`RESTART_AFTER`].
     pub(crate) fn restarting() -> Self {
-        Self::new(|ended| tracing::error!("{ended}; this is a defect of the program: it is started again"))
+        Self::new(|ended| tracing::error!("{ended}; this is a bug: it is started again"))
     }
 
     /// The task as a future to spawn (TASK-1).

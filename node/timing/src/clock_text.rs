@@ -36,7 +36,7 @@ pub enum TimeError {
         text: String,
     },
     /// A time before the epoch. Schedules fire after it.
-    #[error("`{text}` lies before 1970: use a later time")]
+    #[error("`{text}` is before 1970: use a later time")]
     BeforeEpoch {
         /// The text.
         text: String,
@@ -285,7 +285,7 @@ mod tests {
         assert!(read("2026-02-28T24:00Z").ends_with("check the time of day"));
         assert!(read("2026-06-30T23:59:60Z").ends_with("check the time of day"));
         assert!(read("2026-06-30T23:59+24:00").ends_with("check the offset"));
-        assert!(read("1970-01-01T00:59").ends_with("lies before 1970: use a later time"));
+        assert!(read("1970-01-01T00:59").ends_with("is before 1970: use a later time"));
     }
 
     #[test]

@@ -16,7 +16,7 @@ pub enum DurationError {
     Empty,
     /// A text with other parts than numbers and units.
     #[error(
-        "`{text}` is not a duration: write one like `90s`, `1h30m` or `2d`, without signs, fractions or blanks"
+        "`{text}` is not a duration: write one like `90s`, `1h30m` or `2d`, without signs, fractions or spaces"
     )]
     Malformed {
         /// The text, cut if it is long.

@@ -32,7 +32,7 @@ pub enum Mark {
 impl fmt::Display for Mark {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Mark::MovedByGap { wall_time } => write!(f, "for {wall_time}, which the clocks jump over"),
+            Mark::MovedByGap { wall_time } => write!(f, "for {wall_time}, which a clock change skips"),
             Mark::MovedByHoliday { day } => write!(f, "for {day}, which is not a working day"),
             Mark::RepeatedHour { pass: Pass::First } => f.write_str("first of two passes of this hour"),
             Mark::RepeatedHour { pass: Pass::Second } => f.write_str("second pass of this hour"),

@@ -154,22 +154,22 @@ impl fmt::Display for Warning {
             Warning::FiresTwice { wall_time, zone } => {
                 write!(
                     f,
-                    "fires twice at {wall_time}, which the clocks of {zone} show twice: write minute and hour without `*` to fire once"
+                    "fires twice at {wall_time}, which occurs twice in {zone}: write minute and hour without `*` to fire once"
                 )
             }
             Warning::JumpedOver { wall_time, fires_at, zone } => {
-                write!(f, "fires at {fires_at} instead of {wall_time}, which the clocks of {zone} jump over")
+                write!(f, "fires at {fires_at} instead of {wall_time}, which does not exist in {zone}")
             }
             Warning::Skipped { wall_time, zone } => {
                 write!(
                     f,
-                    "does not fire at {wall_time}, which the clocks of {zone} jump over: write minute and hour without `*` to fire right after the jump"
+                    "does not fire at {wall_time}, which does not exist in {zone}: write minute and hour without `*` to fire right after the jump"
                 )
             }
             Warning::NothingLeft { would_fire_at } => {
                 write!(
                     f,
-                    "does not fire within a year: its rules would at {}, but excludes or calendars take everything away",
+                    "does not fire within a year: its rules would at {}, but exclusions or calendars remove every instant",
                     format_time(*would_fire_at)
                 )
             }

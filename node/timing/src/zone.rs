@@ -231,7 +231,7 @@ fn advice(name: &str) -> String {
     match suggestion(name).filter(|_| !has_digits) {
         Some(suggestion) => format!("did you mean `{suggestion}`?"),
         None if is_abbreviation(name) => {
-            "it is no IANA name, and abbreviations can mean several zones: use a place, such as `Europe/Berlin`"
+            "it is not an IANA name, and abbreviations can mean several zones: use a place, such as `Europe/Berlin`"
                 .to_owned()
         }
         None => "use an IANA name such as `Europe/Berlin` or `UTC`".to_owned(),
@@ -261,7 +261,7 @@ fn of_offset(minutes: i32) -> String {
     if minutes == 0 {
         return "write `UTC`".to_owned();
     }
-    let places = "a place, such as `Europe/Berlin`, keeps summer time too";
+    let places = "a place, such as `Europe/Berlin`, also follows daylight saving time";
     let side = if minutes < 0 { "behind" } else { "ahead of" };
     let hours = minutes.abs() / 60;
     // These names have the signs of POSIX, which count the other way round.
@@ -272,7 +272,7 @@ fn of_offset(minutes: i32) -> String {
                 "for clocks {hours}h {side} UTC write `{name}`, whose sign is the other way round; {places}"
             )
         }
-        Some(_) | None => "an offset is no zone: use a place, such as `Europe/Berlin`".to_owned(),
+        Some(_) | None => "an offset is not a time zone: use a place, such as `Europe/Berlin`".to_owned(),
     }
 }
 
@@ -362,7 +362,7 @@ mod tests {
         }
         for name in ["UTC+5:30", "GMT+15", "-03:30"] {
             let advice = TimeZone::parse(name).unwrap_err().advice;
-            assert!(advice.starts_with("an offset is no zone"), "{name}: {advice}");
+            assert!(advice.starts_with("an offset is not a time zone"), "{name}: {advice}");
         }
     }
 

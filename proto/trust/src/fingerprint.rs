@@ -18,7 +18,7 @@ pub struct Fingerprint([u8; 16]);
 
 /// The error for a text that is no fingerprint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("is no fingerprint of a cluster key: it has 26 letters and digits")]
+#[error("is not a cluster key fingerprint, which has 26 letters and digits")]
 pub struct BadFingerprint;
 
 impl Fingerprint {

@@ -34,7 +34,7 @@ pub enum KeyError {
     #[error("cannot be read: {0}")]
     Unreadable(#[from] io::Error),
     /// The file is larger than any file of keys.
-    #[error("is larger than 64 KiB: it is no file of keys")]
+    #[error("is larger than 64 KiB: it is not a key file")]
     TooLarge,
     /// The file has no key.
     #[error("has no key: `belfry key new FILE` makes a file with one")]
@@ -43,7 +43,7 @@ pub enum KeyError {
     #[error("is cut off or damaged: copy it again")]
     Damaged,
     /// The file has something else than keys.
-    #[error("has a block {0:?} where keys alone may be: use a file that `belfry key new` made")]
+    #[error("has a block {0:?} where only keys are allowed: use a file that `belfry key new` made")]
     OtherBlock(String),
     /// A key is for another curve or algorithm.
     #[error("has a key that is damaged, or not for P-256: copy the file that `belfry key new` made again")]

@@ -47,7 +47,7 @@ pub enum CertificateError {
         cause: String,
     },
     /// The two files do not belong together.
-    #[error("tls.crt and tls.key do not fit each other: {0}")]
+    #[error("tls.crt and tls.key do not match: {0}")]
     Pair(rustls::Error),
 }
 

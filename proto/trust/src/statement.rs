@@ -17,10 +17,10 @@ pub const STATEMENT_LASTS: Duration = Duration::from_secs(300);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StatementError {
     /// The key is not one of this cluster, or the signature is wrong.
-    #[error("the key file is not that of this cluster")]
+    #[error("the key file does not belong to this cluster")]
     OtherKey,
     /// The statement is too old, or from the future.
-    #[error("the clocks of this host and of the node differ by more than 5 minutes")]
+    #[error("this host's clock and the node's clock differ by more than 5 minutes")]
     OtherTime,
 }
 

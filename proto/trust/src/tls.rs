@@ -35,10 +35,10 @@ pub struct TrustedNodes {
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
     /// The node proves no key that this side trusts.
-    #[error("the node there is of another cluster than the token or key that this caller has")]
+    #[error("that node belongs to a different cluster than this caller's token or key")]
     OtherCluster,
     /// The other side does not speak TLS.
-    #[error("the node there speaks no TLS: it has no cluster key, or this is not the port of its API")]
+    #[error("that node does not use TLS: it has no cluster key, or this is not the port of its API")]
     Plain,
     /// The connection broke, or the other side refused.
     #[error(transparent)]

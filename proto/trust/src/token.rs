@@ -25,7 +25,9 @@ pub struct TokenHash(pub [u8; 32]);
 
 /// The error for a text that is no token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("is no token: copy all 60 characters again, from belfry_ on, as `belfry account token` printed them")]
+#[error(
+    "is not a valid token: copy all 60 characters again, from belfry_ on, as `belfry account token` printed them"
+)]
 pub struct BadToken;
 
 impl Token {

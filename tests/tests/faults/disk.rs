@@ -159,7 +159,7 @@ fn after_a_failed_write_a_start_reads_what_the_disk_has() {
 
     // Linux 7.3 refuses to read the place of the failed write. The error has the remedy.
     let (folder, log, state) = try_open().unwrap_or_else(|refusal| {
-        assert!(refusal.to_string().contains("mount its file system anew"), "{refusal}");
+        assert!(refusal.to_string().contains("remount its file system"), "{refusal}");
         disk.mount_anew().unwrap();
         open()
     });

@@ -27,7 +27,7 @@ async fn a_channel_is_made_changed_tested_and_deleted_and_keeps_its_secret() {
     site.write("name", "billing/team").await;
     site.write("slack.url", &slack.url.replace("s3cr3t", "other")).await;
     site.press("Create").await;
-    site.see("A channel has this name already").await;
+    site.see("A channel with this name already exists").await;
     site.run(&axe).await;
     assert_eq!(site.breaches().await, [""; 0], "PAGE-6");
     site.press("Discard").await;

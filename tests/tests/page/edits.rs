@@ -85,14 +85,14 @@ async fn an_edit_keeps_the_rest_outlasts_a_conflict_and_is_taken_back() {
     site.see_in(".changes li", "1h30m").await;
     let links = site.run("return [...document.querySelectorAll('.sentence a')].map(one => one.href)").await;
     assert_eq!(links, json!(["https://wiki.example/a?b=1"]));
-    site.press("Take it back…").await;
+    site.press("Undo…").await;
     site.see_in("dialog[open] .diff", "45 2 * * *").await;
     site.cli(&["schedule", "set", "backup", "--max-runs", "900"]).await.ok().unwrap();
     site.submit().await;
-    site.see_in("dialog[open] .diff", "Most runs in all").await;
+    site.see_in("dialog[open] .diff", "Maximum total runs").await;
     assert_eq!(site.get("backup").await["max_runs"], 900, "ACT-2");
     site.submit().await;
-    site.see("default/backup is as it was").await;
+    site.see("default/backup was reverted").await;
     assert_eq!(site.definition("backup").await, before);
     site.has_no_complaints().await;
 }
@@ -211,7 +211,7 @@ async fn cut_output_says_so_and_back_keeps_the_place() {
     site.see_in(".failure pre", "line 19999\nline 20000").await;
     site.run("scrollTo(0, 150)").await;
     site.press("Open this run").await;
-    site.see("The ledger keeps only their end").await;
+    site.see("The ledger keeps only the last part").await;
     // OUTPUT-2
     site.see_in(".output", "left out here …]\nline ").await;
     site.see_in(".output", "line 20000").await;

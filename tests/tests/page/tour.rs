@@ -12,7 +12,7 @@ const STOPS: &[(&str, &str, Option<&str>)] = &[
     ("#/runs?state=owed&schedule=billing/payout", "Still owed", None),
     ("#/schedules", "billing/payout", None),
     ("#/namespaces/billing/schedules/payout", "Is the work done?", Some("Backfill…")),
-    ("#/namespaces/billing/schedules/payout", "What changed?", Some("Take it back…")),
+    ("#/namespaces/billing/schedules/payout", "What changed?", Some("Undo…")),
     ("#/namespaces/billing/schedules/payout/edit", "Save", None),
     ("#/RUN", "What happened", None),
     ("#/new", "Create", None),
@@ -125,7 +125,7 @@ async fn failed_work_of_two_namespaces_is_run_again_once() {
     // AGAIN-2: the requests of the first try arrive, and their answers are lost.
     site.run("window.real = fetch; window.fetch = (path, more) => real(path, more).then((answer) => (path.endsWith(':makeUp') ? Promise.reject() : answer))").await;
     site.submit().await;
-    site.see("There is no answer").await;
+    site.see("No response").await;
     site.run("window.fetch = real; const form = document.querySelector('dialog form'); form.requestSubmit(); form.requestSubmit()").await;
     site.see("2 runs are queued").await;
     site.hurry().await;

@@ -18,23 +18,23 @@ use crate::text::{self, Pair};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AccountCommand {
-    /// List the accounts with their rights.
+    /// List the accounts with their permissions.
     List(ListArgs),
     /// Show an account with its tokens.
     Get(NameArgs),
-    /// Make an account, or change its given rights and keep the others.
+    /// Create an account, or change only the given permissions.
     Set(Box<SetArgs>),
     /// Delete accounts with their tokens.
     Delete(DeleteArgs),
-    /// Make a token for an account, and print it. It cannot be shown again.
+    /// Create a token for an account, and print it. It cannot be shown again.
     Token(TokenArgs),
-    /// Refuse tokens from now on.
+    /// Revoke tokens.
     Revoke(RevokeArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
-    /// Only accounts whose tokens all name a former cluster key: they need new ones before the rotation ends.
+    /// Only accounts whose tokens are all for an old cluster key: they need new ones before the rotation ends.
     #[arg(long)]
     old_key: bool,
 }
@@ -58,26 +58,27 @@ pub(crate) struct SetArgs {
     /// Let it also change schedules there: that is, run whatever the executors of the namespace's pools allow.
     #[arg(long, value_name = "NAMESPACE", value_delimiter = ',')]
     edit: Vec<String>,
-    /// Take its right on a namespace away.
+    /// Remove its access to a namespace.
     #[arg(long, value_name = "NAMESPACE", value_delimiter = ',')]
     no_access: Vec<String>,
     /// Let it execute the runs of a pool.
     #[arg(long, value_name = "POOL", value_delimiter = ',')]
     execute: Vec<String>,
-    /// Take the runs of a pool away.
+    /// Stop it from executing the runs of a pool.
     #[arg(long, value_name = "POOL", value_delimiter = ',')]
     no_execute: Vec<String>,
-    /// Know its holder by JSON Web Tokens of this issuer, one of the nodes' `security.issuers`. `none` takes that back.
+    /// Authenticate it with JSON Web Tokens from this issuer, one of the nodes' `security.issuers`. `none` removes
+    /// the login.
     #[arg(long, value_name = "ISSUER")]
     login: Option<String>,
     /// Claim that the JSON Web Token must have with this value; repeatable. A list must contain the value, and dots lead
     /// into nested claims.
     #[arg(long, value_name = "NAME=VALUE", value_parser = Pair::parse_equals, requires = "login")]
     claim: Vec<Pair>,
-    /// Let it do everything. `--admin=false` takes that back.
+    /// Give it full access. `--admin=false` removes that.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     admin: Option<bool>,
-    /// Description for people.
+    /// Free-text description.
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     #[command(flatten)]
@@ -88,7 +89,7 @@ pub(crate) struct SetArgs {
 pub(crate) struct TokenArgs {
     /// The account.
     name: String,
-    /// Lifetime of the token, or `never`. 90 days unless given; tokens of accounts that only execute runs do not
+    /// Lifetime of the token, or `never`. Default: 90 days; tokens of accounts that only execute runs do not
     /// expire.
     #[arg(long, value_name = "DURATION", value_parser = Lifetime::parse)]
     expires: Option<Lifetime>,
@@ -192,7 +193,7 @@ async fn list(context: &Context, args: &ListArgs) -> Result<(), Failure> {
     .await?;
     if listing.end()? == 0 {
         prose(if args.old_key {
-            "each account with tokens has one of the newest key"
+            "every account with tokens has one for the newest key"
         } else {
             "there are no accounts"
         });
@@ -254,7 +255,7 @@ async fn warn_of_unknown_issuer(client: &Client, issuer: &String) {
     if status.feature_level >= 7 && !issuers.contains(issuer) {
         let known = if issuers.is_empty() { "none".to_owned() } else { issuers.join(", ") };
         warning(&format!(
-            "node {} has no issuer {issuer:?} (it has {known}): add it to security.issuers of every node, or this login fits nobody",
+            "node {} has no issuer {issuer:?} (it has {known}): add it to security.issuers of every node, or this login will match no one",
             status.node_id
         ));
     }
@@ -294,7 +295,7 @@ async fn token(context: &Context, args: &TokenArgs) -> Result<(), Failure> {
     let expires = text::token(&added, text::now_millis());
     prose(&format!("token {expires} of {}: keep it, it cannot be shown again", args.name));
     if is_output_open_to_all() {
-        warning("every user of this host can read the file that gets the token: chmod 600 it");
+        warning("the token goes to a file that every user of this host can read: chmod 600 it");
     }
     context.printer.text(&format!("{}\n", token.reveal()))
 }
@@ -326,7 +327,7 @@ fn is_output_open_to_all() -> bool {
 async fn revoke(context: &Context, args: &RevokeArgs) -> Result<(), Failure> {
     let (name, client) = (context.account(&args.name)?, context.client()?);
     if args.tokens.len() > 1 && !args.request.id().is_empty() {
-        return Err(Failure::usage("--request-id is for one token: give just one"));
+        return Err(Failure::usage("--request-id works with only one token"));
     }
     for token_id in &args.tokens {
         let request = pb::RevokeTokenRequest {

@@ -20,10 +20,10 @@ pub(crate) struct AuditArgs {
     /// Only changes by this account, or by this person or subject of a login.
     #[arg(long, value_name = "ACCOUNT")]
     by: Option<String>,
-    /// Only changes of this last span of time.
+    /// Only changes within this duration before now.
     #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = belfry_timing::parse_duration)]
     since: Duration,
-    /// Print the oldest change first, and go on with new ones until interrupted.
+    /// Print the oldest change first, and follow new ones until interrupted.
     #[arg(short = 'w', long)]
     watch: bool,
 }

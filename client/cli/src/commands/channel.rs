@@ -24,7 +24,7 @@ pub(crate) enum ChannelCommand {
     List,
     /// Show a channel with its last delivery, its last error and its open incidents. Secrets are shown as ***.
     Get(NameArgs),
-    /// Create a channel, or change its given fields and keep the others.
+    /// Create a channel, or change only the given fields.
     Set(Box<SetArgs>),
     /// Send one message now, and print the answer of the receiver. Exits with 1 if it was not accepted.
     Test(NameArgs),
@@ -48,7 +48,7 @@ pub(crate) struct SetArgs {
     /// Send events to PagerDuty with this routing key.
     #[arg(long, value_name = "KEY|@FILE", group = "receiver")]
     pagerduty: Option<String>,
-    /// Send mail to these addresses; repeat it, or separate several by commas.
+    /// Send mail to these addresses; repeatable or comma-separated.
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',', group = "receiver")]
     mail: Vec<String>,
     /// Send alerts to this Alertmanager: http://alertmanager:9093.
@@ -57,7 +57,8 @@ pub(crate) struct SetArgs {
     /// Post JSON to this address.
     #[arg(long, value_name = "URL|@FILE", group = "receiver")]
     webhook: Option<String>,
-    /// Address of PagerDuty's Events API, such as https://events.eu.pagerduty.com/v2/enqueue, or none for the usual one.
+    /// Address of PagerDuty's Events API, such as https://events.eu.pagerduty.com/v2/enqueue, or none for the
+    /// default.
     #[arg(long, value_name = "URL|@FILE")]
     pagerduty_url: Option<String>,
     /// Sign the requests of a webhook with this secret, or none.
@@ -66,19 +67,19 @@ pub(crate) struct SetArgs {
     /// Only schedules with these labels: `team=billing,tier!=test`, or '' for all.
     #[arg(short = 'l', long, value_parser = Selector::parse)]
     selector: Option<Selector>,
-    /// Leave out causes that can wait until the morning; --urgent-only=false includes them again.
+    /// Leave out problems that can wait until the morning; --urgent-only=false includes them again.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     urgent_only: Option<bool>,
     /// Send an open incident again after this time, or none.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     remind: Option<Limit>,
-    /// Also send a message for each such run; repeat it, or separate several by commas.
+    /// Also send a message for each such run; repeatable or comma-separated.
     #[arg(long, value_name = "RUNS", value_delimiter = ',')]
     every_run: Vec<Runs>,
-    /// Also send the causes of the cluster, such as a node that is away. For administrators; --cluster=false ends it.
+    /// Also report cluster problems, such as a node that is down. For administrators; --cluster=false turns it off.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     cluster: Option<bool>,
-    /// Description for people.
+    /// Free-text description.
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     #[command(flatten)]
@@ -93,7 +94,7 @@ enum Runs {
     Succeeded,
     /// Runs that have output, as with MAILTO in a crontab.
     Output,
-    /// No single runs.
+    /// No individual runs.
     None,
 }
 

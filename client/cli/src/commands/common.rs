@@ -37,8 +37,7 @@ impl CheckArgs {
 /// The flag that protects a change from being made twice.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct RequestArgs {
-    /// Id of this request: repeating it with the same id within an hour tells the outcome and is not a second
-    /// write.
+    /// Id of this request: repeating it with the same id within an hour returns the outcome without writing again.
     #[arg(long, value_name = "ID")]
     request_id: Option<String>,
 }
@@ -51,7 +50,7 @@ impl RequestArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct ActorArgs {
-    /// Name to record as the author of the change. The user of this machine unless given.
+    /// Name to record as the author of the change. Default: the local user.
     #[arg(long, value_name = "NAME")]
     actor: Option<String>,
 }
@@ -155,7 +154,7 @@ pub(crate) fn agree(verb: &str, names: &[String]) -> Result<(), Failure> {
     names.iter().for_each(|name| prose(&format!("  {}", names::shown(name))));
     if !io::stdin().is_terminal() {
         return Err(Failure::usage(format!(
-            "would {verb} {} schedule(s), and nobody is there to ask: repeat it with --yes",
+            "would {verb} {} schedule(s), but cannot ask for confirmation: add --yes",
             names.len()
         )));
     }

@@ -46,15 +46,15 @@ pub(crate) struct DevArgs {
     /// Nodes of the cluster: 1, 3 or 5.
     #[arg(long, default_value_t = 3, value_parser = number_of_nodes)]
     nodes: u8,
-    /// Folder to keep the stores in; the next start carries on from there. Without it: below $XDG_DATA_HOME
-    /// or ~/.local/share.
+    /// Folder to keep the stores in; the next start carries on from there. Default: below $XDG_DATA_HOME or
+    /// ~/.local/share.
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
     /// Address that the first node listens on for the API; port 0 lets the system choose. Metrics are two
     /// ports above, and the dashboard three, if these are free.
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:7400")]
     api: SocketAddr,
-    /// Let other hosts in, too, when --api is an address that they reach: they can run commands here.
+    /// Allow other hosts to connect if they can reach the --api address: they can run commands here.
     #[arg(long)]
     insecure: bool,
     /// Do not create the demo schedule.
@@ -66,7 +66,7 @@ fn number_of_nodes(text: &str) -> Result<u8, String> {
     match text.parse() {
         Ok(nodes @ (1 | 3 | 5)) => Ok(nodes),
         Ok(_) | Err(_) => {
-            Err("choose 1, 3 or 5: an even number survives no more failures than one less".to_owned())
+            Err("choose 1, 3 or 5: an even number of nodes tolerates no extra failure".to_owned())
         }
     }
 }
@@ -78,7 +78,7 @@ pub(crate) fn run(context: &Context, args: DevArgs) -> Result<(), Failure> {
     }
     if !args.api.ip().is_loopback() && !args.insecure {
         return Err(Failure::usage(format!(
-            "other hosts can reach {}, and could run commands here: add --insecure if that is wanted",
+            "other hosts can reach {}, and could run commands here: add --insecure to allow that",
             args.api
         )));
     }
@@ -134,7 +134,7 @@ async fn serve(context: &Context, args: &DevArgs, out: &Outlet) -> Result<(), Fa
         }
     };
     drop(shown);
-    say("\ndraining: what runs may end, a second Ctrl-C ends at once");
+    say("\ndraining: waiting for running work; press Ctrl-C again to exit now");
     shutdown.cancel();
     tokio::select! {
         () = async {
@@ -147,7 +147,7 @@ async fn serve(context: &Context, args: &DevArgs, out: &Outlet) -> Result<(), Fa
         () = signals.next() => return Err(Failure::silent(Exit::Interrupted)),
     }
     if ended.is_ok() {
-        say("stopped; started again, it carries on from here");
+        say("stopped; the next start continues from here");
     }
     ended
 }
@@ -156,7 +156,7 @@ async fn serve(context: &Context, args: &DevArgs, out: &Outlet) -> Result<(), Fa
 fn check_drained(ended: Result<Result<Summary, ExecutorError>, JoinError>) -> Result<(), Failure> {
     match ended {
         Ok(Ok(summary)) if summary.drain_requested => Ok(()),
-        Ok(Ok(_)) => Err(failed(&"the executor has ended although it was not drained")),
+        Ok(Ok(_)) => Err(failed(&"the executor exited without being drained")),
         Ok(Err(error)) => Err(failed(&error)),
         Err(error) => Err(failed(&format!("the executor has ended: {error}"))),
     }
@@ -178,7 +178,10 @@ fn data_folder(args: &DevArgs) -> Result<PathBuf, Failure> {
     };
     let folder = base.join(format!("{}-nodes", args.nodes));
     std::fs::create_dir_all(&folder).map_err(|error| {
-        failed(&format!("cannot make the folder {}: {error}; name another with --data DIR", folder.display()))
+        failed(&format!(
+            "cannot create the folder {}: {error}; name another with --data DIR",
+            folder.display()
+        ))
     })?;
     Ok(folder)
 }
@@ -366,7 +369,7 @@ fn welcome(cluster: &DevCluster, folder: &Path) -> String {
 /// The message after a drain of the executor. The cluster goes on without one.
 fn drained(belfry: &str, cluster: &DevCluster) -> String {
     format!(
-        "\nthe executor was drained and has ended; the cluster goes on, and its runs wait for another one:\n  {belfry} executor --endpoint {}\n",
+        "\nthe executor was drained and has exited; the cluster is still up, and runs wait for another executor:\n  {belfry} executor --endpoint {}\n",
         cluster.endpoints[0]
     )
 }
@@ -433,7 +436,7 @@ mod tests {
     async fn only_a_drain_lets_the_cluster_go_on_without_its_executor() {
         let said = |ended| check_drained(ended).map_err(|failure| failure.report(false));
         let mut summary = Summary::default();
-        assert!(said(Ok(Ok(summary))).unwrap_err().contains("it was not drained"));
+        assert!(said(Ok(Ok(summary))).unwrap_err().contains("without being drained"));
         summary.drain_requested = true;
         assert_eq!(said(Ok(Ok(summary))), Ok(()));
         let panicked = ExecutorError::Panicked { message: "the reason".to_owned() };

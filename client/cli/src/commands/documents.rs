@@ -123,7 +123,7 @@ pub(crate) async fn delete(
     let has_many = args.names.len() > 1;
     let is_bound = !(args.etag.is_empty() && args.request.id().is_empty());
     if is_bound && has_many {
-        return Err(Failure::usage("--etag and --request-id are for one name: give just one"));
+        return Err(Failure::usage("--etag and --request-id work with only one name"));
     }
     let names: Vec<String> = args.names.iter().map(|text| name(text)).collect::<Result<_, _>>()?;
     let mut failures = Failures::default();

@@ -14,14 +14,14 @@ use crate::output::prose;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
-    /// Make a key file. Copy it to every node, for `security.key_file`.
+    /// Create a key file. Copy it to every node, for `security.key_file`.
     New(FileArgs),
-    /// Put a new key in front of the old one, or end that with --finish. Copy the file to every node after each
-    /// step; the nodes notice within 10 s.
+    /// Add a new key ahead of the old one, or complete the rotation with --finish. Copy the file to every node
+    /// after each step; the nodes notice within 10 s.
     Rotate(RotateArgs),
     /// Print the fingerprints of the keys, newest first.
     Show(FileArgs),
-    /// Print the certificates of the keys, for programs that check nodes by a file.
+    /// Print the certificates of the keys, for programs that verify nodes against a CA file.
     Ca(FileArgs),
 }
 
@@ -71,13 +71,13 @@ fn new(file: &Path) -> Result<(), Failure> {
     let written = made.and_then(|mut made| made.write_all(keys.to_pem().as_bytes()));
     written.map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => Failure::usage(format!(
-            "{} exists: `belfry key rotate` changes a key, and another file makes another cluster",
+            "{} exists: `belfry key rotate` changes a key, and a new file would be for a different cluster",
             file.display()
         )),
         _other => cannot_write(file, &error),
     })?;
     prose(&format!(
-        "{} has the key {}: whoever can read it may do everything; copy it to every node, and set security.key_file",
+        "{} has the key {}: anyone who can read it has full access; copy it to every node, and set security.key_file",
         file.display(),
         keys.fingerprints()[0]
     ));
@@ -88,7 +88,10 @@ fn rotate(args: &RotateArgs) -> Result<(), Failure> {
     let keys = load(&args.file)?;
     let (keys, next) = if args.finish {
         if keys.fingerprints().len() == 1 {
-            return Err(Failure::usage(format!("{} has one key alone: nothing to end", args.file.display())));
+            return Err(Failure::usage(format!(
+                "{} has only one key: there is no rotation to finish",
+                args.file.display()
+            )));
         }
         (keys.finished(), "copy it to every node")
     } else {

@@ -18,7 +18,7 @@ const TOKEN_BYTES_MAX: u64 = 64 * 1024;
 
 #[derive(Debug, Args)]
 pub(crate) struct LoginArgs {
-    /// Nodes of the cluster, as host:port; separate several by commas. Those of --endpoint unless given.
+    /// Nodes of the cluster, as host:port; separate several with commas. Default: those of --endpoint.
     #[arg(value_name = "NODES", value_delimiter = ',')]
     nodes: Vec<String>,
 }
@@ -73,7 +73,9 @@ fn read_token() -> Result<String, Failure> {
         token = text_of(&bytes).unwrap_or_default();
     }
     match token.trim() {
-        "" => Err(Failure::usage("no token was given: an administrator makes one by `belfry account token`")),
+        "" => Err(Failure::usage(
+            "no token was given: an administrator can create one with `belfry account token`",
+        )),
         token => Ok(token.to_owned()),
     }
 }
@@ -96,9 +98,9 @@ pub(crate) fn logout(context: &Context) -> Result<(), Failure> {
     let login = Login::current().ok().flatten();
     let has_ended = login.is_some_and(|login| converse(end_session(context, login)).is_ok());
     prose(match (Login::forget()?, has_ended) {
-        (true, true) => "logged out; the token works no more",
+        (true, true) => "logged out; the token is no longer valid",
         (true, false) => "logged out; the token still works until it expires or is revoked",
-        (false, _) => "there is no login",
+        (false, _) => "not logged in",
     });
     Ok(())
 }
@@ -123,7 +125,7 @@ pub(crate) fn who_am_i(context: &Context) -> Result<(), Failure> {
             pb::who_am_i_response::Kind::Account => name_of(&who),
             pb::who_am_i_response::Kind::KeyHolder => "the holder of the cluster key".to_owned(),
             pb::who_am_i_response::Kind::Anybody | pb::who_am_i_response::Kind::Unspecified => {
-                "anybody: this cluster asks nobody who they are".to_owned()
+                "anonymous: this cluster does not require authentication".to_owned()
             }
         };
         let rights = match kind {

@@ -15,9 +15,9 @@ use crate::text;
 pub(crate) enum NamespaceCommand {
     /// List the namespaces that were declared.
     List,
-    /// Show a namespace, with the use of its limits.
+    /// Show a namespace, with its usage and limits.
     Get(NameArgs),
-    /// Declare a namespace, or change its given fields and keep the others.
+    /// Declare a namespace, or change only the given fields.
     Set(SetArgs),
     /// Remove the limits of namespaces, including their lists of pools. Their schedules stay.
     Delete(DeleteArgs),
@@ -33,10 +33,10 @@ pub(crate) struct NameArgs {
 pub(crate) struct SetArgs {
     /// The namespace.
     name: String,
-    /// Runs at once, or none.
+    /// Maximum concurrent runs, or none.
     #[arg(long, value_name = "N", value_parser = Count::parse)]
     running_max: Option<Count>,
-    /// Schedules, or none.
+    /// Maximum number of schedules, or none.
     #[arg(long, value_name = "N", value_parser = Count::parse)]
     schedules_max: Option<Count>,
     /// Its share of starts when several namespaces wait for the same executors.
@@ -48,7 +48,7 @@ pub(crate) struct SetArgs {
     /// Pools that its editors may use, or `none` for `default` and the pool of its own name.
     #[arg(long, value_name = "POOL", value_delimiter = ',')]
     pools: Vec<String>,
-    /// Description for people, such as the owner.
+    /// Free-text description, such as the owner.
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     #[command(flatten)]
@@ -108,7 +108,7 @@ async fn list(context: &Context) -> Result<(), Failure> {
     })
     .await?;
     if listing.end()? == 0 {
-        prose("no namespaces are declared: those that schedules name have no limits");
+        prose("no namespaces are declared: undeclared namespaces have no limits");
     }
     Ok(())
 }

@@ -28,10 +28,10 @@ pub(crate) struct NodeArgs {
     /// `security.insecure`: let a new node without a cluster key listen on addresses that other hosts reach.
     #[arg(long)]
     insecure: bool,
-    /// Any other key of the configuration, such as `raft.heartbeat_ms=200`; repeat it for several.
+    /// Any other key of the configuration, such as `raft.heartbeat_ms=200`; repeatable.
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = key_and_value)]
     overrides: Vec<(String, String)>,
-    /// Print the configuration in force, with where each value came from, and stop.
+    /// Print the effective configuration with the source of each value, and exit.
     #[arg(long)]
     print_config: bool,
 }
@@ -112,7 +112,7 @@ async fn serve(config: Config) -> Result<(), Failure> {
         // Do not exit: the supervisor would start the node again, and it would join again although an
         // operator has removed it.
         Some(Fault::Removed { .. }) if config.joins() => {
-            tracing::warn!("this node waits to be stopped: started again, it joins the cluster again");
+            tracing::warn!("this node is waiting to be stopped: it rejoins the cluster at its next start");
             signals.next().await;
             None
         }
@@ -127,7 +127,7 @@ async fn serve(config: Config) -> Result<(), Failure> {
         };
         return Err(Failure::new(exit, fault.to_string()));
     }
-    tracing::info!("signal: handing over and draining, a second one ends at once");
+    tracing::info!("signal: handing over and draining, a second one exits immediately");
     tokio::select! {
         () = node.stop(Handover::Try) => {
             tracing::info!("node has ended");

@@ -22,11 +22,11 @@ pub(crate) enum PoolCommand {
     List,
     /// Show a pool, and how much of it is in use.
     Get(NameArgs),
-    /// Declare a pool, or change its given fields and keep the others.
+    /// Declare a pool, or change only the given fields.
     Set(SetArgs),
-    /// Pause a pool: no run of it begins until it is resumed. Running ones go on.
+    /// Pause a pool: no run of it begins until it is resumed. Runs in progress continue.
     Pause(PauseArgs),
-    /// End the pause of a pool.
+    /// Resume a paused pool.
     Resume(ResumeArgs),
     /// Remove the limits of pools. An undeclared pool has none.
     Delete(DeleteArgs),
@@ -42,13 +42,13 @@ pub(crate) struct NameArgs {
 pub(crate) struct SetArgs {
     /// The pool.
     name: String,
-    /// Most concurrent runs on all its executors, or none.
+    /// Maximum concurrent runs across all its executors, or none.
     #[arg(long, value_name = "N", value_parser = Count::parse)]
     slots: Option<Count>,
-    /// Most starts in a period, as in 100/1s, or none.
+    /// Maximum starts per period, as in 100/1s, or none.
     #[arg(long, value_name = "N/DURATION")]
     rate: Option<Rate>,
-    /// Description for people.
+    /// Free-text description.
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     #[command(flatten)]
@@ -59,7 +59,7 @@ pub(crate) struct SetArgs {
 pub(crate) struct PauseArgs {
     /// The pool.
     name: String,
-    /// Reason of the pause, for colleagues who find the pool paused at night.
+    /// Reason for the pause, shown to anyone who finds the pool paused.
     #[arg(long, value_name = "TEXT")]
     reason: String,
     #[command(flatten)]
@@ -87,7 +87,7 @@ impl FromStr for Rate {
         if text == "none" {
             return Ok(Self(None));
         }
-        let refused = || "write starts and time, as in 100/1s, or none".to_owned();
+        let refused = || "write a count and a period, as in 100/1s, or none".to_owned();
         let (count, per) = text.split_once('/').ok_or_else(refused)?;
         let count = count.trim().parse().ok().filter(|count| *count > 0).ok_or_else(refused)?;
         let per = parse_duration(per.trim()).map_err(|error| error.to_string())?;
@@ -124,7 +124,7 @@ async fn list(context: &Context) -> Result<(), Failure> {
     })
     .await?;
     if listing.end()? == 0 {
-        prose("no pools are declared: what is in none has no limits");
+        prose("no pools are declared: undeclared pools have no limits");
     }
     Ok(())
 }

@@ -23,15 +23,15 @@ const ADVISED_MAX: usize = 12;
 
 #[derive(Debug, Args)]
 pub(crate) struct ReportArgs {
-    /// Schedule to report on. Without it: all schedules, or those of the namespace that -N names.
+    /// Schedule to report on. Default: all schedules, or those of the namespace that -N names.
     schedule: Option<String>,
     /// Length of the range, back from its end.
     #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = belfry_timing::parse_duration, conflicts_with = "from")]
     since: Duration,
-    /// Instants from this one on: `2026-11-23T02:00:00Z`, or by the clocks of --tz: `2026-11-23T03:00`.
+    /// Instants from this one on: `2026-11-23T02:00:00Z`, or in the --tz zone: `2026-11-23T03:00`.
     #[arg(long, value_name = "TIME")]
     from: Option<String>,
-    /// Instants before this one. Without it: up to now.
+    /// Instants before this one. Default: up to now.
     #[arg(long, value_name = "TIME")]
     to: Option<String>,
     /// Zone of times without an offset.
@@ -43,10 +43,10 @@ pub(crate) struct ReportArgs {
     /// Leave clean schedules out.
     #[arg(long)]
     only_discrepancies: bool,
-    /// Count pauses, freezes, open runs, late begins and dropped rows as not clean, too.
+    /// Count pauses, freezes, open runs, late starts and dropped rows as not clean, too.
     #[arg(long)]
     strict: bool,
-    /// Add the schedules up by `namespace`, or by a label: `label=team`.
+    /// Group the totals by `namespace`, or by a label: `label=team`.
     #[arg(long, value_name = "WHAT", default_value = "schedule", value_parser = Grouping::parse)]
     by: Grouping,
 }
@@ -192,7 +192,7 @@ fn nothing_found(namespace: Option<&str>, selector: &str) -> Option<String> {
             (format!("of namespace {namespace} with the labels {selector}"), "-l, and -N")
         }
     };
-    Some(format!("no schedule {scope} was there to report on: check {slip}"))
+    Some(format!("there is no schedule {scope} to report on: check {slip}"))
 }
 
 fn request(context: &Context, args: &ReportArgs) -> Result<pb::ReportRunsRequest, Failure> {
@@ -587,8 +587,8 @@ NOT CLEAN: 5 instants in 1 schedule. 1970-01-01T00:00:00Z to 1970-01-02T00:00:00
     fn a_scope_without_schedules_is_a_slip_unless_it_is_the_whole_cluster() {
         assert_eq!(nothing_found(None, ""), None);
         for (namespace, selector, expected) in [
-            (Some("ops"), "", "no schedule of namespace ops was there to report on: check the name"),
-            (None, "team=billng", "no schedule with the labels team=billng was there to report on: check -l"),
+            (Some("ops"), "", "there is no schedule of namespace ops to report on: check the name"),
+            (None, "team=billng", "there is no schedule with the labels team=billng to report on: check -l"),
             (Some("ops"), "a=b", "no schedule of namespace ops with the labels a=b was there"),
         ] {
             let nothing = nothing_found(namespace, selector).unwrap();

@@ -30,11 +30,11 @@ pub(crate) enum RunCommand {
     Get(GetArgs),
     /// Print the output of a run, also while it is running.
     Logs(logs::LogsArgs),
-    /// End runs: waiting ones at once, running ones by telling their executor.
+    /// Cancel runs: waiting ones immediately, running ones through their executor.
     Cancel(CancelArgs),
     /// Record the outcome of a run that is UNKNOWN.
     Resolve(ResolveArgs),
-    /// Make runs again, each for the same instant and with the same target.
+    /// Repeat runs, each for the same instant and with the same target.
     Repeat(repeat::RepeatArgs),
     /// Show runs as they begin and end, until interrupted.
     Watch(WatchArgs),
@@ -42,9 +42,9 @@ pub(crate) enum RunCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
-    /// Schedule whose runs to list. Without it: all of the namespace.
+    /// Schedule whose runs to list. Default: all of the namespace.
     schedule: Option<String>,
-    /// List only runs in this state; repeat it, or separate several by commas.
+    /// List only runs in this state; repeatable or comma-separated.
     #[arg(long = "state", value_name = "STATE", value_enum, ignore_case = true, value_delimiter = ',')]
     states: Vec<StateArg>,
     /// List only runs of schedules with these labels: `team=billing,tier!=test,owned,!legacy`.
@@ -53,7 +53,7 @@ pub(crate) struct ListArgs {
     /// List only runs that were due or ended in the last hours or days: `12h`.
     #[arg(long, value_name = "DURATION", value_parser = belfry_timing::parse_duration, conflicts_with = "from")]
     since: Option<Duration>,
-    /// Instants from this one on: `2026-11-23T02:00:00Z`, or by the clocks of --tz: `2026-11-23T03:00`.
+    /// Instants from this one on: `2026-11-23T02:00:00Z`, or in the --tz zone: `2026-11-23T03:00`.
     #[arg(long, value_name = "TIME")]
     from: Option<String>,
     /// Instants before this one.
@@ -65,16 +65,16 @@ pub(crate) struct ListArgs {
     /// List at most this many runs; 0 for all.
     #[arg(long, value_name = "N", default_value_t = 50)]
     limit: u32,
-    /// Go on with runs as they change, until interrupted.
+    /// Follow runs as they change, until interrupted.
     #[arg(short = 'w', long)]
     watch: bool,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct WatchArgs {
-    /// Schedule whose runs to watch. Without it: all of the namespace.
+    /// Schedule whose runs to watch. Default: all of the namespace.
     schedule: Option<String>,
-    /// Only runs in this state; repeat it, or separate several by commas.
+    /// Only runs in this state; repeatable or comma-separated.
     #[arg(long = "state", value_name = "STATE", value_enum, ignore_case = true, value_delimiter = ',')]
     states: Vec<StateArg>,
     /// Only runs of schedules with these labels: `team=billing,tier!=test,owned,!legacy`.
@@ -93,7 +93,7 @@ pub(crate) struct CancelArgs {
     /// The runs, as SCHEDULE/RUN or NAMESPACE/SCHEDULE/RUN.
     #[arg(required = true, value_name = "RUN")]
     runs: Vec<String>,
-    /// Reason, which the row keeps.
+    /// Reason, recorded with the run.
     #[arg(long, value_name = "TEXT")]
     reason: String,
     #[command(flatten)]
@@ -240,7 +240,7 @@ async fn cancel(context: &Context, args: &CancelArgs) -> Result<(), Failure> {
     let names: Vec<String> = args.runs.iter().map(|run| context.run(run)).collect::<Result<_, _>>()?;
     let is_one = names.len() == 1;
     if !is_one && !args.request.id().is_empty() {
-        return Err(Failure::usage("--request-id is for one run: name just one"));
+        return Err(Failure::usage("--request-id works with only one run"));
     }
     let client = context.client()?;
     let mut cancelled = Vec::new();

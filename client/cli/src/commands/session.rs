@@ -14,7 +14,7 @@ use crate::text;
 pub(crate) enum SessionCommand {
     /// List the sessions that have not expired.
     List(ListArgs),
-    /// End sessions, with the tokens that they gave out.
+    /// End sessions, with the tokens that they issued.
     End(EndArgs),
 }
 

@@ -60,7 +60,7 @@ pub(crate) async fn schedules(
 fn after(error: ClientError) -> Result<u64, Failure> {
     match error {
         ClientError::Compacted(_) => {
-            warning("too far behind: some changes were not shown; going on from now");
+            warning("too far behind: some changes were not shown; continuing from now");
             Ok(0)
         }
         error => Err(error.into()),
@@ -132,5 +132,5 @@ impl Changes {
 
 /// Tells on stderr that the command is watching, because it may print nothing for long.
 pub(crate) fn say_so(what: &str) {
-    prose(&format!("watching {what}; interrupt to end"));
+    prose(&format!("watching {what}; press Ctrl-C to stop"));
 }

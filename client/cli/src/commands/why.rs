@@ -18,8 +18,7 @@ use crate::text;
 #[derive(Debug, Args)]
 pub(crate) struct WhyArgs {
     /// SCHEDULE@TIME, a run as SCHEDULE/RUN or its resource name, or SCHEDULE for its newest run. TIME is
-    /// `2026-11-23T02:00:00Z`; or, by the clocks of the schedule's zone, `2026-11-23T03:00`, or `03:00` for
-    /// the last one.
+    /// `2026-11-23T02:00:00Z`; or, in the schedule's zone, `2026-11-23T03:00`, or `03:00` for the last one.
     #[arg(value_name = "SCHEDULE@TIME|RUN")]
     subject: String,
 }
@@ -111,7 +110,7 @@ pub(crate) fn run(context: &Context, args: &WhyArgs) -> Result<(), Failure> {
 fn request(context: &Context, subject: &str) -> Result<pb::ExplainRunRequest, Failure> {
     if let Some((schedule, at)) = subject.split_once('@') {
         if at.is_empty() {
-            return Err(Failure::usage("write a time behind the @, or no @ for the newest run"));
+            return Err(Failure::usage("write a time after the @, or no @ for the newest run"));
         }
         return Ok(pb::ExplainRunRequest { name: context.schedule(schedule)?, at: at.to_owned() });
     }
@@ -270,7 +269,7 @@ mod tests {
         let expected = "\
 ops/backup/20261123T020000Z is FAILED. Its time is 2026-11-23T02:00:00Z (Mon 2026-11-23 03:00:00 CET).
 
-2026-11-23T02:00:00Z  Mon 2026-11-23 03:00:00 CET  Its timing names this instant.
+2026-11-23T02:00:00Z  Mon 2026-11-23 03:00:00 CET  Its timing includes this instant.
                                                    It could not begin at once: the previous run was still running.
 2026-11-23T02:01:00Z  Mon 2026-11-23 03:01:00 CET  host-1 began attempt 1, 1m after its scheduled time (fencing token 7).
 2026-11-23T02:01:30Z  Mon 2026-11-23 03:01:30 CET  It ended FAILED with exit code 3 after 30s: no space left.

@@ -30,7 +30,7 @@ use crate::text::printable;
 /// The format of data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// A table for people.
+    /// A human-readable table.
     #[default]
     Table,
     /// A table with more columns, for wide screens.

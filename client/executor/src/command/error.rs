@@ -25,7 +25,7 @@ pub(super) enum CommandError {
     NoProgram,
     #[error("the target names two programs: give exactly one of argv and shell")]
     TwoPrograms,
-    #[error("{what} contains a NUL byte: no process can be given that")]
+    #[error("{what} contains a NUL byte: it cannot be passed to a process")]
     Nul { what: &'static str },
     #[error("{name:?} cannot be the name of an environment variable: it is empty or contains =")]
     VariableName { name: String },
@@ -38,11 +38,11 @@ pub(super) enum CommandError {
     #[error("cannot enter the working folder {folder:?}: {cause}")]
     Folder { folder: PathBuf, cause: String },
     #[error(
-        "the command is too long to be started: Linux takes less than 128 KiB for each argument and each variable; pass what is longer in stdin or in a file"
+        "the command is too long: Linux limits each argument and variable to less than 128 KiB; pass longer data in stdin or in a file"
     )]
     TooLong,
     #[error(
-        "the user {user:?} has no room for another process on this machine: raise its limit (ulimit -u), or run fewer commands as this user"
+        "the user {user:?} has reached its process limit on this machine: raise its limit (ulimit -u), or run fewer commands as this user"
     )]
     UserIsFull { user: String },
     #[error("cannot start {program:?}: {why}")]
@@ -161,9 +161,9 @@ fn why_not_a_program(path: &Path, errno: Errno) -> Option<String> {
         (Errno::ENOENT, Some(interpreter)) => {
             let interpreter = String::from_utf8_lossy(interpreter);
             let ends = if interpreter.ends_with('\r') { ": save it with Unix line ends" } else { "" };
-            Some(format!("its first line names {interpreter:?}, which is not there{ends}"))
+            Some(format!("its first line names {interpreter:?}, which does not exist{ends}"))
         }
-        (Errno::ENOEXEC, None) => Some("it has no #! line: add one, or start it by --command".to_owned()),
+        (Errno::ENOEXEC, None) => Some("it has no #! line: add one, or start it with --command".to_owned()),
         _ => None,
     }
 }
@@ -188,9 +188,9 @@ mod tests {
         }
         says(
             why("./windows", Errno::ENOENT),
-            r#"its first line names "/bin/sh\r", which is not there: save it with Unix line ends"#,
+            r#"its first line names "/bin/sh\r", which does not exist: save it with Unix line ends"#,
         );
-        says(why("./old", Errno::ENOENT), r#""/opt/python9", which is not there"#);
+        says(why("./old", Errno::ENOENT), r#""/opt/python9", which does not exist"#);
         says(why("./plain", Errno::ENOEXEC), "it has no #! line");
         assert_eq!(why("./absent", Errno::ENOENT), None);
         assert_eq!(why("./old", Errno::EACCES), None);

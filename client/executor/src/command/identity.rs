@@ -31,7 +31,7 @@ pub(super) enum IdentityError {
     #[error("cannot look up the user {user:?}: {cause}")]
     Lookup { user: String, cause: nix::Error },
     #[error(
-        "the user {uid} of the executor has no home: set HOME for the executor, or name the working folder in full"
+        "the user {uid} of the executor has no home: set HOME for the executor, or give the working folder as an absolute path"
     )]
     NoHome { uid: Uid },
 }

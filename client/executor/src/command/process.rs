@@ -189,7 +189,7 @@ fn leave(output: Receiver) {
         Ok(permit) => drop(tokio::spawn(drain(output, permit))),
         Err(_) => tracing::warn!(
             limit = LEFT_PIPES_MAX,
-            "too many processes in the background hold the output of their runs: this one ends when it writes; have such commands write to a file"
+            "too many background processes hold their runs' output open: this one will be ended when it writes; have such commands write to a file"
         ),
     }
 }

@@ -15,7 +15,7 @@ pub(crate) struct Users(Arc<[String]>);
 /// A schedule asks for a user that the executor's host does not allow.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "this executor runs work as {allowed} alone, not as {user:?} (--allow-user): give the schedule --user, or another pool"
+    "this executor runs work only as {allowed}, not as {user:?} (--allow-user): give the schedule --user, or another pool"
 )]
 pub struct UserNotAllowed {
     user: String,

@@ -138,7 +138,7 @@ impl ContainerHandler {
                 container.may_run(state.phase == Phase::NeverStarted);
                 return judge(state, was_stopped, run);
             }
-            run.progress("the engine let go of the container, which goes on");
+            run.progress("the engine detached from the container, which is still running");
             tokio::select! {
                 () = sleep(TRY_AGAIN) => {}
                 () = run.cancelled.cancelled() => break,
@@ -213,7 +213,9 @@ impl ContainerHandler {
         for name in names.iter().filter(|name| token(name).is_some_and(|token| token < run.fencing_token)) {
             let removed = async {
                 while let Err(error) = self.engine.remove(name).await {
-                    run.progress(format!("the container {name} of a former attempt may still run: {error}"));
+                    run.progress(format!(
+                        "the container {name} of an earlier attempt may still be running: {error}"
+                    ));
                     sleep(TRY_AGAIN).await;
                 }
             };
@@ -317,7 +319,7 @@ impl Wanted {
         if !command.argv.is_empty() && !command.shell.is_empty() {
             return wrong(
                 "command",
-                "names two programs: give argv or shell, or neither for what the image starts",
+                "names two programs: give argv or shell, or neither for the image's default",
             );
         }
         // CONTAINER-6
@@ -358,7 +360,7 @@ impl Wanted {
             arguments.extend(["-c".to_owned(), command.shell]);
         }
         if arguments.iter().any(|argument| argument.contains('\0')) {
-            return wrong("the target", "contains a NUL byte: no process can be given that");
+            return wrong("the target", "contains a NUL byte: it cannot be passed to a process");
         }
         Ok(Self { name, arguments, stdin: command.stdin })
     }
@@ -406,7 +408,7 @@ fn judge(state: State, was_stopped: bool, run: &RunContext) -> Outcome {
             Outcome::SucceededWith { exit_code, message: message.to_owned() }
         }
         Phase::Ended if out_of_memory => failed(format!(
-            "exit code {exit_code}: the container was killed, because it took more memory than there was for it"
+            "exit code {exit_code}: the container was killed, because it ran out of memory"
         )),
         Phase::Ended => failed(format!("exit code {exit_code}")),
     }
@@ -501,7 +503,7 @@ mod tests {
                 other => panic!("{other:?}"),
             }
         };
-        assert!(message(Phase::Ended, 137, true, "").contains("it took more memory"));
+        assert!(message(Phase::Ended, 137, true, "").contains("it ran out of memory"));
         assert_eq!(message(Phase::Ended, 3, false, ""), "exit code 3");
         let never = message(Phase::NeverStarted, 127, false, "no such file");
         assert_eq!(never, "the container could not start: no such file");

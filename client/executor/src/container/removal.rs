@@ -95,7 +95,7 @@ impl Drop for Container {
         // Use a thread: the runtime may be ending.
         let remove = move || removal.carry_out(try_for);
         if let Err(error) = thread::Builder::new().name("belfry-container".to_owned()).spawn(remove) {
-            tracing::warn!(%error, "no room for a thread: a container is left");
+            tracing::warn!(%error, "cannot start a thread: a container was left behind");
         }
     }
 }
@@ -113,7 +113,7 @@ impl Removal {
         while let Err(error) = self.try_once() {
             if Instant::now() >= give_up_at {
                 let container = self.name;
-                return tracing::warn!(container, error, "the container is not removed: remove it by hand");
+                return tracing::warn!(container, error, "the container was not removed: remove it by hand");
             }
             thread::sleep(TRY_AGAIN);
         }

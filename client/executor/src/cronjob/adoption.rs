@@ -195,7 +195,7 @@ impl Adoption {
             tracing::warn!(
                 namespace,
                 error = %hitch,
-                "CronJobs are not adopted: give the executors' account `--edit {namespace}`; Jobs run all the same"
+                "CronJobs are not adopted: give the executors' account `--edit {namespace}`; Jobs still run"
             );
         }
     }

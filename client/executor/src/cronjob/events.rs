@@ -63,7 +63,7 @@ impl Event {
             State::TimedOut => (true, "RunFailed", "timed out"),
             State::Unknown => (true, "RunUnknown", "may or may not have done its work"),
             State::Skipped => (false, "RunSkipped", "was skipped"),
-            State::Merged => (false, "RunSkipped", "did not start, and a later run stands for it"),
+            State::Merged => (false, "RunSkipped", "did not start, and a later run covers it"),
             State::Expired => (true, "RunSkipped", "missed its start deadline"),
             State::Cancelled => (false, "RunCancelled", "was cancelled"),
         };

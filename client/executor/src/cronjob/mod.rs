@@ -165,7 +165,7 @@ async fn read(site: &Site, run: &RunContext) -> Result<CronJob, Outcome> {
         Some(Ok(Some(cron_job))) if cron_job.wish() == Wish::Belfry => Ok(cron_job),
         Some(Ok(_)) => Err(not_created("its CronJob does not ask for Belfry now")),
         Some(Err(error)) => Err(not_created(&format!("its CronJob cannot be read: {error}"))),
-        None => Err(not_created("the run was told to end before")),
+        None => Err(not_created("the run was already cancelled")),
     }
 }
 

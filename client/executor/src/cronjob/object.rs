@@ -84,7 +84,7 @@ impl CronJob {
             None | Some("false") => Wish::Kubernetes,
             Some("true") if self.is_suspended() => Wish::Belfry,
             Some("true") => Wish::Mistaken(format!(
-                "{ADOPT} needs `suspend: true` in the spec: Kubernetes goes on running this CronJob"
+                "{ADOPT} needs `suspend: true` in the spec: Kubernetes still runs this CronJob"
             )),
             Some(other) => Wish::Mistaken(format!("{ADOPT} is {other:.40?}: write \"true\" or \"false\"")),
         }

@@ -108,7 +108,7 @@ impl Creation<'_> {
                 let error = failure.or(site.jobs.health().error).or(site.pods.health().error);
                 Err(self.not_now(error.as_ref()))
             }
-            None => Err(not_created("the run was told to end before")),
+            None => Err(not_created("the run was already cancelled")),
         }
     }
 
@@ -127,7 +127,7 @@ impl Creation<'_> {
                 Ok(Attempts::Over) => return Ok(()),
                 Ok(Attempts::Succeeded(job)) => return Err(self.done_before(job)),
                 Ok(Attempts::Ending) => {
-                    "the pods of the former attempt have not ended".clone_into(obstacle);
+                    "the pods of the previous attempt have not ended".clone_into(obstacle);
                     self.run.blocked(&*obstacle);
                 }
                 Err(error @ ApiError::Refused { .. }) => return Err(refused(&error)),
@@ -138,7 +138,7 @@ impl Creation<'_> {
     }
 
     fn done_before(&self, job: Arc<Job>) -> Outcome {
-        let message = "a former attempt had succeeded after all: nothing was started again".to_owned();
+        let message = "an earlier attempt had succeeded after all: nothing was started again".to_owned();
         let outcome = Outcome::SucceededWith { exit_code: 0, message };
         settle_once_reported(self.site, self.run, &outcome, Created::found(job));
         outcome
@@ -153,7 +153,7 @@ impl Creation<'_> {
         if self.run.cancellation() == Some(Cancellation::Draining) {
             // JOB-7
             self.run.leave();
-            return Err(Outcome::cancelled("if its Job was created, another executor goes on with it"));
+            return Err(Outcome::cancelled("if its Job was created, another executor takes it over"));
         }
         let Manifest { namespace, name, .. } = self.manifest;
         tokio::spawn(delete_if_created(self.site.clone(), self.manifest.clone()));
@@ -181,7 +181,7 @@ impl Creation<'_> {
             let step = match sent.unanswered {
                 _ if may_create => self.create_once(&mut sent).await,
                 Some(sent_at) => self.look(&sent, sent_at).await,
-                None if is_told => return Err(not_created("the run was told to end before")),
+                None if is_told => return Err(not_created("the run was already cancelled")),
                 None => return Err(self.not_now(latest.as_ref())),
             };
             let retry_after = match step {
@@ -189,7 +189,7 @@ impl Creation<'_> {
                 Err(Hitch::Over(outcome)) => return Err(outcome),
                 Err(Hitch::Absent) => Duration::ZERO,
                 Err(Hitch::Again(error)) => {
-                    tracing::info!(namespace, job = name, %error, "the Job is not known to be created: trying again");
+                    tracing::info!(namespace, job = name, %error, "the Job may not have been created: trying again");
                     self.run.blocked(format!("its Job is not created yet: {error}"));
                     let retry_after = error.retry_after();
                     latest = Some(error);
@@ -248,11 +248,11 @@ impl Creation<'_> {
         let Manifest { namespace, name, .. } = self.manifest;
         match self.site.api.get::<Job>(namespace, name).await {
             Ok(Some(there)) if self.manifest.is_of(&there) => {
-                tracing::info!(namespace, job = name, "the Job of this attempt is there already");
+                tracing::info!(namespace, job = name, "the Job of this attempt already exists");
                 Ok(Created::after(there, Some(sent_at)))
             }
             Ok(Some(_)) => Err(Hitch::Over(Outcome::failed(format!(
-                "there is a Job {namespace}/{name} that is not of this run: delete it"
+                "there is a Job {namespace}/{name} that does not belong to this run: delete it"
             )))),
             // The Job may have run.
             Ok(None) if sent.was_there => Err(Hitch::Over(self.run.unknown(was_deleted(namespace, name)))),

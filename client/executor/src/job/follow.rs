@@ -192,9 +192,9 @@ impl Follower<'_> {
         let (namespace, name) = (&self.site.namespace, &self.created.job.metadata.name);
         if self.run.cancellation() == Some(Cancellation::Draining) {
             // JOB-7
-            tracing::info!(namespace, job = name, "the Job goes on without this executor");
+            tracing::info!(namespace, job = name, "the Job continues without this executor");
             self.run.leave();
-            return Outcome::cancelled("its Job goes on");
+            return Outcome::cancelled("its Job continues");
         }
         let until = Instant::now() + patience(self.site, self.run);
         // Use a task, so that the deletion goes on after the run.
@@ -216,7 +216,7 @@ impl Follower<'_> {
         }
         let fate = if !is_deleted {
             format!(
-                "its Job could not be deleted in time and may go on; this executor tries for 10 minutes: `kubectl -n {namespace} delete job {name}`"
+                "its Job could not be deleted in time and may still be running; this executor tries for 10 minutes: `kubectl -n {namespace} delete job {name}`"
             )
         } else if !is_gone {
             format!("its Job {namespace}/{name} is being deleted, and its pods were not gone in time")
@@ -259,7 +259,7 @@ fn recurs(warning: &Warning) -> bool {
 fn before_its_end(outcome: Outcome) -> Outcome {
     match outcome {
         Outcome::SucceededWith { exit_code, message } if message.is_empty() => {
-            Outcome::SucceededWith { exit_code, message: "its Job has succeeded all the same".to_owned() }
+            Outcome::SucceededWith { exit_code, message: "its Job succeeded anyway".to_owned() }
         }
         other => other,
     }

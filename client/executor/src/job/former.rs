@@ -62,7 +62,7 @@ impl Former<'_> {
                         tracing::warn!(
                             namespace,
                             job,
-                            "a former attempt is still at work: its Job is deleted"
+                            "an earlier attempt is still running: its Job is deleted"
                         );
                         api.delete(&*seen.job).await?;
                     }

@@ -196,7 +196,7 @@ impl Reader {
             sink.write(&self.title, &text);
             bytes += text.len();
             if bytes > READ_BYTES_MAX {
-                sink.remark("the log is too long to be copied whole: lines may be missing here");
+                sink.remark("the log is too long to copy in full: lines may be missing here");
                 break;
             }
         }

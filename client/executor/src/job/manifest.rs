@@ -183,7 +183,7 @@ fn namespace(job: &Value, scope: &Scope, of: &str) -> Result<String, ManifestErr
         Value::Null => None,
         Value::String(text) if text.is_empty() => None,
         Value::String(text) => Some(text.clone()),
-        _other => return Err(field("metadata.namespace", "is not a text")),
+        _other => return Err(field("metadata.namespace", "must be a string")),
     };
     match (named, allowed) {
         (Some(namespace), _) if allowed.contains(&namespace) => Ok(namespace),

@@ -86,7 +86,7 @@ pub(super) async fn make_room(site: &Site, new: &Metadata) {
             namespace = site.namespace,
             job = job.metadata.name,
             ?deleted,
-            "a kept Job gives way to a new one"
+            "replacing a kept Job with a new one"
         );
     }
 }

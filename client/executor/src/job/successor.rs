@@ -212,14 +212,14 @@ impl<'a, D: Fn() -> ExecutorBuilder> Successor<'a, D> {
     }
 
     fn take_up(&mut self, executor_id: String, found: Vec<Found>) {
-        tracing::info!(executor_id, jobs = found.len(), "an executor is gone: going on with its Jobs");
+        tracing::info!(executor_id, jobs = found.len(), "an executor is gone: taking over its Jobs");
         let claims: Vec<Claim> = found.iter().map(|job| job.claim.clone()).collect();
         let jobs = found.into_iter().map(|job| (job.claim.run().clone(), job)).collect();
         let left = LeftJobs { jobs, passed: self.passed.clone() };
         let builder = (self.describe)().abort_after(JobHandler::ABORT_AFTER).handler(JOB, left);
         let executor = match builder.take_up(claims).build() {
             Ok(executor) => executor,
-            Err(error) => return tracing::error!(executor_id, %error, "cannot go on with these Jobs"),
+            Err(error) => return tracing::error!(executor_id, %error, "cannot take over these Jobs"),
         };
         self.taken_up.insert(executor_id.clone());
         self.running.spawn(async move {
@@ -230,7 +230,7 @@ impl<'a, D: Fn() -> ExecutorBuilder> Successor<'a, D> {
                     "these Jobs are looked after"
                 ),
                 Err(error) => {
-                    tracing::warn!(executor_id, %error, "its Jobs are not taken up: the next look tries again")
+                    tracing::warn!(executor_id, %error, "its Jobs were not taken over: retrying at the next check")
                 }
             }
             executor_id

@@ -180,7 +180,7 @@ impl Seen {
 
 /// The message of a run whose Job is gone.
 pub(super) fn was_deleted(namespace: &str, name: &str) -> String {
-    format!("somebody deleted its Job {namespace}/{name}, which may have done some of its work")
+    format!("someone deleted its Job {namespace}/{name}, which may have done some of its work")
 }
 
 /// The last state of a pod that is gone. It has ended, even if that state does not say how.

@@ -114,7 +114,7 @@ impl OutputFile {
         while !done(&self.lock()) {
             let patience = self.common.patience_left();
             if patience.is_zero() {
-                return self.common.warn(&self.name, &"the disk stands still");
+                return self.common.warn(&self.name, &"the disk is not responding");
             }
             // The loop looks again after a write, and when the present one takes too long.
             let _ = timeout(patience, self.written.notified()).await;
@@ -219,7 +219,7 @@ fn make_folder(path: &Path) -> io::Result<()> {
     match DirBuilder::new().mode(FOLDER_MODE).create(path) {
         Err(cause) if cause.kind() != ErrorKind::AlreadyExists => Err(cause),
         Err(_) if !fs::symlink_metadata(path)?.is_dir() => {
-            Err(io::Error::new(ErrorKind::NotADirectory, format!("{} is no folder", path.display())))
+            Err(io::Error::new(ErrorKind::NotADirectory, format!("{} is not a folder", path.display())))
         }
         Ok(()) | Err(_) => Ok(()),
     }

@@ -118,7 +118,7 @@ impl OutputFolder {
         match FileName::of(&run.run, run.attempt) {
             Some(name) => run.output.copy_to(OutputFile::new(name, self)),
             None => {
-                tracing::warn!(run = %run.run, "the names in this run are no names of files: its output is not kept");
+                tracing::warn!(run = %run.run, "the names in this run are not valid file names: its output is not kept");
             }
         }
     }
@@ -158,7 +158,7 @@ impl Common {
         if warned_at.is_none_or(|at| at.elapsed() > WARN_EVERY) {
             *warned_at = Some(Instant::now());
             let folder = self.folder.display();
-            tracing::warn!(%folder, output = %name, %cause, "cannot keep all of an output; the run goes on");
+            tracing::warn!(%folder, output = %name, %cause, "cannot save all of the output; the run continues");
         }
     }
 }

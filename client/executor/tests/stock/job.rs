@@ -150,7 +150,7 @@ async fn what_a_lost_attempt_has_done_is_not_done_again() {
     (second.attempt, second.max_attempts) = (2, 3);
     let ended = outcome(&server, second).await;
     assert!(
-        matches!(&ended, Outcome::SucceededWith { message, .. } if message.starts_with("a former attempt had"))
+        matches!(&ended, Outcome::SucceededWith { message, .. } if message.starts_with("an earlier attempt had"))
     );
     assert_eq!(server.started().len(), 1);
 }

@@ -19,7 +19,7 @@ use serde::de::IgnoredAny;
 use super::{Access, AccessError, Token, address, certificates, client, read_file, settings};
 use crate::innermost;
 
-const BY_PROXY: &str = "run `kubectl proxy` and name its address by --kube-server";
+const BY_PROXY: &str = "run `kubectl proxy` and pass its address with --kube-server";
 
 pub(super) fn read(path: &Path) -> Result<Access, AccessError> {
     let content = read_file(path)?;
@@ -34,10 +34,10 @@ fn current(content: Vec<u8>) -> Result<(Context, Cluster, User), String> {
     let text = belfry_files::decode(content).map_err(|(line, fault)| format!("line {line} {fault}"))?;
     let config: Kubeconfig = Shape::one_yaml(&text).map_err(|error| {
         let blemish = belfry_files::blemish(&text, belfry_files::Syntax::Yaml);
-        format!("is no kubeconfig file: {}", blemish.unwrap_or_else(|| error.to_string()))
+        format!("is not a kubeconfig file: {}", blemish.unwrap_or_else(|| error.to_string()))
     })?;
     let name = given(&config.current_context)
-        .ok_or("current-context: is missing: set it by `kubectl config use-context`")?;
+        .ok_or("current-context: is missing: set it with `kubectl config use-context`")?;
     let context = named(config.contexts, "context", name)?;
     let cluster = named(config.clusters, "cluster", given(&context.cluster).unwrap_or_default())?;
     let user = given(&context.user).map(|name| named(config.users, "user", name)).transpose()?;
@@ -163,7 +163,7 @@ fn route(
     match (given(&cluster.proxy_url), given(&cluster.tls_server_name).filter(is_other)) {
         (None, None) => Ok(settings),
         (Some(_), Some(_)) => {
-            Err(format!("tls-server-name: is not supported here beside proxy-url: {BY_PROXY}"))
+            Err(format!("tls-server-name: is not supported here together with proxy-url: {BY_PROXY}"))
         }
         (Some(proxy), None) => {
             // The refusal does not repeat the URL, which may have a password.
@@ -298,7 +298,7 @@ mod tests {
             (file("", "").replace("current-context: there", ""), "current-context: is missing"),
             (file("certificate-authority-data: YQ==", ""), "certificate-authority: has no certificate"),
             (file("proxy-url: 'socks5://127.0.0.1:1080'", ""), "proxy-url: must begin with http://"),
-            (file("proxy-url: 'http://127.0.0.1:3128', tls-server-name: k", ""), "beside proxy-url"),
+            (file("proxy-url: 'http://127.0.0.1:3128', tls-server-name: k", ""), "together with proxy-url"),
             (file("tls-server-name: 127.0.0.2", ""), "tls-server-name: must be the name of a host"),
         ] {
             let error = access(&text).unwrap_err();

@@ -203,7 +203,7 @@ fn span(key: &str, value: &Bound<'_, PyAny>) -> PyResult<Duration> {
     if let Ok(seconds) = value.extract::<f64>() {
         return crate::attempt::duration(key, seconds);
     }
-    let wrong = |_| PyTypeError::new_err(format!("{key}: give a timedelta or seconds, and none below 0"));
+    let wrong = |_| PyTypeError::new_err(format!("{key}: give a timedelta or seconds, not negative"));
     value.extract::<Duration>().map_err(wrong)
 }
 

@@ -48,7 +48,7 @@ pub(super) fn target(settings: &Bound<'_, PyDict>) -> PyResult<Option<Target>> {
     for kind in &KINDS {
         let Some(head) = keywords.first_of(kind.heads)? else { continue };
         if let Some((other, _)) = named {
-            return Err(PyTypeError::new_err(format!("{head}: {other} names the target already")));
+            return Err(PyTypeError::new_err(format!("{head}: {other} already names the target")));
         }
         named = Some((head, kind));
     }
@@ -114,7 +114,7 @@ fn http(keywords: &Keywords<'_, '_>) -> PyResult<Target> {
             None => (url, "POST".to_owned()),
             Some(other) => {
                 return Err(PyTypeError::new_err(format!(
-                    "{other}: http_post has a URL and a method already"
+                    "{other}: http_post already sets the URL and the method"
                 )));
             }
         },

@@ -198,7 +198,7 @@ impl Listing {
                     return Ok(Some(page));
                 }
                 Ok(Some(Err(status))) => status,
-                Ok(None) => Status::unavailable("the list broke off"),
+                Ok(None) => Status::unavailable("the list was cut off"),
                 Err(_) => {
                     patience *= 2;
                     Status::unavailable("no page arrived in time")

@@ -152,7 +152,7 @@ async fn until_told(user_code: &mut Boxed<'_>, told: &Told, abort_after: Duratio
                 is_told = true;
                 // The attempt timeout has a line of its own.
                 if let Some(cancellation) = stop.cancellation().filter(|_| !timed_out) {
-                    tracing::info!(cancellation = cancellation.to_string(), "the run is to end");
+                    tracing::info!(cancellation = cancellation.to_string(), "cancelling the run");
                 }
             }
             outcome = &mut *user_code => return Some(outcome),

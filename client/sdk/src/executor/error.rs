@@ -84,7 +84,7 @@ pub enum ExecutorError {
         cause: String,
     },
     /// Claims that one executor cannot go on with.
-    #[error("attempts that are taken up must all be of one executor, and need exactly one handler")]
+    #[error("attempts that are taken over must all belong to one executor, and need exactly one handler")]
     Claims,
     /// A second signal came before the last runs had ended and were reported.
     #[error("a second signal ended the executor: the runs that it still had become UNKNOWN")]

@@ -19,7 +19,7 @@ use super::result::{IntoOutcome, NonRetryable, OtherResult};
 ///
 /// `Kind` tells them apart, and follows from the handler.
 #[diagnostic::on_unimplemented(
-    message = "`{Self}` is no handler",
+    message = "`{Self}` is not a handler",
     note = "a handler is an async function of `RunContext`, or of `RunContext` and an input that serde can read",
     note = "it returns an `Outcome`, `()`, or a `Result` of one of them, and its future must be `Send`"
 )]

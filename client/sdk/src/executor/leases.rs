@@ -357,7 +357,12 @@ impl Leases {
         let lease_for = offer.grant.lease_duration_ms;
         if lease_for > 0 && age >= Duration::from_millis(lease_for) {
             tracing::warn!(run = %offer.run, ?age, "handing a lease back: its answer took longer than the lease");
-            self.hand_back(run_id, fencing_token, "the answer to the begin took longer than the lease", now);
+            self.hand_back(
+                run_id,
+                fencing_token,
+                "the answer to the start request took longer than the lease",
+                now,
+            );
             return false;
         }
         true
@@ -430,7 +435,7 @@ impl Leases {
         if !ack.accepted {
             tracing::warn!(
                 run_id = ack.run_id,
-                "the leader has settled this run otherwise, its completion is dropped"
+                "the leader has already settled this run, so its result is dropped"
             );
         }
         self.ended_bytes -= bytes;

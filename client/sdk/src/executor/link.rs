@@ -45,7 +45,7 @@ const UNHEARD_MAX: Duration = Duration::from_secs(5);
 const WARN_AGAIN: Duration = Duration::from_secs(60);
 
 /// The reason to leave a cluster whose runs the last cluster of this executor may have run already.
-const REPLACED: &str = "this node is of a cluster that a restore has replaced, and its runs may have run already: \
+const REPLACED: &str = "this node belongs to a cluster that a restore has replaced, and its runs may have run already: \
     stop the node, or restart this executor to serve that cluster again";
 
 /// An event of the connection.
@@ -205,7 +205,7 @@ impl Link {
                 nodes,
                 ?lasted,
                 cause,
-                "no node takes this executor: it begins no runs; it keeps trying"
+                "no node accepts this executor: it begins no runs; it keeps trying"
             );
         }
         self.state = LinkState::Dialling(dial(config, target, leases, delay));
@@ -294,7 +294,7 @@ fn explained(status: Status) -> Status {
         return status;
     }
     let words =
-        format!("no executors are taken here, is this the API port of a node? ({})", status.message());
+        format!("this port does not accept executors; is it the API port of a node? ({})", status.message());
     Status::unimplemented(words)
 }
 
@@ -401,7 +401,7 @@ mod tests {
         let words = explained(Status::unimplemented("mapped from HTTP status code 404"));
         assert_eq!(
             words.message(),
-            "no executors are taken here, is this the API port of a node? (mapped from HTTP status code 404)"
+            "this port does not accept executors; is it the API port of a node? (mapped from HTTP status code 404)"
         );
         assert_eq!(explained(Status::unavailable("no leader")).message(), "no leader");
     }

@@ -165,10 +165,10 @@ impl Executor {
                 ended = &mut running => return ended,
                 () = signals.next() => {
                     if shutdown.is_cancelled() {
-                        tracing::warn!("second signal: ending at once");
+                        tracing::warn!("second signal: exiting now");
                         return Err(ExecutorError::Interrupted);
                     }
-                    tracing::info!("signal: draining, a second one ends at once");
+                    tracing::info!("signal: draining, a second one exits immediately");
                     shutdown.cancel();
                 }
             }

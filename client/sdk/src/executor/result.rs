@@ -107,7 +107,7 @@ impl Error for NonRetryable {
 
 impl fmt::Display for Marked {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a retry is useless")
+        f.write_str("a retry would not help")
     }
 }
 

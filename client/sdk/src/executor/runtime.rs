@@ -226,7 +226,7 @@ impl Runtime {
             Stage::Draining { .. } => {
                 tracing::warn!(
                     running = self.leases.running(),
-                    "the grace period passed: cancelling what runs"
+                    "the grace period passed: cancelling the remaining runs"
                 );
                 self.leases.cancel_running(after(now, self.config.abort_after));
                 let stop = if self.leases.running() == 0 { Duration::ZERO } else { self.config.abort_after };

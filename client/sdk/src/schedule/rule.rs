@@ -84,9 +84,9 @@ impl Rule {
             | Kind::AtTime(_)
             | Kind::AtLocalTime(_)
             | Kind::Calendar(_)
-            | Kind::FixedDelay(_) => Err(
-                "has a phase, which shifts nothing but an interval: use it with `Rule::every(…)`".to_owned(),
-            ),
+            | Kind::FixedDelay(_) => {
+                Err("has a phase, which applies only to an interval: use it with `Rule::every(…)`".to_owned())
+            }
         }))
     }
 

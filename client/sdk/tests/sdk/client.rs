@@ -161,7 +161,7 @@ async fn a_run_that_was_made_is_never_reported_as_not_done() {
     let ClientError::NotEnded { run, cause: Some(cause), .. } = error else { panic!("{text}") };
     assert_eq!(run.name(), "namespaces/default/schedules/invoice/runs/1");
     assert!(
-        cause.is_unknown_call() && text.starts_with("the run was made, and its end is not known"),
+        cause.is_unknown_call() && text.starts_with("the run was created, but its result is not known"),
         "{text}"
     );
 

@@ -51,12 +51,12 @@ pub fn attention(facts: &Facts) -> pb::Attention {
     let mut past: Vec<_> = reported().filter(|(suspect, _)| suspect.unserved.is_none()).collect();
     past.sort_by_key(|(_, unserved)| Reverse(unserved.last));
     let headline = match urgent {
-        0 if unjudged.is_empty() => "Nothing needs you now".to_owned(),
+        0 if unjudged.is_empty() => "Nothing needs attention now".to_owned(),
         0 => "This answer is incomplete".to_owned(),
         urgent => format!("{} you", counted(urgent as u64, "thing needs", "things need")),
     };
     let summary = if all_clear && facts.suspects.iter().any(|suspect| suspect.is_making_up) {
-        "Runs that make up for the past are not over yet.".to_owned()
+        "Catch-up runs have not finished yet.".to_owned()
     } else if all_clear {
         "Everything that was due has run.".to_owned()
     } else if unserved_schedule_count > 0 {

@@ -262,7 +262,7 @@ fn a_pause_is_a_concern_if_it_seems_forgotten() {
     ];
     let concerns = judge(&facts(suspects));
     let told: Vec<_> = concerns.iter().map(|concern| (concern.text.as_str(), concern.can_wait)).collect();
-    let long = "2 schedules have been paused by ann for more than a day, without an end: migration";
+    let long = "2 schedules have been paused by ann for more than a day, with no end time: migration";
     assert_eq!(told, [("ops/by-itself paused itself: migration", false), (long, true)]);
 }
 
@@ -298,7 +298,7 @@ fn nodes_are_told_last_and_nobody_to_lead_first() {
     let nodes = vec![node(1), off, away];
     let led = Facts { nodes, ..facts(vec![failing("a", "")]) };
     let of_nodes = [
-        "NODE_AWAY \"3\" 0: Node 3 (n3:7400) does not answer: schedules go on, but nothing fires if another one fails",
+        "NODE_AWAY \"3\" 0: Node 3 (n3:7400) does not answer: schedules keep running, but nothing fires if another one fails",
         "CLOCK_OFF \"2\" 0: The clock of node 2 is 812ms behind the others",
     ];
     let failing = "FAILING \"namespaces/ops/schedules/a\" 1: ops/a FAILED, 3 runs in a row";
@@ -306,7 +306,7 @@ fn nodes_are_told_last_and_nobody_to_lead_first() {
     assert_eq!(judge(&led)[1].since.map(|since| since.seconds * 1000), Some(ago(1).0));
     let alone = Facts { is_led: false, ..led };
     let first = [
-        "NO_LEADER \"\" 0: No leader is known: nothing fires until most nodes are up and reach each other",
+        "NO_LEADER \"\" 0: No leader is known: nothing fires until a majority of nodes are up and connected",
         "NODE_AWAY \"3\" 0: Node 3 (n3:7400) does not answer, and the cluster has no leader",
     ];
     assert_eq!(told(&alone)[..2], first);
@@ -428,12 +428,15 @@ fn clear_1_the_all_clear_is_earned() {
         (answer.all_clear, format!("{}. {}", answer.headline, answer.summary), answer.unjudged.len())
     };
     let well = || facts(vec![suspect("a")]);
-    assert_eq!(verdict(well()), (true, "Nothing needs you now. Everything that was due has run.".into(), 0));
+    assert_eq!(
+        verdict(well()),
+        (true, "Nothing needs attention now. Everything that was due has run.".into(), 0)
+    );
     let incomplete = (false, "This answer is incomplete. ".to_owned(), 1);
     assert_eq!(verdict(Facts { is_leader: false, executors: None, ..well() }), incomplete);
     assert_eq!(verdict(Facts { is_partial: true, ..well() }), incomplete);
     assert_eq!(verdict(Facts { executors: None, ..facts(vec![waiting("a", "default", 1)]) }), incomplete);
-    let late = (false, "Nothing needs you now. Some runs are late.".to_owned(), 0);
+    let late = (false, "Nothing needs attention now. Some runs are late.".to_owned(), 0);
     assert_eq!(verdict(Facts { is_behind: true, ..well() }), late);
     assert_eq!(verdict(facts(vec![Suspect { is_late: true, ..suspect("a") }])), late);
     assert_eq!(

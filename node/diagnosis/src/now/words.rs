@@ -42,7 +42,7 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
             format!("{} for an executor: none takes runs of pool {pool}", wait())
         }
         Why::NoFittingExecutor { need: Need { pool, handler, has_params, labels, taker } } => {
-            let recent = if *taker == Taker::Any { "" } else { ", of a release that knows items" };
+            let recent = if *taker == Taker::Any { "" } else { ", of a release that supports items" };
             let labels: String = labels.iter().map(|(key, value)| format!(" and {key}={value}")).collect();
             let params = if *has_params { crate::words::TAKES_PARAMS } else { "" };
             format!("{} for an executor with {handler}{labels}{params}{recent}: pool {pool} has none", wait())
@@ -129,7 +129,7 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
         Why::NodeAway { node, address, is_last_spare, is_led } => {
             let next = match (is_led, is_last_spare) {
                 (false, _) => ", and the cluster has no leader",
-                (true, true) => ": schedules go on, but nothing fires if another one fails",
+                (true, true) => ": schedules keep running, but nothing fires if another one fails",
                 (true, false) => "",
             };
             format!("Node {node} ({address}) does not answer{next}")
@@ -147,7 +147,7 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
         Why::CalendarEnding { calendar, last_day, has_ended } => {
             let ends = if *has_ended { "ended" } else { "ends" };
             format!(
-                "Calendar {} {ends} on {last_day}: its schedules know none of its days after that",
+                "Calendar {} {ends} on {last_day}: it has no days for its schedules after that",
                 short(calendar)
             )
         }
@@ -157,7 +157,7 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
         }
         Why::LongPause { actor, reason } => {
             let paused = counted(count, "schedule has been paused", "schedules have been paused");
-            format!("{paused}{} for more than a day, without an end: {reason}", by(actor))
+            format!("{paused}{} for more than a day, with no end time: {reason}", by(actor))
         }
     }
 }

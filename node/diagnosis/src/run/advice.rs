@@ -188,7 +188,7 @@ fn is_answered(period: &pb::Period) -> bool {
 fn on_ended(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
     match &answer.period {
         Some(period) if period.owing => on_debt(answer),
-        Some(_) => vec![steps::repeat(&run.name, "If its work is wanted all the same, run it")],
+        Some(_) => vec![steps::repeat(&run.name, "If you still need its work, run it")],
         // A trigger has no period, and an older node sends none.
         None => {
             let at = wire::instant(run.nominal_time).unwrap_or_default();
@@ -266,7 +266,7 @@ fn on_chain(facts: &[pb::Fact]) -> Vec<pb::Step> {
     let step = |fact: &&pb::Fact| match fact.state() {
         State::Unknown => steps::settle(&fact.run, ""),
         State::Due | State::Running => steps::inspect(&fact.run, "Look at the run that it waits for", "why"),
-        _ended => steps::repeat(&fact.run, "Run that period again, and the chain goes on by itself"),
+        _ended => steps::repeat(&fact.run, "Run that period again, and the chain continues automatically"),
     };
     failed.iter().chain(open.last().filter(|_| failed.is_empty())).map(step).collect()
 }

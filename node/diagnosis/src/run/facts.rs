@@ -178,9 +178,9 @@ fn kept_waiting(state: &State, schedule: &Schedule, run: &Run) -> Vec<pb::Fact> 
         (Some(pause), _) => facts.push(paused(pause)),
         (None, [other, ..]) => {
             let text = match (&other.state, open.len()) {
-                (RunState::Due { .. }, 1) => "waits for a run that is tried again".to_owned(),
-                (_, 1) => "waits for the end of the run that is running".to_owned(),
-                (_, count) => format!("waits for the end of one of {count} runs that have begun"),
+                (RunState::Due { .. }, 1) => "waits for a run that is being retried".to_owned(),
+                (_, 1) => "waits for the current run to end".to_owned(),
+                (_, count) => format!("waits for one of {count} started runs to end"),
             };
             let is_beside_timing =
                 matches!(run.trigger, Trigger::Backfill(_)) && state.next_instant(schedule).is_some();

@@ -30,9 +30,9 @@ pub fn why(discrepancy: &pb::Discrepancy) -> String {
     let reason = match discrepancy.kind() {
         Kind::NoRow => Some("the cluster had no leader, or the leader could not write"),
         Kind::MergedIntoDropped => Some("the ledger has dropped the run that covered it"),
-        Kind::SuccessMissed => Some("instants have come since the last success, and none succeeded"),
+        Kind::SuccessMissed => Some("no instant has succeeded since the last success"),
         Kind::Ahead => Some("a clock was ahead, so nothing starts before that time"),
-        Kind::Owed => Some("the ledger has no row of it"),
+        Kind::Owed => Some("the ledger has no row for it"),
         Kind::Blurred => Some("the account has no details of it"),
         Kind::Overdue if message.is_some() => None,
         Kind::Overdue => reason_in_words(discrepancy.reason).or(Some("no executor has begun it yet")),

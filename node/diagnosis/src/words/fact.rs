@@ -31,8 +31,8 @@ pub(crate) fn sentence(fact: &pb::Fact) -> String {
     };
     let said = match fact.kind() {
         Kind::Created => "The schedule was created.".to_owned(),
-        Kind::Nominal if !fact.text.is_empty() => format!("This instant stands in {}.", fact.text),
-        Kind::Nominal => "Its timing names this instant.".to_owned(),
+        Kind::Nominal if !fact.text.is_empty() => format!("This instant falls in {}.", fact.text),
+        Kind::Nominal => "Its timing includes this instant.".to_owned(),
         Kind::Triggered => format!("{actor} triggered it by hand."),
         Kind::Resumed => format!("{actor} resumed the schedule and asked for one run for the pause."),
         Kind::Repeated if run.is_empty() => format!("{actor} asked for this run{says}."),
@@ -100,7 +100,7 @@ pub(crate) fn sentence(fact: &pb::Fact) -> String {
         Kind::StartDeadline => {
             "Its start deadline: it becomes EXPIRED unless it has begun by then.".to_owned()
         }
-        Kind::AttemptDeadline => "Its attempt timeout: it is killed then.".to_owned(),
+        Kind::AttemptDeadline => "Its attempt timeout: it will be killed then.".to_owned(),
         Kind::NextInstant => "The schedule's next instant.".to_owned(),
         Kind::Holder => {
             let on = if executor.is_empty() { String::new() } else { format!(" on {executor}") };

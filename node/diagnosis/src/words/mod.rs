@@ -8,7 +8,7 @@ use belfry_proto::v1 as pb;
 use pb::run::Reason;
 
 /// The consequence of a missing leader.
-pub const NOTHING_FIRES: &str = "nothing fires until most nodes are up and reach each other";
+pub const NOTHING_FIRES: &str = "nothing fires until a majority of nodes are up and connected";
 
 /// Follows the description of an executor that a run with parameters needs.
 pub const TAKES_PARAMS: &str = " that takes parameters (those of older releases do not)";

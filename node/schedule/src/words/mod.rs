@@ -79,6 +79,7 @@ fn life(schedule: &pb::Schedule) -> String {
     let begun = schedule.status.as_ref().map_or(0, |status| status.begun_count);
     let runs = match schedule.max_runs {
         0 => format!("any number of runs{MARK}"),
+        1 => format!("at most 1 run, {begun} begun"),
         max => format!("at most {max} runs, {begun} begun"),
     };
     let deleted = schedule.completion_action() == pb::CompletionAction::Delete;

@@ -15,10 +15,10 @@ pub fn overlap(policies: &pb::Policies) -> String {
         Ok(pb::OverlapPolicy::Unspecified | pb::OverlapPolicy::HoldOne) => {
             format!("one run at a time, the newest instant waits{MARK}")
         }
-        Ok(pb::OverlapPolicy::Skip) => "one run at a time, instants meanwhile are skipped".to_owned(),
+        Ok(pb::OverlapPolicy::Skip) => "one run at a time, instants during it are skipped".to_owned(),
         Ok(pb::OverlapPolicy::BufferAll) => format!("one run at a time, up to {} wait", limit()),
         Ok(pb::OverlapPolicy::Allow) => format!("up to {} runs at once", limit()),
-        Ok(pb::OverlapPolicy::CancelRunning) => "a new instant cancels the run that is running".to_owned(),
+        Ok(pb::OverlapPolicy::CancelRunning) => "a new instant cancels the current run".to_owned(),
         Err(newer) => newer.0.to_string(),
     }
 }
@@ -30,7 +30,7 @@ pub fn misfire(policies: &pb::Policies) -> String {
     let window = || duration_or(policies.misfire_window, default);
     match pb::MisfirePolicy::try_from(policies.misfire_policy) {
         Ok(pb::MisfirePolicy::Unspecified | pb::MisfirePolicy::Coalesce) => {
-            format!("one run stands for all of them{MARK}")
+            format!("one run covers all of them{MARK}")
         }
         Ok(pb::MisfirePolicy::Skip) => format!("skipped when missed by more than {}", window()),
         Ok(pb::MisfirePolicy::FireAll) => {
@@ -47,7 +47,7 @@ pub fn unknown_outcome(policies: &pb::Policies) -> String {
         Ok(pb::UnknownOutcomePolicy::Unspecified | pb::UnknownOutcomePolicy::Hold) => {
             format!("stays UNKNOWN, never started again{MARK}")
         }
-        Ok(pb::UnknownOutcomePolicy::Retry) => "tried again: its work may be done twice".to_owned(),
+        Ok(pb::UnknownOutcomePolicy::Retry) => "retried: its work may be done twice".to_owned(),
         Ok(pb::UnknownOutcomePolicy::Pause) => "stays UNKNOWN, and the schedule is paused".to_owned(),
         Ok(pb::UnknownOutcomePolicy::Fail) => "counts as FAILED".to_owned(),
         Err(newer) => newer.0.to_string(),
@@ -58,10 +58,10 @@ pub fn unknown_outcome(policies: &pb::Policies) -> String {
 pub fn window(policies: &pb::Policies) -> String {
     match pb::WindowPolicy::try_from(policies.window_policy) {
         Ok(pb::WindowPolicy::Unspecified | pb::WindowPolicy::SinceInstant) => {
-            format!("a run stands for the time since the instant before it{MARK}")
+            format!("a run covers the time since the instant before it{MARK}")
         }
         Ok(pb::WindowPolicy::SinceSuccess) => {
-            "a run stands for the time since the last one that succeeded".to_owned()
+            "a run covers the time since the last one that succeeded".to_owned()
         }
         Err(newer) => newer.0.to_string(),
     }
@@ -97,7 +97,8 @@ pub fn failure(policies: &pb::Policies) -> String {
         return format!("no retries{MARK}; {pause}");
     };
     let mut text = format!(
-        "{more} more attempts, after {} and then twice as long each time, up to {}",
+        "{more} more {}, after {} and then twice as long each time, up to {}",
+        if more == 1 { "attempt" } else { "attempts" },
         duration_or(retry.initial_backoff, RETRY.initial_backoff),
         duration_or(retry.max_backoff, RETRY.max_backoff),
     );
@@ -114,6 +115,7 @@ pub fn history(history: &pb::History) -> String {
     let time = time.unwrap_or_else(|| format!("as long as the cluster does{MARK}"));
     let count = match history.keep_count {
         0 => format!("as many as the cluster does{MARK}"),
+        1 => "at most 1 run".to_owned(),
         count => format!("at most {count} runs"),
     };
     format!("kept {time}, {count}")
@@ -122,7 +124,7 @@ pub fn history(history: &pb::History) -> String {
 /// The times after which a schedule counts as overdue.
 pub fn liveness(liveness: &pb::Liveness) -> String {
     if liveness.disabled {
-        return "nobody is told when it does not run".to_owned();
+        return "no alert when it does not run".to_owned();
     }
     let success = liveness.success_within.as_ref().map(duration);
     let owes = if liveness.owes() == pb::Owes::Each {
@@ -205,10 +207,10 @@ mod tests {
             [
                 "up to 3 runs at once",
                 "the newest 7 of the last 2h run",
-                "tried again: its work may be done twice",
+                "retried: its work may be done twice",
                 "begins within 1m or expires; ends within 7s; its executor may be silent for 9s; killed 3s after a cancel",
                 "3 more attempts, after 2s and then twice as long each time, up to 20s; none after code 2, 404; paused after 5 failures in a row",
-                "a run stands for the time since the last one that succeeded",
+                "a run covers the time since the last one that succeeded",
             ]
         );
     }

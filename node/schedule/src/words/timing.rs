@@ -31,12 +31,12 @@ pub fn beside(timing: &pb::Timing) -> Vec<String> {
         Ok(Mode::Include) => format!("Only inside calendar {}", used.calendar),
         Ok(Mode::Exclude) => format!("Not inside calendar {}", used.calendar),
         Ok(Mode::Freeze) => {
-            format!("Inside calendar {} its instants are skipped and say so", used.calendar)
+            format!("Inside calendar {} its instants are recorded as skipped", used.calendar)
         }
         Ok(Mode::Unspecified) | Err(_) => format!("{} calendar {}", used.mode, used.calendar),
     };
     let spread = timing.spread.as_ref().map(duration);
-    let spread = spread.map(|spread| format!("Each begins up to {spread} later, by an offset of its own"));
+    let spread = spread.map(|spread| format!("Each begins up to {spread} later, by a fixed offset"));
     timing.calendars.iter().map(in_words).chain(spread).collect()
 }
 

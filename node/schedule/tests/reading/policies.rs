@@ -59,7 +59,7 @@ fn policies_are_refused_with_their_bounds() {
     assert_eq!(
         read(with(given)).unwrap_err(),
         [
-            "INVALID_FIELD schedule.policies.overlap_policy: 99 is no policy that this release knows: it has HOLD_ONE, SKIP, BUFFER_ALL, ALLOW and CANCEL_RUNNING",
+            "INVALID_FIELD schedule.policies.overlap_policy: 99 is an unknown policy: it has HOLD_ONE, SKIP, BUFFER_ALL, ALLOW and CANCEL_RUNNING",
             "INVALID_FIELD schedule.policies.start_deadline: 0s is not between 1ms and 30d",
             "INVALID_FIELD schedule.policies.lease_duration: 1s is not between 2s and 1h",
         ]
@@ -70,13 +70,13 @@ fn policies_are_refused_with_their_bounds() {
 fn what_does_not_fit_together_is_said() {
     let problem = |policies: pb::Policies| problems(with(policies));
     let limited = problem(pb::Policies { overlap_limit: 5, ..Default::default() });
-    assert!(limited.contains("overlap_limit: means something with BUFFER_ALL and ALLOW only"), "{limited}");
+    assert!(limited.contains("overlap_limit: applies only to BUFFER_ALL and ALLOW"), "{limited}");
     let many = pb::Policies { overlap_policy: 4, overlap_limit: 101, ..Default::default() };
     assert!(problem(many).contains("overlap_limit: 101 is more than 100"));
     let windowed = problem(pb::Policies { misfire_window: seconds(5), ..Default::default() });
-    assert!(windowed.contains("misfire_window: means something with SKIP and FIRE_ALL only"));
+    assert!(windowed.contains("misfire_window: applies only to SKIP and FIRE_ALL"));
     let counted = problem(pb::Policies { misfire_policy: 2, misfire_limit: 5, ..Default::default() });
-    assert!(counted.contains("misfire_limit: means something with FIRE_ALL only"));
+    assert!(counted.contains("misfire_limit: applies only to FIRE_ALL"));
     let retried = problem(pb::Policies { unknown_outcome_policy: 2, ..Default::default() });
     assert!(retried.contains("unknown_outcome_policy: RETRY needs attempts"), "{retried}");
     let side_by_side = problem(pb::Policies { overlap_policy: 4, window_policy: 2, ..Default::default() });
@@ -111,8 +111,8 @@ fn a_mistake_is_said_once() {
     let refused = problems(with(unknown));
     let lines: Vec<&str> = refused.lines().collect();
     assert_eq!(lines.len(), 2, "{refused}");
-    assert!(lines[0].contains("overlap_policy: 6 is no policy"), "{refused}");
-    assert!(lines[1].contains("misfire_policy: 9 is no policy"), "{refused}");
+    assert!(lines[0].contains("overlap_policy: unknown policy 6"), "{refused}");
+    assert!(lines[1].contains("misfire_policy: unknown policy 9"), "{refused}");
 
     let retry = pb::Retry { max_attempts: 2, max_backoff: seconds(0), ..Default::default() };
     assert_eq!(

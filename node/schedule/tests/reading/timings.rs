@@ -91,14 +91,14 @@ fn an_instant_that_has_passed_may_stay_but_not_be_set() {
     let past = timing(vec![Rule::AtTime(timestamp(NOW - 1))], "");
     assert_eq!(
         problem(&past),
-        "INVALID_FIELD schedule.timing.include[0].at_time: 2026-11-23T01:59:59.999Z must lie in the future (it is 2026-11-23T02:00:00Z) and before the year 2101; to run a one-off of the past at once, give `schedule create` or `set` --allow-past (allow_past in the API)"
+        "INVALID_FIELD schedule.timing.include[0].at_time: 2026-11-23T01:59:59.999Z must be in the future (it is 2026-11-23T02:00:00Z) and before the year 2101; to run a one-off of the past at once, give `schedule create` or `set` --allow-past (allow_past in the API)"
     );
     for (seconds, nanos, why) in [
         (i64::MIN, 0, "is not a time"),
         (i64::MAX, 999_999_999, "is not a time"),
         (NOW, i32::MIN, "is not a time"),
         (NOW, 1_000_000_000, "is not a time"),
-        (-1, 0, "must lie in the future"),
+        (-1, 0, "must be in the future"),
         (253_402_300_800, 0, "before the year 2101"),
         (i64::MAX / 1000, 0, "before the year 2101"),
     ] {
@@ -178,7 +178,8 @@ fn what_does_not_fit_together_is_said() {
     let delay = Rule::FixedDelay(pb::FixedDelay { delay: seconds(60) });
     let beside = problem(&including(vec![delay.clone(), cron("* * * * *")]));
     assert!(
-        beside.contains("schedule.timing.include: has a fixed_delay with something beside it"),
+        beside
+            .contains("schedule.timing.include: a fixed_delay (--delay) cannot be combined with other rules"),
         "{beside}"
     );
     let alone = read_timing(&including(vec![delay]));
@@ -228,7 +229,7 @@ fn without_a_clock_only_allow_never_excuses_a_timing_without_instants() {
     let once = timing(vec![Rule::AtTime(timestamp(NOW))], "");
     assert_eq!(read(once.clone()), Ok(()));
     let exclude = vec![pb::Rule { rule: Some(cron("0 2 * * *")) }];
-    let nothing = "schedule.timing: has no instant: loosen its excludes, its start or its end";
+    let nothing = "schedule.timing: has no instant: loosen its exclusions, its start or its end";
     assert_eq!(read(pb::Timing { exclude: exclude.clone(), ..once }), Err(nothing.into()));
     let by_hand = pb::Cron { expression: "0 2 1 * *".into(), allow_never: true, ..Default::default() };
     assert_eq!(read(pb::Timing { exclude, ..timing(vec![Rule::Cron(by_hand)], "") }), Ok(()));
@@ -253,7 +254,7 @@ fn a_mode_of_a_newer_release_is_called_unknown() {
         pb::Calendar { name: "holidays".into(), days: vec!["2026-12-25".into()], ..Default::default() };
     let calendar = Arc::new(calendar_of(&calendar).unwrap());
     for (mode, why) in [
-        (9, "9 is no mode that this release knows: it has INCLUDE, EXCLUDE and FREEZE"),
+        (9, "unknown mode 9: this release supports INCLUDE, EXCLUDE and FREEZE"),
         (0, "is required: INCLUDE, EXCLUDE or FREEZE"),
     ] {
         let expected = format!("schedule.timing.calendars[0].mode: {why}");

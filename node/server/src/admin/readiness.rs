@@ -21,11 +21,11 @@ pub enum NotReady {
     Stopping,
     /// The cluster goes on without the node.
     #[error(
-        "this node was removed from the cluster: stop it; with cluster.join it joins again when it is started again"
+        "this node was removed from the cluster: stop it; with cluster.join it rejoins at its next start"
     )]
     Removed,
     /// The node does not vote yet.
-    #[error("this node waits to become part of a cluster: its log says for what")]
+    #[error("this node is waiting to join a cluster: see its log")]
     Joining,
     /// The node has found a second cluster.
     #[error("this node stands down, because a second cluster answers: its log says what to do")]
@@ -34,10 +34,10 @@ pub enum NotReady {
     #[error("consensus has ended here: the log of this node says why")]
     Ended,
     /// There is no leader, or this node does not hear of it.
-    #[error("no leader is known: most nodes of the cluster must be up and reach each other")]
+    #[error("no leader is known: a majority of nodes must be up and connected")]
     NoLeader,
     /// The node leads, and does not do a leader's work.
-    #[error("this node leads but makes no rows: it tries to hand over, and its log says more")]
+    #[error("this node leads but creates no runs: it is trying to hand over; see its log")]
     Stalled,
     /// The node does not store or apply the log.
     #[error(transparent)]

@@ -201,7 +201,7 @@ impl Api {
         let Note { caller, token, subject, address, method, resource, .. } = note;
         let subject = Some(subject.as_str()).filter(|subject| !subject.is_empty());
         let address = address.map(tracing::field::display);
-        tracing::warn!(target: AUDIT, %caller, %token, subject, address, %method, %resource, why, "the call goes on without an entry in the audit");
+        tracing::warn!(target: AUDIT, %caller, %token, subject, address, %method, %resource, why, "the call continues without an audit entry");
     }
 
     /// Writes a log line about a change that this node answered. A cluster without a key has none.

@@ -282,7 +282,7 @@ fn check<'a>(field: &str, names: impl ExactSizeIterator<Item = &'a str>) -> Resu
     let mut seen = BTreeSet::new();
     for (index, name) in names.enumerate() {
         if !name.is_empty() && !seen.insert(name) {
-            let why = format!("is about {name}, as another item is: send one after the other");
+            let why = format!("names {name}, as does another item: send them separately");
             found.add(format_args!("{field}[{index}]"), &why);
             break;
         }

@@ -264,7 +264,7 @@ impl Api {
         {
             return match self.0.replica.read(belfry_core::State::feature_level) {
                 level @ ..7 => {
-                    Err(ApiError::FeatureLevel { what: "a one-off of the past", level, needed: 7 })
+                    Err(ApiError::FeatureLevel { what: "a one-off in the past", level, needed: 7 })
                 }
                 _ => Ok(Some(at)),
             };

@@ -58,7 +58,7 @@ impl Api {
         request: &pb::RemoveMemberRequest,
     ) -> Result<pb::RemoveMemberResponse, ApiError> {
         if request.node_id == 0 {
-            return Err(invalid("node_id", "0 is no id: `belfry cluster members` shows them"));
+            return Err(invalid("node_id", "0 is not a valid id: `belfry cluster members` shows them"));
         }
         let node = NodeId(request.node_id);
         let mut changed = self.0.replica.remove_member(node, Intent::Validate).await?;

@@ -63,7 +63,7 @@ impl Api {
         let zone = TimeZone::parse(&timing.time_zone).unwrap_or_else(|_| TimeZone::utc());
         let seed = HashSeed::new(&key.namespace, &key.name);
         let mut preview = preview(&compiled, current.as_ref(), &zone, from, count).await.map_err(|Spent| {
-            let why = "is too high for this timing, whose excludes make each fire costly to find: ask for fewer";
+            let why = "is too high for this timing, whose exclusions make each fire costly to find: ask for fewer";
             Violations::one("count", why, belfry_schedule::INVALID_FIELD)
         })?;
         // The warnings quote the steps of `H/7`, which the normal form has resolved.
@@ -72,9 +72,7 @@ impl Api {
         preview.warnings.splice(0..0, of_text);
         if let Some(spread) = timing.spread.and_then(|spread| spread.try_into().ok()) {
             let spread = format_duration(spread);
-            preview
-                .description
-                .push_str(&format!(" Each begins up to {spread} later, by an offset of its own."));
+            preview.description.push_str(&format!(" Each begins up to {spread} later, by a fixed offset."));
         }
         Ok(preview)
     }
@@ -237,7 +235,7 @@ mod tests {
             shown(&preview.fires),
             [
                 "Sat 2026-03-28 02:30:00 CET",
-                "Sun 2026-03-29 03:00:00 CEST for 2026-03-29T02:30:00, which the clocks jump over",
+                "Sun 2026-03-29 03:00:00 CEST for 2026-03-29T02:30:00, which a clock change skips",
                 "Mon 2026-03-30 02:30:00 CEST"
             ]
         );

@@ -190,7 +190,7 @@ fn read_range(
     let to = request.to_time.as_ref().map_or(now, instant);
     let from = request.from_time.as_ref().map_or_else(|| to.minus(USUAL_RANGE), instant);
     if from >= to {
-        found.add("from_time", "must lie before to_time");
+        found.add("from_time", "must be before to_time");
     }
     // Include the current millisecond.
     (from, to.min(UnixMillis(now.0.saturating_add(1))))

@@ -100,7 +100,7 @@ impl Api {
         let from = request.from_time.as_ref().map_or(UnixMillis(i64::MIN), instant);
         let to = request.to_time.as_ref().map(instant);
         if to.is_some_and(|to| from >= to) {
-            found.add("from_time", "must lie before to_time");
+            found.add("from_time", "must be before to_time");
         }
         let mut list = format!("ListRuns {} {states:?}", request.parent);
         // Without a range and a selector, the tokens are good at nodes of older releases, too.

@@ -278,7 +278,7 @@ impl Api {
     pub(super) fn check_words(&self, prefix: &str, reason: &str, actor: &str, found: &mut Violations) {
         let field = |name: &str| format!("{prefix}{name}");
         if reason.trim().is_empty() {
-            found.add(field("reason"), "is required: whoever asks later wants to know why");
+            found.add(field("reason"), "is required: say why, for the record");
         }
         found.limit(field("reason"), reason.len(), self.0.limits.description_bytes_max, "bytes");
         found.limit(field("actor"), actor.len(), self.name_max(), "bytes");
@@ -326,7 +326,7 @@ pub(super) fn read_states(states: &[i32], found: &mut Violations) -> BTreeSet<i3
     for state in states {
         match pb::run::State::try_from(*state) {
             Ok(pb::run::State::Unspecified) | Err(_) => {
-                found.add("states", format_args!("{state} is no state of a run"));
+                found.add("states", format_args!("{state} is not a run state"));
             }
             Ok(_known) => {
                 read.insert(*state);

@@ -41,7 +41,7 @@ impl Api {
         let timeline = Timeline::new(self.0.clock.now(), from, to);
         let timeline = found.take(
             "from_time",
-            timeline.ok_or("must lie before to_time, and both within the years 1970 to 9999"),
+            timeline.ok_or("must be before to_time, and both within the years 1970 to 9999"),
         );
         let (namespace, mut timeline) = found.or(namespace.zip(timeline))?;
         let (permit, own) = report::permit(caller, namespace)?;

@@ -232,7 +232,7 @@ impl Api {
             Some(_) | None => {
                 found.add(
                     format_args!("{prefix}until"),
-                    "must be a time in the future: the pause ends by itself then",
+                    "must be a time in the future: the pause ends automatically then",
                 );
                 UnixMillis::default()
             }

@@ -84,12 +84,12 @@ fn check_members(config: &Config, check: &mut Check<'_>) {
     let members = &config.cluster.members;
     let (mut ids, mut addresses) = (BTreeSet::new(), BTreeSet::new());
     for member in members {
-        check.that(member.id != 0, key, || "0 is no id: count from 1".to_owned());
+        check.that(member.id != 0, key, || "0 is not a valid id: count from 1".to_owned());
         check.that(ids.insert(member.id), key, || format!("id {} is given twice", member.id));
         for address in [&member.api, &member.peer] {
             check.that(is_reachable(address), key, || {
                 format!(
-                    "`{address}` of member {} is not an address that others reach: write host:port",
+                    "`{address}` of member {} is not an address that other nodes can reach: write host:port",
                     member.id
                 )
             });
@@ -123,12 +123,12 @@ fn check_join(config: &Config, check: &mut Check<'_>) {
     let mut seen = BTreeSet::new();
     for address in join {
         check.that(is_reachable(address), key, || {
-            format!("`{address}` is not an address that others reach: write host:port, with the port of listen.peer")
+            format!("`{address}` is not an address that other nodes can reach: write host:port, with the port of listen.peer")
         });
         check.that(seen.insert(address), key, || format!("`{address}` is given twice"));
     }
     check.that(config.node.id == 0, "node.id", || {
-        "is given, but with cluster.join a node draws its own: leave it out".to_owned()
+        "is given, but with cluster.join a node picks its own: leave it out".to_owned()
     });
     let host = &config.node.host;
     check.that(!host.is_empty(), "node.host", || {
@@ -137,7 +137,11 @@ fn check_join(config: &Config, check: &mut Check<'_>) {
     check.that(
         host.is_empty() || is_reachable(&format!("{}:1", config.node.host_in_address())),
         "node.host",
-        || format!("`{host}` is not a name or an address that others reach: write it without a port"),
+        || {
+            format!(
+                "`{host}` is not a name or an address that other nodes can reach: write it without a port"
+            )
+        },
     );
 }
 
@@ -234,7 +238,7 @@ fn check_outbound(config: &Config, check: &mut Check<'_>) {
         for event in &endpoint.events {
             check.that(event_kinds().any(|kind| kind == event), key, || {
                 format!(
-                    "`{event}` is no event: choose among {}",
+                    "`{event}` is not an event: choose from {}",
                     event_kinds().collect::<Vec<_>>().join(", ")
                 )
             });
@@ -316,7 +320,7 @@ fn check_security(config: &Config, check: &mut Check<'_>) {
         let is_second = security.issuers[..index].iter().any(|other| other.name == *name);
         check.that(!is_second, key, || format!("has two issuers named {name:?}"));
         check.that(!keys.starts_with("http://"), key, || {
-            format!("{name:?} has its keys at an address without TLS: anybody on the way could change them")
+            format!("{name:?} has its keys at an address without TLS: anyone on the network path could change them")
         });
     }
     check.that(security.issuers.iter().filter(|issuer| issuer.sso).count() <= 1, key, || {
@@ -326,7 +330,7 @@ fn check_security(config: &Config, check: &mut Check<'_>) {
     check.period("security.token_lifetime_max", security.token_lifetime_max, 0, 3650 * DAY);
     check.period("security.cut_off_for", security.cut_off_for, 1, 30 * DAY);
     check.that(!has_key || !security.insecure, "security.insecure", || {
-        "is set beside security.key_file: leave one of the two out".to_owned()
+        "cannot be combined with security.key_file: leave one of the two out".to_owned()
     });
 }
 

@@ -164,7 +164,9 @@ fn why(kind: &Kind) -> String {
         Kind::UnknownVariant(found, known) => {
             format!("`{found}` is unknown: write one of {}", known.join(", "))
         }
-        Kind::UnknownField(found, known) => format!("there is no `{found}`, but {}", known.join(", ")),
+        Kind::UnknownField(found, known) => {
+            format!("unknown field `{found}`: the fields are {}", known.join(", "))
+        }
         Kind::InvalidType(found, wanted) if ["u8", "u16", "u32", "u64", "usize"].contains(&&**wanted) => {
             format!("found {found}: write a whole number, without quotes")
         }

@@ -97,35 +97,31 @@ pub struct Config {
 }
 
 section! {
-    /// This node: the only section that differs between the nodes of a cluster.
+    /// This node. No other section differs between nodes.
     Node {
-        /// The number of this node in `cluster.members`. A node that is alone needs none. With `cluster.join`
-        /// a node draws its own number, and keeps it in its data folder.
+        /// This node's number in `cluster.members`; a single node needs none. With `cluster.join`, the node
+        /// picks one and stores it in its data folder.
         id: u64 = 0,
-        /// With `cluster.join`: the name or the address by which the other nodes reach this one, on the
-        /// ports of `listen`.
+        /// With `cluster.join`: the host at which other nodes reach this one, on the `listen` ports.
         host: String = String::new(),
-        /// The folder of its log and its state. A node that loses it must come back under a new id.
+        /// Folder for the log and state. A node that loses it needs a new id.
         data: String = "data".to_owned(),
     }
 }
 
 section! {
-    /// The cluster. This section is equal on all of its nodes.
+    /// Identical on all nodes.
     Cluster {
-        /// A name for people. The nodes of two clusters are kept apart by an id that each cluster
-        /// makes when it begins.
+        /// Display name. Clusters are distinguished by a generated id.
         name: String = "belfry".to_owned(),
-        /// Lets the node with the lowest id, or the first one of `join`, make a new cluster of all members.
-        /// It does so only if its folder is empty and no member knows of a cluster. A node that is alone
-        /// does so in any case.
+        /// Lets the lowest id, or the first node in `join`, create the cluster if its folder is empty and no
+        /// member knows of one. A single node always does.
         bootstrap: bool = false,
-        /// `host:port` of the node-to-node services of the nodes that make the cluster at its first start:
-        /// `["node-1:7401", "node-2:7401", "node-3:7401"]`. Every node that is no member asks them to let it
-        /// in: an additional one, and one that lost its disk. Use it instead of `members`.
+        /// Peer addresses of the founding nodes: `["node-1:7401", "node-2:7401", "node-3:7401"]`. New nodes,
+        /// and those that lost their disk, join through them. Replaces `members`.
         join: Vec<String> = Vec::new(),
-        /// All nodes, with ids that you choose and the addresses at which others reach them: `[{ id = 1, api
-        /// = "host:7400", peer = "host:7401" }, …]`. Without this and `join` the node is alone.
+        /// All nodes, with ids you choose and reachable addresses: `[{ id = 1, api = "host:7400", peer =
+        /// "host:7401" }, …]`. Without this or `join`, the node runs alone.
         members: Vec<Member> = Vec::new(),
     }
 }
@@ -143,18 +139,17 @@ pub struct Member {
 }
 
 section! {
-    /// The addresses on which this node listens. With `cluster.members` or `cluster.join` the default is all
-    /// interfaces, because other nodes and the probes of an orchestrator come from outside. A node that is
-    /// alone listens on the loopback interface, because this release asks for no password.
+    /// Listen addresses, as `address:port`. The default is loopback for a single node, and all interfaces
+    /// with `cluster.members` or `cluster.join`.
     Listen {
-        /// `address:port` for clients and executors (gRPC).
+        /// Clients and executors (gRPC).
         api: String = "127.0.0.1:7400".to_owned(),
-        /// `address:port` for other nodes (gRPC).
+        /// Other nodes (gRPC).
         peer: String = "127.0.0.1:7401".to_owned(),
-        /// `address:port` for health and metrics (HTTP).
+        /// Health and metrics (HTTP).
         admin: String = "127.0.0.1:7402".to_owned(),
-        /// `address:port` for the dashboard and the API as JSON (HTTP). Empty: none. The default is the loopback
-        /// interface on every node, and a node whose port 7403 is taken goes on without it. See docs/rest.md.
+        /// Dashboard and JSON API (HTTP). Empty: off. The default is always loopback, and is skipped if port
+        /// 7403 is taken. See docs/rest.md.
         web: String = WEB_USUAL.to_owned(),
     }
 }
@@ -163,13 +158,13 @@ section! {
 const WEB_USUAL: &str = "127.0.0.1:7403";
 
 section! {
-    /// The dashboard and the API as JSON, on `listen.web`.
+    /// The dashboard and JSON API, on `listen.web`.
     Web {
-        /// Names by which browsers reach this node, beside `localhost` and addresses: `["belfry.example.com"]`. Name
-        /// those of a proxy, too. Requests to any other name are refused.
+        /// Host names that browsers may use besides `localhost` and IP addresses, including a proxy's:
+        /// `["belfry.example.com"]`. Others are refused.
         hosts: Vec<String> = Vec::new(),
-        /// The address at which people reach the dashboard: `https://belfry.example.com`. Messages of channels and
-        /// events of webhooks link to it, and its name counts as one of `hosts`. Empty: they have no links.
+        /// The dashboard's URL, for links in notifications and webhook events: `https://belfry.example.com`.
+        /// Its host is added to `hosts`. Empty: no links.
         public_url: String = String::new(),
     }
 }
@@ -220,144 +215,134 @@ pub enum LogFormat {
 }
 
 section! {
-    /// The log that a node writes to standard error.
+    /// Logging to standard error.
     Log {
         /// `text` or `json`.
         format: LogFormat = LogFormat::Text,
-        /// Least level, or a filter such as `info,belfry_server=debug`. By default openraft logs only errors:
-        /// it would warn of an absent node ten times a second, and the leader reports that once.
+        /// Minimum level, or a filter such as `info,belfry_server=debug`. The default hides openraft's
+        /// repeated warnings about absent nodes, which the leader reports once.
         level: String = "info,openraft=error".to_owned(),
     }
 }
 
 section! {
-    /// Consensus and storage. With the defaults a new leader is elected about a second after the leader
-    /// has fallen silent. After a planned hand-over, or a crash that closes its connections, there is no such wait.
+    /// Consensus and storage. By default, a silent leader is replaced in about a second. A hand-over, or a
+    /// crash that closes connections, skips that wait.
     Raft {
-        /// Time between two heartbeats of the leader, in milliseconds.
+        /// Interval between the leader's heartbeats.
         heartbeat_ms: u64 = 100,
-        /// Shortest time that a voter waits before it stands for election, once the leader counts as
-        /// lost, in milliseconds.
+        /// Minimum wait before a voter stands for election, once the leader is lost.
         election_min_ms: u64 = 300,
-        /// Time of silence after which a leader counts as lost, and longest time that a voter waits
-        /// then, in milliseconds.
+        /// Maximum for that wait, and the silence after which the leader counts as lost.
         election_max_ms: u64 = 500,
-        /// Time between two checkpoints, which write changes to the embedded store so that the log before
-        /// them can go. A checkpoint comes earlier after many changes, and later in a storm, by up to
-        /// 16 MiB of log. Several changes of one record are written once. A restart applies the log since
-        /// the last checkpoint.
+        /// Interval between checkpoints, which store each changed record once so that older log can be
+        /// deleted. They come earlier after many changes, and up to 16 MiB of log later in a burst. A restart
+        /// replays the log since the last one.
         checkpoint_interval: Period = Period::from_secs(30),
-        /// Log that is kept behind the last checkpoint, so that a node that was away for a moment
-        /// needs no snapshot.
+        /// Log kept from before the last checkpoint, so that a briefly absent node needs no snapshot.
         log_keep_mib: u64 = 32,
     }
 }
 
 section! {
-    /// The clocks of the nodes, which are compared every second. By the median of the clocks, nothing fires
-    /// more than `offset_max` early. A leader whose clock differs more from the median hands leadership to a
-    /// node whose clock does not.
+    /// Node clocks are compared every second. Nothing fires more than `offset_max` early by their median. A
+    /// leader that is further off hands over to a node that is not.
     Clock {
-        /// Longest distance of a clock from the median, ahead or behind.
+        /// Maximum offset from the median, in either direction.
         offset_max: Period = Period::from_millis(500),
-        /// Time for which a node that is alone holds back a jump ahead of its clock, because no other clock
-        /// confirms it. After a suspended machine wakes up, runs are late by this time. After a jump back,
-        /// such a node starts no new timing for at most this time.
+        /// Time that a single node distrusts a forward clock jump; runs are this late after a suspend. After
+        /// a backward jump, it starts no new timing for at most this long.
         jump_held_for: Period = Period::from_secs(60),
     }
 }
 
 section! {
-    /// Limits for clients and executors. A request beyond one of them is refused with a
-    /// message that names it.
+    /// Limits for clients and executors. A refusal names the limit.
     Limits {
-        /// Payload of a schedule: its encoded target.
+        /// A schedule's encoded target.
         payload_bytes_max: usize = belfry_schedule::Limits::DEFAULT.payload_bytes_max,
         /// Names of namespaces, schedules, pools, handlers and actors.
         name_bytes_max: usize = belfry_schedule::Limits::DEFAULT.name_bytes_max,
-        /// Labels of a schedule.
+        /// Labels per schedule.
         labels_max: usize = belfry_schedule::Limits::DEFAULT.labels_max,
-        /// The key of one label, and its value.
+        /// Each label key and value.
         label_bytes_max: usize = belfry_schedule::Limits::DEFAULT.label_bytes_max,
-        /// Description of a schedule, reason of a pause.
+        /// Schedule descriptions and pause reasons.
         description_bytes_max: usize = belfry_schedule::Limits::DEFAULT.description_bytes_max,
-        /// Schedules, calendars, backfills and waiting runs of one namespace, in a cluster with a key. Beyond it only
-        /// administrators can add to the namespace. See docs/sharing.md.
+        /// One namespace's schedules, calendars, backfills and waiting runs, if the cluster has a key. Only
+        /// administrators can exceed it. See docs/sharing.md.
         namespace_bytes_max: u64 = 1024 * 1024 * 1024,
-        /// Request ids that are remembered for one account that is no administrator, for `retention.answers_for`.
+        /// Request ids remembered per non-administrator account, for `retention.answers_for`.
         request_ids_max: u64 = 2_000_000,
-        /// Shortest lease that a schedule may ask for: at least two keep-alives, because one may be lost.
+        /// Shortest lease for a schedule: at least two keep-alives, since one may be lost.
         lease_min: Period = Period(belfry_schedule::Limits::DEFAULT.lease_min),
         /// One gRPC message, in either direction.
         message_bytes_max: usize = 16 * 1024 * 1024,
-        /// Items on a page of a list.
+        /// Items per list page.
         page_size_max: usize = 1000,
-        /// Executors connected to the cluster. One account may have half of them.
+        /// Executors connected to the cluster. One account may use half.
         executors_max: usize = 20_000,
-        /// Slots of one executor.
+        /// Slots per executor.
         slots_max: u32 = 10_000,
-        /// Calls that this node works on at once, without the streams of executors. Further ones are refused,
-        /// and may be tried again. One account may have half of them.
+        /// Concurrent calls per node, excluding executor streams. Further calls are refused and can be
+        /// retried. One account may use half.
         request_concurrency_max: usize = 4096,
-        /// Connections of clients and executors to this node. A further one takes the place of the one that
-        /// has been idle for longest. Their number never exceeds half of the files that the process may open.
+        /// Client and executor connections per node, capped at half the open-file limit. A further one
+        /// replaces the longest idle.
         connections_max: usize = 16_384,
-        /// Streams of changes and of live output (WatchRuns, WatchSchedules, TailRun) that this node serves at
-        /// once. One account may have half of them.
+        /// WatchRuns, WatchSchedules and TailRun streams per node. One account may use half.
         watchers_max: usize = 512,
-        /// Longest time for one call. Clients may ask for less.
+        /// Time limit per call. Clients may ask for less.
         request_timeout_max: Period = Period::from_secs(60),
     }
 }
 
 section! {
-    /// Limits of the ledger. The limit that is reached first removes the oldest rows. The last success and
-    /// the last failure of a schedule stay, and so does every run that has not ended. A limit that all namespaces
-    /// share takes from those that keep most.
+    /// Ledger limits. Reaching any removes the oldest rows, except unfinished runs and each schedule's last
+    /// success and failure. Shared limits trim the largest namespaces first.
     Retain {
         /// Age of ended rows.
         rows_for: Period = Period::from_secs(30 * 24 * 3600),
-        /// Ended rows of one schedule.
+        /// Ended rows per schedule.
         rows_per_schedule_max: u64 = 1000,
-        /// Rows in all.
+        /// Total rows.
         rows_max: usize = 1_000_000,
-        /// Messages and output of runs, in all. Beyond it output is dropped from the schedule that keeps
-        /// most: the oldest first, and that of its last failure last.
+        /// Total run messages and output. The schedule that keeps most loses output first: oldest first, its
+        /// last failure last.
         reports_bytes_max: u64 = 256 * 1024 * 1024,
-        /// Time for which the answer to a request id is remembered.
+        /// Age of remembered answers to request ids.
         answers_for: Period = Period::from_secs(3600),
-        /// Age of changes that callers made: `belfry audit` and `belfry schedule history` show them.
+        /// Age of changes in `belfry audit` and `belfry schedule history`.
         changes_for: Period = Period::from_secs(400 * 24 * 3600),
-        /// These changes in all namespaces, with the definitions that they replaced. Changes of accounts, pools and the cluster
-        /// may have this size again.
+        /// Total size of those changes and the definitions they replaced. Account, pool and cluster changes
+        /// get the same amount again.
         changes_bytes_max: u64 = 32 * 1024 * 1024,
     }
 }
 
 section! {
-    /// The dispatch of runs to executors.
+    /// Dispatch of runs to executors.
     Dispatch {
-        /// Time after which an offer that was not begun goes to another executor.
+        /// Time before an unstarted offer goes to another executor.
         offer_timeout: Period = Period::from_secs(5),
-        /// Catch-up and backfill runs started in one second, over all pools. Runs that are on time have no
-        /// such limit and go first.
+        /// Catch-up and backfill starts, across all pools. On-time runs are unlimited and go first.
         catch_up_starts_per_second: u32 = 50,
-        /// Time between two signs of life that executors are asked for.
+        /// Interval between executors' keep-alives.
         keep_alive: Period = Period::from_secs(1),
-        /// Fires in one log entry.
+        /// Fires per log entry.
         fire_batch_max: usize = 4096,
-        /// Begins in one log entry.
+        /// Run starts per log entry.
         begin_batch_max: usize = 4096,
-        /// Completions in one log entry.
+        /// Completions per log entry.
         complete_batch_max: usize = 4096,
     }
 }
 
 section! {
-    /// The receivers that channels may name. See docs/channels.md.
+    /// Allowed receivers for channels. See docs/channels.md.
     Notify {
-        /// The hosts to which channels may send: a name or an address, with or without a port, or `*.example.com`. The
-        /// editors of every namespace can make the leader send a POST to them.
+        /// Names or addresses, with an optional port, or `*.example.com`. Any namespace's editors can make
+        /// the leader POST to them.
         hosts: Vec<String> = ["hooks.slack.com", "events.pagerduty.com", "events.eu.pagerduty.com"].map(str::to_owned).into(),
     }
 }
@@ -375,7 +360,7 @@ pub enum MailTls {
 }
 
 section! {
-    /// The SMTP server through which channels send mail. See docs/channels.md.
+    /// The SMTP server for channels. See docs/channels.md.
     Mail {
         /// `host:port`. Empty: channels cannot send mail.
         server: String = String::new(),
@@ -383,51 +368,51 @@ section! {
         from: String = String::new(),
         /// `starttls` (usually port 587), `tls` (port 465), or `none` for a relay that needs no password.
         tls: MailTls = MailTls::Starttls,
-        /// A file with further certificate authorities, beside those of the system.
+        /// Certificate authorities to trust besides the system's.
         ca_file: String = String::new(),
-        /// The user to log in as. Empty: no login.
+        /// Login name. Empty: no login.
         user: String = String::new(),
-        /// A file with the password of the user. It is read for each mail.
+        /// File with the password, read for each mail.
         password_file: String = String::new(),
     }
 }
 
 section! {
-    /// Reports of problems, which the leader sends by a signed POST. See docs/monitoring.md.
+    /// Problem reports, which the leader sends as signed POSTs. See docs/monitoring.md.
     Webhooks {
         /// `[{ url = "https://…", events = ["run.failed", …], secret_file = "/etc/belfry/hook.secret" }, …]`.
         /// An endpoint without `events` gets all but `work.owed`.
         endpoints: Vec<Webhook> = Vec::new(),
-        /// Longest time for one request.
+        /// Time limit per request.
         timeout: Period = Period::from_secs(10),
-        /// Time for which an event is tried again before it is given up.
+        /// Time to keep retrying an event.
         retry_for: Period = Period::from_secs(3600),
-        /// Events that wait for one endpoint. Further ones are dropped, counted and logged.
+        /// Queued events per endpoint. Further ones are dropped, counted and logged.
         queue_max: usize = 1000,
     }
 }
 
 section! {
-    /// Traces of runs and API calls, which nodes send to a collector by OTLP. See docs/monitoring.md.
+    /// OTLP traces of runs and API calls. See docs/monitoring.md.
     Traces {
-        /// The collector, such as `http://127.0.0.1:4318`: `/v1/traces` is added to it. Empty: no traces. If the key
-        /// is not given at all, the variables `OTEL_EXPORTER_OTLP_*` are read.
+        /// The collector, such as `http://127.0.0.1:4318`; `/v1/traces` is appended. Empty: no traces. If
+        /// unset, `OTEL_EXPORTER_OTLP_*` variables apply.
         endpoint: String = String::new(),
-        /// A file with headers for the requests, one on each line, such as `Authorization: Bearer …`.
+        /// File with request headers, one per line, such as `Authorization: Bearer …`.
         headers_file: String = String::new(),
-        /// The share of runs, and of changes by callers without a trace, that is sent, from 0 to 1. Runs that failed, were
-        /// triggered or repeated are always sent.
+        /// Sampled share (0 to 1) of runs, and of changes by untraced callers. Failed, triggered and repeated
+        /// runs are always sent.
         sample: f64 = 1.0,
     }
 }
 
 section! {
-    /// Metrics of single schedules, on `listen.admin`. That port asks for no token. See docs/monitoring.md.
+    /// Per-schedule metrics on `listen.admin`, which needs no token. See docs/monitoring.md.
     Metrics {
-        /// The schedules that have metrics of their own, by their labels: `tier=critical`, or `belfry/cronjob` for
-        /// adopted CronJobs. Empty: none.
+        /// Labels of the schedules to export: `tier=critical`, or `belfry/cronjob` for adopted CronJobs.
+        /// Empty: none.
         schedule_selector: String = String::new(),
-        /// The most schedules that have them. If the selector fits more, the oldest have them.
+        /// If more schedules match, the oldest are exported.
         schedules_max: usize = 1000,
     }
 }
@@ -492,44 +477,43 @@ pub struct Webhook {
 }
 
 section! {
-    /// A dead man's switch: an address that is pinged only while the cluster works.
+    /// A dead man's switch: a URL that is pinged only while the cluster works.
     Liveness {
         /// `http://` or `https://`. Empty: no pings.
         ping_url: String = String::new(),
-        /// Time between two pings, which are GET requests by the leader.
+        /// Interval between the leader's GET requests.
         ping_interval: Period = Period::from_secs(60),
-        /// There is no ping while an instant older than this has no row.
+        /// Pings stop while an instant older than this has no row.
         row_grace: Period = Period::from_secs(60),
-        /// Lets `/liveness` on `listen.admin` name schedules and runs. That port asks for no token. Otherwise it has
-        /// counts only, and `metrics.schedule_selector` is refused.
+        /// Lets `/liveness` on `listen.admin`, which needs no token, name schedules and runs. If false, it
+        /// shows only counts, and `metrics.schedule_selector` is refused.
         list_schedules: bool = true,
     }
 }
 
 section! {
-    /// Access to the cluster. Without a key everybody may do everything. See docs/security.md.
+    /// Access control. Without a key, everyone has full access. See docs/security.md.
     Security {
-        /// The file of the cluster key, which `belfry key new` makes. It is equal on all nodes, and read again
-        /// when it changes. With it, connections are secured by TLS, and callers show a token.
+        /// The cluster key from `belfry key new`: identical on all nodes, and reloaded when it changes. It
+        /// makes TLS and tokens required.
         key_file: String = String::new(),
-        /// Also takes callers without TLS, and lets those without a token do everything. It is for the time in
-        /// which a running cluster and its users get their keys and tokens.
+        /// Also accepts callers without TLS, and gives those without a token full access. Use it while
+        /// securing a running cluster.
         migrating: bool = false,
-        /// Identity providers whose JSON Web Tokens name callers:
-        /// `[{ name = "company", url = "https://login.example.com", audience = "belfry", sso = true }, …]`.
-        /// docs/logins.md lists all keys of an issuer.
+        /// Identity providers for JSON Web Tokens: `[{ name = "company", url = "https://login.example.com",
+        /// audience = "belfry", sso = true }, …]`. docs/logins.md lists all keys.
         issuers: Vec<Issuer> = Vec::new(),
-        /// The lifetime of a session of the dashboard, and of the tokens that it gives out for `belfry login`.
+        /// Lifetime of dashboard sessions and the tokens they issue for `belfry login`.
         session_for: Period = Period::from_secs(8 * 3600),
-        /// The longest lifetime that `belfry account token` may give a new token. 0s: no limit.
+        /// Maximum lifetime of new tokens from `belfry account token`. 0s: no limit.
         token_lifetime_max: Period = Period::from_secs(0),
-        /// The time for which a node without a leader still answers stale reads and watches of accounts. It cannot
-        /// learn of revoked tokens meanwhile.
+        /// Time that a leaderless node still serves accounts' stale reads and watches, unaware of revoked
+        /// tokens.
         cut_off_for: Period = Period::from_secs(60),
-        /// A folder with `tls.crt` and `tls.key` of your own certificate authority, for callers that check names. Nodes
-        /// and tokens do not need it.
+        /// Folder with `tls.crt` and `tls.key` from your own certificate authority, for callers that verify
+        /// host names. Nodes and tokens do not need it.
         tls_dir: String = String::new(),
-        /// Lets a new node without a key listen on addresses that other hosts reach.
+        /// Lets a new node without a key listen on addresses that other hosts can reach.
         insecure: bool = false,
     }
 }

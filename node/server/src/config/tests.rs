@@ -264,7 +264,7 @@ fn nodes_that_join_need_no_ids() {
     assert_eq!(on_ipv6.members()[0].peer, "[fd00::1]:7401");
 
     let refused = |more: &[(&str, &str)]| refusal(JOIN, &[], more);
-    assert!(refused(&[("node.id", "1")]).contains("a node draws its own"));
+    assert!(refused(&[("node.id", "1")]).contains("a node picks its own"));
     assert!(refused(&[("node.host", "")]).contains("`node.host` (from flag): is not set"));
     assert!(refused(&[("node.host", "a:7401")]).contains("without a port"));
     assert!(refused(&[("cluster.join", "a")]).contains("write host:port"));
@@ -341,7 +341,7 @@ fn a_selector_of_metrics_is_valid_and_names_no_schedule_on_a_port_that_must_not(
     let selector = |text| [("metrics.schedule_selector", text)];
     let secret = "[liveness]\nlist_schedules = false\n";
     assert!(load("", &[], &selector("belfry/cronjob")).is_ok() && load(secret, &[], &[]).is_ok());
-    assert!(refusal("", &[], &selector("a b")).contains("`a b` is no condition"));
+    assert!(refusal("", &[], &selector("a b")).contains("`a b` is not a valid condition"));
     assert!(refusal(secret, &[], &selector("tier=1")).contains("liveness.list_schedules = false forbids"));
     assert!(refusal("", &[], &[("metrics.schedules_max", "10001")]).contains("between 1 and 10000"));
 }

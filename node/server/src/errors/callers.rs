@@ -12,19 +12,17 @@ use crate::issuers::JwtError;
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum UnknownCaller {
     /// It came without TLS.
-    #[error(
-        "this cluster takes callers by TLS and with a token only: `belfry login` for people, --token-file for executors"
-    )]
+    #[error("this cluster requires TLS and a token: `belfry login` for people, --token-file for executors")]
     Plain,
     /// It shows no token.
-    #[error("this call shows no token: `belfry login` for people, --token-file for executors and programs")]
+    #[error("this call has no token: `belfry login` for people, --token-file for executors and programs")]
     NoToken,
     /// It shows something else.
-    #[error("this call shows no token of Belfry: send `authorization: Bearer belfry_…`")]
+    #[error("this call has no Belfry token: send `authorization: Bearer belfry_…`")]
     Malformed,
     /// Its token is not known.
     #[error(
-        "the token {id} is unknown: it was revoked, its session has ended, or its account is gone; log in again, or ask an administrator for another by `belfry account token`"
+        "the token {id} is unknown: it was revoked, its session has ended, or its account is gone; log in again, or ask an administrator for a new one from `belfry account token`"
     )]
     Token {
         /// The id of the token.
@@ -32,7 +30,7 @@ pub enum UnknownCaller {
     },
     /// Its token has expired.
     #[error(
-        "the token expired at {}: an administrator makes another by `belfry account token {account}`",
+        "the token expired at {}: an administrator can create a new one with `belfry account token {account}`",
         belfry_timing::format_time(at.0)
     )]
     Expired {
@@ -43,7 +41,7 @@ pub enum UnknownCaller {
     },
     /// Its token names a cluster key that has left the file.
     #[error(
-        "the token {id} names a cluster key that was removed: an administrator makes another by `belfry account token {account}`"
+        "the token {id} names a cluster key that was removed: an administrator can create a new one with `belfry account token {account}`"
     )]
     KeyRemoved {
         /// The id of the token.
@@ -103,8 +101,8 @@ impl UnknownCaller {
 pub enum Denied {
     /// The account lacks a right on a namespace.
     #[error(
-        "{account} {} namespace {namespace}, and this call needs {}: an administrator gives it by `belfry account set {account} --{} {namespace}`",
-        has.map_or_else(|| "has no right on".to_owned(), |has| format!("may {}", has.name())), needs.name(), needs.name()
+        "{account} {} namespace {namespace}, and this call needs {}: an administrator can grant it with `belfry account set {account} --{} {namespace}`",
+        has.map_or_else(|| "has no access to".to_owned(), |has| format!("may {}", has.name())), needs.name(), needs.name()
     )]
     Namespace {
         /// The account.
@@ -118,7 +116,7 @@ pub enum Denied {
     },
     /// The account lacks a right on all namespaces.
     #[error(
-        "{account} has no right on all namespaces{}",
+        "{account} does not have access to all namespaces{}",
         if own.is_empty() { String::new() } else { format!(": name one of its own, {own}") }
     )]
     EveryNamespace {
@@ -128,7 +126,7 @@ pub enum Denied {
         own: String,
     },
     /// The account is no administrator.
-    #[error("{account} is no administrator, and this call is for administrators")]
+    #[error("{account} is not an administrator, and this call is for administrators")]
     Admin {
         /// The account.
         account: ArcStr,
@@ -141,7 +139,7 @@ pub enum Denied {
     },
     /// The account may not execute the runs of a pool.
     #[error(
-        "{account} may not execute the runs of pool {pool}: an administrator allows it by `belfry account set {account} --execute {pool}`"
+        "{account} may not execute the runs of pool {pool}: an administrator can allow it with `belfry account set {account} --execute {pool}`"
     )]
     Execute {
         /// The account.
@@ -151,7 +149,7 @@ pub enum Denied {
     },
     /// The schedules of a namespace may not use a pool.
     #[error(
-        "the editors of namespace {namespace} may not use pool {pool}, only {allowed}: choose one by --pool, or an administrator allows it by `belfry namespace set {namespace} --pools {allowed},{pool}`"
+        "the editors of namespace {namespace} may not use pool {pool}, only {allowed}: choose one with --pool, or an administrator can allow it with `belfry namespace set {namespace} --pools {allowed},{pool}`"
     )]
     Pool {
         /// The namespace.

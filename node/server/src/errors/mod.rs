@@ -89,7 +89,7 @@ pub enum ApiError {
     NoKey,
     /// The executor of a run is not connected.
     #[error(
-        "the executor of this run, {executor}, is not connected: go on once it is back, or has lost the run"
+        "the executor of this run, {executor}, is not connected: try again once it is back, or has lost the run"
     )]
     ExecutorAway {
         /// Its display name.
@@ -97,7 +97,7 @@ pub enum ApiError {
     },
     /// The executor of a run is of an older release.
     #[error(
-        "the executor of this run, {executor}, is of a release that sends output only at the end of a run"
+        "the executor of this run, {executor}, runs a release that sends output only at the end of a run"
     )]
     ExecutorTooOld {
         /// Its display name.
@@ -105,7 +105,7 @@ pub enum ApiError {
     },
     /// The schedule is a copy of a CronJob, and an edit would be undone.
     #[error(
-        "schedule {key} follows a CronJob of Kubernetes: change that CronJob; only the pool can be changed here"
+        "schedule {key} follows a Kubernetes CronJob: change that CronJob; only the pool can be changed here"
     )]
     Adopted {
         /// The schedule.
@@ -113,7 +113,7 @@ pub enum ApiError {
     },
     /// A member of the cluster does not understand the feature yet.
     #[error(
-        "{what} needs feature level {needed}, and the cluster is at {level}: it rises by itself once every node runs this release"
+        "{what} needs feature level {needed}, and the cluster is at {level}: it rises automatically once every node runs this release"
     )]
     FeatureLevel {
         /// The feature.
@@ -142,7 +142,7 @@ pub enum ApiError {
         leader: (NodeId, Member),
     },
     /// This node knows no leader.
-    #[error("no leader is known: most nodes of the cluster must be up and reach each other")]
+    #[error("no leader is known: a majority of nodes must be up and connected")]
     NoLeader,
     /// This node has found a second cluster.
     #[error("this node stands down: {reason}")]
@@ -153,7 +153,7 @@ pub enum ApiError {
     /// The leader cannot tell the time from which a timing would start.
     #[error(
         "the leader does not know the time, so it starts no timing: two clocks differ by more than clock.offset_max, or its own was set back; \
-         set the clocks right (`belfry cluster status` shows them), start the nodes that are away, and try again"
+         correct the clocks (`belfry cluster status` shows them), start the nodes that are down, and try again"
     )]
     TimeInDoubt,
     /// The connection to the leader broke while a call was forwarded. The call may have been carried out.
@@ -165,7 +165,7 @@ pub enum ApiError {
         cause: String,
     },
     /// An executor stream ends, because leadership moved or the right of the executor did.
-    #[error("the stream has ended: dial again")]
+    #[error("the stream has ended: reconnect")]
     DialAgain,
     /// The node or the caller has no place left for a call, a stream or a message.
     #[error(transparent)]
@@ -200,7 +200,7 @@ pub enum ApiError {
     },
     /// The requested revision is newer than the state of the leader.
     #[error(
-        "revision {asked} is ahead of the leader, which is at {newest}: it is of another cluster, or this one was restored; list again"
+        "revision {asked} is ahead of the leader, which is at {newest}: it is from another cluster, or this one was restored; list again"
     )]
     RevisionAhead {
         /// The requested revision.
@@ -218,7 +218,7 @@ pub enum ApiError {
     #[error(transparent)]
     NoRoom(#[from] NoRoom),
     /// This node is stopping.
-    #[error("this node is stopping: go on at another one")]
+    #[error("this node is stopping: use another one")]
     NodeStopping,
     /// The deadline has passed. The call may have been carried out.
     #[error("the call took longer than its deadline")]

@@ -58,7 +58,7 @@ pub(super) fn keys_in(text: &[u8]) -> Result<Vec<Key>, String> {
         keys: Vec<Map<String, Value>>,
     }
     let list: List =
-        serde_json::from_slice(text).map_err(|error| format!("it is no list of keys: {error}"))?;
+        serde_json::from_slice(text).map_err(|error| format!("it is not a list of keys: {error}"))?;
     Ok(list.keys.iter().filter_map(key_in).take(KEYS_MAX).collect())
 }
 

@@ -62,11 +62,11 @@ pub(crate) struct Statement {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum JwtError {
     /// It is no JSON Web Token.
-    #[error("it is no JSON Web Token")]
+    #[error("it is not a JSON Web Token")]
     Malformed,
     /// It is too large.
     #[error(
-        "it has {bytes} bytes, and at most {TOKEN_BYTES_MAX} are taken: let the provider name fewer groups in it"
+        "it has {bytes} bytes, and at most {TOKEN_BYTES_MAX} are accepted: have the provider include fewer groups"
     )]
     TooLarge {
         /// Its size.
@@ -91,13 +91,13 @@ pub enum JwtError {
         issuer: ArcStr,
     },
     /// The signature is wrong, or by another algorithm (JWT-1).
-    #[error("its signature is not one by RS256 or ES256 of {issuer}")]
+    #[error("it has no valid RS256 or ES256 signature from {issuer}")]
     Signature {
         /// The provider.
         issuer: ArcStr,
     },
     /// Its time has not come, or it names no end (JWT-2).
-    #[error("it is not good at this time: get a new one from {issuer}")]
+    #[error("it is not valid at this time: get a new one from {issuer}")]
     Time {
         /// The provider.
         issuer: ArcStr,
@@ -115,7 +115,7 @@ pub enum JwtError {
     OtherSignOn,
     /// No account has a login that fits (JWT-3).
     #[error(
-        "no account has a login that fits {subject:?}: an administrator gives one by `belfry account set NAME --login {issuer} --claim NAME=VALUE`"
+        "no account has a login that matches {subject:?}: an administrator can add one with `belfry account set NAME --login {issuer} --claim NAME=VALUE`"
     )]
     NoAccount {
         /// The provider.
@@ -124,7 +124,9 @@ pub enum JwtError {
         subject: ArcStr,
     },
     /// More accounts fit than one caller may have.
-    #[error("more than {max} accounts have a login that fits it: an administrator must merge some of them")]
+    #[error(
+        "more than {max} accounts have a login that matches it: an administrator must merge some of them"
+    )]
     TooManyAccounts {
         /// The limit.
         max: usize,

@@ -127,7 +127,7 @@ impl Issuer {
                         tracing::warn!(
                             issuer,
                             error,
-                            "the keys of an issuer cannot be read: the former ones stay in force"
+                            "the keys of an issuer cannot be read: keeping the previous ones"
                         );
                     }
                     said = Some(error);

@@ -150,7 +150,7 @@ async fn jwt_1_and_2_everything_else_is_refused() {
 
 #[test]
 fn jwt_5_a_list_without_a_useful_key_withdraws_all() {
-    assert!(keys_in(b"{}").unwrap_err().contains("no list of keys"));
+    assert!(keys_in(b"{}").unwrap_err().contains("not a list of keys"));
     for list in [r#"{"keys":[]}"#, r#"{"keys":[{"kty":"oct","k":"x"}]}"#] {
         assert_eq!(keys_in(list.as_bytes()), Ok(Vec::new()));
     }

@@ -110,7 +110,7 @@ fn collect(state: &State, timings: &Timings, faulty: &mut HashSet<BackfillId>) -
 
 /// Records that this build cannot evaluate the timing of a backfill.
 fn give_up(key: &ScheduleKey, id: BackfillId, fault: &TimingFault, faulty: &mut HashSet<BackfillId>) {
-    tracing::error!(backfill = names::backfill_name(key, id), %fault, "this node cannot go on with a backfill");
+    tracing::error!(backfill = names::backfill_name(key, id), %fault, "this node cannot continue a backfill");
     faulty.insert(id);
 }
 

@@ -385,7 +385,7 @@ impl DispatchLoop {
             |id| self.dispatch.knows(id) || self.frozen.contains(id) || self.rolling.borrow().is_parked(id);
         let lost = self.reconcile.look(&ready, knows, now, self.shared.limits.offer_timeout);
         if !lost.is_empty() {
-            tracing::warn!(count = lost.len(), "runs were offered to nobody: offering them again");
+            tracing::warn!(count = lost.len(), "runs were not offered to any executor: offering them again");
             self.offer(&lost);
         }
     }

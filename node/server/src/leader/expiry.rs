@@ -98,7 +98,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
         tokio::time::sleep(PERIOD).await;
         let (now, instant) = (shared.clock.now(), Instant::now());
         if instant.saturating_duration_since(before) > PERIOD + STALL_MIN {
-            tracing::warn!("this process stood still: silence of executors counts from now on");
+            tracing::warn!("this process was stalled: restarting the executors' timeouts");
             shared.liveness.listen_anew(instant);
         }
         let (losses, starts, pauses) = shared.replica.read(|state| {

@@ -44,7 +44,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
                 match shared.propose("raise feature level", &command).await {
                     Some(_) => tracing::info!(
                         level,
-                        "every node understands a higher feature level: it is in force now"
+                        "every node understands a higher feature level: it is now in effect"
                     ),
                     None => tokio::time::sleep(RETRY_AFTER).await,
                 }

@@ -73,7 +73,7 @@ async fn hand_over(replica: &Replica) {
         "this node leads, and has not done a leader's work for {BAD_LOOKS_MAX} s: it is not ready"
     );
     match replica.transfer_leadership(None).await {
-        Ok(to) => tracing::warn!(to = to.0, "handed leadership over, because this node makes no rows"),
+        Ok(to) => tracing::warn!(to = to.0, "handed leadership over, because this node creates no runs"),
         Err(error) => tracing::error!(%error, "leadership was not handed over: restart this node"),
     }
 }

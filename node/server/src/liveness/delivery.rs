@@ -93,7 +93,7 @@ impl Delivery {
         };
         if !is_kept {
             self.metrics.count_webhooks("failed", 1);
-            tracing::warn!(id, run, schedule, why, "a webhook did not take an event: given up");
+            tracing::warn!(id, run, schedule, why, "a webhook did not accept an event: giving up");
         }
     }
 }

@@ -33,7 +33,7 @@ pub(super) async fn run(parts: Arc<Parts>, config: Liveness) {
         if was_fine && !is_fine {
             let why = answer
                 .map_or_else(|error| error.without_url().to_string(), |answer| answer.status().to_string());
-            tracing::warn!(why, "a ping was not taken (said once)");
+            tracing::warn!(why, "a ping was not accepted (logged once)");
         }
         was_fine = is_fine;
     }

@@ -186,7 +186,7 @@ impl Teller<'_> {
         let part = match log.read(*cursor, PART_MAX) {
             Ok(part) => part,
             Err(gone) => {
-                tracing::warn!(%gone, "webhooks fell behind: some events are not told");
+                tracing::warn!(%gone, "webhooks fell behind: some events were not sent");
                 self.parts.metrics.count_webhooks("dropped", 1);
                 *cursor = log.end();
                 return false;

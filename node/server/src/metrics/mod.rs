@@ -448,17 +448,17 @@ fn register(handles: &mut Handles) {
     registry.register("runs_begun", "Attempts begun while this node led", runs_begun.clone());
     registry.register(
         "run_lateness_seconds",
-        "Begin minus scheduled time of each attempt begun while this node led",
+        "Delay from scheduled time to start of each attempt started while this node led",
         lateness_seconds.clone(),
     );
     registry.register(
         "run_duration_seconds",
-        "End minus begin of the last attempt of each run that ended while this node led, by pool",
+        "Duration of the last attempt of each run that ended while this node led, by pool",
         run_duration_seconds.clone(),
     );
     registry.register(
         "due_backlog",
-        "Runs that may begin and wait for a fitting executor with credit. 0 on nodes that do not lead",
+        "Runs that may begin and wait for a matching executor with credit. 0 on nodes that do not lead",
         due_backlog.clone(),
     );
     registry.register("executors", "Executors connected to this leader", executors.clone());
@@ -476,7 +476,7 @@ fn register(handles: &mut Handles) {
     );
     registry.register(
         "begins_refused",
-        "Begins that came too late: somebody else was first, or the run was over",
+        "Start requests that came too late: another executor was first, or the run was over",
         begins_refused.clone(),
     );
     registry.register(
@@ -488,7 +488,7 @@ fn register(handles: &mut Handles) {
     registry.register("fire_batch_size", "Fires per log entry", fire_batch_size.clone());
     registry.register(
         "proposals_failed",
-        "Commands of the leader itself that did not go through and were decided anew",
+        "Commands of the leader itself that failed and were decided again",
         proposals_failed.clone(),
     );
     registry.register(
@@ -509,7 +509,7 @@ fn register(handles: &mut Handles) {
     );
     registry.register(
         "pings",
-        "Pings of the dead man's switch while this node led: delivered, failed, or withheld because not all was well",
+        "Pings of the dead man's switch while this node led: delivered, failed, or withheld while the cluster was unhealthy",
         pings.clone(),
     );
     registry.register(
@@ -520,7 +520,7 @@ fn register(handles: &mut Handles) {
     registry.register("watchers", "Streams of changes served by this node", watchers.clone());
     registry.register(
         "refused",
-        "Calls refused because of a caller that the cluster does not know, or that has no right to what it asks for",
+        "Calls refused because the caller was not authenticated or not authorized",
         refused.clone(),
     );
     registry.register("rpcs_forwarded", "Calls and streams passed on to the leader", rpcs_forwarded.clone());

@@ -133,7 +133,7 @@ impl Sample {
                     A pool without any has no line.";
         let waiting = seconds("pool", &self.oldest_waiting_seconds);
         family(to, "oldest_waiting_seconds", help, waiting)?;
-        let help = "Time from the last question of this node to the answer of each member that answers.";
+        let help = "Round-trip time from this node to each member that answers.";
         family(to, "peer_round_trip_seconds", help, seconds("peer", &self.round_trip_seconds))?;
 
         for fault in Fault::ALL {
@@ -150,7 +150,7 @@ impl Sample {
         let owing = self.owing.iter().map(|(namespace, count)| {
             ([("schedule_namespace", namespace.as_str())], ConstGauge::new(gauge(*count)))
         });
-        family(to, "schedules_owing", "Schedules with debts that need a person, by namespace.", owing)
+        family(to, "schedules_owing", "Schedules with owed periods that need attention, by namespace.", owing)
     }
 }
 

@@ -47,12 +47,12 @@ const GAUGES: [(&str, &str, Read); 11] = [
     ("running", "Runs that are RUNNING.", |state, schedule, _| {
         Some(state.active_counts(schedule.id).1 as f64)
     }),
-    ("running_since_timestamp_seconds", "Begin of the oldest attempt that is running.", running_since),
+    ("running_since_timestamp_seconds", "Start of the oldest attempt that is running.", running_since),
     ("owed_periods", "Periods that are neither served nor excused.", |state, schedule, _| {
         let owed = schedule.coverage().and_then(|_| state.periods(schedule.id).debts().all);
         Some(owed.map_or(0.0, |owed| owed.count as f64))
     }),
-    ("owing", "1 if the schedule has debts that need a person.", |state, schedule, now| {
+    ("owing", "1 if the schedule has owed periods that need attention.", |state, schedule, now| {
         Some(liveness::owing(state, schedule, now, &mut 0).is_some().into())
     }),
 ];

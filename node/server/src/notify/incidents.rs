@@ -81,7 +81,7 @@ pub(super) fn decide(memory: &mut ChannelMemory, wishes: Wishes, seen: Option<&F
 
 /// Rewords the incidents that look over only because the channel has stopped to select a member: that is no all-clear.
 pub(super) fn mark_unwatched(memory: &mut ChannelMemory, has_left: impl Fn(u64) -> bool) {
-    const UNWATCHED: &str = "this channel no longer watches it, so it may go on: ";
+    const UNWATCHED: &str = "this channel no longer watches it, so it may still be open: ";
     for incident in memory.incidents.iter_mut().filter(|incident| incident.quiet_unix_ms.is_some()) {
         if let Some(last) = incident.last.as_mut().filter(|last| !last.text.starts_with(UNWATCHED))
             && unpack(&incident.members).any(&has_left)

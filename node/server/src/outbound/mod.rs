@@ -18,12 +18,12 @@ const ERROR_CHARS_MAX: usize = 300;
 /// A client that trusts the certificate authorities of the system. Without any, only `http://` works.
 pub(crate) fn client(timeout: Duration) -> Option<Client> {
     let built = settings(timeout).build().or_else(|error| {
-        tracing::warn!(%error, "no certificate authorities: requests by https will fail");
+        tracing::warn!(%error, "no certificate authorities: https requests will fail");
         settings(timeout).tls_certs_only([]).build()
     });
     built
         .map_err(
-            |error| tracing::error!(%error, "no HTTP client: webhooks, pings and issuers by https are off"),
+            |error| tracing::error!(%error, "no HTTP client: webhooks, pings and issuers that use https are off"),
         )
         .ok()
 }

@@ -152,7 +152,7 @@ fn belongs(config: &RaftConfig, id: NodeId, answer: &pb::IdentifyResponse) -> St
     }
     let api = config.initial_members.get(&id).map_or("", |addresses| &addresses.api);
     format!(
-        "node {id} belongs to cluster {}, and node {} is no member of it: add it with `belfry cluster add {} --endpoint {api}`",
+        "node {id} belongs to cluster {}, and node {} is not a member of it: add it with `belfry cluster add {} --endpoint {api}`",
         answer.cluster_id,
         config.node_id,
         peer_address(config, config.node_id),

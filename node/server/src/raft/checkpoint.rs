@@ -222,7 +222,7 @@ impl Checkpoints {
                 *digests = fresh;
                 tracing::info!(
                     index = head.index(),
-                    "installed a snapshot of the leader: the log alone did not reach back"
+                    "installed a snapshot of the leader: the log did not go back far enough"
                 );
                 this.head.send_replace(Some(head.clone()));
                 shared.replace(Replicated {

@@ -74,7 +74,7 @@ pub enum ConfigError {
         node: NodeId,
     },
     /// openraft refuses the timings.
-    #[error("the heartbeat and election timeouts do not fit together: {0}")]
+    #[error("the heartbeat and election timeouts are inconsistent: {0}")]
     Timings(String),
 }
 

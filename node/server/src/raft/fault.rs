@@ -17,12 +17,10 @@ pub enum Fault {
     #[error("{0}")]
     Storage(String),
     /// Consensus panicked, which is a defect of the program.
-    #[error(
-        "consensus stopped unexpectedly: {0}; this is a defect of the program, start the node again and report it"
-    )]
+    #[error("consensus stopped unexpectedly: {0}; this is a bug, start the node again and report it")]
     Consensus(String),
     /// A task that the node needs has ended, which is a defect of the program.
-    #[error("{0}; this is a defect of the program, start the node again and report it")]
+    #[error("{0}; this is a bug, start the node again and report it")]
     Task(Ended),
     /// The folder is an older copy: acknowledged data was lost.
     #[error(
@@ -53,7 +51,7 @@ pub enum Fault {
     },
     /// The other members removed this node.
     #[error(
-        "node {node} was removed from the cluster and takes no part in it any more: disable this service; to have the \
+        "node {node} was removed from the cluster for good: disable this service; to have the \
          machine back as a member, start it with an empty data folder and a new node.id, and add it with `belfry cluster add` \
          (with cluster.join: start it again)"
     )]
@@ -90,7 +88,7 @@ impl Faults {
             fresh
         });
         if raised {
-            tracing::error!(%fault, "this node cannot go on");
+            tracing::error!(%fault, "this node cannot continue");
         }
     }
 

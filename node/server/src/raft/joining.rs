@@ -252,7 +252,7 @@ impl Joining {
                     return Ok(pb::JoinResponse { voter: true, ..Default::default() });
                 }
                 Err(status) if status.code() == Code::Unimplemented => format!(
-                    "{asked} runs a release that lets no node in by itself: upgrade it, or use `belfry cluster add {}`",
+                    "{asked} runs a release without automatic joins: upgrade it, or use `belfry cluster add {}`",
                     request.peer_address
                 ),
                 Err(status) => format!("{asked} answers: {}", status.message()),
@@ -354,7 +354,7 @@ fn choose(incarnation: &str, founded: &[(&str, &pb::IdentifyResponse)]) -> Verdi
             Verdict::Ask(most.clone())
         }
         [(cluster, first), (its, other), ..] => Verdict::Undecided(format!(
-            "{} belongs to cluster {cluster}, and {} to cluster {its}: empty the data folders of those that shall join the other cluster",
+            "{} belongs to cluster {cluster}, and {} to cluster {its}: empty the data folders of those that should join the other cluster",
             first[0], other[0]
         )),
     }
@@ -401,7 +401,7 @@ impl Replica {
                     former = by.0,
                     node = node.0,
                     address,
-                    "a node came back without its data: it takes the former one's place"
+                    "a node came back without its data: it replaces its old membership"
                 );
                 self.remove_member(by, Intent::Act).await?;
             }

@@ -251,7 +251,7 @@ impl Shared {
         // lock is poisoned then (MACHINE-2).
         let (mut applied, many) = catch_unwind(AssertUnwindSafe(apply)).map_err(|_| {
             io::Error::other(format!(
-                "applying log entry {} panicked: a defect of the program, report it with the node's log",
+                "applying log entry {} panicked: this is a bug, report it with the node's log",
                 log_id.index
             ))
         })?;

@@ -105,7 +105,7 @@ pub enum MembershipError {
     /// A gRPC server answers, but not the one for nodes.
     #[error(
         "{address} answers, but not as a node does to other nodes: it may be the API port; give the address of the new \
-         node's listen.peer (port 7401, if its configuration says nothing else)"
+         node's listen.peer (port 7401, by default)"
     )]
     NotPeerPort {
         /// The address.
@@ -138,7 +138,7 @@ pub enum MembershipError {
     },
     /// The id belongs to a member with another disk (MEMBER-3).
     #[error(
-        "node {node} is a member already, with another data folder (incarnation {known}, not {said}); {LOST_DATA_ADVICE}"
+        "node {node} is already a member, with another data folder (incarnation {known}, not {said}); {LOST_DATA_ADVICE}"
     )]
     IdTaken {
         /// The id.
@@ -190,8 +190,8 @@ pub enum MembershipError {
     TooMany,
     /// Too few voters would answer after the step (MEMBER-1).
     #[error(
-        "of the {voters} voters that there would be only {answering} answer, and {needed} are needed to go on: start \
-         the others, or remove first those that are gone for good"
+        "only {answering} of the {voters} resulting voters answer, and {needed} are needed: start the others, or first \
+         remove those that are gone for good"
     )]
     QuorumAtRisk {
         /// Voters after the step.

@@ -62,7 +62,7 @@ impl Progress {
             *self.overdue.lock().unwrap_or_else(PoisonError::into_inner) = asked;
             let stuck = self.stuck();
             match (was_stuck, stuck) {
-                (false, Some(why)) => tracing::warn!(%why, "this node does not keep up, and is not ready"),
+                (false, Some(why)) => tracing::warn!(%why, "this node is not keeping up, and is not ready"),
                 (true, None) => tracing::info!("this node keeps up again"),
                 (false, None) | (true, Some(_)) => {}
             }

@@ -160,7 +160,7 @@ pub enum TransferError {
         leader: Option<(NodeId, Member)>,
     },
     /// No other voter has answered lately.
-    #[error("no other voter answers, so there is nobody to hand leadership to")]
+    #[error("no other voter answers, so leadership cannot be handed over")]
     NoSuccessor,
     /// The requested node has no vote.
     #[error("node {to} is not another voter of this cluster")]
@@ -169,7 +169,7 @@ pub enum TransferError {
         to: NodeId,
     },
     /// The successor did not take over in time. This node may still lead.
-    #[error("node {to} did not take leadership over in time; look who leads and try again")]
+    #[error("node {to} did not take leadership over in time; check which node leads and try again")]
     TimedOut {
         /// The last node that was tried.
         to: NodeId,
@@ -489,7 +489,7 @@ impl Replica {
         let inner = &self.inner;
         inner.stopping.cancel();
         if let Err(error) = inner.raft.shutdown().await {
-            tracing::error!(%error, "consensus did not end as it should");
+            tracing::error!(%error, "consensus did not shut down cleanly");
         }
         let mut running = inner.running.lock().await;
         while running.join_next().await.is_some() {}
@@ -506,10 +506,10 @@ impl Replica {
             && inner.shared.applied().is_some()
             && let Err(error) = inner.checkpoints.save(&inner.shared).await
         {
-            tracing::warn!(%error, "the last changes are in the log alone: the next start takes longer");
+            tracing::warn!(%error, "the last changes are only in the log: the next start takes longer");
         }
         if let Err(error) = log_closed.and(inner.checkpoints.clone().close().await) {
-            tracing::error!(%error, "the stores were not closed as they should");
+            tracing::error!(%error, "the stores were not closed cleanly");
         }
     }
 }

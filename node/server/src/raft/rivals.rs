@@ -126,7 +126,7 @@ impl Rivals {
             Some(reason) => {
                 tracing::error!(reason, "this node stands down: it fires nothing and takes no change")
             }
-            None => tracing::info!("the second cluster is gone: this node goes on"),
+            None => tracing::info!("the second cluster is gone: this node resumes"),
         }
     }
 }

@@ -225,7 +225,7 @@ impl BlockReader {
                 let mut rest = [0; 1];
                 match self.input.read(&mut rest)? {
                     0 => Ok(None),
-                    _ => Err(corrupt("the snapshot goes on after its end")),
+                    _ => Err(corrupt("the snapshot has data after its end")),
                 }
             }
             Some(_) | None => Err(corrupt("blocks of the snapshot are missing")),

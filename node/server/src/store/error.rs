@@ -64,7 +64,7 @@ pub enum StoreError {
         supported: u32,
     },
     /// The caller asked for a change that contradicts the log. Nothing was changed.
-    #[error("the log refuses to {what}; this is a defect of the program: report it with the node's log")]
+    #[error("the log refuses to {what}; this is a bug: report it with the node's log")]
     Misuse {
         /// The request, and the contradiction.
         what: String,
@@ -124,7 +124,7 @@ fn io_advice(source: &io::Error) -> &'static str {
         }
         // Some kernels refuse to read the place of a failed write for as long as the file system stays mounted.
         _ if source.raw_os_error() == Some(nix::libc::EIO) => {
-            "check the disk, mount its file system anew, then start the node again"
+            "check the disk, remount its file system, then start the node again"
         }
         // Every other kind is trouble of the disk itself, or a file that was removed.
         _ => "check the disk and the data folder, then start the node again",

@@ -44,7 +44,9 @@ pub enum HeadersError {
         source: std::io::Error,
     },
     /// A line is no header. The message does not repeat it, because it may be a secret.
-    #[error("line {line} of traces.headers_file {path} is no header: write it as `Authorization: Bearer …`")]
+    #[error(
+        "line {line} of traces.headers_file {path} is not a header: write it as `Authorization: Bearer …`"
+    )]
     Line {
         /// The file.
         path: String,
@@ -177,7 +179,7 @@ impl Collector {
 
     fn warn_once(&mut self, why: &str) {
         if std::mem::take(&mut self.is_well) {
-            tracing::warn!(why, "the collector did not take spans (said once)");
+            tracing::warn!(why, "the collector did not accept spans (logged once)");
         }
     }
 

@@ -117,7 +117,7 @@ impl Connections {
             self.said_at = Some(Instant::now());
             tracing::warn!(
                 connections = self.max,
-                "as many connections as {} allows: those that are idle are closed for those that come; \
+                "reached the connection limit of {}: closing idle connections to admit new ones; \
                  look for a client that opens a new one for each call",
                 self.limit
             );

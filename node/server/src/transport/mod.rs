@@ -177,7 +177,7 @@ pub(crate) async fn accept(listener: &TcpListener) -> TcpStream {
                 return stream;
             }
             Err(error) => {
-                tracing::warn!(%error, "the system gives no connection; if there are too many open files, raise their limit");
+                tracing::warn!(%error, "cannot accept a connection; if there are too many open files, raise their limit");
                 tokio::time::sleep(ACCEPT_AGAIN).await;
             }
         }

@@ -70,7 +70,7 @@ pub(super) fn fields(rule: &Rule, json: Vec<u8>) -> Result<Map<String, Value>, R
     }
     let invalid = |why: &str| Refused::new(StatusCode::BAD_REQUEST, "INVALID_JSON", why);
     let value = serde_json::from_slice(&json);
-    let value = value.map_err(|error| invalid(&format!("the body is no JSON: {error}")))?;
+    let value = value.map_err(|error| invalid(&format!("the body is not valid JSON: {error}")))?;
     match (&rule.body, value) {
         (BodyOf::Request, Value::Object(fields)) => Ok(fields),
         (BodyOf::Field(field), value @ Value::Object(_)) => Ok(Map::from_iter([(field.clone(), value)])),

@@ -125,7 +125,7 @@ fn message(
     let input = rule.method.input();
     let mut object = body::fields(rule, json)?;
     let query = parts.uri.query().unwrap_or_default();
-    let no_text = || Refused::new(StatusCode::BAD_REQUEST, "INVALID_QUERY", "the query is no UTF-8");
+    let no_text = || Refused::new(StatusCode::BAD_REQUEST, "INVALID_QUERY", "the query is not valid UTF-8");
     let (mut pairs, mut found) = (pairs(query).ok_or_else(no_text)?, Violations::default());
     spelling::of_body(&mut object, &input, "", &mut found);
     spelling::of_query(&mut pairs, &input, &mut found);

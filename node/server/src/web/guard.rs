@@ -39,14 +39,14 @@ pub(super) fn check(
 ) -> Result<(), Refused> {
     if !is_known(host, known) {
         let why = format!(
-            "`{host:.100}` is no name of this node: add it to web.hosts, or use an address; see docs/rest.md"
+            "`{host:.100}` is not a name of this node: add it to web.hosts, or use an address; see docs/rest.md"
         );
         return Err(Refused::new(StatusCode::MISDIRECTED_REQUEST, "UNKNOWN_HOST", why));
     }
     let reads = matches!(*method, Method::GET | Method::HEAD);
     if !reads && !is_own(host, headers, known) {
         let why =
-            "a page of another site made this request; use the dashboard, or a program that is no browser";
+            "a page of another site made this request; use the dashboard, or a client other than a browser";
         return Err(Refused::new(StatusCode::FORBIDDEN, "CROSS_SITE", why));
     }
     Ok(())

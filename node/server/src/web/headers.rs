@@ -54,7 +54,7 @@ impl Conditions {
                 put_key(&key(headers)?, request);
             } else {
                 let why = if has_other_id {
-                    "has another request_id, which counts"
+                    "has another request_id, which takes precedence"
                 } else if rule.is_change {
                     "has no request_id, and is carried out each time"
                 } else {

@@ -236,7 +236,7 @@ impl Web {
 
     /// Refuses a login that cannot work, or that others could read. Says whether its cookies are for TLS alone.
     fn admit(&self, parts: &Parts) -> Result<(&Keyring, bool), Failure> {
-        let why = "this cluster has no key, and asks nobody who they are: use it without a login";
+        let why = "this cluster has no key, and does not require authentication: use it without a login";
         let keyring =
             self.keyring.as_ref().ok_or_else(|| refuse(StatusCode::BAD_REQUEST, "NO_LOGIN", why))?;
         let way = parts.extensions.get::<Way>().copied().unwrap_or(Way::Open);
@@ -330,13 +330,13 @@ fn invalid(why: &str) -> Failure {
 
 fn needs_upgrade(what: &str) -> Failure {
     let why = format!(
-        "{what} needs feature level 7: upgrade all nodes, or log in with a token of `belfry account token`"
+        "{what} needs feature level 7: upgrade all nodes, or log in with a token from `belfry account token`"
     );
     refuse(StatusCode::BAD_REQUEST, "FEATURE_LEVEL", why)
 }
 
 fn provider_failed(issuer: &Issuer, why: &str) -> Failure {
-    let why = format!("the sign-on by {} has failed: {why}", issuer.configured.name);
+    let why = format!("the sign-on with {} failed: {why}", issuer.configured.name);
     refuse(StatusCode::BAD_GATEWAY, "PROVIDER_FAILED", why)
 }
 
@@ -344,7 +344,7 @@ fn provider_failed(issuer: &Issuer, why: &str) -> Failure {
 fn is_secure(way: Way, origin: Option<&HeaderValue>) -> Result<bool, &'static str> {
     if way == Way::Open {
         return Err(
-            "this login came in plain HTTP from another host, and others could read its token: open the page by https://, or through a proxy or a tunnel on the node's own host; see docs/rest.md",
+            "this login came over plain HTTP from another host, and others could read its token: open the page over https://, or through a proxy or a tunnel on the node's own host; see docs/rest.md",
         );
     }
     let Some(origin) = origin.map(|origin| origin.to_str().unwrap_or_default()) else {
@@ -356,7 +356,7 @@ fn is_secure(way: Way, origin: Option<&HeaderValue>) -> Result<bool, &'static st
             Ok(false)
         }
         _elsewhere => Err(
-            "the browser speaks plain HTTP to the proxy of this page, and others could read the token: open the page by https://",
+            "the browser uses plain HTTP to reach the proxy of this page, and others could read the token: open the page over https://",
         ),
     }
 }

@@ -282,7 +282,7 @@ impl Schemas {
         for field in fields {
             properties.insert(field.name().to_owned(), self.field(field, used));
             if matches!(field.kind(), Kind::Bytes) && !field.is_list() {
-                let description = format!("In place of `{}`: bytes that are no UTF-8.", field.name());
+                let description = format!("In place of `{}`: bytes that are not valid UTF-8.", field.name());
                 let schema =
                     json!({ "type": "string", "contentEncoding": "base64", "description": description });
                 properties.insert(format!("{}{BASE64}", field.name()), schema);

@@ -85,7 +85,7 @@ impl<S> Sending<S> {
         }
         let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(STALLED_MAX)));
         ready!(stalled.as_mut().poll(cx));
-        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the reader takes nothing")))
+        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the client is not reading")))
     }
 }
 

@@ -93,7 +93,7 @@ pub enum CalendarRuleError {
     },
     /// A word that is not `field=values`.
     #[error(
-        "`{text}` is no field of a calendar rule: write years=, months=, days=, weekdays=, workdays=, weeks=, from= or times="
+        "`{text}` is not a field of a calendar rule: write years=, months=, days=, weekdays=, workdays=, weeks=, from= or times="
     )]
     UnknownField {
         /// The text, cut if it is long.

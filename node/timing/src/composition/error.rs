@@ -59,7 +59,7 @@ pub enum CompositionError {
     },
     /// No instant is left within reach of the search.
     #[error(
-        "the timing never fires: its excludes, calendars, start and end leave no instant; loosen one of them, or pass --allow-never if it is meant to run only by hand"
+        "the timing never fires: its exclusions, calendars, start and end leave no instant; loosen one of them, or pass --allow-never if it is meant to run only by hand"
     )]
     NeverFires,
 }

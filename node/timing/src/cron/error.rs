@@ -56,7 +56,7 @@ pub enum CronError {
     },
     /// `TZ=…` or `CRON_TZ=…` inside the expression.
     #[error(
-        "column {column}: `{text}` does not belong into the expression: give the time zone in its own field and write `{rest}`"
+        "column {column}: `{text}` does not belong in the expression: give the time zone in its own field and write `{rest}`"
     )]
     ZoneInText {
         /// Where it begins.
@@ -170,7 +170,7 @@ impl CronError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
     /// Nothing before or after a comma, a dash, a slash.
-    #[error("lacks a value: write one from {first} to {last} or remove the sign beside it")]
+    #[error("lacks a value: write one from {first} to {last} or remove the symbol next to it")]
     Missing {
         /// The smallest value of the field.
         first: u32,
@@ -226,20 +226,20 @@ pub enum Problem {
         sign: char,
     },
     /// A month's name in the weekday field or the other way round.
-    #[error("is a {belongs} name: it belongs into the {belongs} field")]
+    #[error("is a {belongs} name: it belongs in the {belongs} field")]
     OtherField {
         /// The field whose name it is.
         belongs: Field,
     },
     /// `MONDAY`.
-    #[error("is too long a name: write `{short}`")]
+    #[error("is too long: write `{short}`")]
     LongName {
         /// The three-letter name.
         short: String,
     },
     /// `L`, `W`, `#` or `?` where they mean nothing.
     #[error(
-        "uses a sign of the day fields: `L`, `LW`, `15W` and `?` are for day-of-month, `5L`, `5#2` and `?` for day-of-week"
+        "uses a symbol that is only for the day fields: `L`, `LW`, `15W` and `?` are for day-of-month, `5L`, `5#2` and `?` for day-of-week"
     )]
     DaySign,
     /// `L-3`.

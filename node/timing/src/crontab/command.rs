@@ -14,12 +14,12 @@ pub(super) fn split_options(text: &str) -> Result<(&str, &str), String> {
         let word = first_word(rest);
         let is_option = word.len() > 1 && word[1..].bytes().all(|byte| matches!(byte, b'n' | b'q' | b's'));
         if !is_option {
-            return Err(format!("the command begins with `{word}`, which is no program"));
+            return Err(format!("the command begins with `{word}`, which is not a program"));
         }
         rest = rest[word.len()..].trim_start_matches([' ', '\t']);
     }
     if rest.is_empty() {
-        return Err("the line has no command behind its options".to_owned());
+        return Err("the line has no command after its options".to_owned());
     }
     Ok((text[..text.len() - rest.len()].trim_end(), rest))
 }

@@ -175,14 +175,17 @@ impl Reader {
         }
         if !options.is_empty() {
             notes.push(format!(
-                "`{options}` speaks to cron and is no part of the command; here all output is kept, and one run waits for the other"
+                "`{options}` is for cron, and is not part of the command; here all output is kept, and one run waits for the other"
             ));
         }
         if stdin.is_some() {
             notes.push(command::about_percent(&command).to_owned());
         }
         if written.contains('~') {
-            notes.push("cron picks another random time whenever it reads the file; here the time is one per name and stays".to_owned());
+            notes.push(
+                "cron picks another random time whenever it reads the file; here each name has a fixed time"
+                    .to_owned(),
+            );
         }
         self.crontab.entries.push(CrontabEntry {
             line: line.number,
@@ -225,7 +228,7 @@ impl Reader {
         }
         if let Delay::Ignored(value) = &self.delay {
             notes.push(format!(
-                "cron ignores RANDOM_DELAY={value}, which is no whole number of minutes up to {RANDOM_DELAY_MAX}"
+                "cron ignores RANDOM_DELAY={value}, which is not a whole number of minutes up to {RANDOM_DELAY_MAX}"
             ));
         }
         notes

@@ -105,12 +105,12 @@ pub(super) fn split(rest: &str, form: Form) -> Result<(Option<String>, &str), St
         Form::System => {
             let command = rest[first.len()..].trim_start_matches([' ', '\t']);
             if command.is_empty() {
-                return Err("the line has no command behind the user column: is it the crontab of one user?"
+                return Err("the line has no command after the user column: is it the crontab of one user?"
                     .to_owned());
             }
             if !may_be_user(first) {
                 return Err(format!(
-                    "`{first}` is no name of a user: a system crontab names one before the command"
+                    "`{first}` is not a user name: a system crontab names one before the command"
                 ));
             }
             Ok((Some(first.to_owned()), command))

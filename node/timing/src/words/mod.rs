@@ -126,18 +126,21 @@ fn told(rules: &[std::sync::Arc<Rule>]) -> String {
 }
 
 fn by_clocks(zone: &TimeZone) -> String {
-    if zone.name() == "UTC" { "in UTC".to_owned() } else { format!("by the clocks of {zone}") }
+    if zone.name() == "UTC" { "in UTC".to_owned() } else { format!("in {zone} time") }
 }
 
 /// The effect of a change of the clocks, if the clocks ever change.
 fn daylight_saving(rules: &[&WallRule]) -> Option<String> {
     let has = |class| rules.iter().any(|rule| rule.dst == class && rule.zone.has_changes());
-    let fixed = "a time that the clocks jump over fires right after the jump, and one that they show twice fires the first time only";
-    let rhythm = "it follows real time, with nothing made up for when the clocks jump and both passes of a repeated hour";
+    let fixed = "a skipped time fires right after the jump, and a repeated time fires only the first time";
+    let rhythm =
+        "it follows real time: skipped times are not made up for, and a repeated hour fires in both passes";
     match (has(DstRule::Fixed), has(DstRule::Wildcard)) {
-        (true, false) => Some(format!("This is fixed: {fixed}.")),
-        (false, true) => Some(format!("This is a rhythm: {rhythm}.")),
-        (true, true) => Some(format!("Of its fixed rules, {fixed}; where it is a rhythm, {rhythm}.")),
+        (true, false) => Some(format!("When the clocks change, {fixed}.")),
+        (false, true) => Some(format!("When the clocks change, {rhythm}.")),
+        (true, true) => {
+            Some(format!("When the clocks change: with fixed times, {fixed}; with wildcards, {rhythm}."))
+        }
         (false, false) => None,
     }
 }

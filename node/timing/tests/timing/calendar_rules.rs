@@ -131,8 +131,8 @@ fn refusals_name_the_field_and_the_way_out() {
         ("times=9:00", "times: `9:00` is not a value"),
         ("times=09:00:00:00", "is not a value"),
         ("times=09:00 times=10:00", "times is given twice: join its values with commas"),
-        ("times=09:00 month=1", "`month=1` is no field of a calendar rule: write years=,"),
-        ("09:00", "`09:00` is no field"),
+        ("times=09:00 month=1", "`month=1` is not a field of a calendar rule: write years=,"),
+        ("09:00", "`09:00` is not a field"),
         ("times=09:00 months=13", "months: 13 is out of range: use 1 to 12, or names such as JAN"),
         ("times=09:00 months=0", "months: 0 is out of range"),
         ("times=09:00 months=MON", "months: `MON` is not a value"),
@@ -200,5 +200,5 @@ fn other_texts_are_no_civil_times() {
     assert!(refusal("2026-12-24T18:00:00.5").contains("or a fraction"));
     assert!(refusal("tomorrow").contains("is not a time"));
     assert!(refusal("2026-02-29T18:00").contains("check the date"));
-    assert!(refusal("1969-12-24T18:00").contains("lies before 1970"));
+    assert!(refusal("1969-12-24T18:00").contains("is before 1970"));
 }

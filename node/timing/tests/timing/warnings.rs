@@ -27,8 +27,8 @@ fn a_rhythm_that_names_hours_is_warned_of_both_changes() {
     assert_eq!(
         warnings(&timing, "2026-01-01T00:00"),
         [
-            "does not fire at 2026-03-29T02:00:00, which the clocks of Europe/Berlin jump over: write minute and hour without `*` to fire right after the jump",
-            "fires twice at 2026-10-25T02:00:00, which the clocks of Europe/Berlin show twice: write minute and hour without `*` to fire once",
+            "does not fire at 2026-03-29T02:00:00, which does not exist in Europe/Berlin: write minute and hour without `*` to fire right after the jump",
+            "fires twice at 2026-10-25T02:00:00, which occurs twice in Europe/Berlin: write minute and hour without `*` to fire once",
         ]
     );
     // Changes that are over cause no warning. The next ones are those of 2027 and 2026.
@@ -42,7 +42,7 @@ fn a_rhythm_that_names_hours_is_warned_of_both_changes() {
 #[test]
 fn a_fixed_rule_is_warned_of_the_gap_only() {
     let timing = cron("30 2 * * *", "Europe/Berlin");
-    let expected = "fires at 2026-03-29T03:00:00+02:00 instead of 2026-03-29T02:30:00, which the clocks of Europe/Berlin jump over";
+    let expected = "fires at 2026-03-29T03:00:00+02:00 instead of 2026-03-29T02:30:00, which does not exist in Europe/Berlin";
     assert_eq!(warnings(&timing, "2026-01-01T00:00"), [expected]);
     let rule = CalendarRule::parse("times=02:30").unwrap();
     let rule = Timing::calendar(&rule, &berlin(), NeverFiring::Refuse).unwrap();
@@ -71,7 +71,7 @@ fn what_no_change_concerns_is_not_warned_of() {
 
 #[test]
 fn a_composition_that_leaves_nothing_for_a_year_is_warned_of() {
-    let nothing = "does not fire within a year: its rules would at 2026-01-01T09:00:00Z, but excludes or calendars take everything away";
+    let nothing = "does not fire within a year: its rules would at 2026-01-01T09:00:00Z, but exclusions or calendars remove every instant";
     let rule = || Composition::of(vec![cron("0 9 * * *", "UTC")], TimeZone::utc());
     let compose = |composition: &Composition| Timing::compose(composition, NeverFiring::Allow).unwrap();
     let excluded = Composition { exclude: vec![cron("* 8-10 * * *", "UTC")], ..rule() };

@@ -98,15 +98,15 @@ fn calendar_rules_are_told() {
 fn the_class_is_told_where_clocks_change() {
     assert_eq!(
         cron("30 2 * * *", "Europe/Berlin").describe(),
-        "At 02:30 every day by the clocks of Europe/Berlin. This is fixed: a time that the clocks jump over fires right \
-         after the jump, and one that they show twice fires the first time only."
+        "At 02:30 every day in Europe/Berlin time. When the clocks change, a skipped time fires right after the \
+         jump, and a repeated time fires only the first time."
     );
     assert_eq!(
         cron("*/5 * * * *", "Europe/Berlin").describe(),
-        "Every 5 minutes by the clocks of Europe/Berlin. This is a rhythm: it follows real time, with nothing made up for \
-         when the clocks jump and both passes of a repeated hour."
+        "Every 5 minutes in Europe/Berlin time. When the clocks change, it follows real time: skipped times are not made \
+         up for, and a repeated hour fires in both passes."
     );
-    assert_eq!(cron("30 2 * * *", "Etc/GMT-3").describe(), "At 02:30 every day by the clocks of Etc/GMT-3.");
+    assert_eq!(cron("30 2 * * *", "Etc/GMT-3").describe(), "At 02:30 every day in Etc/GMT-3 time.");
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn single_instants_are_told() {
     let berlin = TimeZone::parse("Europe/Berlin").unwrap();
     assert_eq!(
         Timing::at_local("2026-12-24T18:00", &berlin).unwrap().describe(),
-        "Once, at 2026-12-24T18:00:00 by the clocks of Europe/Berlin."
+        "Once, at 2026-12-24T18:00:00 in Europe/Berlin time."
     );
     let shifted = Timing::every(Duration::from_secs(3600), Duration::from_secs(900)).unwrap();
     assert_eq!(shifted.describe(), "Every 1h, counted from midnight UTC, 15m later.");

@@ -70,7 +70,7 @@ impl Bench {
         let errors: Vec<_> = said.lines().filter_map(|line| line.strip_prefix("error: ")).collect();
         let document = match output.stdout.is_empty() {
             true => Value::Null,
-            false => serde_json::from_slice(&output.stdout).context("its output is no JSON")?,
+            false => serde_json::from_slice(&output.stdout).context("its output is not valid JSON")?,
         };
         let problem = (!output.status.success()).then(|| errors.join("; "));
         Ok(Figures { document, problem })

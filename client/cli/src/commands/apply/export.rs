@@ -20,7 +20,7 @@ pub(crate) struct ExportArgs {
     /// Export only schedules with these labels, and what they use: `team=billing,tier!=test`.
     #[arg(short = 'l', long, default_value = "", value_parser = Selector::parse, hide_default_value = true)]
     selector: Selector,
-    /// Export only documents of this kind; repeat it for several.
+    /// Export only documents of this kind; repeatable.
     #[arg(long, value_name = "KIND", value_parser = kinds(), ignore_case = true)]
     kind: Vec<Kind>,
 }

@@ -59,7 +59,7 @@ pub(super) fn documents(
     }
     if let Some(path) = belfry_schedule::after::circle(read.documents.iter().filter_map(Document::schedule)) {
         let path = path.into_iter().map(crate::names::shown).collect::<Vec<_>>().join(" after ");
-        read.problems.push(format!("`after` makes a circle ({path}): remove one of these links"));
+        read.problems.push(format!("`after` forms a cycle ({path}): remove one of these links"));
     }
     match read.problems.split_first() {
         None => Ok((read.documents, read.origins)),
@@ -116,10 +116,10 @@ impl Reading<'_> {
         // FILES-3
         if is_empty {
             let why = if path == belfry_files::STDIN {
-                "see whether the command before the pipe failed".to_owned()
+                "check whether the command before the pipe failed".to_owned()
             } else if Path::new(path).is_dir() {
                 let read = EXTENSIONS.map(|extension| format!("*.{extension}")).join(", ");
-                format!("check the path; of a folder its files {read} are read")
+                format!("check the path; in a folder, only {read} files are read")
             } else {
                 "it is empty, or has nothing but comments".to_owned()
             };

@@ -376,7 +376,7 @@ fn repeatable(error: impl Borrow<ClientError>) -> Failure {
     match error.borrow() {
         ClientError::OutcomeUnknown { cause, .. } => Failure::new(
             Exit::OutcomeUnknown,
-            format!("outcome unknown ({cause}): apply again, which changes nothing twice"),
+            format!("outcome unknown ({cause}): it is safe to apply again"),
         ),
         other => other.into(),
     }

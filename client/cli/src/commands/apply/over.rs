@@ -24,7 +24,7 @@ pub(super) async fn or(
         Err(failure) if is_over(client, document, &failure).await => {
             if !was_there(client, document.name()).await {
                 warning(&format!(
-                    "{}: its time has passed, and the ledger knows no schedule of this name: if it never ran, give it a later time",
+                    "{}: its time has passed, and the ledger has no schedule of this name: if it never ran, give it a later time",
                     names::shown(document.name())
                 ));
             }

@@ -21,14 +21,14 @@ pub(crate) struct CreateArgs {
     /// Start of the period: 2026-11-23T02:00:00Z, or 2026-11-23T02:00 in the time zone of the schedule.
     #[arg(long, value_name = "TIME")]
     from: String,
-    /// End of the period. This instant is excluded, and must not lie in the future.
+    /// End of the period. This instant is excluded, and must not be in the future.
     #[arg(long, value_name = "TIME")]
     to: String,
-    /// Run all instants, also those that ran. Without it: only those that never began and that no other run
+    /// Run all instants, including those that ran. Default: only those that never began and that no other run
     /// covers.
     #[arg(long)]
     reprocess: bool,
-    /// Also run the periods whose runs began and failed, with the present target.
+    /// Also run the periods whose runs began and failed, with the current target.
     #[arg(long, conflicts_with = "reprocess")]
     failed: bool,
     /// Also run the rest of a window that is partly handed out, such as the one around the creation.
@@ -109,7 +109,7 @@ async fn create(
         let [start, end] =
             [rest.start_time, rest.end_time].map(|time| Instant(time.as_ref().map_or(0, text::millis)));
         prose(&format!(
-            "left out: the time from {start} to {end} is only a part of a window; --partial runs it"
+            "left out: the time from {start} to {end} is only part of a window; --partial runs it"
         ));
     }
     if args.dry_run {
@@ -127,7 +127,7 @@ async fn create(
         return watch::until_it_ends(context, client, &view.name, &args.waiting).await;
     }
     show(context, &view)?;
-    prose(&format!("how it gets on: `belfry backfill watch {}`", view.short_name()));
+    prose(&format!("to follow its progress: `belfry backfill watch {}`", view.short_name()));
     Ok(())
 }
 

@@ -22,11 +22,11 @@ pub(crate) enum BackfillCommand {
     List(ListArgs),
     /// Show a backfill.
     Get(NameArgs),
-    /// Pause a backfill: it makes no further runs until it is resumed.
+    /// Pause a backfill: it creates no more runs until it is resumed.
     Pause(ControlArgs),
     /// Resume a paused backfill.
     Resume(ResumeArgs),
-    /// End a backfill. Its waiting runs become CANCELLED; a running one goes on to its end.
+    /// End a backfill. Its waiting runs become CANCELLED; a running one finishes.
     Cancel(ControlArgs),
     /// Wait for a backfill to end, and print its progress. Exits with 8 when it does not succeed.
     Watch(watch::WatchArgs),

@@ -62,7 +62,7 @@ pub(super) async fn until_it_ends(
             return Err(Failure::new(
                 Exit::ConditionFalse,
                 format!(
-                    "{name} has not ended within {limit}: it goes on, look again with `belfry backfill get {name}`"
+                    "{name} has not ended within {limit}: it is still running, see `belfry backfill get {name}`"
                 ),
             ));
         }

@@ -24,7 +24,7 @@ pub(super) struct ColdStartArgs {
     /// Shell command that stops all nodes and starts them again; $BELFRY_ADMIN has their admin addresses.
     #[arg(long, value_name = "COMMAND")]
     restart: String,
-    /// Longest wait until all nodes are ready again.
+    /// Maximum wait until all nodes are ready again.
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = belfry_timing::parse_duration)]
     patience: Duration,
 }
@@ -38,7 +38,9 @@ pub(super) struct ColdStartFigures {
 
 pub(super) async fn run(site: &Site, args: &ColdStartArgs) -> Result<ColdStartFigures, Failure> {
     if !site.nodes().is_known() {
-        return Err(Failure::usage("what is waited for are the nodes: name their admin ports with --admin"));
+        return Err(Failure::usage(
+            "this benchmark waits for the nodes: give their admin ports with --admin",
+        ));
     }
     site.create_asleep(args.schedules).await?;
     prose("restarting the nodes");
@@ -58,7 +60,7 @@ pub(super) async fn run(site: &Site, args: &ColdStartArgs) -> Result<ColdStartFi
     };
     let late = |_| {
         let what = format!(
-            "within {:?} the nodes did not stop and become ready again: see what the command does, and their logs",
+            "within {:?} the nodes did not stop and become ready again: check the command and their logs",
             args.patience
         );
         Failure::new(Exit::Failed, what)

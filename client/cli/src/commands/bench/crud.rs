@@ -24,10 +24,10 @@ const PAGE_SIZE: u64 = 100;
 
 #[derive(Debug, Args)]
 pub(super) struct CrudArgs {
-    /// Schedules for each number of concurrent calls.
+    /// Number of schedules for each level of concurrency.
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=SCHEDULES_MAX))]
     count: u64,
-    /// Number of concurrent calls; separate several by commas.
+    /// Number of concurrent calls; separate several with commas.
     #[arg(long, value_name = "C", value_delimiter = ',', default_value = "1,64", value_parser = clap::value_parser!(u32).range(1..=4096))]
     concurrency: Vec<u32>,
     /// Schedules that are created, read, changed and deleted in batches. 0: none.

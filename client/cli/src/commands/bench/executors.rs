@@ -110,7 +110,7 @@ impl Executors {
     pub(super) async fn failure(&mut self) -> Failure {
         let (ended, index, _) = futures_util::future::select_all(self.running.iter_mut()).await;
         self.running.swap_remove(index);
-        Failure::new(Exit::Failed, format!("an executor of the benchmark ended by itself: {ended:?}"))
+        Failure::new(Exit::Failed, format!("a benchmark executor exited unexpectedly: {ended:?}"))
     }
 
     /// Takes no more runs, and ends once the cluster has acknowledged every completion.

@@ -50,7 +50,7 @@ pub(super) struct FailoverFigures {
 
 pub(super) async fn run(site: &Site, args: &FailoverArgs) -> Result<FailoverFigures, Failure> {
     if args.kill.is_some() && site.nodes().is_known() {
-        return Err(Failure::usage("a node that is killed does not say what it took: leave --admin away"));
+        return Err(Failure::usage("a killed node cannot report its usage: omit --admin"));
     }
     let shape = Shape { schedules: args.due, instants: 1, spacing: Spacing::AtOnce };
     let over = OnceCell::new();
@@ -85,7 +85,9 @@ async fn leader_of(site: &Site, patience: Duration) -> Result<u64, Failure> {
     loop {
         match site.client().get_cluster_status(pb::GetClusterStatusRequest {}).await?.leader_id {
             0 if start.elapsed() < patience => sleep(LOOK_PERIOD).await,
-            0 => return Err(Failure::new(Exit::Failed, format!("nobody has led for {patience:?}"))),
+            0 => {
+                return Err(Failure::new(Exit::Failed, format!("there has been no leader for {patience:?}")));
+            }
             leader => return Ok(leader),
         }
     }

@@ -40,12 +40,12 @@ pub(super) struct IdleFigures {
 
 pub(super) async fn run(site: &Site, args: &IdleArgs) -> Result<IdleFigures, Failure> {
     nodes(site).await?;
-    prose(&format!("looking at the cluster without them for {:?}", args.length));
+    prose(&format!("measuring the cluster without them for {:?}", args.length));
     let empty = look(site, args.length).await?;
     site.create_asleep(args.schedules).await?;
     site.wait_until_stored().await?;
     sleep(REST).await;
-    prose(&format!("looking at {} schedules for {:?}", args.schedules, args.length));
+    prose(&format!("measuring {} schedules for {:?}", args.schedules, args.length));
     let full = look(site, args.length).await?;
     Ok(IdleFigures {
         schedules: args.schedules,
@@ -75,8 +75,7 @@ async fn look(site: &Site, length: Duration) -> Result<Look, Failure> {
 }
 
 async fn nodes(site: &Site) -> Result<NodeUsage, Failure> {
-    let unknown =
-        || Failure::usage("what is measured here are the nodes: name their admin ports with --admin");
+    let unknown = || Failure::usage("this benchmark measures the nodes: give their admin ports with --admin");
     site.nodes().read().await?.nodes().ok_or_else(unknown)
 }
 

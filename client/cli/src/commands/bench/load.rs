@@ -38,7 +38,7 @@ pub(super) struct LoadArgs {
     /// Executors, each with a connection of its own, all in this process.
     #[arg(long, value_name = "E", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
     executors: u32,
-    /// Runs that an executor takes at once. Without it: 4096, or 16 processes.
+    /// Runs that an executor takes at once. Default: 4096, or 16 processes.
     #[arg(long, value_name = "S", value_parser = clap::value_parser!(u32).range(1..=65_536))]
     slots: Option<u32>,
     /// Work of a run.
@@ -47,10 +47,10 @@ pub(super) struct LoadArgs {
     /// Further schedules that are not due.
     #[arg(long, value_name = "N", default_value_t = 0)]
     asleep: u64,
-    /// The first instant. Without it: as soon as all schedules are there.
+    /// The first instant. Default: as soon as all schedules are there.
     #[arg(long, value_name = "TIME", value_parser = first_instant)]
     at: Option<i64>,
-    /// Longest wait for late runs.
+    /// Maximum wait for late runs.
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = belfry_timing::parse_duration)]
     pub(super) patience: Duration,
 }

@@ -44,11 +44,10 @@ use crate::output::{Cell, Printer, Tone, prose};
 
 #[derive(Debug, Args)]
 pub(crate) struct BenchArgs {
-    /// Run also in a cluster that has schedules. They will be late.
+    /// Run even if the cluster has schedules. They will be late.
     #[arg(long, global = true)]
     yes: bool,
-    /// Admin addresses of the nodes, for their CPU, memory and log: host:port; repeat it, or separate several
-    /// by commas.
+    /// Admin addresses of the nodes, for their CPU, memory and log: host:port; repeatable or comma-separated.
     #[arg(long, global = true, value_name = "ADDR", value_delimiter = ',')]
     admin: Vec<String>,
     #[command(subcommand)]
@@ -59,7 +58,7 @@ pub(crate) struct BenchArgs {
 enum Scenario {
     /// Many schedules that are due at one instant.
     Storm(storm::StormArgs),
-    /// An even number of runs per second.
+    /// A constant rate of runs per second.
     Steady(steady::SteadyArgs),
     /// Create, read, change, list and delete schedules, one at a time and many at once.
     Crud(crud::CrudArgs),
@@ -134,7 +133,7 @@ async fn require_empty(site: &Site, yes: bool) -> Result<(), Failure> {
     match status.schedule_count {
         0 => Ok(()),
         count if yes => {
-            prose(&format!("this cluster has schedules ({count}): they take part in what is measured"));
+            prose(&format!("this cluster has schedules ({count}): they affect the measurement"));
             Ok(())
         }
         count => Err(Failure::usage(format!(

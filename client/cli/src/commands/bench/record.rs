@@ -129,7 +129,7 @@ impl Verdict {
         let Self { expected, missed, doubled, merged, unexpected, .. } = self;
         (missed + doubled + merged + unexpected > 0).then(|| {
             format!(
-                "of {expected} runs {missed} were missed, {doubled} began twice, {merged} were merged into later ones, and {unexpected} began that nobody expected"
+                "of {expected} runs {missed} were missed, {doubled} began twice, {merged} were merged into later ones, and {unexpected} began unexpectedly"
             )
         })
     }

@@ -166,7 +166,9 @@ impl Site {
             && nodes.checkpoint_index < created.applied_index
         {
             if start.elapsed() > CHECKPOINT_WAIT {
-                prose("they have not yet (raft.checkpoint_interval): what they do until then is counted too");
+                prose(
+                    "they are not stored yet (raft.checkpoint_interval): the measurement includes that work",
+                );
                 break;
             }
             sleep(CHECKPOINT_LOOK_PERIOD).await;

@@ -23,7 +23,7 @@ pub(crate) struct ImportArgs {
     name: String,
     /// The .ics file, or - for stdin.
     file: PathBuf,
-    /// Take only events with this text in their name or description, in any case; repeatable.
+    /// Take only events with this text in their name or description, ignoring case; repeatable.
     #[arg(long, value_name = "TEXT")]
     only: Vec<String>,
     /// Leave out events with this text; repeatable.
@@ -32,11 +32,11 @@ pub(crate) struct ImportArgs {
     /// Take events with this text, whatever --only and --except say; repeatable.
     #[arg(long, value_name = "TEXT")]
     also: Vec<String>,
-    /// The first day to import. The start of last year unless given.
+    /// The first day to import. Default: the start of last year.
     #[arg(long, value_name = "DATE", value_parser = day)]
     from: Option<Date>,
-    /// The last day to import, up to which the calendar counts as complete. Unless given, five more years are imported,
-    /// and the calendar ends with the last event that is taken.
+    /// The last day to import, up to which the calendar counts as complete. By default, five more years are
+    /// imported, and the calendar ends with the last event that is taken.
     #[arg(long, value_name = "DATE", value_parser = day)]
     until: Option<Date>,
     #[command(flatten)]

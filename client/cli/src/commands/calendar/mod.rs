@@ -25,11 +25,11 @@ pub(crate) enum CalendarCommand {
     List,
     /// Show a calendar, with the next spans that it covers.
     Get(GetArgs),
-    /// Create a calendar, or change its given fields and keep the others.
+    /// Create a calendar, or change only the given fields.
     Set(set::SetArgs),
     /// Replace the days and periods of a calendar with the events of an .ics file.
     Import(import::ImportArgs),
-    /// Apply documents in files: `belfry apply` for calendars alone.
+    /// Apply documents in files: `belfry apply` for calendars only.
     Apply(file::ApplyArgs),
     /// Delete calendars that no schedule uses.
     Delete(DeleteArgs),

@@ -15,8 +15,7 @@ use crate::exit::Failure;
 pub(crate) struct SetArgs {
     /// The calendar, as NAME or NAMESPACE/NAME.
     name: String,
-    /// Exactly these days: 2026-12-25, or *-12-25 for every year, or none; repeat it, or separate several by
-    /// commas.
+    /// Exactly these days: 2026-12-25, or *-12-25 for every year, or none; repeatable or comma-separated.
     #[arg(long, value_name = "DAY", value_delimiter = ',')]
     day: Vec<String>,
     /// Add this day.
@@ -25,8 +24,8 @@ pub(crate) struct SetArgs {
     /// Remove this day.
     #[arg(long, value_name = "DAY", value_delimiter = ',', conflicts_with = "day")]
     remove_day: Vec<String>,
-    /// Exactly these periods: 2026-11-27T18:00/2026-11-30T06:00 by the clocks of its zone, or two instants,
-    /// or 'SAT 22:00/SUN 06:00' for each week, or 22:00/06:00 for each day, or none.
+    /// Exactly these periods: 2026-11-27T18:00/2026-11-30T06:00 in the calendar's zone, or two instants, or 'SAT
+    /// 22:00/SUN 06:00' for each week, or 22:00/06:00 for each day, or none.
     #[arg(long, value_name = "START/END", value_delimiter = ',')]
     period: Vec<Period>,
     /// Add this period.
@@ -41,7 +40,7 @@ pub(crate) struct SetArgs {
     /// The last day for which the calendar is complete, or none. Its end is reported 30 days ahead.
     #[arg(long, value_name = "DATE")]
     until: Option<String>,
-    /// Description for people.
+    /// Free-text description.
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     #[command(flatten)]
@@ -123,7 +122,9 @@ fn remove<T: PartialEq>(entries: &mut Vec<T>, entry: &T, text: &str) -> Result<(
     entries.retain(|other| other != entry);
     match entries.len() < before {
         true => Ok(()),
-        false => Err(Failure::usage(format!("{text} is not in it: `belfry calendar get` shows what is"))),
+        false => Err(Failure::usage(format!(
+            "{text} is not in the calendar: `belfry calendar get` shows its contents"
+        ))),
     }
 }
 
@@ -199,6 +200,6 @@ mod tests {
             changed(&["--remove-day", "2026-12-25", "--remove-period", "a/b", "--tz", "none"]).unwrap();
         assert_eq!(removed, pb::Calendar::default());
         let missing = changed(&["--remove-day", "2026-12-26"]).unwrap_err().to_string();
-        assert!(missing.starts_with("2026-12-26 is not in it"), "{missing}");
+        assert!(missing.starts_with("2026-12-26 is not in the calendar"), "{missing}");
     }
 }

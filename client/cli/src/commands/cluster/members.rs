@@ -34,14 +34,14 @@ pub(crate) struct ListArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct AddArgs {
-    /// host:port of the node's `listen.peer`, as the other nodes reach it. The node tells its id and its API
+    /// host:port of the node's `listen.peer`, as the other nodes reach it. The node reports its id and its API
     /// address.
     #[arg(value_name = "PEER_ADDRESS")]
     peer_address: String,
     /// Add the node only if it has this id.
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     id: u64,
-    /// Longest wait for the node to catch up. After that it is a learner that goes on catching up: repeat the
+    /// Maximum wait for the node to catch up. After that it is a learner that keeps catching up: repeat the
     /// command.
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = belfry_timing::parse_duration)]
     wait: Duration,
@@ -118,7 +118,7 @@ pub(super) async fn add(context: &Context, args: &AddArgs) -> Result<(), Failure
         }
         if begun.elapsed() >= args.wait {
             let message = format!(
-                "node {} is a learner and has not caught up within {}: {}; it goes on by itself, ask again to let it vote",
+                "node {} is a learner and has not caught up within {}: {}; it keeps catching up; repeat the command to make it a voter",
                 member.id(),
                 belfry_timing::format_duration(args.wait),
                 member.progress(),
@@ -127,7 +127,7 @@ pub(super) async fn add(context: &Context, args: &AddArgs) -> Result<(), Failure
         }
         let is_due = said.is_none_or(|at: Instant| at.elapsed() >= SAY_EVERY);
         if is_due && std::io::stderr().is_terminal() {
-            prose(&format!("node {} catches up: {}", member.id(), member.progress()));
+            prose(&format!("node {} is catching up: {}", member.id(), member.progress()));
             said = Some(Instant::now());
         }
         tokio::time::sleep(AGAIN_AFTER).await;
@@ -138,7 +138,7 @@ fn added(member: &MemberView, changed: bool, is_dry: bool) -> String {
     let id = member.id();
     match (changed, is_dry) {
         (true, true) => format!("node {id} would be added; nothing was changed"),
-        (false, _) => format!("node {id} is a member already"),
+        (false, _) => format!("node {id} is already a member"),
         (true, false) => format!("node {id} is a member and votes"),
     }
 }
@@ -155,8 +155,8 @@ pub(super) async fn remove(context: &Context, args: &RemoveArgs) -> Result<(), F
         let answer = client.remove_member(request).await?;
         prose(&match (answer.changed, args.check.dry_run) {
             (true, true) => format!("node {node} would be removed; nothing was changed"),
-            (false, _) => format!("node {node} is no member"),
-            (true, false) => format!("node {node} is no member any more: stop it, and disable its service"),
+            (false, _) => format!("node {node} is not a member"),
+            (true, false) => format!("node {node} is no longer a member: stop it, and disable its service"),
         });
         left = answer.members;
     }

@@ -24,19 +24,19 @@ pub(crate) enum ClusterCommand {
     TransferLeader(TransferArgs),
     /// List the members with their role, progress and feature level. Exits with 6 when there is no leader.
     Members(members::ListArgs),
-    /// Make a running node a member: it catches up, then it votes. Given again, the command goes on where it
-    /// ended.
+    /// Make a running node a member: it catches up, then it votes. If repeated, the command continues where it
+    /// stopped.
     Add(members::AddArgs),
     /// Remove a member. The leader hands leadership over first.
     Remove(members::RemoveArgs),
-    /// Save the cluster to a file, check such a file, or begin a new cluster with it.
+    /// Save the cluster to a file, check such a file, or restore a new cluster from it.
     #[command(subcommand)]
     Snapshot(snapshot::SnapshotCommand),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct TransferArgs {
-    /// Id of the new leader. The most caught-up node unless given.
+    /// Id of the new leader. Default: the most caught-up node.
     #[arg(long, value_name = "ID", default_value_t = 0, hide_default_value = true)]
     to: u64,
     #[command(flatten)]
@@ -128,6 +128,6 @@ async fn require_checks(client: &Client) -> Result<(), Failure> {
     if level >= CHECKS_FROM_LEVEL {
         return Ok(());
     }
-    let message = "--dry-run would hand leadership over: a node of the cluster is of a release that does not only check; replace it first";
+    let message = "--dry-run would hand leadership over: a node runs a release that does not support dry runs; upgrade it first";
     Err(Failure::new(Exit::Failed, message))
 }

@@ -29,17 +29,17 @@ const SAY_EVERY: Duration = Duration::from_secs(1);
 pub(crate) enum SnapshotCommand {
     /// Save everything that is committed now to a file.
     Save(SaveArgs),
-    /// Check a snapshot, and show what it holds. Talks to no node.
+    /// Check a snapshot, and show what it holds. Works offline.
     Verify(VerifyArgs),
-    /// Make a snapshot the data folder of the first node of a new cluster. Talks to no node.
+    /// Restore a snapshot into the data folder of a new cluster's first node. Works offline.
     Restore(RestoreArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct SaveArgs {
-    /// The file to make, or with --keep its folder.
+    /// The file to create, or with --keep its folder.
     file: PathBuf,
-    /// Save into a folder, under a name with the time. Then delete all but this many of such snapshots there.
+    /// Save into a folder, under a timestamped name, and keep only this many such snapshots there.
     #[arg(long, value_name = "N")]
     keep: Option<NonZeroUsize>,
     /// Save the data folder of a stopped node, when the majority of its cluster is lost.
@@ -57,7 +57,7 @@ pub(crate) struct VerifyArgs {
 pub(crate) struct RestoreArgs {
     /// The snapshot, or a folder of `save --keep` for its newest one.
     file: PathBuf,
-    /// The data folder to make: it must not exist, or be empty.
+    /// The data folder to create: it must not exist, or be empty.
     #[arg(long, value_name = "DIR")]
     data: PathBuf,
     /// Id of the new node, as in its configuration.
@@ -69,12 +69,12 @@ pub(crate) struct RestoreArgs {
     /// host:port of the node's service for other nodes, as they reach it.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7401")]
     peer: String,
-    /// Moment at which the former cluster had certainly ended, as in 2026-11-25T18:00:00Z. Instants up to
-    /// then may have run and are not run again; later ones are made up for. Now unless given.
+    /// Time by which the old cluster had certainly stopped, as in 2026-11-25T18:00:00Z. Instants up to then may
+    /// have run and are not run again; later ones are made up for. Default: now.
     #[arg(long, value_name = "TIME", conflicts_with = "catch_up")]
     skip_until: Option<String>,
-    /// Make up for all waiting and missed runs, as policies say. Use it only if the former cluster began
-    /// nothing after the snapshot.
+    /// Make up for all waiting and missed runs, as policies say. Use it only if the old cluster started no runs
+    /// after the snapshot.
     #[arg(long)]
     catch_up: bool,
     /// Revoke all tokens of accounts. Without it, tokens that were revoked after the snapshot are valid again.
@@ -289,7 +289,8 @@ fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
             ("Schedules", summary.schedules.to_string().into()),
             (
                 "Taken back",
-                format!("{} waiting runs, {} backfills paused", tally.not_run, tally.paused_backfills).into(),
+                format!("{} waiting run(s), {} backfill(s) paused", tally.not_run, tally.paused_backfills)
+                    .into(),
             ),
             (
                 "Running",
@@ -312,7 +313,7 @@ fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
             false => "Revoked tokens are valid again, too: --drop-tokens revokes all",
         };
         prose(&format!(
-            "warning: these accounts have the rights that they had in the snapshot, even if they were deleted or \
+            "warning: these accounts have the permissions that they had in the snapshot, even if they were deleted or \
              changed later: check `belfry account list`. {tokens}"
         ));
     }

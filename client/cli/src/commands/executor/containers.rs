@@ -11,21 +11,20 @@ pub(super) struct ContainerArgs {
     /// Run containers, too: the runs of schedules with an image. PROGRAM is docker or podman.
     #[arg(long, value_name = "PROGRAM", conflicts_with = "jobs")]
     container: Option<String>,
-    /// Let containers mount exactly this path of the host or this named volume, with `:ro` only for reading. May be given
-    /// several times.
+    /// Let containers mount exactly this path of the host or this named volume, read-only with `:ro`. Repeatable.
     #[arg(long, value_name = "SOURCE[:ro]", requires = "container")]
     allow_volume: Vec<AllowedVolume>,
-    /// Let containers join this network. May be given several times.
+    /// Let containers join this network. Repeatable.
     #[arg(long, value_name = "NETWORK", requires = "container")]
     #[arg(value_parser = |name: &str| container::check_network(name).map(|()| name.to_owned()))]
     allow_network: Vec<String>,
-    /// Let schedules pull their image anew for each attempt.
+    /// Let schedules pull their image for each attempt.
     #[arg(long, requires = "container")]
     allow_pull: bool,
-    /// Most memory of a container, as in 4GiB. It is also the limit of one whose schedule sets none.
+    /// Maximum memory for a container, as in 4GiB. Also the limit if the schedule sets none.
     #[arg(long, value_name = "SIZE", value_parser = container::memory, requires = "container")]
     container_memory_max: Option<u64>,
-    /// Most processors of a container, as in 1.5. It is also the limit of one whose schedule sets none.
+    /// Maximum CPUs for a container, as in 1.5. Also the limit if the schedule sets none.
     #[arg(long, value_name = "N", value_parser = container::cpus, requires = "container")]
     container_cpus_max: Option<u64>,
 }

@@ -24,7 +24,7 @@ const NEW_LEADER_KNOWS_AFTER: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Args)]
 pub(super) struct DrainArgs {
-    /// The executors: id, name, or a beginning that no other executor shares.
+    /// The executors: id, name, or a unique prefix.
     #[arg(required = true, value_name = "EXECUTOR")]
     executors: Vec<String>,
     /// Wait until they have ended.
@@ -95,7 +95,7 @@ fn find<'a>(connected: &'a [pb::ExecutorStatus], text: &str) -> Result<&'a pb::E
         several => {
             let names: Vec<_> =
                 several.iter().map(|one| format!("{} ({})", one.executor_id, one.display_name)).collect();
-            Err(Failure::usage(format!("{text:?} may be any of {}: write more of it", names.join(", "))))
+            Err(Failure::usage(format!("{text:?} matches {}: give more of the name", names.join(", "))))
         }
     }
 }
@@ -122,7 +122,7 @@ async fn gone(
             return Err(Failure::new(
                 Exit::ConditionFalse,
                 format!(
-                    "{} executor(s) have not ended within {}: they go on draining, see `belfry executor list`",
+                    "{} executor(s) have not ended within {}: they are still draining, see `belfry executor list`",
                     left.len(),
                     format_duration(limit)
                 ),

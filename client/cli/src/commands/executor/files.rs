@@ -23,8 +23,8 @@ pub(crate) fn make_room(slots: u32, beside: u64) {
             allowed,
             needed,
             slots,
-            "too few open files are allowed for all slots at once: raise the hard limit (LimitNOFILE of systemd) or take fewer slots"
+            "the open-file limit is too low for this many slots: raise the hard limit (LimitNOFILE of systemd) or use fewer slots"
         ),
-        Err(error) => tracing::warn!(%error, "cannot raise the number of files that may be open"),
+        Err(error) => tracing::warn!(%error, "cannot raise the open-file limit"),
     }
 }

@@ -98,17 +98,13 @@ impl ExecutorMetrics {
         registry.register("build", "Release of this executor", build);
         let help = "Attempts that this executor has ended, by handler and result";
         registry.register("executor_runs", help, runs.clone());
-        registry.register(
-            "executor_running",
-            "Attempts that it carries out now, by handler",
-            running.clone(),
-        );
+        registry.register("executor_running", "Attempts running now, by handler", running.clone());
         let runs_max = Gauge::<i64>::default();
         runs_max.set(slots.into());
-        registry.register("executor_running_max", "Attempts that it carries out at once (--slots)", runs_max);
-        let help = "Time from the begin of an attempt to its end, by handler";
+        registry.register("executor_running_max", "Maximum concurrent attempts (--slots)", runs_max);
+        let help = "Time from the start of an attempt to its end, by handler";
         registry.register("executor_run_duration_seconds", help, duration_seconds.clone());
-        registry.register("executor_connected", "1 if a leader has welcomed it", connected.clone());
+        registry.register("executor_connected", "1 if it is connected to a leader", connected.clone());
         if self.outputs.is_some() {
             let help = "Size of the files with whole outputs (--log-dir)";
             registry.register("executor_log_bytes", help, log_bytes.clone());
@@ -120,9 +116,9 @@ impl ExecutorMetrics {
     /// The reason why the executor takes no runs now.
     fn not_ready(&self) -> Option<&'static str> {
         if self.is_draining.load(Ordering::Relaxed) {
-            return Some("it drains: it takes no more runs");
+            return Some("it is draining: it takes no more runs");
         }
-        (self.connected.get() == 0).then_some("no leader has welcomed it yet; its log says why")
+        (self.connected.get() == 0).then_some("it is not connected to a leader yet; its log says why")
     }
 
     fn text(&self, format: Format) -> String {
@@ -176,7 +172,7 @@ pub(super) fn listen(address: SocketAddr) -> Result<TcpListener, Failure> {
 
 /// Answers until the process ends. Must be called within the runtime.
 pub(super) fn serve(listener: TcpListener, metrics: Arc<ExecutorMetrics>) -> std::io::Result<()> {
-    tracing::info!(address = %listener.local_addr()?, "answers probes and scrapes");
+    tracing::info!(address = %listener.local_addr()?, "serving probes and metrics");
     let router = router(metrics);
     tokio::spawn(keep_serving(listener, move |port| {
         serve_router(port, router.clone(), CancellationToken::new())
@@ -199,7 +195,7 @@ where
             },
             Err(error) => error.to_string(),
         };
-        tracing::error!(cause, "the port of --metrics does not answer: its server starts again");
+        tracing::error!(cause, "the --metrics port does not answer: restarting its server");
         tokio::time::sleep(SERVE_AGAIN).await;
     }
 }

@@ -11,13 +11,13 @@ use crate::exit::Failure;
 
 #[derive(Debug, Args)]
 pub(super) struct OutputArgs {
-    /// Keep the whole output of each run in a file in this folder. The row of the run has the last 64 KiB alone.
+    /// Keep the whole output of each run in a file in this folder. The ledger keeps only the last 64 KiB.
     #[arg(long, value_name = "DIR", conflicts_with = "jobs")]
     log_dir: Option<PathBuf>,
-    /// Size of all these files. The oldest ones make room.
+    /// Total size limit of these files. The oldest are deleted first.
     #[arg(long, value_name = "SIZE", default_value = "4GiB", value_parser = size)]
     log_dir_size: u64,
-    /// Time for which a file is kept.
+    /// Maximum age of a file.
     #[arg(long, value_name = "DURATION", default_value = "30d", value_parser = parse_duration)]
     log_dir_age: Duration,
 }
@@ -42,7 +42,7 @@ const SIZE_MIN: u64 = 1 << 20;
 fn size(text: &str) -> Result<u64, &'static str> {
     Some(belfry_schedule::container::size(text)?)
         .filter(|bytes| *bytes >= SIZE_MIN)
-        .ok_or("give 1MiB at least")
+        .ok_or("must be at least 1MiB")
 }
 
 #[cfg(test)]

@@ -42,51 +42,51 @@ pub(super) struct ServeArgs {
     /// Number of its slots that one handler, such as `command` or `http`, may use at once.
     #[arg(long, value_name = "HANDLER=N", value_parser = handler_slots)]
     handler_slots: Vec<(String, u32)>,
-    /// A label, by which schedules choose their executors. May be given several times.
+    /// A label, by which schedules choose their executors. Repeatable.
     #[arg(long, value_name = "KEY=VALUE", value_parser = label)]
     label: Vec<(String, String)>,
-    /// Fixed name, under which it joins the rosters of --each-executor. Without it: host and process.
+    /// Fixed name, under which it joins the rosters of --each-executor. Default: host and process.
     #[arg(long)]
     name: Option<String>,
-    /// Time that running runs have after a signal to stop. 30s unless given; 5s with --jobs, because Jobs of
-    /// Kubernetes go on without the executor.
+    /// Time that runs get to finish after a stop signal. Default: 30s, or 5s with --jobs, because Kubernetes Jobs
+    /// continue without the executor.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     grace: Option<Duration>,
-    /// Run Jobs of Kubernetes, and nothing else: the runs of schedules with the handler `job`, and of the CronJobs
+    /// Run Kubernetes Jobs, and nothing else: the runs of schedules with the handler `job`, and of the CronJobs
     /// that it adopts.
     #[arg(long)]
     jobs: bool,
-    /// Take the runs of this namespace, and create their Jobs only in the namespace of Kubernetes with the same name, or
-    /// in KUBE_NS. May be given several times.
+    /// Take the runs of this namespace, and create their Jobs only in the Kubernetes namespace with the same name,
+    /// or in KUBE_NS. Repeatable.
     #[arg(long, value_name = "NAMESPACE[=KUBE_NS]", value_parser = pair, requires = "jobs")]
     #[arg(conflicts_with_all = ["kube_namespace", "allow_namespace"])]
     pair_namespace: Vec<(String, String)>,
-    /// A namespace of Kubernetes in which schedules of any namespace may create Jobs. May be given several times. Without
-    /// it and --pair-namespace: that of its own pod.
+    /// A Kubernetes namespace in which schedules of any namespace may create Jobs. Repeatable. Without it and
+    /// --pair-namespace: that of its own pod.
     #[arg(long, value_name = "NS", requires = "jobs")]
     kube_namespace: Vec<String>,
-    /// Time for which an obstacle may keep a Job from its first container. Then the Job is deleted, and its run is tried
-    /// again. 10m unless given.
+    /// Maximum time that a Job may be blocked from starting its first container. Then the Job is deleted, and its
+    /// run is retried. Default: 10m.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "jobs")]
     start_timeout: Option<Duration>,
-    /// Outside of Kubernetes: use the API server of this file's current context.
+    /// Outside Kubernetes: use the API server of this file's current context.
     #[arg(long, value_name = "FILE", requires = "jobs", conflicts_with = "kube_server")]
     kubeconfig: Option<PathBuf>,
-    /// Outside of Kubernetes: the address of an API server that asks for no credentials, as `kubectl proxy`
+    /// Outside Kubernetes: the address of an API server that asks for no credentials, as `kubectl proxy`
     /// prints it.
     #[arg(long, value_name = "URL", requires = "jobs")]
     kube_server: Option<String>,
     /// Offer a handler that runs this program of the host, with the payload as its input. Then commands and HTTP
-    /// requests need --offer. May be given several times.
+    /// requests need --offer. Repeatable.
     #[arg(long, value_name = "HANDLER=PATH", value_parser = program, conflicts_with = "jobs")]
     program: Vec<(String, PathBuf)>,
-    /// Offer only these handlers, beside those of --program and --container.
+    /// Offer only these handlers, in addition to those of --program and --container.
     #[arg(long, value_name = "HANDLER", value_enum, value_delimiter = ',', conflicts_with = "jobs")]
     offer: Vec<Stock>,
-    /// Take only runs of this namespace. May be given several times.
+    /// Take only runs of this namespace. Repeatable.
     #[arg(long, value_name = "NAMESPACE")]
     allow_namespace: Vec<String>,
-    /// Run commands, programs and containers only as this user of the host. May be given several times.
+    /// Run commands, programs and containers only as this user of the host. Repeatable.
     #[arg(long, value_name = "USER", conflicts_with = "jobs")]
     allow_user: Vec<String>,
     /// Folder with the secrets that schedules name: the file NAMESPACE/SECRET has the value.
@@ -96,7 +96,7 @@ pub(super) struct ServeArgs {
     containers: ContainerArgs,
     #[command(flatten)]
     outputs: OutputArgs,
-    /// Answer probes and scrapes of metrics on this address: /healthz, /readyz and /metrics.
+    /// Serve probes and metrics on this address: /healthz, /readyz and /metrics.
     #[arg(long, value_name = "ADDRESS:PORT", value_parser = address)]
     metrics: Option<SocketAddr>,
     /// Format of log lines.
@@ -137,10 +137,12 @@ fn program(text: &str) -> Result<(String, PathBuf), String> {
     let (handler, path) = text.split_once('=').ok_or("write HANDLER=PATH")?;
     let path = PathBuf::from(path);
     match std::fs::metadata(&path) {
-        _ if !path.is_absolute() => Err("name the program in full, as in nightly=/opt/nightly.sh".to_owned()),
+        _ if !path.is_absolute() => {
+            Err("give the program's absolute path, as in nightly=/opt/nightly.sh".to_owned())
+        }
         Err(cause) => Err(format!("{} cannot be run: {cause}", path.display())),
         Ok(file) if !file.is_file() || file.permissions().mode() & 0o111 == 0 => {
-            Err(format!("{} is no program: check its rights", path.display()))
+            Err(format!("{} is not executable: check its permissions", path.display()))
         }
         Ok(_program) => Ok((handler.to_owned(), path)),
     }
@@ -295,7 +297,7 @@ fn job_handler(args: &ServeArgs) -> Result<JobHandler, Failure> {
         args.pair_namespace.iter().find(|(namespace, paired)| pairs[namespace] != *paired)
     {
         return Err(Failure::usage(format!(
-            "--pair-namespace names {namespace} twice: give it one namespace of Kubernetes"
+            "--pair-namespace names {namespace} twice: give it one Kubernetes namespace"
         )));
     }
     let handler = if pairs.is_empty() {
@@ -304,7 +306,7 @@ fn job_handler(args: &ServeArgs) -> Result<JobHandler, Failure> {
         JobHandler::paired(&access, pairs)
     };
     let handler = handler.map_err(|error| Failure::usage(error.to_string()))?;
-    tracing::info!(namespaces = ?handler.namespaces(), "creates Jobs of Kubernetes");
+    tracing::info!(namespaces = ?handler.namespaces(), "creates Kubernetes Jobs");
     for risk in handler.risks(&served(args)) {
         tracing::warn!("{risk}");
     }
@@ -372,7 +374,7 @@ fn ended(summary: &Summary) -> Result<(), Failure> {
         count => Err(Failure::new(
             Exit::Failed,
             format!(
-                "the cluster has not heard how {count} run(s) ended: they become UNKNOWN, see `belfry run list --state unknown`"
+                "the cluster did not receive the results of {count} run(s): they become UNKNOWN, see `belfry run list --state unknown`"
             ),
         )),
     }

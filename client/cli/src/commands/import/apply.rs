@@ -133,7 +133,7 @@ async fn import(
             _ if plan.result.is_some() => {}
             Some(existing) => {
                 if existing.pause.is_none() && existing.target != planned.target {
-                    plan.remarks.note("it is active, and runs what its source says now from its next run on");
+                    plan.remarks.note("it is active, and uses the new definition from its next run");
                 }
                 updates.push((index, change(planned, existing, origin)));
             }
@@ -146,9 +146,8 @@ async fn import(
         let plan = &mut *plans[index];
         let outcome = if is_new.binary_search(&index).is_ok() { Outcome::Created } else { Outcome::Updated };
         let kept = after.and_then(|after| {
-            after.ok_or_else(|| {
-                Failure::new(Exit::Conflict, "somebody else changed it meanwhile: import again")
-            })
+            after
+                .ok_or_else(|| Failure::new(Exit::Conflict, "it was changed during the import: import again"))
         });
         match kept {
             Ok(kept) => plan.result = Some(if_kept(&planned[index], &kept, origin, outcome)),

@@ -136,8 +136,8 @@ fn explained(pairs: &[Pair], changes: &[i64], zone: &str) -> Vec<Difference> {
         let near =
             changes.iter().find(|change| pair.at.abs_diff(**change) <= AROUND_CHANGE_MILLIS.unsigned_abs());
         let reason = match near {
-            Some(change) => format!("the clocks of {zone} change at {}", Instant(*change)),
-            None => "the expression is read otherwise".to_owned(),
+            Some(change) => format!("clocks in {zone} change at {}", Instant(*change)),
+            None => "the expression is interpreted differently".to_owned(),
         };
         match (pair.there, pair.here) {
             (Some(there), Some(here)) => {
@@ -188,8 +188,8 @@ mod tests {
         assert_eq!(
             robfig_against("30 2 * * *", "30 2 * * *", "Europe/Berlin", "2026-11-25T00:00:00Z"),
             [
-                "2027-03-28T01:00:00Z here, not there: the clocks of Europe/Berlin change at 2027-03-28T01:00:00Z",
-                "2027-10-31T01:30:00Z there, not here: the clocks of Europe/Berlin change at 2027-10-31T01:00:00Z",
+                "2027-03-28T01:00:00Z here, not there: clocks in Europe/Berlin change at 2027-03-28T01:00:00Z",
+                "2027-10-31T01:30:00Z there, not here: clocks in Europe/Berlin change at 2027-10-31T01:00:00Z",
             ]
         );
         for expression in ["30 3 * * *", "*/10 * * * *", "*/10 2 * * *", "0 9-17 * * mon-fri"] {

@@ -57,7 +57,7 @@ impl<'a> Node<'a> {
     /// A list of texts; none if it is missing.
     pub(super) fn texts(&self, key: &str) -> Result<Vec<String>, String> {
         let read = |node: Node<'a>| {
-            node.value.as_str().map(str::to_owned).ok_or_else(|| format!("{}: is not a text", node.path))
+            node.value.as_str().map(str::to_owned).ok_or_else(|| format!("{}: must be a string", node.path))
         };
         self.items(key)?.into_iter().map(read).collect()
     }
@@ -70,7 +70,7 @@ impl<'a> Node<'a> {
             Value::String(text) => Ok((key.clone(), text.clone())),
             Value::Number(_) | Value::Bool(_) => Ok((key.clone(), value.to_string())),
             Value::Null => Ok((key.clone(), String::new())),
-            Value::Array(_) | Value::Object(_) => Err(format!("{}.{key}: is not a text", node.path)),
+            Value::Array(_) | Value::Object(_) => Err(format!("{}.{key}: must be a string", node.path)),
         };
         object.iter().map(pair).collect()
     }

@@ -53,7 +53,7 @@ impl GoSchedule<'_> {
         let (fields, rule) = match alias(self.text) {
             Some(fields) => (fields, Some(self.text)),
             None if self.text.starts_with('@') => {
-                return Err(refuse(format!("`{}` is no schedule there", self.text)));
+                return Err(refuse(format!("`{}` is not a valid schedule there", self.text)));
             }
             None => (self.text, None),
         };

@@ -52,11 +52,11 @@ pub(crate) enum ImportCommand {
     /// Import the crontab of a user, or the files of /etc/cron.d. Shows what would be created, unless --apply
     /// is given.
     Crontab(crontab::CrontabArgs),
-    /// Import timers of systemd with their services. Shows what would be created, unless --apply is given.
+    /// Import systemd timers with their services. Shows what would be created, unless --apply is given.
     Systemd(systemd::SystemdArgs),
-    /// Import CronJobs of Kubernetes. Shows what would be created, unless --apply is given.
+    /// Import Kubernetes CronJobs. Shows what would be created, unless --apply is given.
     Kubernetes(kubernetes::KubernetesArgs),
-    /// Import jobs of Dkron. Shows what would be created, unless --apply is given.
+    /// Import Dkron jobs. Shows what would be created, unless --apply is given.
     Dkron(dkron::DkronArgs),
 }
 
@@ -75,7 +75,7 @@ struct ImportArgs {
     /// Create the schedules, paused.
     #[arg(long)]
     apply: bool,
-    /// Also create schedules that have another meaning in Belfry.
+    /// Also create schedules that behave differently in Belfry.
     #[arg(long)]
     accept_changes: bool,
     /// Also change schedules whose source has changed since they were imported.
@@ -87,13 +87,13 @@ struct ImportArgs {
     /// Only the schedule of this name; repeatable.
     #[arg(long, value_name = "NAME")]
     only: Vec<String>,
-    /// Put this in front of every name.
+    /// Prefix for every name.
     #[arg(long, default_value = "")]
     prefix: String,
     /// Pool whose executors run them.
     #[arg(long, default_value = "")]
     pool: String,
-    /// Longest time of an attempt if the source sets no limit.
+    /// Time limit for an attempt if the source sets no limit.
     #[arg(long, value_name = "DURATION", default_value = "1d", value_parser = parse_duration)]
     attempt_timeout: Duration,
     /// Compare fires after this instant instead of now: 2026-11-23T02:00:00Z.
@@ -151,7 +151,7 @@ struct Found {
 /// The remark on an entry without a time limit.
 fn unlimited(limit: Duration) -> String {
     let limit = belfry_timing::format_duration(limit);
-    format!("no limit of time there; here an attempt is killed after {limit} (--attempt-timeout)")
+    format!("no time limit there; here an attempt is killed after {limit} (--attempt-timeout)")
 }
 
 /// A zone given by a flag.

@@ -99,15 +99,15 @@ impl Report<'_> {
             (outcomes(Outcome::SourceChanged), "whose source has changed since: --update changes them"),
             (
                 outcomes(Outcome::NameTaken),
-                "whose name a schedule has that no import made: choose a --prefix, or --overwrite it",
+                "whose name is taken by a schedule that was not imported: choose a --prefix, or --overwrite it",
             ),
             (
                 outcomes(Outcome::NotKept),
-                "of which the cluster did not keep everything: are its nodes older than this command? They stay paused",
+                "that the cluster stored incompletely: are its nodes older than this command? They stay paused",
             ),
             (
                 outcomes(Outcome::ChangedHere),
-                "that somebody has changed here since: --overwrite changes them back",
+                "that were edited after the import: --overwrite changes them back",
             ),
         ];
         let problems: Vec<String> = problems
@@ -175,7 +175,7 @@ fn say_differences(plan: &Plan, name: &str) {
     }
     match plan.differences.len().saturating_sub(DIFFERENCES_SHOWN) {
         0 => {}
-        more => prose(&format!("{name}: changed: and {more} more fires; -o json lists them")),
+        more => prose(&format!("{name}: changed: more fires differ ({more}); -o json lists them")),
     }
 }
 

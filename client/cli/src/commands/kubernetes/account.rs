@@ -30,7 +30,7 @@ const AGAIN_AFTER: Duration = Duration::from_secs(1);
 pub(crate) struct AccountArgs {
     /// The account.
     name: String,
-    /// Secret for the token. It is made if it is missing.
+    /// Secret for the token. It is created if it is missing.
     #[arg(long, value_name = "NAME")]
     token_secret: String,
     /// Pool whose runs the account executes.

@@ -22,7 +22,7 @@ use crate::exit::{Exit, Failure};
 pub(crate) enum KubernetesCommand {
     /// Before an installation or an upgrade: make the cluster key, and remove the members of pods that will go.
     Prepare(prepare::PrepareArgs),
-    /// Give an account exactly these rights, and keep a valid token of it in a Secret.
+    /// Give an account exactly these permissions, and keep a valid token of it in a Secret.
     Account(account::AccountArgs),
 }
 

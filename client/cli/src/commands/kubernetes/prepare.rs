@@ -78,7 +78,7 @@ async fn provide_key(namespace: &Namespace, secret: &str, set: Option<&StatefulS
         let probe = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": secret}});
         if namespace.api.check::<Secret>(&namespace.name, &probe).await.is_ok() {
             let why = format!(
-                "the Secret {secret} with the nodes' key is missing: create it again from your copy, or from `belfry key new`, which ends all tokens"
+                "the Secret {secret} with the nodes' key is missing: create it again from your copy, or from `belfry key new`, which invalidates all tokens"
             );
             return Err(Failure::new(Exit::Failed, why));
         }

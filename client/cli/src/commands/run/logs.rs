@@ -17,7 +17,7 @@ use crate::text;
 pub(crate) struct LogsArgs {
     /// The run, as SCHEDULE/RUN or NAMESPACE/SCHEDULE/RUN.
     run: String,
-    /// Go on with the output until the run has ended.
+    /// Follow the output until the run has ended.
     #[arg(short, long)]
     follow: bool,
 }
@@ -58,7 +58,7 @@ pub(super) async fn logs(context: &Context, args: &LogsArgs) -> Result<(), Failu
         if !args.follow {
             // This was the output so far.
             screen.end_line()?;
-            prose(&format!("{} has not ended: -f goes on with its output", names::shown(&name)));
+            prose(&format!("{} has not ended: -f follows its output", names::shown(&name)));
             return Ok(());
         }
     }

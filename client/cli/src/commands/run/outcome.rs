@@ -98,7 +98,7 @@ fn goes_on(mut failure: Failure, run: &RunView) -> Failure {
     if failure.exit() != Exit::NotFound {
         let name = run.short_name();
         let hint = format!(
-            "only the wait has failed, and {name} goes on: do not start it again, but look with `belfry run get {name}`"
+            "only the wait failed, and {name} continues: do not start it again; check it with `belfry run get {name}`"
         );
         failure.also(Failure::new(failure.exit(), hint));
     }
@@ -107,13 +107,13 @@ fn goes_on(mut failure: Failure, run: &RunView) -> Failure {
 
 fn still_open(run: &RunView, limit: Duration) -> String {
     let (limit, name) = (belfry_timing::format_duration(limit), run.short_name());
-    format!("{name} has not ended within {limit}: look again with `belfry run get {name}`")
+    format!("{name} has not ended within {limit}: check it later with `belfry run get {name}`")
 }
 
 /// Explains why a run has not begun.
 fn waits(run: &RunView) -> String {
     match run.next_attempt() {
-        Some((time, attempt)) => format!("attempt {attempt} did not succeed: it is tried again at {time}"),
+        Some((time, attempt)) => format!("attempt {attempt} did not succeed: it will be retried at {time}"),
         None => "it has not begun yet: `belfry schedule describe` says what it waits for".to_owned(),
     }
 }
@@ -144,7 +144,7 @@ mod tests {
         let due = pb::Run { state: pb::run::State::Due.into(), ..Default::default() };
         assert!(waits(&due.clone().into()).starts_with("it has not begun yet"));
         let again = pb::Run { attempt: 1, next_attempt_time: Some(text::timestamp(0)), ..due };
-        let told = "attempt 1 did not succeed: it is tried again at 1970-01-01T00:00:00Z";
+        let told = "attempt 1 did not succeed: it will be retried at 1970-01-01T00:00:00Z";
         assert_eq!(waits(&again.into()), told);
     }
 }

@@ -30,7 +30,7 @@ pub(crate) struct RepeatArgs {
     /// Refuse a named run whose work is served, or may be.
     #[arg(long)]
     unless_served: bool,
-    /// Reason, which the new row keeps.
+    /// Reason, recorded with the new run.
     #[arg(long, value_name = "TEXT")]
     reason: String,
     #[command(flatten)]
@@ -102,7 +102,7 @@ pub(super) async fn repeat(context: &Context, args: &RepeatArgs) -> Result<(), F
         return repeat_one(context, &client, args, &args.named(&client, name.clone()).await?).await;
     }
     if args.wait.wait || !args.request.id().is_empty() {
-        return Err(Failure::usage("--wait and --request-id are for one run: name just one"));
+        return Err(Failure::usage("--wait and --request-id work with only one run"));
     }
     if args.selection.is_given() {
         let selected = args.selection.resolve(context, &client, args.check.dry_run).await?;
@@ -156,9 +156,7 @@ async fn repeat_each(
         prose(&format!("repeated {} of {count}", repeats.len()));
     }
     if left > 0 {
-        prose(&format!(
-            "{left} more are left for later: give the command again once those before them have run"
-        ));
+        prose(&format!("{left} more are left for later: repeat the command once the earlier ones have run"));
     }
     args.check.remark("repeated");
     failures.end()
@@ -178,7 +176,7 @@ async fn repeat_one(
     if args.check.dry_run {
         args.check.remark("repeated");
     } else {
-        prose(&format!("how it went: `belfry run get {}`, or repeat with --wait", run.short_name()));
+        prose(&format!("to see the result: `belfry run get {}`, or repeat with --wait", run.short_name()));
     }
     Ok(())
 }

@@ -40,7 +40,7 @@ pub(super) struct SelectionArgs {
         requires = "selector"
     )]
     states: Vec<StateArg>,
-    /// With --selector: runs whose nominal time lies within this time before now.
+    /// With --selector: runs whose nominal time is within this duration before now.
     #[arg(long, value_name = "DURATION", value_parser = belfry_timing::parse_duration, requires = "selector")]
     since: Option<Duration>,
     /// With --selector: repeat none if there are more than these.
@@ -84,7 +84,7 @@ impl SelectionArgs {
             let count = selected.chosen.len();
             if !io::stdin().is_terminal() {
                 return Err(Failure::usage(format!(
-                    "would repeat {count} run(s), and nobody is there to ask: repeat it with --yes"
+                    "would repeat {count} run(s), but cannot ask for confirmation: add --yes"
                 )));
             }
             confirm(&format!("repeat these {count} run(s)?"))?;
@@ -216,7 +216,7 @@ impl Selected {
     fn check(&self, max: usize) -> Result<(), Failure> {
         match self.chosen.len() > max {
             true => Err(Failure::usage(format!(
-                "more than {max} runs fit: select fewer, or raise --limit if you mean all of them"
+                "more than {max} runs match: select fewer, or raise --limit if you mean all of them"
             ))),
             false => Ok(()),
         }

@@ -29,7 +29,7 @@ pub(crate) struct DismissArgs {
     schedules: MatchArgs,
     #[command(flatten)]
     range: RangeArgs,
-    /// Reason why the work is not needed any more. The audit keeps it.
+    /// Reason why the work is no longer needed, for the audit.
     #[arg(long, value_name = "TEXT")]
     reason: String,
     #[command(flatten)]
@@ -45,10 +45,10 @@ struct RangeArgs {
     /// Only the last hours or days: `12h`.
     #[arg(long, value_name = "DURATION", value_parser = belfry_timing::parse_duration, conflicts_with = "from")]
     since: Option<Duration>,
-    /// Instants from this one on: `2026-11-23T02:00:00Z`, or in --tz: `2026-11-23T03:00`. Without it: from the first.
+    /// Instants from this one on: `2026-11-23T02:00:00Z`, or in --tz: `2026-11-23T03:00`. Default: from the first.
     #[arg(long, value_name = "TIME")]
     from: Option<String>,
-    /// Instants before this one. Without it: up to now.
+    /// Instants before this one. Default: up to now.
     #[arg(long, value_name = "TIME")]
     to: Option<String>,
     /// Zone of times without an offset.

@@ -101,7 +101,7 @@ async fn judgement(
         }));
     }
     if lines.is_empty() {
-        lines.push("nothing: it is as it should be".to_owned());
+        lines.push("nothing: the schedule is healthy".to_owned());
     }
     Ok((concerns, lines))
 }
@@ -196,6 +196,7 @@ impl Description {
         };
         let skipped = match pause.skipped_count {
             0 => String::new(),
+            1 => " (1 instant skipped so far)".to_owned(),
             count => format!(" ({count} instants skipped so far)"),
         };
         let (actor, reason) = (&pause.actor, &pause.reason);
@@ -289,7 +290,7 @@ mod tests {
         let screen = description.screen(&Printer::new(Format::Table, true), 1_795_399_140_000);
         for part in [
             "PAUSED by anna since never: disk is full",
-            "When             0 3 * * *\nMeans            At 03:00 every day by the clocks of Europe/Berlin.\n",
+            "When             0 3 * * *\nMeans            At 03:00 every day in Europe/Berlin time.\n",
             "shell backup",
             "pool default, priority 5 (default)",
             "one run at a time, the newest instant waits (default)",

@@ -44,8 +44,8 @@ pub(crate) struct SetArgs {
     name: String,
     #[command(flatten)]
     definition: DefinitionArgs,
-    /// Go back to the definition of a former generation, as `belfry schedule history` shows them, or of a time. A deleted
-    /// schedule is created again.
+    /// Go back to the definition of an earlier generation, as `belfry schedule history` shows them, or of a time. A
+    /// deleted schedule is created again.
     #[arg(long, value_name = "GENERATION|TIME", value_parser = AsOf::parse)]
     as_of: Option<AsOf>,
     /// Accept one --at or --at-local that has passed: it runs at once.
@@ -54,7 +54,7 @@ pub(crate) struct SetArgs {
     /// Change it only if it still has this etag.
     #[arg(long)]
     etag: Option<String>,
-    /// Only check it, and show when it would fire and which fires come and go.
+    /// Only check it, and show when it would fire and which fires are added or removed.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -110,7 +110,9 @@ fn works_by_period(schedule: &pb::Schedule) -> bool {
 pub(crate) async fn set(context: &Context, args: &SetArgs) -> Result<(), Failure> {
     let name = context.schedule(&args.name)?;
     if args.as_of.is_some() && !args.definition.is_empty() {
-        return Err(Failure::usage("--as-of takes the whole definition back: give it without other changes"));
+        return Err(Failure::usage(
+            "--as-of restores the whole definition: it cannot be combined with other changes",
+        ));
     }
     if args.definition.is_empty() && args.as_of.is_none() {
         return Err(Failure::usage(
@@ -183,7 +185,7 @@ async fn change(client: &Client, name: &str, args: &SetArgs) -> Result<pb::Sched
                 if leaves_waiting_run(&before, &after) {
                     let shown = names::shown(name);
                     warning(&format!(
-                        "a run for the former time is still waiting, and this change does not cancel it: \
+                        "a run for the old time is still waiting, and this change does not cancel it: \
                          `belfry run list {shown} --state due` shows it, `belfry run cancel` cancels it"
                     ));
                 }

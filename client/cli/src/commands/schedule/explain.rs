@@ -17,7 +17,7 @@ const FIRES_SHOWN: usize = 5;
 pub(crate) struct ExplainArgs {
     #[command(flatten)]
     spec: SpecArgs,
-    /// Explain it as seen from this instant. Now unless given.
+    /// Explain it as seen from this instant. Default: now.
     #[arg(long, value_name = "TIME")]
     from: Option<String>,
 }

@@ -47,7 +47,7 @@ pub(super) async fn run(context: &Context) -> Result<(), Failure> {
         prose("nothing fires within the next hour");
     }
     if forecast.partial {
-        warning("these are the least: some frequent schedules are counted only once");
+        warning("these are lower bounds: some frequent schedules are counted only once");
     }
     Ok(())
 }

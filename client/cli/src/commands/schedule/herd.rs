@@ -30,7 +30,7 @@ const MINUTE: i64 = 60_000;
 
 #[derive(Debug, Args)]
 pub(crate) struct HerdArgs {
-    /// Count the schedules that run in the same minute as the next run of this one. Without it: the fires of the next
+    /// Count the schedules that run in the same minute as the next run of this one. Default: the fires of the next
     /// hour, of all namespaces or of that of -N.
     name: Option<String>,
 }
@@ -91,7 +91,7 @@ fn advice(schedule: &pb::Schedule, herd: &Herd, is_spread: bool) -> Option<Strin
     let rules = schedule.timing.iter().flat_map(|timing| &timing.include);
     let has_cron = rules.into_iter().any(|rule| matches!(rule.rule, Some(pb::rule::Rule::Cron(_))));
     let h = if has_cron {
-        ", or `H` for its minute, gives it a place of its own"
+        ", or `H` for its minute, moves it to another minute"
     } else {
         " moves its runs apart"
     };

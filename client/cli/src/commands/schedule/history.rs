@@ -49,7 +49,7 @@ pub(super) async fn run(context: &Context, args: &NameArgs) -> Result<(), Failur
     };
     let history = History { schedule: name, changes: entries(changes, current) };
     if history.changes.is_empty() && !context.printer.is_document() {
-        prose("no change of it is kept (retention.changes_for)");
+        prose("none of its changes are kept (retention.changes_for)");
         return Ok(());
     }
     let shown = |printer: &Printer| history.changes.iter().map(|entry| entry.shown(printer)).collect();
@@ -186,7 +186,7 @@ pub(super) async fn as_of(client: &Client, name: &str, as_of: AsOf) -> Result<pb
         (None, Some(current))
             if matches!(as_of, AsOf::Time(_)) || as_of == AsOf::Generation(current.generation) =>
         {
-            Err(Failure::new(Exit::Failed, "this is the definition in force: there is nothing to change"))
+            Err(Failure::new(Exit::Failed, "this is the current definition: there is nothing to change"))
         }
         _unknown => {
             let kept = of_last_schedule(&ends).filter_map(|change| change.former.as_ref());
@@ -195,7 +195,7 @@ pub(super) async fn as_of(client: &Client, name: &str, as_of: AsOf) -> Result<pb
             let kept = kept.join(", ");
             let kept = if kept.is_empty() { "none".to_owned() } else { kept };
             let why =
-                format!("no such definition of this schedule is kept; the former generations are: {kept}");
+                format!("no such definition of this schedule is kept; the earlier generations are: {kept}");
             Err(Failure::new(Exit::NotFound, why))
         }
     }

@@ -13,7 +13,7 @@ use crate::text;
 
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
-    /// List only schedules that all of these words fit: a part of the name, a label such as `team=billing`, or
+    /// List only schedules that match all of these words: a part of the name, a label such as `team=billing`, or
     /// `state:` with active, paused, completed or failing. A word with `@` lists items: `vacuum@`.
     #[arg(value_name = "WORD", conflicts_with = "watch")]
     words: Vec<String>,
@@ -23,7 +23,7 @@ pub(crate) struct ListArgs {
     /// Schedules per message from the cluster.
     #[arg(long, value_name = "N", default_value_t = 500, value_parser = clap::value_parser!(i32).range(1..=1000))]
     page_size: i32,
-    /// Go on with schedules as they are created, changed and deleted, until interrupted.
+    /// Follow schedules as they are created, changed and deleted, until interrupted.
     #[arg(short = 'w', long)]
     watch: bool,
 }

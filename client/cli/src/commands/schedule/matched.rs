@@ -54,7 +54,7 @@ impl MatchArgs {
     pub(super) fn check(&self, etag: &str, request: &RequestArgs) -> Result<(), Failure> {
         let is_one = self.selector.is_none() && self.names.len() == 1;
         if !is_one && (!etag.is_empty() || !request.id().is_empty()) {
-            return Err(Failure::usage("--etag and --request-id are for one schedule: name just one"));
+            return Err(Failure::usage("--etag and --request-id work with only one schedule"));
         }
         Ok(())
     }

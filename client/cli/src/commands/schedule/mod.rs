@@ -38,22 +38,22 @@ pub(crate) enum ScheduleCommand {
     Get(NameArgs),
     /// List schedules in order of name.
     List(list::ListArgs),
-    /// Show all about one schedule on one screen: state, next fires, last runs, what to do.
+    /// Show an overview of one schedule: state, next fires, last runs, what to do.
     Describe(NameArgs),
-    /// Show the changes of a schedule: by whom, when, and what was before.
+    /// Show the changes of a schedule: who made them, when, and the previous values.
     History(NameArgs),
     /// Show which periods of a schedule are served, owed or excused.
     Coverage(coverage::CoverageArgs),
-    /// Give up owed periods, so that they need no run any more.
+    /// Dismiss owed periods, so that they no longer need a run.
     Dismiss(coverage::DismissArgs),
-    /// Change the given fields and keep the others.
+    /// Change only the given fields of a schedule.
     #[command(alias = "update")]
     Set(Box<edit::SetArgs>),
     /// Delete schedules. Their ledger stays.
     Delete(verbs::DeleteArgs),
-    /// Keep schedules from starting runs by themselves.
+    /// Pause schedules; triggers still run.
     Pause(verbs::PauseArgs),
-    /// End pauses.
+    /// Resume paused schedules.
     Resume(verbs::ResumeArgs),
     /// Run a schedule once, now, without moving its timing. Works on a paused one too.
     #[command(alias = "run")]

@@ -18,8 +18,7 @@ const COUNT_MAX: i64 = 100_000;
 pub(crate) struct NextArgs {
     #[command(flatten)]
     spec: SpecArgs,
-    /// Show fires after this instant: 2026-11-23T02:00:00Z, or 2026-11-23T02:00 by the clocks of --tz. Now
-    /// unless given.
+    /// Show fires after this instant: 2026-11-23T02:00:00Z, or 2026-11-23T02:00 in the --tz zone. Default: now.
     #[arg(long, value_name = "TIME")]
     from: Option<String>,
     /// Number of fires.
@@ -31,7 +30,7 @@ pub(crate) struct NextArgs {
 pub(crate) struct PreviousArgs {
     #[command(flatten)]
     spec: SpecArgs,
-    /// Show fires before this instant, the latest first. Now unless given.
+    /// Show fires before this instant, the latest first. Default: now.
     #[arg(long, value_name = "TIME")]
     before: Option<String>,
     /// Number of fires.
@@ -99,7 +98,7 @@ pub(crate) fn between(context: &Context, args: &BetweenArgs) -> Result<(), Failu
     let spec = args.spec.read(context)?;
     let (from, to) = (spec.instant(Some(&args.from))?, spec.instant(Some(&args.to))?);
     if from >= to {
-        return Err(Failure::usage("--to is not after --from: give a later one"));
+        return Err(Failure::usage("--to must be after --from"));
     }
     let mut fires = spec.timing.between(from - 1, to - 1);
     let between = Between { between: taken(fires.by_ref(), args.count) };

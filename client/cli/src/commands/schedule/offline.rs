@@ -154,7 +154,7 @@ impl Spec {
         }
         if let Some(spread) = self.declared.spread.as_ref().map(text::duration) {
             prose(&format!(
-                "each begins up to {spread} later, by an offset that the schedule gets when it is created"
+                "each begins up to {spread} later, by an offset that is chosen when the schedule is created"
             ));
         }
     }
@@ -227,8 +227,8 @@ mod tests {
         };
         let berlin = || pb::Timing { time_zone: "Europe/Berlin".into(), ..Default::default() };
         let fixed = words(vec![cron("H 3 * * *", "7 3 * * *")], berlin());
-        assert_eq!(fixed[0], "At 03:07 every day by the clocks of Europe/Berlin.");
-        assert!(fixed.len() == 2 && fixed[1].starts_with("This is fixed: "), "{fixed:?}");
+        assert_eq!(fixed[0], "At 03:07 every day in Europe/Berlin time.");
+        assert!(fixed.len() == 2 && fixed[1].starts_with("When the clocks change, a skipped"), "{fixed:?}");
         let used = pb::CalendarUse { calendar: "holidays".into(), mode: 2 };
         let spread = Some(prost_types::Duration { seconds: 300, nanos: 0 });
         let narrowed = pb::Timing { calendars: vec![used], spread, ..Default::default() };
@@ -238,7 +238,7 @@ mod tests {
             [
                 "1h after the last run.",
                 "Not inside calendar holidays.",
-                "Each begins up to 5m later, by an offset of its own."
+                "Each begins up to 5m later, by a fixed offset."
             ]
         );
     }

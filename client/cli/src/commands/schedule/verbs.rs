@@ -21,7 +21,7 @@ use crate::text;
 pub(crate) struct DeleteArgs {
     #[command(flatten)]
     schedules: MatchArgs,
-    /// Give up the periods that it owes. A schedule with `--owes each` and debts needs this.
+    /// Dismiss the periods that it owes. A schedule with `--owes each` and debts needs this.
     #[arg(long)]
     dismiss: bool,
     /// Delete it only if it still has this etag.
@@ -37,7 +37,7 @@ pub(crate) struct DeleteArgs {
 pub(crate) struct PauseArgs {
     #[command(flatten)]
     schedules: MatchArgs,
-    /// Reason of the pause, for colleagues who find the schedule paused at night.
+    /// Reason for the pause, shown to anyone who finds the schedule paused.
     #[arg(long, value_name = "TEXT")]
     reason: String,
     /// End the pause automatically: at 2026-11-23T02:00:00Z (UTC, unless it names an offset), or after 2h30m.
@@ -58,11 +58,11 @@ pub(crate) struct PauseArgs {
 pub(crate) struct ResumeArgs {
     #[command(flatten)]
     schedules: MatchArgs,
-    /// Lift only the holds with this reason. Without it: all holds of named schedules, and the newest reason of a
+    /// Lift only the holds with this reason. Default: all holds of named schedules, and the newest reason of a
     /// selection.
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
-    /// Treatment of the instants inside the pause.
+    /// Policy for the instants missed during the pause.
     #[arg(long, value_enum, default_value_t)]
     missed: MissedArg,
     #[command(flatten)]
@@ -82,7 +82,7 @@ enum MissedArg {
     /// The instants stay skipped.
     #[default]
     Skip,
-    /// One run stands for all of them.
+    /// One run covers all of them.
     Coalesce,
     /// Each of them runs, one at a time.
     FireAll,
@@ -95,7 +95,7 @@ pub(crate) struct TriggerArgs {
     /// Value for a parameter of the schedule; repeatable.
     #[arg(long = "param", value_name = "NAME=VALUE", value_parser = text::Pair::parse_equals)]
     params: Vec<text::Pair>,
-    /// If a run of the schedule is already running: wait for it, run beside it, or refuse.
+    /// If a run of the schedule is already running: wait for it, run alongside it, or refuse.
     #[arg(long, value_enum, default_value_t)]
     overlap: OverlapArg,
     /// Also run its followers, each after the runs of this trigger that it names. --wait waits only for the first run.
@@ -117,7 +117,7 @@ enum OverlapArg {
     /// Begin after the current run has ended.
     #[default]
     Wait,
-    /// Begin beside the current run.
+    /// Begin alongside the current run.
     Allow,
     /// Fail if a run is running or waiting.
     Refuse,
@@ -196,7 +196,9 @@ fn deleting(error: ClientError) -> Failure {
     match error {
         ClientError::OutcomeUnknown { cause, .. } => Failure::new(
             Exit::OutcomeUnknown,
-            format!("outcome unknown ({cause}): delete again, what is gone already is not found"),
+            format!(
+                "outcome unknown ({cause}): delete again; schedules that are already gone are reported as not found"
+            ),
         ),
         other => other.into(),
     }
@@ -369,6 +371,6 @@ pub(crate) async fn trigger(context: &Context, args: &TriggerArgs) -> Result<(),
         return args.wait.see_out(context, &client, &run).await;
     }
     run::show(context, &run)?;
-    prose(&format!("how it went: `belfry run get {}`, or trigger with --wait", run.short_name()));
+    prose(&format!("to see the result: `belfry run get {}`, or trigger with --wait", run.short_name()));
     Ok(())
 }

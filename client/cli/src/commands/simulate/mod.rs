@@ -36,14 +36,13 @@ pub(crate) struct SimulateArgs {
     /// Time without a leader, at most 31d.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     outage: Duration,
-    /// Begin of the outage: 2026-11-23T02:00:00Z. Now unless given.
+    /// Start of the outage: 2026-11-23T02:00:00Z. Default: now.
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
     /// Only schedules with these labels: `team=billing,tier!=test`.
     #[arg(short = 'l', long, default_value = "", value_parser = Selector::parse, hide_default_value = true)]
     selector: Selector,
-    /// Starts of recovery in a second, the node's `dispatch.catch_up_starts_per_second`. The default of nodes
-    /// unless given.
+    /// Catch-up starts per second, the node's `dispatch.catch_up_starts_per_second`. Default: that key's default.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     budget: Option<u32>,
     /// Assumed duration of each run.
@@ -92,7 +91,7 @@ impl Span {
     fn read(args: &SimulateArgs) -> Result<Self, Failure> {
         if args.outage.is_zero() || args.outage > OUTAGE_MAX {
             return Err(Failure::usage(
-                "an outage is longer than nothing and at most 31d: choose another --outage",
+                "an outage must be longer than 0s and at most 31d: choose another --outage",
             ));
         }
         let from = match &args.at {

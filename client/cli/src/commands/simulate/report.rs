@@ -143,7 +143,7 @@ impl Report {
         let outage = long(self.end_time.0.abs_diff(self.start_time.0));
         let mut facts: Vec<(&'static str, Cell)> = vec![
             ("Outage", format!("{outage}, from {} to {}", self.start_time, self.end_time).into()),
-            ("Schedules", format!("{} of {} miss something", total.schedules, self.schedule_count).into()),
+            ("Schedules", format!("{} of {} miss instants", total.schedules, self.schedule_count).into()),
             (
                 "Instants",
                 format!(
@@ -170,7 +170,7 @@ impl Report {
             ));
         }
         let run_time = format_duration(self.run_time);
-        let assumed = format!("executors and room in every pool for what may begin; a run takes {run_time}");
+        let assumed = format!("enough executors and free slots in every pool; a run takes {run_time}");
         facts.push(("Assumed", assumed.into()));
         facts
     }

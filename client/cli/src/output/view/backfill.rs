@@ -102,7 +102,7 @@ impl BackfillView {
         let time =
             |time: &Option<_>| Instant::of(time.as_ref()).map_or("-".to_owned(), |time| time.to_string());
         let which = match Mode::try_from(self.mode) {
-            Ok(Mode::Reprocess) => "all, also those that ran".to_owned(),
+            Ok(Mode::Reprocess) => "all, including those that ran".to_owned(),
             Ok(Mode::Missing | Mode::Unspecified) if self.include_failed => {
                 "those that never began or failed".to_owned()
             }
@@ -118,7 +118,7 @@ impl BackfillView {
             "Range",
             format!("from {} to before {}", time(&self.start_time), time(&self.end_time)).into(),
         ));
-        facts.push(("Instants", format!("{}, of which run {which}", self.instant_count).into()));
+        facts.push(("Instants", format!("{}; the backfill runs {which}", self.instant_count).into()));
         facts.extend(self.first_time.map(|time| ("First", time.to_string().into())));
         facts.extend(self.last_time.map(|time| ("Last", time.to_string().into())));
         if !self.name.is_empty() {

@@ -61,7 +61,7 @@ impl ChannelView {
             (!self.every_run.is_empty())
                 .then(|| format!("every run: {}", runs.collect::<Vec<_>>().join(","))),
             (!self.selector.is_empty()).then(|| format!("only {}", self.selector)),
-            self.cluster.then(|| "causes of the cluster".to_owned()),
+            self.cluster.then(|| "cluster problems".to_owned()),
             self.remind.as_ref().map(|remind| format!("reminders after {}", text::duration(remind))),
         ];
         parts.into_iter().flatten().collect::<Vec<_>>().join("; ")

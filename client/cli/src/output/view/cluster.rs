@@ -68,7 +68,7 @@ impl ClusterView {
     /// All facts about the cluster, for a screen.
     pub(crate) fn screen(&self, printer: &Printer) -> String {
         let leader = match (self.leader_id, self.writable) {
-            (0, _) => Cell::new("none known: most nodes must be up and reach each other", Tone::Bad),
+            (0, _) => Cell::new("none known: a majority of nodes must be up and connected", Tone::Bad),
             (id, true) => Cell::new(format!("node {id}, term {}", self.term), Tone::Good),
             (id, false) => Cell::new(format!("node {id}, but no quorum answers it"), Tone::Bad),
         };
@@ -117,12 +117,12 @@ impl ClusterView {
             Mode::On => match &security.next_token_expiry {
                 Some(at) => {
                     let next = text::relative(text::millis(at), text::now_millis());
-                    format!("show a token; the next one expires {next}").into()
+                    format!("need a token; the next one expires {next}").into()
                 }
-                None => "show a token".into(),
+                None => "need a token".into(),
             },
             Mode::Open | Mode::Unspecified => {
-                Cell::new("may do everything: there is no cluster key (`belfry key new`)", Tone::Open)
+                Cell::new("have full access: there is no cluster key (`belfry key new`)", Tone::Open)
             }
             Mode::Migrating => {
                 let without = &security.callers_without_token;
@@ -133,9 +133,9 @@ impl ClusterView {
                 let named = named.collect::<Vec<_>>().join(", ");
                 let more = without.len().saturating_sub(NAMED_MAX);
                 let text = match (without.len(), more) {
-                    (0, _) => "may still come without a token, and none did within a day".to_owned(),
-                    (_, 0) => format!("come without a token from {named}"),
-                    (_, more) => format!("come without a token from {named} and {more} more"),
+                    (0, _) => "may still connect without a token, and none did within a day".to_owned(),
+                    (_, 0) => format!("connect without a token from {named}"),
+                    (_, more) => format!("connect without a token from {named} and {more} more"),
                 };
                 Cell::new(text, Tone::Open)
             }
@@ -181,7 +181,7 @@ impl ClusterView {
         let known = self.nodes.iter().filter_map(|node| node.clock_ahead_ms);
         let later = known.clone().filter(|ahead| *ahead > 0 && is_out(ahead)).count();
         let verdict =
-            if 2 * later == known.count() { "no majority says which is right" } else { "must not lead" };
+            if 2 * later == known.count() { "no majority decides which is correct" } else { "must not lead" };
         let text = format!("{ahead:+} ms");
         if is_out(&ahead) { Cell::new(format!("{text}, {verdict}"), Tone::Bad) } else { text.into() }
     }
@@ -292,7 +292,7 @@ mod tests {
         status.nodes.truncate(1);
         status.nodes.push(pb::NodeStatus { clock_ahead_ms: Some(0), ..Default::default() });
         let screen = ClusterView::from(status).screen(&printer);
-        assert!(screen.contains("+501 ms, no majority says which is right"), "{screen}");
+        assert!(screen.contains("+501 ms, no majority decides which is correct"), "{screen}");
     }
 
     #[test]

@@ -93,7 +93,7 @@ impl MemberView {
     pub(crate) fn progress(&self) -> String {
         match (self.lag, self.silent_ms) {
             (_, None) => "it has not answered the leader yet".to_owned(),
-            (Some(lag), Some(_)) => format!("{lag} entries of the log are missing"),
+            (Some(lag), Some(_)) => format!("log entries missing: {lag}"),
             (None, Some(_)) => "it has none of the log yet".to_owned(),
         }
     }

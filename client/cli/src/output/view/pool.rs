@@ -17,7 +17,7 @@ impl PoolView {
             None => Cell::new("open", Tone::Good),
         };
         let slots = match self.slots {
-            0 => format!("{} in use, of any number", self.running_count),
+            0 => format!("{} in use, no limit", self.running_count),
             slots => format!("{} in use of {slots}", self.running_count),
         };
         let mut facts = vec![("Pool", self.name.as_str().into()), ("State", state), ("Slots", slots.into())];

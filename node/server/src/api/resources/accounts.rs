@@ -209,7 +209,7 @@ impl Api {
             }
             match u32::try_from(right).ok().and_then(Right::from_number) {
                 Some(right) => drop(namespaces.insert(namespace.into(), right)),
-                None => found.add(&field, "is no right: it can be VIEW, RUN or EDIT"),
+                None => found.add(&field, "is not a valid permission: use VIEW, RUN or EDIT"),
             }
         }
         for (index, pool) in given.pools.iter().enumerate().take(RIGHTS_MAX) {
@@ -244,7 +244,7 @@ impl Api {
             Some(_) | None => {}
         }
         if expires_at.is_some() && request.never_expires {
-            found.add("never_expires", "is given beside expire_time: give one of the two");
+            found.add("never_expires", "cannot be combined with expire_time: give one of the two");
         }
         let longest = self.0.guard.keyring().map(|keyring| keyring.settings().token_lifetime_max.0);
         let longest = longest.filter(|longest| !longest.is_zero());
@@ -324,7 +324,7 @@ fn encode(state: &State, object: &Object) -> Result<pb::Account, ApiError> {
 
 /// Reads the hash of a token that the caller drew.
 pub(super) fn read_hash(hash: &[u8], found: &mut Violations) -> Option<account::TokenHash> {
-    hash.try_into().inspect_err(|_| found.add("hash", "is no SHA-256: it has 32 bytes")).ok()
+    hash.try_into().inspect_err(|_| found.add("hash", "is not a SHA-256: it must have 32 bytes")).ok()
 }
 
 fn read_login(login: pb::Login, found: &mut Violations) -> Login {
@@ -332,10 +332,7 @@ fn read_login(login: pb::Login, found: &mut Violations) -> Login {
         found.add("account.login.issuer", "is required: name one of the nodes' security.issuers");
     }
     if login.claims.is_empty() {
-        found.add(
-            "account.login.claims",
-            "are required: without any, everybody whom the issuer knows would fit",
-        );
+        found.add("account.login.claims", "are required: without any, every user of the issuer would match");
     }
     found.limit("account.login.claims", login.claims.len(), CLAIMS_MAX, "claims");
     let texts = login.claims.iter().flat_map(|(name, value)| [name, value]).chain([&login.issuer]);

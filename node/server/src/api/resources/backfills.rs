@@ -299,7 +299,7 @@ async fn count_instants(
     (from_at, until_at): (UnixMillis, UnixMillis),
 ) -> Result<usize, Violations> {
     let too_costly = |Spent| {
-        let why = "the excludes of the timing make the instants of this range too costly to find: take a shorter one";
+        let why = "the exclusions of the timing make the instants of this range too costly to find: take a shorter one";
         Violations::one("backfill.end_time", why, INVALID_FIELD)
     };
     let (mut budget, mut last, mut count) = (Budget::new(QUESTIONS_MAX), from_at.0.saturating_sub(1), 0);
@@ -394,7 +394,7 @@ fn encode(key: &ScheduleKey, backfill: &Backfill) -> pb::Backfill {
 fn has_passed(until_at: UnixMillis, now: UnixMillis) -> Result<(), ApiError> {
     let mut found = Violations::default();
     if until_at > now.next() {
-        found.add("backfill.end_time", "lies in the future: a backfill runs instants that have passed");
+        found.add("backfill.end_time", "is in the future: a backfill runs instants that have passed");
     }
     Ok(found.or(Some(()))?)
 }

@@ -118,7 +118,7 @@ impl Api {
         found: &mut Violations,
     ) -> Assumed {
         if !validate_only && !given.is_empty() {
-            found.add("assumed_calendars", "goes with validate_only alone: put the calendars first");
+            found.add("assumed_calendars", "needs validate_only: put the calendars first");
         }
         found.limit("assumed_calendars", given.len(), ASSUMED_MAX, "calendars");
         let given = given.into_iter().take(ASSUMED_MAX).enumerate();

@@ -130,7 +130,7 @@ impl Api {
 /// The session that a caller may begin, with the token that the caller shows.
 fn session_of(caller: &Caller) -> Result<(&Token, Session), Denied> {
     let Some((shown, account)) = caller.token().zip(caller.account()) else {
-        return Err(Denied::Session { why: "it has no account; show a token of `belfry account token`" });
+        return Err(Denied::Session { why: "it has no account; use a token from `belfry account token`" });
     };
     let kind = match caller.session().map(|session| session.kind) {
         None => SessionKind::Browser,

@@ -309,11 +309,11 @@ async fn refusals_say_what_is_missing_and_how_to_get_it() {
     let refused = schedules.create_schedule(creation("shop", "a")).await.unwrap_err();
     assert_eq!(
         refused.message(),
-        "ben may view namespace shop, and this call needs edit: an administrator gives it by `belfry account set ben --edit shop`"
+        "ben may view namespace shop, and this call needs edit: an administrator can grant it with `belfry account set ben --edit shop`"
     );
     let all = pb::ListSchedulesRequest { parent: "namespaces/-".into(), ..Default::default() };
     let refused = schedules.list_schedules(all).await.unwrap_err();
-    assert_eq!(refused.message(), "ben has no right on all namespaces: name one of its own, b, shop");
+    assert_eq!(refused.message(), "ben does not have access to all namespaces: name one of its own, b, shop");
     // Each item of a batch is judged by itself.
     let requests = vec![creation("b", "one"), creation("shop", "two")];
     let request = pb::BatchCreateSchedulesRequest { requests };
@@ -618,7 +618,7 @@ async fn an_identity_provider_names_callers() {
         let request = pb::PutAccountRequest { account: Some(account), ..Default::default() };
         guarded.accounts().put_account(request).await.map(|_| ())
     };
-    assert!(put("all", &[]).await.unwrap_err().message().contains("everybody whom the issuer knows"));
+    assert!(put("all", &[]).await.unwrap_err().message().contains("every user of the issuer"));
     put("builds", &[("sub", "x"), ("ref", "main")]).await.unwrap();
     let who = async |subject: &str| {
         guarded.call("/belfry.v1.AccountService/WhoAmI", Vec::new(), Some(&token(subject))).await

@@ -241,7 +241,7 @@ async fn work_that_cannot_begin_is_a_cause_after_ten_seconds() {
     assert_eq!(why.run.as_ref().unwrap().reason(), pb::run::Reason::CannotStart);
     let says = |fact: &pb::Fact| fact.sentence == "Its work could not start in 1 try: the bank is away.";
     assert!(why.facts.iter().any(says), "{why:#?}");
-    assert!(why.steps.iter().any(|step| step.text.starts_with("Fix what the message names")), "{why:#?}");
+    assert!(why.steps.iter().any(|step| step.text.starts_with("Fix the problem in the message")), "{why:#?}");
 
     // The next try waits within its attempt, and then gets on.
     let grants = hand.take(1).await;

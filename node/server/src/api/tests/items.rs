@@ -180,7 +180,7 @@ async fn an_executor_that_does_not_know_items_gets_none() {
     old.give_credit(2).await;
     assert_eq!((old.next_grant().await.run, old.unasked()), (plain.name, 0));
     let facts = why(&alone, &run.name).await.facts;
-    assert!(facts.iter().any(|fact| fact.text.contains("a release that knows items")), "{facts:#?}");
+    assert!(facts.iter().any(|fact| fact.text.contains("a release that supports items")), "{facts:#?}");
     assert_eq!(dial(&alone, hello("new")).await.take(1).await[0].run, run.name);
     alone.stop().await;
 }

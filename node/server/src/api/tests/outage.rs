@@ -185,7 +185,7 @@ async fn runs_without_an_executor_are_counted_only_while_they_wait() {
     }
     assert!(alone.node.replica().read(State::run_count) >= 20);
     let wait = |count| tokio::time::timeout(Duration::from_secs(60), until_wait_on_time(&alone, count));
-    wait(1).await.expect("one run stands for all of them");
+    wait(1).await.expect("one run covers all of them");
     alone.delete(&name).await;
     wait(0).await.expect("nothing waits");
     alone.stop().await;

@@ -127,8 +127,8 @@ async fn a_pool_that_was_given_away_is_closed_to_the_namespace_of_its_name() {
     create("shop", "b", "shop").await.unwrap();
     assert_eq!(
         create("billing", "a", "default").await.unwrap_err().message(),
-        "the editors of namespace billing may not use pool default, only gpu,reports,shop: choose one by --pool, or an \
-         administrator allows it by `belfry namespace set billing --pools gpu,reports,shop,default`"
+        "the editors of namespace billing may not use pool default, only gpu,reports,shop: choose one with --pool, or an \
+         administrator can allow it with `belfry namespace set billing --pools gpu,reports,shop,default`"
     );
     give("reports", &["reports"]).await;
     create("reports", "b", "reports").await.unwrap();

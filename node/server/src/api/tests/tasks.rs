@@ -97,7 +97,7 @@ async fn a_leader_that_makes_no_rows_is_not_ready_and_hands_over() {
     let second = leader(&nodes, Some(first)).await;
     rows(&nodes[second], nodes[first].node.replica().read(State::run_count) + 2).await;
     until("not ready", async || admin(&alone, "/readyz").await.0 == StatusCode::SERVICE_UNAVAILABLE).await;
-    assert!(admin(&alone, "/readyz").await.1.contains("leads but makes no rows"));
+    assert!(admin(&alone, "/readyz").await.1.contains("leads but creates no runs"));
     of_alone.break_once("ticker");
     until("ready again", async || admin(&alone, "/readyz").await.0 == StatusCode::OK).await;
     alone.stop().await;

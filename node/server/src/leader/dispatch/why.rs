@@ -58,7 +58,9 @@ impl Waiting {
         if let (Waiting::NoExecutorWithHandler | Waiting::NoExecutorWithLabels { .. }, Taker::Named(host)) =
             (self, taker)
         {
-            return format!("waits for executor {host} of pool {pool}: it is not connected, or does not fit");
+            return format!(
+                "waits for executor {host} of pool {pool}: it is not connected, or does not match"
+            );
         }
         match self {
             Waiting::Offered { session } => format!("is offered to {} right now", name(*session)),
@@ -87,7 +89,7 @@ impl Waiting {
             Waiting::NoExecutorWithLabels { others } => {
                 let mut labels: Vec<_> =
                     selector.iter().map(|(key, value)| format!("{key}={value}")).collect();
-                labels.extend((*taker != Taker::Any).then(|| "a release that knows items".to_owned()));
+                labels.extend((*taker != Taker::Any).then(|| "a release that supports items".to_owned()));
                 format!(
                     "waits for an executor of pool {pool} with handler {handler} and {}: none is connected, but {others} with other \
                      labels",

@@ -143,7 +143,7 @@ fn incident_2_a_schedule_that_leaves_the_selector_is_no_all_clear() {
         mark_unwatched(&mut memory, |member| member == 2);
     }
     let ends: Vec<_> = memory.outbox.iter().skip(2).map(|notice| &notice.text).collect();
-    assert_eq!(ends, ["s1", "this channel no longer watches it, so it may go on: s2"]);
+    assert_eq!(ends, ["s1", "this channel no longer watches it, so it may still be open: s2"]);
 }
 
 #[test]

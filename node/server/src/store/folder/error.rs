@@ -43,10 +43,10 @@ pub enum FolderError {
     )]
     HalfRestored(PathBuf),
     /// The folder has content. A restore makes a new node and replaces none.
-    #[error("data folder {} is used already; restore into a folder that does not exist or is empty", .0.display())]
+    #[error("data folder {} is already in use; restore into a folder that does not exist or is empty", .0.display())]
     Used(PathBuf),
     /// The folder has no identity.
-    #[error("{} is no data folder of a node: it has no identity.json", .0.display())]
+    #[error("{} is not a node's data folder: it has no identity.json", .0.display())]
     NoNode(PathBuf),
     /// Another process uses the folder (FOLDER-3).
     #[error("data folder {} is in use by {holder}; stop that process, or give this node its own folder", path.display())]

@@ -67,7 +67,7 @@ impl CrontabFile {
                 remarks.change("line break", "the file ends without one: cronie ignores this line");
             }
             (false, _) if is_last => {
-                remarks.note("no line break behind it: cron ignores such a line, or the end of the file is missing");
+                remarks.note("no line break after it: cron ignores such a line, or the end of the file is missing");
             }
             (_, _) => {}
         }
@@ -107,7 +107,7 @@ pub(super) fn read(
         if kind.is_none() && may_be_per_user(place) {
             let name = place.file_name().unwrap_or_default().to_string_lossy();
             return Err(Failure::usage(format!(
-                "{path}: whose crontab is this? --per-user reads it as that of the user {name}; if {name} is no user, give it on stdin: `belfry import crontab - < {}`",
+                "{path}: whose crontab is this? --per-user reads it as that of the user {name}; if {name} is not a user, give it on stdin: `belfry import crontab - < {}`",
                 belfry_schedule::text::quoted(&place.to_string_lossy())
             )));
         }
@@ -136,7 +136,7 @@ pub(super) fn read(
             },
             (Read::Yes, Err(reason)) => found.rejected.push(refused(reason)),
             (Read::No, _) => {
-                found.remarks.push(format!("{name}: passed over: cron does not read files of such names"));
+                found.remarks.push(format!("{name}: ignored: cron does not read files with such names"));
             }
             (Read::ByCronieOnly, _) => {
                 let reason = "cronie reads it, the cron of Debian and Ubuntu does not, because of the other signs than letters, digits, `-` and `_` in its name: --cron says which one runs it";
@@ -170,7 +170,7 @@ fn text_of(path: &Path, shape: &mut Shape) -> Result<String, String> {
 fn refusal(text: &str, kind: Kind) -> Option<String> {
     match (crontab::shown(text), kind) {
         (Shown::Anacrontab { line }, _) => Some(format!(
-            "line {line} is one of an anacrontab, whose commands run some time after the machine was started: write schedules for them by hand"
+            "line {line} is an anacrontab entry, which runs some time after boot: write schedules for them by hand"
         )),
         (Shown::Nothing, _) if text.starts_with("#!") && crontab::parse(text).entries.is_empty() => {
             Some("is a script, not a crontab: give it a schedule with `belfry schedule create NAME --cron … --command PATH`".to_owned())
@@ -256,7 +256,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), b"PK\x03\x04\x14\x00\x06\x00").unwrap();
         let refused = text_of(file.path(), &mut Shape::default()).unwrap_err();
-        assert!(refused.contains("as a spreadsheet (.xlsx, .ods) is one"), "{refused}");
+        assert!(refused.contains("such as a spreadsheet (.xlsx, .ods)"), "{refused}");
     }
 
     #[test]

@@ -6,7 +6,7 @@ use super::super::dialect::{self, Source, vixie};
 use super::super::plan::Remarks;
 
 /// Advice on a line that two programs read differently.
-const SAY_WHICH: &str = "--cron debian or --cron cronie says which one it was";
+const SAY_WHICH: &str = "--cron debian or --cron cronie selects the cron";
 
 /// The times at which cron runs a line, with remarks on all differences. `None` if they are random, or if
 /// cron would not run the line.
@@ -19,7 +19,7 @@ pub(super) fn source(
     if entry.time_zone.is_none() && machine_zone.is_none() {
         remarks.change(
             "zone",
-            "cron uses its machine's zone, which the file does not say: read in UTC; --tz gives it",
+            "cron uses its machine's zone, which is not in the file: assuming UTC; set it with --tz",
         );
     }
     if let Some(user) = &entry.user {
@@ -28,7 +28,7 @@ pub(super) fn source(
     if let Some(spread) = entry.spread {
         let spread = belfry_timing::format_duration(spread);
         remarks.note(format!(
-            "RANDOM_DELAY: cronie chooses a delay of up to {spread} when its daemon starts; here it is one per schedule and stays"
+            "RANDOM_DELAY: cronie chooses a delay of up to {spread} when its daemon starts; here each schedule has a fixed delay"
         ));
     }
     if cron.is_none() {
@@ -81,7 +81,7 @@ pub(super) fn bad_line(crontab: &Crontab) -> Option<usize> {
 
 /// Remarks on differences between the crons, if the user named none.
 fn differences(entry: &CrontabEntry, machine_zone: Option<&str>, remarks: &mut Remarks) {
-    let ignored = "cronie heeds it, the cron of Debian and Ubuntu does not";
+    let ignored = "cronie honours it, the cron of Debian and Ubuntu does not";
     if entry.time_zone.as_deref().is_some_and(|zone| Some(zone) != machine_zone) {
         remarks.change("CRON_TZ", format!("{ignored}: {SAY_WHICH}"));
     }
@@ -99,7 +99,7 @@ fn differences(entry: &CrontabEntry, machine_zone: Option<&str>, remarks: &mut R
 fn expression(written: &str, cron: Option<Cron>, remarks: &mut Remarks) -> Option<vixie::Expression> {
     // Only cronie reads a random value, and there is nothing to compare it with.
     let parse = |cron| match (written.contains('~'), cron) {
-        (true, Cron::Debian) => Err("`~` is no value".to_owned()),
+        (true, Cron::Debian) => Err("`~` is not a value".to_owned()),
         (true, Cron::Cronie) => Ok(None),
         (false, _) => vixie::Expression::parse(written, cron).map(Some),
     };

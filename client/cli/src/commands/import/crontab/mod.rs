@@ -19,7 +19,7 @@ use crate::text;
 
 const ORIGIN: Origin = Origin {
     name: "crontab",
-    nothing: "the input has no entry of a crontab",
+    nothing: "the input has no crontab entries",
     has_names: false,
     paths: &["timing", "target", "description", "policies.attempt_timeout"],
 };
@@ -32,10 +32,10 @@ pub(crate) struct CrontabArgs {
     /// Zone of lines without CRON_TZ: that of the machine the crontab is from.
     #[arg(long, visible_alias = "assume-tz", value_name = "ZONE")]
     tz: Option<String>,
-    /// The cron that runs the file. Some lines have another meaning for each.
+    /// The cron that runs the file. They interpret some lines differently.
     #[arg(long, value_name = "CRON")]
     cron: Option<Cron>,
-    /// A user stands before the command, as in /etc/crontab. Assumed for that file and for /etc/cron.d.
+    /// Each line has a user before the command, as in /etc/crontab. Assumed for that file and for /etc/cron.d.
     #[arg(long)]
     system: bool,
     /// The file's name is the user whose crontab it is, as in /var/spool/cron/crontabs. Assumed for that
@@ -80,7 +80,7 @@ pub(super) fn run(context: &Context, args: &CrontabArgs) -> Result<(), Failure> 
     if !found.drafts.is_empty() {
         let limit = belfry_timing::format_duration(args.import.attempt_timeout);
         found.remarks.push(format!(
-            "all: cron sets no limit of time and starts a second copy beside a slow one; here an attempt is killed after {limit} (--attempt-timeout) and one run waits for the other"
+            "all: cron sets no time limit and lets runs overlap; here an attempt is killed after {limit} (--attempt-timeout) and one run waits for the other"
         ));
     }
     carry_out(context, &ORIGIN, &args.import, found)
@@ -117,7 +117,7 @@ impl Reader<'_> {
             entries.extend(owned);
         }
         if entries.iter().any(|(_, entry)| entry.user.is_none()) {
-            found.remarks.push("all: cron ran the commands as the owner of the crontab, in that user's home; here they run as the executor's user, in the home of that one; --user names the owner".to_owned());
+            found.remarks.push("all: cron ran the commands as the owner of the crontab, in that user's home; here they run as the executor's user, in its home; --user names the owner".to_owned());
         }
         let names = crontab::names(&entries.iter().map(|(_, entry)| entry).collect::<Vec<_>>());
         let mut locks = std::collections::BTreeMap::new();

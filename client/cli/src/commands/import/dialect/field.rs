@@ -63,7 +63,7 @@ pub(super) fn item(text: &str, kind: &Kind, grammar: Grammar) -> Result<Item, St
         None => None,
         Some(Some(0)) => return refuse("has a step of 0"),
         Some(Some(step)) => Some(step),
-        Some(None) => return refuse("has a step that is no number"),
+        Some(None) => return refuse("has a step that is not a number"),
     };
     if base == "*" || (grammar == Grammar::Go && base == "?") {
         return Ok(Item { range: None, step });

@@ -58,7 +58,7 @@ impl Expression {
         }
         let fields: Vec<Field> =
             texts.iter().zip(KINDS).map(|(text, kind)| Field::parse(text, kind)).collect::<Result<_, _>>()?;
-        let fields = fields.try_into().map_err(|_other_count| "has another number of fields".to_owned())?;
+        let fields = fields.try_into().map_err(|_other_count| "has the wrong number of fields".to_owned())?;
         Ok(Self { fields })
     }
 

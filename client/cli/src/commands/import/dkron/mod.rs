@@ -89,7 +89,7 @@ fn parse(text: &str) -> Result<Vec<Value>, String> {
     for document in serde_json::Deserializer::from_str(text).into_iter() {
         let refused = |error: serde_json::Error| {
             let blemish = belfry_files::blemish(text, Syntax::Json);
-            format!("is no JSON: {}", blemish.unwrap_or_else(|| error.to_string()))
+            format!("is not valid JSON: {}", blemish.unwrap_or_else(|| error.to_string()))
         };
         match document.map_err(refused)? {
             Value::Array(list) => jobs.extend(list),
@@ -141,7 +141,7 @@ impl Reader<'_> {
             line.push(Node::root(all.get(name).copied().ok_or_else(missing)?));
             if line.len() > PARENTS_MAX {
                 return Err(format!(
-                    "parent_job: leads in a circle, or through {PARENTS_MAX} jobs: give one of them a schedule"
+                    "parent_job: forms a cycle, or a chain of {PARENTS_MAX} jobs: give one of them a schedule"
                 ));
             }
         }
@@ -265,7 +265,7 @@ impl Reader<'_> {
         }
         let named = in_text.or(given.filter(|_| !is_word));
         let zone = named.or(self.assumed).map_or(Zone::Machine, Zone::Known);
-        let unknown = "without timezone it is that of Dkron's servers, which no job says: read in UTC; --assume-tz gives it";
+        let unknown = "without timezone, Dkron uses its servers' zone: assuming UTC; set it with --assume-tz";
         let resolved = words::resolved(rest, name);
         if resolved != rest {
             remarks.note(format!("`~` stands for the same value as in Dkron: `{rest}` is `{resolved}`"));
@@ -416,14 +416,14 @@ fn executor_labels(
             remarks.change("tags", format!("there {count} nodes run it at once; here one executor does"))
         }
         None if !is_fan_out => {
-            remarks.change("tags", "there every node that fits runs it; here one executor does, because it is ephemeral");
+            remarks.change("tags", "there every matching node runs it; here one executor does, because it is ephemeral");
         }
         None if labels.is_empty() => remarks.change(
             "tags",
             "without any, every node runs it there, servers too; here every executor of the pool that has a --name does",
         ),
         None => remarks.note(
-            "tags without a count: every executor that fits and has a --name runs it; one that is away does when it is back",
+            "tags without a count: every matching executor that has a --name runs it; one that is away does when it is back",
         ),
     }
     if !labels.is_empty() {
@@ -549,7 +549,7 @@ mod tests {
             (r#""parent_job": "manual""#, "parent_job: `manual` runs only by hand"),
             (r#""parent_job": "broken""#, "parent_job: `broken` is not imported"),
             (r#""parent_job": "gone""#, "parent_job: `gone` is not in the input"),
-            (r#""parent_job": "it""#, "parent_job: leads in a circle"),
+            (r#""parent_job": "it""#, "parent_job: forms a cycle"),
         ] {
             let mut found = read(&(before.concat() + &job("it", more)), &["--prefix", "x-"]).unwrap();
             let Some(draft) = found.drafts.pop().filter(|draft| draft.name.ends_with("/x-it")) else {

@@ -63,7 +63,7 @@ pub(super) fn attempt_timeout(
         ("http", Some(seconds)) => {
             let seconds = seconds
                 .parse()
-                .map_err(|_no_number| field(format!("`{seconds}` is no number of seconds")))?;
+                .map_err(|_no_number| field(format!("`{seconds}` is not a number of seconds")))?;
             Duration::from_secs(seconds)
         }
         ("shell", Some(timeout)) => go::duration(timeout).map_err(field)?,
@@ -111,13 +111,13 @@ fn shell(config: &Config, remarks: &mut Remarks) -> Result<(Target, String), Str
             }
             Some(_) | None => {
                 return Err(format!(
-                    "executor_config.env: `{pair}` is no NAME=value: a comma ends a value there"
+                    "executor_config.env: `{pair}` is not NAME=value: a comma ends a value there"
                 ));
             }
         }
     }
     let payload = BASE64_STANDARD.decode(get("payload"));
-    target.stdin = payload.map_err(|_not_base64| "executor_config.payload: is no base64")?.into();
+    target.stdin = payload.map_err(|_not_base64| "executor_config.payload: is not valid base64")?.into();
     if target.user.contains(':') {
         return Err(
             "executor_config.su: names a group too; Belfry becomes a user with its own groups".to_owned()
@@ -136,20 +136,19 @@ fn http(config: &Config, remarks: &mut Remarks) -> Result<(Target, String), Stri
     if url.is_empty() || method.is_empty() {
         return Err("executor_config: url or method is missing".to_owned());
     }
-    let success_codes = match get("expectCode") {
-        "" => {
-            remarks.change(
-                "executor_config.expectCode",
-                "without it any answer is a success there; here 200-299 are",
-            );
-            Vec::new()
-        }
-        codes => codes
-            .split(',')
-            .map(|code| code.trim().parse())
-            .collect::<Result<_, _>>()
-            .map_err(|_no_number| format!("executor_config.expectCode: `{codes}` is no list of codes"))?,
-    };
+    let success_codes =
+        match get("expectCode") {
+            "" => {
+                remarks.change(
+                    "executor_config.expectCode",
+                    "without it any answer is a success there; here 200-299 are",
+                );
+                Vec::new()
+            }
+            codes => codes.split(',').map(|code| code.trim().parse()).collect::<Result<_, _>>().map_err(
+                |_no_number| format!("executor_config.expectCode: `{codes}` is not a list of codes"),
+            )?,
+        };
     let target = pb::HttpTarget {
         url: url.to_owned(),
         method: method.to_owned(),
@@ -168,7 +167,7 @@ fn headers(text: &str) -> Result<BTreeMap<String, String>, String> {
     if text.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let refuse = || format!("executor_config.headers: `{text}` is no JSON list of \"Name: value\"");
+    let refuse = || format!("executor_config.headers: `{text}` is not a JSON list of \"Name: value\"");
     let lines: Vec<String> = serde_json::from_str(text).map_err(|_no_list| refuse())?;
     let pair = |line: &String| {
         let (name, value) = line.split_once(':')?;

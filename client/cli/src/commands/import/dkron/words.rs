@@ -48,7 +48,7 @@ pub(super) fn split(command: &str) -> Result<Vec<String>, String> {
         }
     }
     match quote {
-        Some(open) => Err(format!("has a {open} without its other half")),
+        Some(open) => Err(format!("has a {open} that is not closed")),
         None => {
             words.extend(word);
             Ok(words)

@@ -129,7 +129,7 @@ impl Reader<'_> {
                     (format!("has the key `{key}` twice, with different values"), false)
                 }
                 Err(Fault::Syntax(why)) => {
-                    (format!("is no YAML or JSON: {why}; the rest of the input was not read"), true)
+                    (format!("is not valid YAML or JSON: {why}; the rest of the input was not read"), true)
                 }
             };
             found.rejected.push(Rejected { place, text: "the document".to_owned(), reason });
@@ -191,7 +191,7 @@ impl Reader<'_> {
                 "spec.schedule: `{expression}` is a template: import what `helm template` prints"
             ));
         }
-        let unknown = "without spec.timeZone it is the controller manager's, which no CronJob says: read in UTC; --assume-tz gives it";
+        let unknown = "without spec.timeZone, Kubernetes uses the controller manager's zone: assuming UTC; set it with --assume-tz";
         let when = when(node, &spec, expression, (self.assumed, unknown), &mut remarks)?;
         if self.assumed.is_some() && spec.non_empty("timeZone")?.or(split_zone(expression).0).is_none() {
             let last = node.value()["status"]["lastScheduleTime"].as_str();
@@ -279,8 +279,8 @@ fn rejected(cron_job: &Value, place: &str, reason: String) -> Rejected {
 
 fn passed_over(place: &str, kind: &str) -> String {
     match kind {
-        "" => format!("{place}: passed over: it is no manifest of Kubernetes, which says its `kind`"),
-        kind => format!("{place}: passed over: {kind:?} is not a CronJob"),
+        "" => format!("{place}: ignored: it has no `kind`, so it is not a Kubernetes manifest"),
+        kind => format!("{place}: ignored: {kind:?} is not a CronJob"),
     }
 }
 
@@ -312,7 +312,7 @@ fn overlap(spec: &Node<'_>, policies: &mut pb::Policies, remarks: &mut Remarks) 
         }
         "Replace" => policies.set_overlap_policy(pb::OverlapPolicy::CancelRunning),
         other => {
-            return Err(format!("spec.concurrencyPolicy: `{other}` is none of Allow, Forbid and Replace"));
+            return Err(format!("spec.concurrencyPolicy: `{other}` is not one of Allow, Forbid and Replace"));
         }
     }
     Ok(())
@@ -527,7 +527,7 @@ mod tests {
             policy.place == "document 4" && policy.reason.contains("inside another object"),
             "{policy:?}"
         );
-        assert_eq!(found.remarks, ["document 5: passed over: \"Job\" is not a CronJob"]);
+        assert_eq!(found.remarks, ["document 5: ignored: \"Job\" is not a CronJob"]);
     }
 
     #[test]

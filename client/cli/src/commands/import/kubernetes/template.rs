@@ -72,7 +72,7 @@ impl<'a> Template<'a> {
             remarks.note(if has_deadline {
                 "activeDeadlineSeconds ends all tries together, so backoffLimit and restartPolicy stay in the Job; a run has one attempt"
             } else {
-                "several pods make up its Job, so Kubernetes starts those again that fail; a run has one attempt"
+                "several pods make up its Job, so Kubernetes restarts those that fail; a run has one attempt"
             });
             if ["backoffLimit", "backoffLimitPerIndex"].iter().all(|key| self.job.get(key).is_none()) {
                 // Set the default of Kubernetes, because the handler would write 0.

@@ -153,7 +153,7 @@ impl<'de> Visitor<'de> for Reader<'_> {
                 Value::String(key) => key,
                 Value::Null => "null".to_owned(),
                 Value::Sequence(_) | Value::Mapping(_) | Value::Tagged(_) => {
-                    return Err(A::Error::custom("a key that is no text"));
+                    return Err(A::Error::custom("a key that is not a string"));
                 }
             };
             let value = fields.next_value_seed(self)?;

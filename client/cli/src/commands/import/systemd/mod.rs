@@ -90,7 +90,7 @@ impl Reader<'_> {
             match self.draft(&units, timer, &short) {
                 Ok(Some(draft)) => found.drafts.push(draft),
                 Ok(None) => {
-                    found.remarks.push(format!("{timer}: passed over: it or its service is masked or empty"))
+                    found.remarks.push(format!("{timer}: ignored: it or its service is masked or empty"))
                 }
                 Err(reason) => {
                     let text = format!("{}{}", self.args.import.prefix, short.trim_end_matches('-'));

@@ -55,7 +55,7 @@ impl Unit<'_> {
             let path = quoted(&self.expand(file.trim_start_matches('-'))?);
             let optional = if file.starts_with('-') { format!("[ ! -e {path} ] || ") } else { String::new() };
             script.push(format!("set -a; {optional}. {path}; set +a"));
-            let meaning = "/bin/sh reads it here, as the command's user: check its rights, and quote values with blanks or `$`";
+            let meaning = "/bin/sh reads it here, as the command's user: check its permissions, and quote values with spaces or `$`";
             remarks.change("EnvironmentFile", meaning);
         }
         let main = settings.list("Service.ExecStart");
@@ -88,7 +88,7 @@ impl Unit<'_> {
                 if let Some(word) = words.iter().find(|word| is_quoted(word)) {
                     remarks.change(
                         "ExecStart",
-                        format!("systemd heeds the quotes in the value of {word}, /bin/sh does not"),
+                        format!("systemd honours the quotes in the value of {word}, /bin/sh does not"),
                     );
                 }
                 let in_shell = words

@@ -172,7 +172,7 @@ fn folders_are_read_as_systemd_reads_them() {
     let [dump] = &found.drafts[..] else { panic!("{:?}", found.rejected) };
     assert_eq!(dump.name, "namespaces/n/schedules/db-dump-a-b");
     assert_eq!((&*dump.expression, &*command(dump).argv.join(" ")), ("3:00; 5:00; 6:00", "/dump a-b a/b"));
-    assert!(found.remarks[0].starts_with("masked.timer: passed over"), "{:?}", found.remarks);
+    assert!(found.remarks[0].starts_with("masked.timer: ignored"), "{:?}", found.remarks);
     assert!(found.rejected.len() == 1 && found.rejected[0].reason.ends_with("--instance other@NAME"));
 
     let alone = import(&["LIB/db-dump@.timer"], &["--instance", "db-dump@c"]);

@@ -36,7 +36,7 @@ pub(super) fn when(
         remarks.change("RandomizedDelaySec", "is longer than the day that is possible here");
     } else if delay.is_some() && !is_fixed {
         remarks.note(
-            "RandomizedDelaySec: systemd draws a delay for each run; here it is one per schedule and stays",
+            "RandomizedDelaySec: systemd picks a random delay for each run; here each schedule has a fixed delay",
         );
     }
     if timer.spans("Timer.AccuracySec")?.pop().flatten().is_some_and(|late| late.as_secs() > 60) {
@@ -57,7 +57,7 @@ fn calendar(lines: &[String], machine_zone: Option<&str>, remarks: &mut Remarks)
     if zone.is_none() {
         remarks.change(
             "zone",
-            "systemd uses its machine's zone, which no unit says: read in UTC; --tz gives it",
+            "systemd uses its machine's zone, which is not in the units: assuming UTC; set it with --tz",
         );
     }
     let zone = belfry_timing::TimeZone::parse(zone.unwrap_or("UTC"))
@@ -133,7 +133,7 @@ fn interval(timer: &mut Settings, seed: u64, remarks: &mut Remarks) -> Result<(W
         )
     } else {
         let kinds = "OnCalendar=, OnUnitActiveSec= or OnUnitInactiveSec=";
-        return Err(format!("[Timer] has no {kinds}: leave work at a machine's start to systemd"));
+        return Err(format!("[Timer] has no {kinds}: leave work that runs at boot to systemd"));
     };
     let first = ["Timer.OnBootSec", "Timer.OnStartupSec", "Timer.OnActiveSec"].map(|name| timer.one(name));
     let there = match first.iter().any(Option::is_some) {

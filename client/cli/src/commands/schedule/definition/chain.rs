@@ -27,7 +27,9 @@ impl ChainArgs {
     ) -> Result<(), Failure> {
         if self.follow {
             if named.contains(&"timing") {
-                return Err(Failure::usage("--follow drops the timing: give it without flags of the timing"));
+                return Err(Failure::usage(
+                    "--follow removes the timing: it cannot be combined with timing flags",
+                ));
             }
             let time_zone = schedule.timing.take().unwrap_or_default().time_zone;
             schedule.timing = Some(pb::Timing { time_zone, ..Default::default() });

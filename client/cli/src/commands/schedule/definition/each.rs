@@ -11,7 +11,7 @@ pub(super) struct EachArgs {
     /// Run once for each of these items, which the run gets as BELFRY_ITEM: `shard-1,shard-2`; repeatable.
     #[arg(long, value_name = "ITEMS", value_delimiter = ',')]
     each: Vec<String>,
-    /// Run once on each executor that fits and has a --name. An executor that is away runs when it is back.
+    /// Run once on each matching executor that has a --name. An executor that is away runs when it is back.
     #[arg(long, conflicts_with = "each")]
     each_executor: bool,
     /// Take an executor off the roster once it has missed runs for this long, or `none`.

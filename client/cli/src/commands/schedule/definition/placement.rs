@@ -8,7 +8,7 @@ use crate::commands::values::Count;
 use crate::text::Pair;
 
 #[derive(Clone, Debug, Default, PartialEq, Args)]
-#[command(next_help_heading = "Where, and for how long")]
+#[command(next_help_heading = "Placement and lifetime")]
 pub(super) struct PlacementArgs {
     /// Pool whose executors run it.
     #[arg(long)]
@@ -22,7 +22,7 @@ pub(super) struct PlacementArgs {
     /// Label; repeatable.
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = Pair::parse_equals)]
     labels: Vec<Pair>,
-    /// Description for people.
+    /// Free-text description.
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     /// Begin at most this many runs of the timing, or `none`.

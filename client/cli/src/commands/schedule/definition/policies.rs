@@ -8,25 +8,25 @@ use crate::commands::values::{Count, Limit};
 #[derive(Clone, Debug, Default, PartialEq, Args)]
 #[command(next_help_heading = "Limits of a run")]
 pub(super) struct PolicyArgs {
-    /// Latest begin after the scheduled time, or `none`: late, but not dropped.
+    /// Maximum delay between the scheduled time and the start, or `none` to run however late.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     start_deadline: Option<Limit>,
-    /// Longest time of one attempt, or `none` for the default of 1h.
+    /// Time limit for one attempt, or `none` for the default of 1h.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     attempt_timeout: Option<Limit>,
-    /// Longest silence of an executor, or `none` for the default of 30s.
+    /// Maximum time that an executor may be silent, or `none` for the default of 30s.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     lease: Option<Limit>,
     /// Time that a cancelled run has to end before it is killed, or `none` for the default of 10s.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     cancel_grace: Option<Limit>,
-    /// Policy for an instant that comes while a run is running. hold-one unless given.
+    /// Policy for an instant that comes while a run is running. Default: hold-one.
     #[arg(long, value_enum, help_heading = "Overlaps and missed instants")]
     overlap: Option<OverlapArg>,
     /// buffer-all: how many may wait (100); allow: how many may run at once (10). `none` for the default.
     #[arg(long, value_name = "N", value_parser = Count::parse, help_heading = "Overlaps and missed instants")]
     overlap_limit: Option<Count>,
-    /// Policy for instants that Belfry missed. coalesce unless given.
+    /// Policy for instants that Belfry missed. Default: coalesce.
     #[arg(long, value_enum, help_heading = "Overlaps and missed instants")]
     misfire: Option<MisfireArg>,
     /// skip: later than this is missed (1m); fire-all: how far back to go (1d). `none` for the default.
@@ -35,25 +35,25 @@ pub(super) struct PolicyArgs {
     /// fire-all: how many missed instants run at most (100). `none` for the default.
     #[arg(long, value_name = "N", value_parser = Count::parse, help_heading = "Overlaps and missed instants")]
     misfire_limit: Option<Count>,
-    /// Start of the time window that a run covers (BELFRY_WINDOW_START). since-instant unless given.
+    /// Start of the time window that a run covers (BELFRY_WINDOW_START). Default: since-instant.
     #[arg(long, value_enum, help_heading = "Overlaps and missed instants")]
     window: Option<WindowArg>,
-    /// Further attempts after a failed one. 0 unless given.
+    /// Further attempts after a failed one. Default: 0.
     #[arg(long, value_name = "N", help_heading = "Failures")]
     retries: Option<u32>,
     /// Wait before the first retry, doubled for each further one, or `none` for the default of 10s.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse, help_heading = "Failures")]
     retry_backoff: Option<Limit>,
-    /// Longest wait before a retry, or `none` for the default of 1h.
+    /// Maximum wait before a retry, or `none` for the default of 1h.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse, help_heading = "Failures")]
     retry_max_backoff: Option<Limit>,
-    /// Exit code or HTTP status after which a retry is useless, or `none`; repeatable.
+    /// Exit code or HTTP status that is never retried, or `none`; repeatable.
     #[arg(long = "no-retry-code", value_name = "CODE", value_parser = Code::parse, allow_negative_numbers = true, help_heading = "Failures")]
     no_retry_codes: Vec<Code>,
     /// Pause the schedule after this many runs in a row that did not succeed, or `none`.
     #[arg(long, value_name = "N", value_parser = Count::parse, help_heading = "Failures")]
     pause_after_failures: Option<Count>,
-    /// Policy for a run whose executor vanished. hold unless given; with retry, work may be done twice.
+    /// Policy for a run whose executor vanished. Default: hold. With retry, work may be done twice.
     #[arg(long, value_enum, help_heading = "Failures")]
     on_unknown: Option<UnknownArg>,
 }
@@ -61,22 +61,22 @@ pub(super) struct PolicyArgs {
 /// Overlap policies as people type them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum OverlapArg {
-    /// One run is running, and the newest waits.
+    /// One run at a time; the newest instant waits.
     HoldOne,
-    /// One run is running, and instants meanwhile are skipped.
+    /// One run at a time; instants during it are skipped.
     Skip,
-    /// One run is running, and the others wait.
+    /// One run at a time; the others wait.
     BufferAll,
-    /// Several runs are running at once.
+    /// Runs may overlap.
     Allow,
-    /// The new run replaces the one that is running.
+    /// The new run replaces the current one.
     CancelRunning,
 }
 
 /// Misfire policies as people type them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum MisfireArg {
-    /// One run stands for all of them.
+    /// One run covers all of them.
     Coalesce,
     /// They stay skipped.
     Skip,
@@ -87,9 +87,9 @@ enum MisfireArg {
 /// Policies for unknown outcomes as people type them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum UnknownArg {
-    /// The run stays UNKNOWN; the next instant goes on.
+    /// The run stays UNKNOWN; the next instant runs as usual.
     Hold,
-    /// The run is tried again, so its work may be done twice.
+    /// The run is retried, so its work may be done twice.
     Retry,
     /// The run stays UNKNOWN, and the schedule is paused.
     Pause,

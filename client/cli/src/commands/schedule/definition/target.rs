@@ -14,7 +14,7 @@ pub(super) struct TargetArgs {
     /// Command for /bin/sh -c.
     #[arg(long, value_name = "SHELL", group = "what")]
     command: Option<String>,
-    /// Run the program and the arguments behind `--`, without a shell.
+    /// Run the program and the arguments after `--`, without a shell.
     #[arg(long, requires = "program")]
     argv: bool,
     /// Program and arguments.
@@ -37,11 +37,11 @@ pub(super) struct TargetArgs {
     /// Handler that executors registered with the SDK.
     #[arg(long, value_name = "NAME", group = "what")]
     handler: Option<String>,
-    /// Variable of the command's environment; repeatable.
+    /// Environment variable for the command; repeatable.
     #[arg(long, value_name = "KEY=VALUE", value_parser = Pair::parse_equals)]
     env: Vec<Pair>,
-    /// Variable of the command with the name of a secret, whose value the executor's host has (`belfry executor
-    /// --secrets`); repeatable.
+    /// Environment variable set from a named secret on the executor's host (`belfry executor --secrets`);
+    /// repeatable.
     #[arg(long, value_name = "KEY=SECRET", value_parser = Pair::parse_equals)]
     secret: Vec<Pair>,
     /// Folder that the command runs in; `~` is the home of the user that it runs as, but not in a container.
@@ -56,13 +56,13 @@ pub(super) struct TargetArgs {
     /// Header of the HTTP request; repeatable.
     #[arg(long, value_name = "NAME:VALUE", value_parser = Pair::parse_colon)]
     header: Vec<Pair>,
-    /// Header of the HTTP request with the name of a secret, as with --secret; repeatable.
+    /// HTTP header set from a named secret, as with --secret; repeatable.
     #[arg(long, value_name = "NAME=SECRET", value_parser = Pair::parse_equals)]
     secret_header: Vec<Pair>,
     /// Body of the HTTP request: text, or @FILE.
     #[arg(long, value_name = "TEXT|@FILE")]
     body: Option<String>,
-    /// Status code that counts as success; repeatable. 200-299 unless given.
+    /// Status code that counts as success; repeatable. Default: 200-299.
     #[arg(long = "success-code", value_name = "CODE", value_parser = clap::value_parser!(u32).range(100..=599))]
     success_codes: Vec<u32>,
     /// Payload for the handler: text, or @FILE.
@@ -79,13 +79,13 @@ struct ContainerArgs {
     /// Network of the container: one that the executor allows, or `none`.
     #[arg(long, value_name = "NETWORK")]
     network: Option<String>,
-    /// Most memory of the container, as in 512MiB.
+    /// Memory limit of the container, as in 512MiB.
     #[arg(long, value_name = "SIZE")]
     memory: Option<String>,
-    /// Most processors of the container, as in 0.5.
+    /// CPU limit of the container, as in 0.5.
     #[arg(long, value_name = "N")]
     cpus: Option<String>,
-    /// Pull the image anew for each attempt. The executor must allow it.
+    /// Pull the image for each attempt. The executor must allow it.
     #[arg(long, overrides_with = "no_pull")]
     pull: bool,
     /// Pull the image only if the host lacks it, which is the default.
@@ -180,7 +180,7 @@ impl TargetArgs {
             Target::Http(_) | Target::Handler(_) => Default::default(),
         };
         if self.has_http_details() || self.payload.is_some() {
-            let message = "--header, --secret-header, --body, --success-code, --http-method and --payload mean nothing to a command";
+            let message = "--header, --secret-header, --body, --success-code, --http-method and --payload do not apply to a command";
             return Err(Failure::usage(message));
         }
         if let Some(shell) = &self.command {
@@ -213,7 +213,7 @@ impl TargetArgs {
 
     fn http(&self, mut target: pb::HttpTarget) -> Result<pb::target::Target, Failure> {
         if self.has_command_details() || self.payload.is_some() {
-            let message = "--env, --secret, --workdir, --user, --stdin, --payload and the flags of containers mean nothing to an HTTP request";
+            let message = "--env, --secret, --workdir, --user, --stdin, --payload and container flags do not apply to an HTTP request";
             return Err(Failure::usage(message));
         }
         if let Some(url) = &self.http_post {
@@ -238,7 +238,7 @@ impl TargetArgs {
 
     fn handler(&self, mut target: pb::HandlerTarget) -> Result<pb::target::Target, Failure> {
         if self.has_command_details() || self.has_http_details() {
-            let message = "a handler takes --payload only, no flags of commands or HTTP requests";
+            let message = "a handler takes only --payload, not command or HTTP flags";
             return Err(Failure::usage(message));
         }
         replace(&mut target.handler, self.handler.as_ref());

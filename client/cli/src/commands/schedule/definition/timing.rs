@@ -11,15 +11,15 @@ use crate::exit::Failure;
 use crate::text;
 
 #[derive(Clone, Debug, Default, PartialEq, Args)]
-#[command(next_help_heading = "When (rules may be given several times, and unite)")]
+#[command(next_help_heading = "Timing (rules are repeatable, and add up)")]
 pub(crate) struct TimingArgs {
     /// Cron expression: five fields or six with seconds first, macros, L, W, #, H.
     #[arg(long, value_name = "EXPR")]
     cron: Vec<String>,
-    /// Expression in the dialect of Quartz: seconds first, Sunday as 1, an optional year; no L, W or #.
+    /// Quartz expression: seconds first, Sunday as 1, an optional year; no L, W or #.
     #[arg(long, value_name = "EXPR")]
     quartz: Vec<String>,
-    /// Interval, counted from 1970: it does not start anew with a deploy.
+    /// Interval, counted from 1970: a deploy does not reset it.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     every: Vec<Duration>,
     /// Shift of the interval.
@@ -38,7 +38,7 @@ pub(crate) struct TimingArgs {
     /// Delay after the end of the last run. Cannot be combined with other rules.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     delay: Option<Duration>,
-    /// Time zone, such as Europe/Berlin. UTC unless given.
+    /// Time zone, such as Europe/Berlin. Default: UTC.
     #[arg(long, value_name = "ZONE")]
     tz: Option<String>,
     /// Accept an expression that never fires, for a schedule that runs only by hand.
@@ -184,9 +184,7 @@ impl TimingArgs {
         let allowed: Option<Vec<_>> = current.include.iter().map(allowed).collect();
         match allowed.filter(|rules| !rules.is_empty() && !self.has_rules()) {
             Some(rules) => Ok(rules),
-            None => {
-                Err(Failure::usage("--allow-never goes with --cron or --quartz: other rules always fire"))
-            }
+            None => Err(Failure::usage("--allow-never needs --cron or --quartz: other rules always fire")),
         }
     }
 
@@ -275,9 +273,7 @@ fn intervals(
     let rules: Vec<_> =
         every.map(|every| pb::rule::Rule::Interval(pb::Interval { every: Some(every), phase })).collect();
     if phase.is_some() && rules.len() != 1 {
-        return Err(Failure::usage(format!(
-            "--{prefix}phase goes with one --{prefix}every: which of them it shifts is not clear"
-        )));
+        return Err(Failure::usage(format!("--{prefix}phase needs exactly one --{prefix}every")));
     }
     Ok(rules)
 }

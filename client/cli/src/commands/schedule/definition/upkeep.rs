@@ -17,16 +17,17 @@ pub(super) struct UpkeepArgs {
     /// Delay after which a run that has not begun is overdue, or `none` for the default of 5m.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     start_grace: Option<Limit>,
-    /// Longest time between two successes, or `none` for the default of two periods.
+    /// Maximum time between two successes, or `none` for the default of two periods.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     success_within: Option<Limit>,
-    /// Raise an alarm when an attempt takes longer, or `none` for never. It goes on.
+    /// Raise an alarm when an attempt takes longer than this, or `none` for never. The run continues.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     warn_after: Option<Limit>,
-    /// Raise an alarm when a run is not done this long after its instant, or is not expected to be; or `none`. It goes on.
+    /// Raise an alarm when a run is not done this long after its instant, or is not expected to be; or `none`. The
+    /// run continues.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     done_within: Option<Limit>,
-    /// Choose the owed periods that need a person.
+    /// Choose which owed periods need attention.
     #[arg(long, value_enum)]
     owes: Option<OwesArg>,
     /// Raise no alarm about missed, late or slow runs.
@@ -40,9 +41,9 @@ pub(super) struct UpkeepArgs {
 /// Values of `--owes`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum OwesArg {
-    /// A period needs a person until a later run succeeds. This is the default.
+    /// A period needs attention until a later run succeeds. This is the default.
     Latest,
-    /// A period needs a person until it is served or dismissed.
+    /// A period needs attention until it is served or dismissed.
     Each,
 }
 
