@@ -136,6 +136,9 @@ pub enum ChainProblem {
     /// The named schedule has as many dependents as it may.
     #[error("{DEPENDENTS_MAX} schedules run after {0}, which is the limit: name one of those instead")]
     Crowded(String),
+    /// A row that may never begin would cancel the running run.
+    #[error("`after` does not work with the overlap policy CANCEL_RUNNING: use another one, and a timeout")]
+    CancelsRunning,
     /// Another schedule names the one that is to be deleted.
     #[error("{0} runs after it: delete {0} first, or change its `after`")]
     Named(String),

@@ -10,7 +10,8 @@
 //!
 //! - COVER-1: one run at most holds a moment.
 //! - COVER-2: a remedy gets windows with their old nominal times. Edits and retention change nothing here.
-//! - COVER-3: a debt ends only by a success or a dismissal. Served time runs again only if a person says so.
+//! - COVER-3: a debt ends only by a success or a dismissal, or when the guard of a chain skips the remedy of missed
+//!   time. Served time runs again only if a person says so.
 //! - COVER-4: an account is bounded. Its oldest stretches fold into one that is blurred, and never called served.
 
 mod periods;
@@ -31,7 +32,7 @@ pub const STRETCHES_MAX: usize = 1024;
 pub struct Coverage {
     /// Time that is not served, in order. The time before the creation is implied, unless the first stretch has no start.
     pub stretches: Vec<Stretch>,
-    /// Runs under way whose windows were widened, each with the start of the part that it answers for.
+    /// Runs under way whose windows may not grow any more, each with the start of the part that it answers for.
     pub own_starts: BTreeMap<RunId, UnixMillis>,
     /// Runs under way, each with the instants of other schedules that it waits for ([`crate::chain`]).
     pub awaited: BTreeMap<(RunId, ScheduleId), UnixMillis>,

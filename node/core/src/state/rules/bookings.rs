@@ -56,6 +56,10 @@ impl Step<'_> {
         let run = &self.state.runs[&id];
         let Some(ending) = run.state.ending().filter(|_| self.state.knows_level_7()) else { return };
         if run.has_own_values() {
+            let schedule = run.schedule;
+            if self.state.slots[&schedule].schedule.coverage().is_some() {
+                self.state.change_coverage(schedule, |it| it.awaited.retain(|(run, _), _| *run != id));
+            }
             return;
         }
         let (schedule, window, booking) = (run.schedule, run.window(), booking_of(run, ending));
@@ -98,7 +102,15 @@ impl Step<'_> {
                     coverage.book(created_at, own, kind.dismissed().unwrap_or(kind), now)
                 }
                 Some(kind) => coverage.book(created_at, own, kind, now),
-                None => {}
+                // The guard has found that the missed time of a remedy needs no run.
+                None => {
+                    let excuse = match ending {
+                        Ending::Skipped(Reason::NotNeeded) => Kind::Cancelled,
+                        Ending::Skipped(Reason::AfterExcused) => Kind::Upstream,
+                        _other => return,
+                    };
+                    coverage.rename(window, now, |kind| (kind == Kind::Missed).then_some(excuse));
+                }
             }
         });
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::chain::{ChainProblem, DEPENDENTS_MAX, Obstacle, Wait, When};
 use crate::command::{Action, Fire, FireTally, Outcome, Prune, Rejection, TriggerOverlap};
 use crate::coverage::{Kind, Window};
-use crate::definition::Definition;
+use crate::definition::{Definition, OverlapPolicy};
 use crate::ids::{RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::params::Values;
 use crate::run::{Reason, Report, Run, RunEvent, Series, Trigger};
@@ -124,9 +124,11 @@ impl Step<'_> {
         let slot = &self.state.slots[&id];
         let waiting_max = slot.schedule.definition.policies.overlap.waiting_max();
         let waiting: Vec<_> = slot.lanes().waiting.iter().copied().collect();
+        waiting.iter().skip(1).for_each(|run| self.keep_offered_window(*run));
         let mut count = waiting.len();
         for (older, newer) in waiting.iter().zip(waiting.iter().skip(1)) {
             if count > waiting_max
+                && !self.state.has_decided_window(&self.state.runs[newer])
                 && self.state.adjoins(*older, *newer)
                 && may_merge(&waits[older], &waits[newer])
             {
@@ -285,6 +287,9 @@ impl State {
             return Err(Rejection::Malformed { why: "schedules have no chains below feature level 7" });
         }
         let refusal = |problem| Rejection::Chain { key: key.clone(), problem };
+        if definition.policies.overlap == OverlapPolicy::CancelRunning {
+            return Err(refusal(ChainProblem::CancelsRunning));
+        }
         if let Some(path) = self.circle(key, definition, assumed) {
             return Err(refusal(ChainProblem::Circle(path)));
         }

@@ -110,10 +110,25 @@ impl Guard<'_> {
         if ahead.is_some_and(|ahead| !ahead.within(Window::new(own.start, newest)).is_empty()) {
             return wait(newest, Obstacle::Backfill);
         }
-        let is_lenient = !is_backfill
-            && [self.schedule, other].iter().all(|it| it.definition.liveness.owes == Owes::Latest);
+        let is_lenient = !is_backfill && both_owe_latest(self.schedule, other);
+        // The row may come from a former leader, whose instants this one does not have.
+        let newest = newest.min(other.handed_until);
+        let is_missed = || {
+            let stored = self.schedule.coverage().and_then(|coverage| coverage.stretch_at(run.nominal_at));
+            stored.is_some_and(|stretch| stretch.kind == Kind::Missed)
+        };
         match named.when.rule(&named.periods, own, newest, is_lenient) {
+            // An instant that was skipped beside a running run ends with that run.
+            Ruling::Go
+                if named.when == When::Ended && named.periods.state_at(newest) == Some(Kind::Missed) =>
+            {
+                let is_cause = |it: &&Run| it.attempt.0 > 0 && !it.beside && it.nominal_at < newest;
+                let cause = self.state.active_runs(other.id).find(is_cause);
+                cause.map_or(Ok(None), |cause| wait(newest, Obstacle::Open(cause.id)))
+            }
             Ruling::Go => Ok(None),
+            // Nobody has judged yet whether a missed period needs its run.
+            Ruling::NotNeeded if is_missed() => Err(Reason::NotNeeded),
             // A person has asked for this very period.
             Ruling::Excused | Ruling::NotNeeded if run.trigger == Trigger::Repeat => Ok(None),
             Ruling::Excused => Err(Reason::AfterExcused),
@@ -129,6 +144,11 @@ impl Guard<'_> {
             }
         }
     }
+}
+
+/// Reports whether a link between two schedules is lenient: it reads only the newest moment.
+fn both_owe_latest(one: &Schedule, other: &Schedule) -> bool {
+    [one, other].iter().all(|it| it.definition.liveness.owes == Owes::Latest)
 }
 
 impl State {
@@ -149,6 +169,20 @@ impl State {
     pub fn named_by<'a>(&'a self, schedule: &'a Schedule) -> impl Iterator<Item = (&'a Schedule, When)> {
         let links = schedule.definition.links().iter().filter(|_| !schedule.is_deleted());
         links.filter_map(|link| Some((self.beside(&schedule.key, &link.schedule)?, link.when)))
+    }
+
+    /// Reports whether the strict links of a schedule let a released run cover some earlier time, too (AFTER-1).
+    pub(super) fn may_cover(&self, id: ScheduleId, window: Window) -> bool {
+        let schedule = &self.slots[&id].schedule;
+        self.named_by(schedule).filter(|(other, _)| !both_owe_latest(schedule, other)).all(|(other, when)| {
+            let rule = |it: &Schedule| when.rule(&self.periods(it.id), window, window.end, false);
+            let items = self.items_under(other).filter(|item| item.created_at < window.end);
+            let mut rulings: Vec<_> = items.map(rule).collect();
+            if rulings.is_empty() {
+                rulings.push(rule(other));
+            }
+            rulings.contains(&Ruling::Go) && !rulings.iter().any(|it| matches!(it, Ruling::Wait(_)))
+        })
     }
 
     /// The schedule of a name in the namespace of a key.

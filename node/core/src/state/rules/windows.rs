@@ -2,7 +2,7 @@
 //!
 //! - WINDOW-1: when such a run may begin for the first time, it widens its window back over the time that is not served. It stops at time
 //!   that is served, held by another run, blurred or dismissed. Remedies, and triggers that run beside others, keep
-//!   their windows.
+//!   their windows. A run of a chain also stops at time that its guard would not release.
 //! - WINDOW-2: a success serves the whole window. Any other ending books only the window that the run had before.
 //! - WINDOW-3: the window of a run does not grow after its first offer, because executors work by the offer.
 
@@ -17,9 +17,7 @@ impl Step<'_> {
     /// Decides the windows of the runs of a schedule that have just become ready.
     pub(super) fn widen_ready(&mut self, schedule: ScheduleId) {
         let slot = &self.state.slots[&schedule];
-        let is_decided = |id: &RunId| {
-            slot.schedule.coverage().is_some_and(|coverage| coverage.own_starts.contains_key(id))
-        };
+        let is_decided = |id: &RunId| self.state.has_decided_window(&self.state.runs[id]);
         let ready = slot.lanes().ready.clone();
         let undecided: Vec<_> = ready.into_iter().filter(|id| !is_decided(id)).collect();
         for id in undecided {
@@ -34,6 +32,15 @@ impl Step<'_> {
             };
             let start = self.reach_back(id, own);
             self.set_window(id, start, own);
+        }
+    }
+
+    /// Decides the window of a row of a chain that was offered before an older row, which must not merge into it (WINDOW-3).
+    pub(super) fn keep_offered_window(&mut self, id: RunId) {
+        let run = &self.state.runs[&id];
+        if self.state.ready.contains(&id) && !self.state.has_decided_window(run) {
+            let (schedule, start) = (run.schedule, run.window_start_at);
+            self.state.change_coverage(schedule, |coverage| _ = coverage.own_starts.insert(id, start));
         }
     }
 
@@ -92,12 +99,21 @@ impl Step<'_> {
             let Some(stretch) = stretch.filter(|stretch| is_left_to_the_next(stretch.kind)) else {
                 return start;
             };
-            start = held.map_or(stretch.start, |(window, _)| window.end.max(stretch.start));
+            let wider = held.map_or(stretch.start, |(window, _)| window.end.max(stretch.start));
+            if !is_trigger && !self.state.may_cover(schedule, Window::new(wider, start)) {
+                return start;
+            }
+            start = wider;
         }
     }
 }
 
 impl State {
+    pub(super) fn has_decided_window(&self, run: &Run) -> bool {
+        let coverage = self.slots[&run.schedule].schedule.coverage();
+        coverage.is_some_and(|coverage| coverage.own_starts.contains_key(&run.id))
+    }
+
     pub(super) fn covers_since_success(&self, run: &Run) -> bool {
         let policies = &self.slots[&run.schedule].schedule.definition_of(run.generation).policies;
         policies.window == WindowPolicy::SinceSuccess
