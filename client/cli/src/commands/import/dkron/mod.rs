@@ -167,6 +167,7 @@ impl Reader<'_> {
         let short = job.non_empty("name")?.ok_or("name: is missing")?;
         let name = self.args.import.name(self.namespace, short)?;
         let (mut remarks, mut after) = (Remarks::default(), Vec::new());
+        let follows_fan_out = parent.as_ref().is_some_and(|parent| parent.schedule.each.is_some());
         let (start, end) = (instant(job, "starts_at")?, instant(job, "expires_at")?);
         // `expires_at` includes the last instant in Dkron; the end excludes it in Belfry.
         let end = end.map(|end| end.saturating_add(1));
@@ -176,8 +177,8 @@ impl Reader<'_> {
         // Dkron ignores the schedule of a dependent job.
         let (expression, when) = if let Some(parent) = parent {
             let schedule = text::short_name(&parent.name).to_owned();
-            remarks.note(format!("a trigger of {schedule} starts it only with --downstream"));
-            if parent.schedule.each.is_some() {
+            remarks.note(format!("a plain trigger of {schedule} does not start it"));
+            if follows_fan_out {
                 remarks.change(
                     "parent_job",
                     format!("here it waits for {schedule} on all hosts, also on one that is away"),
@@ -206,7 +207,7 @@ impl Reader<'_> {
                 "processor `{processor}`: the tail of the output is in the ledger, `belfry run get`"
             ));
         }
-        let (executor_labels, is_fan_out) = executor_labels(job, &mut remarks)?;
+        let (executor_labels, is_fan_out) = executor_labels(job, follows_fan_out, &mut remarks)?;
         let attempt_timeout = target::attempt_timeout(job, self.args.import.attempt_timeout, &mut remarks)?;
         let pause = job.flag("disabled")?.then(|| "disabled in Dkron".to_owned());
         remarks.not_carried.extend(job.besides(&KNOWN));
@@ -392,6 +393,7 @@ fn completion(
 /// if the job is to run on each of them.
 fn executor_labels(
     job: &Node<'_>,
+    follows_fan_out: bool,
     remarks: &mut Remarks,
 ) -> Result<(BTreeMap<String, String>, bool), String> {
     let mut labels = BTreeMap::new();
@@ -409,14 +411,15 @@ fn executor_labels(
         labels.insert(tag, value);
         count = [count, number].into_iter().flatten().min();
     }
-    let is_fan_out = count.is_none() && !job.flag("ephemeral")?;
+    // A schedule with items can neither delete itself nor run after another one with items.
+    let is_fan_out = count.is_none() && !job.flag("ephemeral")? && !follows_fan_out;
     match count {
         Some(1) => {}
         Some(count) => {
             remarks.change("tags", format!("there {count} nodes run it at once; here one executor does"))
         }
         None if !is_fan_out => {
-            remarks.change("tags", "there every matching node runs it; here one executor does, because it is ephemeral");
+            remarks.change("tags", "there every matching node runs it; here one executor does, because it is ephemeral or its parent runs on every host");
         }
         None if labels.is_empty() => remarks.change(
             "tags",
@@ -538,6 +541,7 @@ mod tests {
             (r#""parent_job": "link", "schedule": "@hourly""#, "after x-link, one: "),
             (r#""parent_job": "head", "tags": {"role": "web"}"#, "after x-head, each: "),
             (r#""parent_job": "hosts""#, "after x-hosts, one: parent_job"),
+            (r#""parent_job": "hosts", "tags": {"a": "b"}"#, "after x-hosts, one: parent_job tags"),
             (r#""parent_job": "head", "concurrency": "forbid""#, "after x-head, one: concurrency"),
             (
                 r#""parent_job": "head", "expires_at": "2030-01-01T00:00:00Z""#,
