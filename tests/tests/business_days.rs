@@ -73,7 +73,7 @@ async fn a_calendar_that_changes_pays_nobody_twice() {
     cli(&cluster, "calendar set holidays --day none", &[]).await;
     cli(&cluster, "schedule set edited --on-holiday none --workweek none", &[]).await;
     let described = cli(&cluster, "schedule describe moved", &[]).await;
-    assert!(described.contains("already fired on another day") || now_ms() >= due, "{described}");
+    assert!(described.contains("already fired at another time") || now_ms() >= due, "{described}");
     let report = cluster.cli(&[1], &["report"]).await.unwrap().stdout;
     assert!(report.contains("Calendar default/holidays end") && report.contains(&today), "{report}");
 

@@ -123,6 +123,14 @@ impl Calendars {
         self.changed_at
     }
 
+    /// Returns true if a calendar that the timing excludes was changed after a revision. Only those move instants.
+    pub fn has_new_holidays(&self, timing: &Timing, since: Revision) -> bool {
+        let uses = definition::declared_timing(timing).calendars;
+        self.used.iter().zip(uses).any(|(((_, revision), _), used)| {
+            *revision > since && used.mode() == belfry_proto::v1::calendar_use::Mode::Exclude
+        })
+    }
+
     /// Returns true if the timing uses no calendars.
     pub fn is_empty(&self) -> bool {
         self.used.is_empty()
@@ -308,17 +316,9 @@ impl Timings {
     }
 }
 
-/// Reads the occurrences of a schedule that have passed, for its timing or for a new one. If none were noted and the
-/// timing moves, the rows so far were those of unmoved instants.
+/// Reads the occurrences of a schedule that have passed, for its timing or for a new one.
 pub fn occurrences(schedule: &Schedule, timing: &Timing) -> Occurrences {
-    let noted = &schedule.rare().occurrences;
-    let is_new = !schedule.definition.timing.moves || schedule.handed_until < schedule.watermark;
-    let has_unnoted_rows =
-        timing.moves && is_new && noted.is_empty() && schedule.handed_until > schedule.created_at;
-    match has_unnoted_rows.then(|| TimeZone::parse(&timing.time_zone)) {
-        Some(Ok(zone)) => Occurrences::unmoved_until(schedule.handed_until.0, &zone),
-        Some(Err(_)) | None => Occurrences::decode(noted),
-    }
+    Occurrences::decode(schedule.unmoved_rows(timing).as_ref().unwrap_or(&schedule.rare().occurrences))
 }
 
 /// Computes the delay between the nominal and the scheduled time of a run. It is stable for a schedule, and

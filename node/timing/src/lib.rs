@@ -31,7 +31,7 @@
 //!   is enough.
 //! - COMP-1 to COMP-5 are in `composition`, RULE-1 to RULE-4 in `calendar_rule`, CAL-1 and CAL-2 in
 //!   `calendar`, SPREAD-1 and SPREAD-2 in `spread`, QUARTZ-1 to QUARTZ-3 in `cron::quartz`, WORK-1 and
-//!   WORK-2 in `wall::working`, ONCE-1 and ONCE-2 in `occurrences`.
+//!   WORK-2 in `wall::working`, ONCE-1 to ONCE-3 in `occurrences`.
 
 mod budget;
 mod calendar;

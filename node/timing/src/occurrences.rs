@@ -3,9 +3,11 @@
 //! An occurrence has an identity that no calendar changes: its unmoved day, or the month and the number of its working
 //! day, and its time of day. A move keeps the order of days and the time of day (WORK-2). So when an occurrence has
 //! passed, all others of its series have passed whose day and time of day are both not later. A few points cover them all.
+//! That holds only for the rules of that time, so a day that still lies ahead has a point of its own.
 //!
 //! - ONCE-1: an instant does not fire if all of its occurrences have had a row.
 //! - ONCE-2: an occurrence that a calendar moves into the past is overdue, unless it meets one that has had a row there.
+//! - ONCE-3: after the last time of a day, the whole day is done with. An edit to a later time does not repeat it.
 
 use crate::{
     Budget, HORIZON_UNIX_MILLIS, Spent, Timing,
@@ -15,7 +17,7 @@ use crate::{
     zone::TimeZone,
 };
 
-/// Older points that are kept. Only edits leave more behind than two for each rule and number of a working day.
+/// Older points that are kept. Only edits and long holidays leave more than a few for each rule.
 const KEPT_MAX: usize = 256;
 
 /// Limit on the rounds of one search. Each passes at least one instant that has had its row, or that is excluded.
@@ -34,6 +36,8 @@ struct Point {
     number: i8,
     /// False if it only lies before the creation or an edit of the schedule.
     has_row: bool,
+    /// It has fired before its day, and stands for no earlier day.
+    is_early: bool,
 }
 
 /// The occurrences of one rule, or of one number of its working days.
@@ -44,12 +48,21 @@ struct Series<'a> {
 }
 
 impl Occurrences {
-    /// Reads the stored form.
+    /// Reads the stored form: points, or the text `~LAST NEXT ZONE` about a timing that did not move.
     pub fn decode(bytes: &[u8]) -> Occurrences {
+        if let Some(text) = bytes.strip_prefix(b"~") {
+            return Self::unmoved(text).unwrap_or_default();
+        }
         let point = |bytes: &[u8; 8]| {
             let packed = i64::from_le_bytes(*bytes);
             let (day, second) = split(packed >> 16);
-            Point { day, second, number: bytes[1].cast_signed(), has_row: bytes[0] == 1 }
+            Point {
+                day,
+                second,
+                number: bytes[1].cast_signed(),
+                has_row: bytes[0] & 1 != 0,
+                is_early: bytes[0] & 2 != 0,
+            }
         };
         Occurrences(bytes.as_chunks().0.iter().map(point).collect())
     }
@@ -58,16 +71,24 @@ impl Occurrences {
     pub fn encode(&self) -> Vec<u8> {
         let packed = |point: &Point| {
             let number = i64::from(point.number.cast_unsigned());
-            (point.day * DAY_SECONDS + point.second) << 16 | number << 8 | i64::from(point.has_row)
+            (point.day * DAY_SECONDS + point.second) << 16
+                | number << 8
+                | i64::from(point.is_early) << 1
+                | i64::from(point.has_row)
         };
         self.0.iter().flat_map(|point| packed(point).to_le_bytes()).collect()
     }
 
-    /// The occurrences of a schedule whose instants up to `instant` have fired without being moved.
-    pub fn unmoved_until(instant: i64, zone: &TimeZone) -> Occurrences {
-        let (day, second) = split(zone.last_wall_passed(instant.div_euclid(1000)));
-        let point = |day, second| Point { day, second, number: 0, has_row: true };
-        Occurrences(vec![point(day, second), point(day - 1, DAY_SECONDS - 1)])
+    /// The occurrences of a timing that has fired up to the instant LAST without moving, and would fire next at NEXT.
+    fn unmoved(text: &[u8]) -> Option<Occurrences> {
+        let mut words = str::from_utf8(text).ok()?.splitn(3, ' ');
+        let (last, next) = (words.next()?.parse::<i64>().ok()?, words.next()?.parse::<i64>().ok());
+        let zone = TimeZone::parse(words.next()?).ok()?;
+        let wall = |instant: i64| split(zone.last_wall_passed(instant.div_euclid(1000)));
+        let (day, second) = wall(last);
+        let second = if next.is_some_and(|next| wall(next).0 <= day) { second } else { DAY_SECONDS - 1 };
+        let point = |day, second| Point { day, second, number: 0, has_row: true, is_early: false };
+        Some(Occurrences(vec![point(day, second), point(day - 1, DAY_SECONDS - 1)]))
     }
 
     /// Notes that the instants up to `until` have passed. `has_row` is false if the schedule or a calendar was changed then.
@@ -81,12 +102,31 @@ impl Occurrences {
         let all = movable(timing, budget)?;
         self.0.retain(|point| point.has_row);
         self.0.truncate(KEPT_MAX);
-        for series in all {
-            self.0.extend(series.latest(until).map(|wall| Point { has_row, ..series.at(wall).1 }));
+        for series in &all {
+            for wall in series.latest(until) {
+                let (fired, newest) = (split(wall).0, Point { has_row, ..series.at(wall).1 });
+                let goes_on = |other: &Series<'_>| {
+                    other.number == series.number
+                        && other.walker.from(wall + 1).is_some_and(|next| split(next).0 == fired)
+                };
+                let second = if all.iter().any(goes_on) { newest.second } else { DAY_SECONDS - 1 };
+                if newest.day <= fired {
+                    self.0.push(Point { second, ..newest });
+                    continue;
+                }
+                self.0.push(Point { day: fired - 1, second: DAY_SECONDS - 1, ..newest });
+                let named = (fired..=newest.day).filter(|day| series.walker.days.names(*day));
+                self.0.extend(named.take(KEPT_MAX).map(|day| Point {
+                    day,
+                    second,
+                    is_early: true,
+                    ..newest
+                }));
+            }
         }
         self.0.sort_unstable_by(|one, other| other.cmp(one));
         for point in std::mem::take(&mut self.0) {
-            if !self.covers(point) {
+            if !self.covering(point).any(|known| point.is_early || !known.is_early) {
                 self.0.push(point);
             }
         }
@@ -160,7 +200,8 @@ impl Occurrences {
     /// The points that stand for another one. Only a point with a row stands for a point with a row.
     fn covering(&self, point: Point) -> impl Iterator<Item = &Point> {
         self.0.iter().filter(move |known| {
-            let is_later = known.day >= point.day && known.second >= point.second;
+            let has_day = if known.is_early { known.day == point.day } else { known.day >= point.day };
+            let is_later = has_day && known.second >= point.second;
             is_later && known.number == point.number && (known.has_row || !point.has_row)
         })
     }
@@ -196,7 +237,7 @@ impl Series<'_> {
     fn at(&self, wall: i64) -> (Point, Point) {
         let (day, second) = split(wall);
         let (oldest, newest) = self.walker.days.unmoved(day);
-        let point = |day| Point { day, second, number: self.number, has_row: false };
+        let point = |day| Point { day, second, number: self.number, has_row: false, is_early: false };
         (point(oldest), point(newest))
     }
 

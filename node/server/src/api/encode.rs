@@ -261,7 +261,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         let is_done = occurrences.next(timing, first - 1, &mut budget).ok()? != Some(first);
         is_done.then(|| {
             format!(
-                "{} does not fire: it has already fired on another day",
+                "{} does not fire: it has already fired at another time",
                 belfry_timing::format_time(first)
             )
         })

@@ -79,6 +79,8 @@ struct StaleSchedule {
     watermark: UnixMillis,
     occurrences: Occurrences,
     cause: Staleness,
+    /// The revision of the calendars that its next instant was computed with.
+    timed_with: Revision,
 }
 
 /// The event that made a schedule stale.
@@ -106,7 +108,9 @@ impl StaleSchedule {
         } else if !self.definition.timing.moves {
             occurrences.forget_before(watermark);
             occurrences.next(timing, after.0, budget)?
-        } else if occurrences.has_overdue(timing, after.0, budget)? {
+        } else if self.calendars.has_new_holidays(&self.definition.timing, self.timed_with)
+            && occurrences.has_overdue(timing, after.0, budget)?
+        {
             Some(after.0.max(watermark + 1))
         } else {
             // An occurrence that had passed without a row may be ahead again.
@@ -298,6 +302,7 @@ fn collect_stale(
                     watermark,
                     occurrences,
                     cause,
+                    timed_with: schedule.timed_with,
                 });
             }
             Err(fault) => give_up(id, schedule.generation, &fault, left_out),

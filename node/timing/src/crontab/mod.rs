@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use self::names::{lock_file, names, program_name};
-pub use self::user_column::{Shown, likely_user, shown};
+pub use self::user_column::{Shown, lacks_user, likely_user, shown};
 
 /// A line that can become a schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -92,6 +92,11 @@ pub fn likely_user(command: &str) -> Option<&str> {
     (may_be_user(first) && !first.contains('.') && (next.starts_with('/') || next == "cd")).then_some(first)
 }
 
+/// Reports whether a line of a system crontab lacks the user before its command.
+pub fn lacks_user(line: &str) -> bool {
+    split(split_expression(line).1, Form::System).is_err()
+}
+
 /// Splits off the user column, if the file has one.
 pub(super) fn split(rest: &str, form: Form) -> Result<(Option<String>, &str), String> {
     let first = first_word(rest);

@@ -118,6 +118,11 @@ impl Days {
         (first(from, named).unwrap_or(day), last(until, named).unwrap_or(day))
     }
 
+    /// Reports whether the rule names a day, before any move.
+    pub(crate) fn names(&self, day: i64) -> bool {
+        first(day, |month| self.in_month(month)) == Some(day)
+    }
+
     /// The numbers of its working days.
     pub(crate) fn numbers(&self) -> &[i8] {
         self.business.as_ref().map_or(&[], |business| &business.numbers)

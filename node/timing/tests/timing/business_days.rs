@@ -1,4 +1,4 @@
-//! Weeks, working days and periods that recur (RULE-4, WORK-1, WORK-2, COMP-5, ONCE-1, ONCE-2).
+//! Weeks, working days and periods that recur (RULE-4, WORK-1, WORK-2, COMP-5, ONCE-1 to ONCE-3).
 //!
 //! `client/python/tests/test_business_days.py` holds the instants against numpy and dateutil.
 
@@ -206,6 +206,38 @@ fn an_occurrence_does_not_meet_one_that_never_had_a_row() {
         let mut passed = Occurrences::default();
         passed.note(&pay(&[]), noon, has_row, &mut budget()).unwrap();
         assert_eq!(passed.has_overdue(&pay(&["2026-12-25"]), noon, &mut budget()), Ok(!has_row));
+    }
+}
+
+#[test]
+fn an_edit_repeats_no_day_and_passes_over_no_other() {
+    let noon = at("2026-12-24T12:00");
+    for (former, edited, policy, next) in [
+        (&["days=25 times=09:00"][..], "days=25 times=15:00", Some(OnHoliday::Previous), "2027-01-25T15:00"),
+        (&["days=25 times=09:00"], "days=25 times=10:00", Some(OnHoliday::Next), "2027-01-25T10:00"),
+        (&["days=25,26 times=09:00"], "days=25,26 times=10:00", None, "2027-01-25T10:00"),
+        (&["days=25 times=09:00", "days=25 times=18:00"], "days=25 times=18:00", None, "2026-12-25T18:00"),
+        (&["days=27 times=09:00"], "0 5 * * *", None, "2026-12-25T05:00"),
+        (&["days=27 times=09:00"], "0 15 * * *", None, "2026-12-24T15:00"),
+    ] {
+        let mut passed = Occurrences::default();
+        let former = timing(former, Some(OnHoliday::Previous), days(&["2026-12-25"]));
+        passed.note(&former, noon, true, &mut budget()).unwrap();
+        let (passed, timing) = (Occurrences::decode(&passed.encode()), timing(&[edited], policy, days(&[])));
+        assert_eq!(passed.next(&timing, noon, &mut budget()), Ok(Some(at(next))), "{edited}");
+    }
+}
+
+#[test]
+fn a_day_that_has_fired_unmoved_is_done_unless_it_had_a_later_time() {
+    let edited = timing(&["days=27 times=18:00"], Some(OnHoliday::Next), days(&[]));
+    for (last, pending, zone, next) in [
+        ("2026-12-27T09:00", "2027-01-27T09:00", "Europe/Berlin", "2027-01-27T18:00"),
+        ("2026-12-27T09:00", "2026-12-27T18:00", "Europe/Berlin", "2026-12-28T18:00"),
+        ("2026-12-26T22:00", "2027-01-26T22:00", "Asia/Tokyo", "2027-01-27T18:00"),
+    ] {
+        let passed = Occurrences::decode(format!("~{} {} {zone}", at(last), at(pending)).as_bytes());
+        assert_eq!(passed.next(&edited, at(last), &mut budget()), Ok(Some(at(next))), "{last} {pending}");
     }
 }
 

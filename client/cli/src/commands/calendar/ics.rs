@@ -23,6 +23,8 @@ const OCCURRENCES_MAX: usize = 50_000;
 /// The parts of a rule in RFC 5545. The parser would ignore any other.
 const RULE_PARTS: &str = "FREQ UNTIL COUNT INTERVAL BYSECOND BYMINUTE BYHOUR BYDAY BYMONTHDAY BYYEARDAY BYWEEKNO BYMONTH BYSETPOS WKST";
 
+const TOO_OFTEN: &str = "recurs too often: remove it, and give the calendar a period such as 22:00/06:00";
+
 const DAY: SignedDuration = SignedDuration::from_hours(24);
 
 /// An event, with its occurrences between two days.
@@ -150,8 +152,38 @@ fn unfolded(bytes: Vec<u8>) -> Result<String, String> {
                 "the RRULE `{rule:.80}` has a negative COUNT or INTERVAL: correct or remove it"
             ));
         }
+        // The search for the occurrences of such a rule can take many seconds.
+        if rule.contains("FREQ=SECONDLY") || rule.contains("FREQ=MINUTELY") {
+            return Err(format!("the RRULE `{rule:.80}` {TOO_OFTEN}"));
+        }
+        if let Some(part) = rule.split(';').find(|part| is_out_of_range(part)) {
+            return Err(format!(
+                "the RRULE `{rule:.80}` has a number out of range in `{part:.40}`: correct it"
+            ));
+        }
     }
     Ok(text.lines().flat_map(|line| [line.trim_end(), "\n"]).collect())
+}
+
+/// Reports whether a part of a rule has a number outside its range. The parser would read day 257 as day 1.
+fn is_out_of_range(part: &str) -> bool {
+    let Some((name, values)) = part.split_once('=') else { return false };
+    let (min, max): (i64, i64) = match name.trim() {
+        "BYSECOND" => (0, 60),
+        "BYMINUTE" => (0, 59),
+        "BYHOUR" => (0, 23),
+        "BYMONTH" => (1, 12),
+        "BYMONTHDAY" => (-31, 31),
+        "BYDAY" | "BYWEEKNO" => (-53, 53),
+        "BYYEARDAY" | "BYSETPOS" => (-366, 366),
+        "INTERVAL" => (0, 65_535),
+        _other => return false,
+    };
+    let is_valid = |number: i64| (min..=max).contains(&number) && (number != 0 || min == 0);
+    values
+        .split(',')
+        .map(|value| value.trim().trim_end_matches(char::is_alphabetic))
+        .any(|number| !number.is_empty() && !number.parse::<i64>().is_ok_and(is_valid))
 }
 
 /// Reads the events of one VCALENDAR.
@@ -361,9 +393,7 @@ fn expand(rule: &ICalendarRecurrenceRule, start: DateTime, until: DateTime) -> R
         return Err(format!("its RRULE is invalid: {}", error.error));
     }
     if found.events.len() == OCCURRENCES_MAX {
-        return Err(
-            "it recurs too often: remove it, and give the calendar a period such as 22:00/06:00".to_owned()
-        );
+        return Err(format!("it {TOO_OFTEN}"));
     }
     let civil = |second| Timestamp::from_second(second).map(|instant| TimeZone::UTC.to_datetime(instant));
     found
@@ -481,6 +511,8 @@ mod tests {
             ("FREQ=YEARLY", "FREQ=YEARLY;BYMONTH=13", "RRULE"),
             ("FREQ=YEARLY", "FREQ=YEARLY;COUNT=-1", "negative COUNT"),
             ("FREQ=YEARLY", "FREQ=MINUTELY", "recurs too often"),
+            ("FREQ=YEARLY", "FREQ=SECONDLY;BYSETPOS=2;BYSECOND=1", "recurs too often"),
+            ("FREQ=YEARLY", "FREQ=MONTHLY;BYMONTHDAY=257", "out of range in `BYMONTHDAY=257`"),
             ("W. Europe", "Middle Earth", "unknown time zone `Middle Earth Standard Time`"),
             ("Founding day\nEND:VEVENT", "Founding day", "line 21: `END:VCALENDAR` does not match"),
             ("Move\nEND:VEVENT\nEND:VCALENDAR", "Mo", "END:VEVENT is missing"),

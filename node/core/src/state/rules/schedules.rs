@@ -101,6 +101,9 @@ impl Step<'_> {
         if let Retime::From(next) = retime {
             let passed = self.may_retime(id, next)?;
             let waits = self.state.waits_for_its_end(id, &definition);
+            if let Some(rows) = self.state.slots[&id].schedule.unmoved_rows(&definition.timing) {
+                self.state.slot_mut(id).schedule.change_rare(|rare| rare.occurrences = rows);
+            }
             self.retime(id, next.filter(|_| !waits));
             if let Some(at) = passed.filter(|_| !waits) {
                 self.state.go_back_before(id, at);

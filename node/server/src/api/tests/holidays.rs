@@ -103,7 +103,7 @@ async fn a_follower_has_the_moved_instants_of_its_leader() {
     let facts = office.why("book", "01-21T09:00").await.facts;
     assert!(facts.iter().any(|fact| fact.text.contains("for 2027-01-22")), "{facts:?}");
     office.holidays(&[]).await;
-    let passed_over = "02-22T09:00; 2027-01-22T09:00:00Z does not fire: it has already fired on another day";
+    let passed_over = "02-22T09:00; 2027-01-22T09:00:00Z does not fire: it has already fired at another time";
     for id in ["pay", "book"] {
         assert_eq!(office.outlook(id).await, passed_over);
         assert_eq!(office.why(id, "01-22T09:00").await.finding(), pb::run_explanation::Finding::NotAnInstant);
@@ -170,6 +170,36 @@ async fn a_timing_that_moves_no_more_repeats_no_occurrence() {
     assert!(
         office.0.replica().read(|state| state.schedule_named(&key).unwrap().rare().occurrences.is_empty())
     );
+    office.0.stop().await;
+}
+
+#[tokio::test]
+async fn an_edit_of_the_time_or_the_zone_repeats_no_payday() {
+    for (rule, zone, next) in [
+        ("days=17 times=15:00", "UTC", "02-17T15:00"),
+        ("days=17 times=09:00", "Pacific/Honolulu", "02-17T19:00"),
+    ] {
+        let office = Office::open(&["01-01"]).await;
+        office.put(paying("days=17 times=09:00", pb::OnHoliday::Unspecified)).await;
+        office.go_to("01-17T12:00").await;
+        let mut edited = paying(rule, pb::OnHoliday::Next);
+        edited.timing.as_mut().unwrap().time_zone = zone.into();
+        office.put(edited).await;
+        let outlook = office.outlook("pay").await;
+        assert!(outlook.starts_with(next), "{outlook}");
+        office.0.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn a_wider_season_runs_no_past_payday() {
+    let mut seasonal = payday();
+    seasonal.timing.as_mut().unwrap().calendars[0].mode = pb::calendar_use::Mode::Include.into();
+    let office = Office::open(&["03-22"]).await;
+    office.put(seasonal).await;
+    office.go_to("01-25T12:00").await;
+    office.holidays(&["01-22", "03-22"]).await;
+    assert!(office.rows("pay").await.is_empty());
     office.0.stop().await;
 }
 

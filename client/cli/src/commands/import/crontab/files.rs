@@ -39,7 +39,8 @@ impl CrontabFile {
     /// A changed meaning that holds for all lines of the file.
     pub(super) fn change(&self, crontab: &Crontab, cron: Option<Cron>, has_owner: bool) -> Option<Change> {
         let meaning = if self.is_original {
-            let line = self.place(meaning::bad_line(crontab).filter(|_| cron != Some(Cron::Cronie))?);
+            let line =
+                self.place(meaning::bad_line(crontab, self.form).filter(|_| cron != Some(Cron::Cronie))?);
             format!(
                 "the cron of Debian and Ubuntu cannot read {line}, and so ignores the whole file; cronie runs the other lines"
             )

@@ -1,6 +1,6 @@
 //! The meaning of a crontab's line for its cron, and the differences from its meaning in Belfry.
 
-use belfry_timing::crontab::{Cron, Crontab, CrontabEntry};
+use belfry_timing::crontab::{Cron, Crontab, CrontabEntry, Form, lacks_user};
 
 use super::super::dialect::{self, Source, vixie};
 use super::super::plan::Remarks;
@@ -65,18 +65,21 @@ pub(super) fn remark_on_the_command(entry: &CrontabEntry, cron: Option<Cron>, re
     }
 }
 
-/// The first line whose time the cron of Debian and Ubuntu cannot read.
-pub(super) fn bad_line(crontab: &Crontab) -> Option<usize> {
+/// The first line whose time or user the cron of Debian and Ubuntu cannot read.
+pub(super) fn bad_line(crontab: &Crontab, form: Form) -> Option<usize> {
+    let is_setting = |line: &str| {
+        line.starts_with(|first: char| first.is_alphabetic() || "_'\"".contains(first)) && line.contains('=')
+    };
     let is_bad = |line: &str| {
         let time: Vec<&str> =
             line.split_whitespace().take(if line.starts_with('@') { 1 } else { 5 }).collect();
-        let is_setting = line.starts_with(|first: char| first.is_alphabetic() || "_'\"".contains(first))
-            && line.contains('=');
-        !is_setting && time != ["@reboot"] && vixie::Expression::parse(&time.join(" "), Cron::Debian).is_err()
+        time != ["@reboot"] && vixie::Expression::parse(&time.join(" "), Cron::Debian).is_err()
     };
     let entries = crontab.entries.iter().map(|entry| (entry.line, &entry.written));
     let lines = entries.chain(crontab.unsupported.iter().map(|line| (line.line, &line.text)));
-    lines.filter(|(_, text)| is_bad(text)).map(|(line, _)| line).min()
+    let bad_times = lines.filter(|(_, text)| !is_setting(text) && is_bad(text)).map(|(line, _)| line);
+    let refused = crontab.unsupported.iter().filter(|line| form == Form::System && !is_setting(&line.text));
+    bad_times.chain(refused.filter(|line| lacks_user(&line.text)).map(|line| line.line)).min()
 }
 
 /// Remarks on differences between the crons, if the user named none.
@@ -124,7 +127,7 @@ fn expression(written: &str, cron: Option<Cron>, remarks: &mut Remarks) -> Optio
 
 #[cfg(test)]
 mod tests {
-    use belfry_timing::crontab::{Form, read};
+    use belfry_timing::crontab::read;
 
     use super::*;
 
@@ -135,6 +138,14 @@ mod tests {
             source(&read(text, Form::User, cron).entries[0], cron, Some("UTC"), &mut remarks);
             remarks.changes.into_iter().map(|change| change.field).collect::<Vec<_>>().join(",")
         })
+    }
+
+    #[test]
+    fn a_system_line_without_a_user_is_bad() {
+        let bad = |text: &str, form| bad_line(&read(text, form, None), form);
+        assert_eq!(bad("0 2 * * * root /a\n*/5 * * * * cd /srv && ./tick\n", Form::System), Some(2));
+        assert_eq!(bad("0 2 * * * root /a\n@reboot root /b\n", Form::System), None);
+        assert_eq!(bad("0 2 * * * /a\n@reboot /b\n", Form::User), None);
     }
 
     #[test]

@@ -130,7 +130,7 @@ impl Reader<'_> {
         if !["", "oneshot", "simple", "exec", "idle"].contains(&kind.as_str()) {
             remarks.change("Type", format!("is {kind} there; here a run ends when its command exits"));
         }
-        let (command, what) = unit.command(&mut service, kind == "oneshot", &mut remarks)?;
+        let (command, what, programs) = unit.command(&mut service, kind == "oneshot", &mut remarks)?;
         // Persistent= has no effect on intervals, which begin anew after an outage.
         let catches_up = timer.flag("Timer.Persistent")? || when.source.is_none();
         if !catches_up {
@@ -140,7 +140,12 @@ impl Reader<'_> {
         }
         let misfire = if catches_up { pb::MisfirePolicy::Coalesce } else { pb::MisfirePolicy::Skip };
         let policies = pb::Policies {
-            attempt_timeout: Some(text::proto_duration(self.timeout(&mut service, &kind, &mut remarks)?)),
+            attempt_timeout: Some(text::proto_duration(self.timeout(
+                &mut service,
+                &kind,
+                programs,
+                &mut remarks,
+            )?)),
             misfire_policy: misfire.into(),
             misfire_window: defaults::misfire_window(misfire).map(text::proto_duration),
             ..Default::default()
@@ -167,9 +172,18 @@ impl Reader<'_> {
     }
 
     /// The limit of an attempt. The start of a oneshot service lasts until its end.
-    fn timeout(&self, service: &mut Settings, kind: &str, remarks: &mut Remarks) -> Result<Duration, String> {
-        let start =
-            [service.spans("Service.TimeoutSec")?, service.spans("Service.TimeoutStartSec")?].concat();
+    fn timeout(
+        &self,
+        service: &mut Settings,
+        kind: &str,
+        programs: usize,
+        remarks: &mut Remarks,
+    ) -> Result<Duration, String> {
+        // Both keys set the same limit, and the last one wins.
+        for (name, _) in service.all.iter_mut().filter(|(name, _)| name == "Service.TimeoutSec") {
+            "Service.TimeoutStartSec".clone_into(name);
+        }
+        let start = service.spans("Service.TimeoutStartSec")?;
         let run = service.spans("Service.RuntimeMaxSec")?;
         let Some(limit) = if kind == "oneshot" { start } else { run }.pop().flatten() else {
             remarks.note(unlimited(self.args.import.attempt_timeout));
@@ -177,6 +191,8 @@ impl Reader<'_> {
         };
         if limit > LONGEST {
             remarks.change("timeout", "is longer than the 30 days possible here");
+        } else if programs > 1 {
+            remarks.change("timeout", "limits a single command there; here all commands share it");
         }
         Ok(limit.min(LONGEST))
     }

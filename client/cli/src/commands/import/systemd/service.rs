@@ -42,13 +42,13 @@ impl Unit<'_> {
         Ok(expanded)
     }
 
-    /// The command of a service, and its lines for people.
+    /// The command of a service, its lines for people, and the number of programs that it starts.
     pub(super) fn command(
         &self,
         settings: &mut Settings,
         is_oneshot: bool,
         remarks: &mut Remarks,
-    ) -> Result<(pb::CommandTarget, String), String> {
+    ) -> Result<(pb::CommandTarget, String, usize), String> {
         let mut command = self.circumstances(settings, remarks)?;
         let mut script = vec!["set -ef".to_owned()];
         for file in settings.list("Service.EnvironmentFile") {
@@ -63,10 +63,13 @@ impl Unit<'_> {
             return Err(format!("{} has no ExecStart=", self.name));
         }
         let after = if is_oneshot { settings.list("Service.ExecStartPost") } else { Vec::new() };
-        let mut plain = None;
+        let (mut plain, mut count) = (None, 0_usize);
         for line in settings.list("Service.ExecStartPre").iter().chain(&main).chain(&after) {
-            for words in words(line)?.split(|word| word == ";").filter(|words| !words.is_empty()) {
-                let words = words.iter().map(|word| self.expand(if word == r"\;" { ";" } else { word }));
+            for words in words(line)?.split(|(raw, _)| *raw == ";").filter(|words| !words.is_empty()) {
+                count += 1;
+                let words = words
+                    .iter()
+                    .map(|(raw, word)| self.expand(if *raw == r"\;" { ";" } else { word.as_str() }));
                 let mut words = words.collect::<Result<Vec<_>, _>>()?;
                 let start = words[0].find(|sign| !"-+!:@|".contains(sign)).unwrap_or_default();
                 let prefixes: String = words[0].drain(..start).collect();
@@ -103,7 +106,7 @@ impl Unit<'_> {
             Some(argv) => command.argv = argv,
             None => command.shell = script.join("\n"),
         }
-        Ok((command, main.join("; ")))
+        Ok((command, main.join("; "), count))
     }
 
     /// The user, the folder and the variables.
@@ -129,7 +132,7 @@ impl Unit<'_> {
         let working_directory = self.expand(folder.trim_start_matches('-'))?;
         let mut command = pb::CommandTarget { user, working_directory, ..Default::default() };
         for line in settings.list("Service.Environment") {
-            for word in words(&line)? {
+            for (_, word) in words(&line)? {
                 match self.expand(&word)?.split_once('=') {
                     Some((name, value)) => {
                         drop(command.environment.insert(name.to_owned(), value.to_owned()))
@@ -144,15 +147,18 @@ impl Unit<'_> {
 }
 
 /// Splits a line at blanks outside of quotes, and replaces escapes. An unknown escape stays.
-fn words(line: &str) -> Result<Vec<String>, String> {
-    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
+/// Each word comes with its raw text up to the first blank, because only a bare `;` separates commands.
+fn words(line: &str) -> Result<Vec<(&str, String)>, String> {
+    let (mut words, mut word, mut quote) = (Vec::new(), None::<(&str, String)>, None);
     let mut signs = line.chars();
     while let Some(sign) = signs.next() {
         if sign.is_ascii_whitespace() && quote.is_none() {
             words.extend(word.take());
             continue;
         }
-        let word = word.get_or_insert_default();
+        let rest = &line[line.len() - signs.as_str().len() - sign.len_utf8()..];
+        let (_, word) = word
+            .get_or_insert_with(|| (rest.split_ascii_whitespace().next().unwrap_or_default(), String::new()));
         match sign {
             '"' | '\'' if quote.is_none_or(|open| open == sign) => quote = quote.xor(Some(sign)),
             '\\' => match signs.next().unwrap_or('\\') {

@@ -58,6 +58,7 @@ fn a_program_gets_the_words_that_systemd_gives_it() {
             "[one][two][two][two two]",
         ),
         ("ExecStart=SHOW one ; SHOW \"two two\"", "[one][two two]"),
+        (r#"ExecStart=SHOW a ';' b ";" '\;' ; SHOW c"#, r"[a][;][b][;][\;][c]"),
         ("ExecStart=SHOW / >/dev/null & \\; \\\n# a comment\nls", "[/][>/dev/null][&][;][ls]"),
         (
             "Environment=A=*\nExecStart=SHOW $A * a$A $$A '${A}b$' $NONE ${NONE} ''",
@@ -92,6 +93,8 @@ fn a_setting_is_carried_or_reported() {
         ),
         ("", "DynamicUser=yes\nType=forking\nExecStartPost=/b", "Type DynamicUser ExecStartPost"),
         ("", "Environment=\"A='b c'\"\nExecStart=/b $A\nWorkingDirectory=-/a", "WorkingDirectory ExecStart"),
+        ("", "TimeoutStartSec=1h", ""),
+        ("", "TimeoutStartSec=1h\nExecStart=/b", "timeout"),
         ("", "ExecStart={{ folder }}/b\nstray words", "command stray words"),
     ] {
         let draft = pair(&format!("OnCalendar=daily\n{timer}"), &format!("ExecStart=/a\n{service}"), &[]);
@@ -122,7 +125,7 @@ fn a_refusal_names_its_cause() {
 
 #[test]
 fn users_outages_and_limits_are_those_of_the_units() {
-    let system = pair("OnCalendar=daily", "ExecStart=%h/a\nTimeoutStartSec=90", &[]).unwrap();
+    let system = pair("OnCalendar=daily", "ExecStart=%h/a\nTimeoutStartSec=10\nTimeoutSec=90", &[]).unwrap();
     let own =
         pair("OnCalendar=daily\nPersistent=1", "ExecStart=%h/a\nTimeoutSec=infinity", &["--user", "anna"]);
     let [system, own] = [system, own.unwrap()].map(|draft| {
