@@ -62,7 +62,7 @@ fn weeks_are_counted_over_a_year_of_53_and_a_change_of_the_clocks() {
     let timing = rule("weekdays=FRI weeks=6 from=2026-12-25 times=09:00", &berlin());
     check(&timing, &["12-25T09:00", "02-05T09:00", "03-19T09:00", "04-30T09:00"]);
     assert_eq!(timing.previous(at("2026-12-25T09:00")), None);
-    assert!(timing.describe().starts_with("At 09:00 on Friday of every 6th week from 2026-12-25 by"));
+    assert!(timing.describe().starts_with("At 09:00 on Friday of every 6th week from 2026-12-25 in"));
 }
 
 #[test]

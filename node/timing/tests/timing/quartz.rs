@@ -56,7 +56,7 @@ fn years_begin_and_end_a_rule() {
     );
     assert_eq!(timing.previous(i64::MAX), timing.between(0, i64::MAX).last());
     assert_ne!(timing, read("0 0 9 1 1 ? 2027").unwrap());
-    assert!(timing.describe().starts_with("At 09:00 on day 1 of the month in January of 2027 and 2029 by"));
+    assert!(timing.describe().starts_with("At 09:00 on day 1 of the month in January of 2027 and 2029 in"));
     assert!(
         read("0 0 * * * ? 2027-2030")
             .unwrap()
