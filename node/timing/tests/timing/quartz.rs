@@ -61,7 +61,7 @@ fn years_begin_and_end_a_rule() {
         read("0 0 * * * ? 2027-2030")
             .unwrap()
             .describe()
-            .starts_with("Every hour on the hour in 2027 to 2030 by")
+            .starts_with("Every hour on the hour in 2027 to 2030 in")
     );
     assert_eq!(
         fires(&read("59 59 23 31 12 ? 2100").unwrap(), "2026-01-01T00:00"),
