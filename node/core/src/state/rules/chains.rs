@@ -19,6 +19,7 @@ impl Step<'_> {
     /// Makes the rows of the followers of a schedule that has fired, and of theirs (AFTER-3).
     pub(super) fn fire_followers(&mut self, leader: ScheduleId, window: Window, tally: &mut FireTally) {
         let mut next: Vec<_> = self.state.followers(leader).collect();
+        self.is_firing_followers = true;
         while let Some(id) = next.pop() {
             let is_backfilled = self.state.open_backfill(id).is_some();
             let schedule = &mut self.state.slot_mut(id).schedule;
@@ -35,6 +36,7 @@ impl Step<'_> {
             next.extend(self.state.followers(id));
             next.extend(self.state.items_under(&self.state.slots[&id].schedule).rev().map(|item| item.id));
         }
+        self.is_firing_followers = false;
     }
 
     /// Judges the runs that wait for what this command has changed, until nothing changes any more (AFTER-2).
@@ -96,7 +98,9 @@ impl Step<'_> {
         if rows.is_empty() {
             return;
         }
-        self.note_awaited(id, &rows);
+        if !self.is_firing_followers {
+            self.note_awaited(id, &rows);
+        }
         let Some(guard) = self.state.guard(&self.state.slots[&id].schedule) else { return };
         let decisions: Vec<_> =
             rows.into_iter().map(|run| (run, guard.decide(&self.state.runs[&run]))).collect();
