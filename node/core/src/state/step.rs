@@ -28,8 +28,8 @@ pub(super) struct Step<'a> {
     pub(super) noted: Option<Box<Change>>,
     /// Schedules to settle at the end, because a schedule of their chain has changed.
     pub(super) woken: BTreeSet<ScheduleId>,
-    /// The followers of a schedule are getting their rows, so some of them may still lack this instant.
-    pub(super) is_firing_followers: bool,
+    /// The instant for which followers are getting their rows. Some of them may still lack it.
+    pub(super) firing_at: Option<UnixMillis>,
     /// Schedules that deleted themselves. They are forgotten at the end, because the rules may still read
     /// them.
     pub(super) leaving: Vec<ScheduleId>,
@@ -45,7 +45,7 @@ impl<'a> Step<'a> {
             changes: Changes::default(),
             noted: None,
             woken: BTreeSet::new(),
-            is_firing_followers: false,
+            firing_at: None,
             leaving: Vec::new(),
         }
     }

@@ -196,7 +196,8 @@ impl Api {
             let schedule = state.schedule_named(key)?;
             let timing = &state.timed_by(schedule).definition.timing;
             let calendars = self.0.timings.calendars(state, &key.namespace, timing);
-            let paused_at = schedule.pause.as_ref().map(|pause| pause.paused_at)?;
+            let paused_at =
+                state.items_under(schedule).chain([schedule]).find_map(|it| it.pause.as_ref())?.paused_at;
             Some((schedule.definition.clone(), timing.fixed_delay, calendars, paused_at))
         });
         let Some((definition, delay, calendars, paused_at)) = found else { return Ok(ResumeMissed::Skip) };

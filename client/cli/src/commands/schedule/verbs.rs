@@ -277,7 +277,12 @@ pub(crate) async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), F
         };
         say_holds(name, "is no longer paused by", holds_of(&before).iter().filter(is_lifted));
         say_holds(name, "stays paused by", holds_of(&resumed).iter());
-        if resumed.pause.is_none() {
+        if before.pause.is_none() && before.status.as_ref().is_some_and(|status| status.items.is_some()) {
+            prose(&format!(
+                "{} was not paused as a whole: the resume applies to its paused items",
+                names::shown(name)
+            ));
+        } else if resumed.pause.is_none() {
             say_skipped(name, before.pause.as_ref(), missed);
         }
         Ok(resumed)

@@ -19,7 +19,7 @@ impl Step<'_> {
     /// Makes the rows of the followers of a schedule that has fired, and of theirs (AFTER-3).
     pub(super) fn fire_followers(&mut self, leader: ScheduleId, window: Window, tally: &mut FireTally) {
         let mut next: Vec<_> = self.state.followers(leader).collect();
-        self.is_firing_followers = true;
+        self.firing_at = Some(window.end);
         while let Some(id) = next.pop() {
             let is_backfilled = self.state.open_backfill(id).is_some();
             let schedule = &mut self.state.slot_mut(id).schedule;
@@ -36,7 +36,7 @@ impl Step<'_> {
             next.extend(self.state.followers(id));
             next.extend(self.state.items_under(&self.state.slots[&id].schedule).rev().map(|item| item.id));
         }
-        self.is_firing_followers = false;
+        self.firing_at = None;
     }
 
     /// Judges the runs that wait for what this command has changed, until nothing changes any more (AFTER-2).
@@ -98,9 +98,7 @@ impl Step<'_> {
         if rows.is_empty() {
             return;
         }
-        if !self.is_firing_followers {
-            self.note_awaited(id, &rows);
-        }
+        self.note_awaited(id, &rows);
         let Some(guard) = self.state.guard(&self.state.slots[&id].schedule) else { return };
         let decisions: Vec<_> =
             rows.into_iter().map(|run| (run, guard.decide(&self.state.runs[&run]))).collect();
@@ -153,7 +151,9 @@ impl Step<'_> {
         let schedule = &state.slots[&id].schedule;
         let mut notes = Vec::new();
         for (other, _) in state.named_by(schedule).skip(usize::from(schedule.definition.leader().is_some())) {
-            let next = state.next_instant(other);
+            let to_come =
+                self.firing_at.filter(|at| other.definition.leader().is_some() && other.watermark < *at);
+            let next = to_come.into_iter().chain(state.next_instant(other)).min();
             for run in rows.iter().map(|run| &state.runs[run]).filter(|run| run.is_guarded()) {
                 if schedule.awaited(run.id, other.id).is_none()
                     && next.is_none_or(|next| next > run.nominal_at)

@@ -1,5 +1,6 @@
 //! The guard of a chain, and its other readers. The invariants are those of [`crate::chain`].
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use crate::chain::{Obstacle, Ruling, Wait, When};
@@ -18,6 +19,8 @@ pub(super) struct Guard<'a> {
     state: &'a State,
     schedule: &'a Schedule,
     named: Vec<Named<'a>>,
+    /// The item that the last run waited for. It is often in the way of the next run, too.
+    last_item: Cell<Option<ScheduleId>>,
 }
 
 struct Named<'a> {
@@ -62,22 +65,46 @@ impl Guard<'_> {
         let (group, own) = (named.schedule, self.by_link(named, run));
         let noted = self.schedule.awaited(run.id, group.id).or(named.is_leader.then_some(run.nominal_at));
         let Some(newest) = noted.filter(|_| group.is_group() && run.is_guarded()) else { return own };
-        let mut decided = None;
-        for item in self.state.items_under(group).rev() {
-            if item.watermark < newest.min(group.watermark) {
+        let by_item = |item: &Schedule| {
+            if item.watermark < newest.min(group.watermark) && !item.is_deleted() {
                 return Ok(Some(Wait { schedule: item.id, at: newest, obstacle: Obstacle::NoRow }));
             }
-            let periods = self.state.periods(item.id);
-            match self.by_link(&Named { schedule: item, id: group.id, periods, ..*named }, run) {
-                Ok(Some(wait)) => return Ok(Some(wait)),
+            let (id, when, is_leader) = (group.id, named.when, named.is_leader);
+            self.by_link(
+                &Named { schedule: item, id, when, is_leader, periods: self.state.periods(item.id) },
+                run,
+            )
+        };
+        let last = self.last_item.get().and_then(|id| self.state.schedule(id));
+        let mut decided = None;
+        for item in last
+            .filter(|item| item.key.is_within(&group.key))
+            .into_iter()
+            .chain(self.state.items_under(group).rev())
+        {
+            match by_item(item) {
+                Ok(Some(wait)) => {
+                    self.last_item.set(Some(item.id));
+                    return Ok(Some(wait));
+                }
                 // A newer item has no part in that time.
                 Ok(None) if item.created_at >= newest && named.when != When::Failed => {}
                 Ok(None) => decided = Some(Ok(None)),
                 Err(reason) => decided = decided.or(Some(Err(reason))),
             }
         }
-        // No run will ever serve an instant that had no item.
-        decided.unwrap_or_else(|| own.and_then(|wait| wait.map_or(Ok(None), |_| Err(Reason::AfterExcused))))
+        let is_running = |item: &&Schedule| self.state.slots[&item.id].is_active();
+        let removed = self.state.removed_items_of(&group.key).filter(is_running);
+        if let Some(wait) = removed
+            .filter_map(|item| by_item(item).ok().flatten())
+            .find(|wait| matches!(wait.obstacle, Obstacle::Open(_)))
+        {
+            return Ok(Some(wait));
+        }
+        // No run will ever serve an instant that has no item.
+        let is_asked_for = matches!(run.trigger, Trigger::Repeat | Trigger::Backfill(_));
+        let is_awaited = newest > group.created_at.max(self.state.own_start(run)) && !is_asked_for;
+        decided.unwrap_or(own.and(if is_awaited { Err(Reason::AfterExcused) } else { Ok(None) }))
     }
 
     /// The wait of a run for one schedule, or the reason to skip it.
@@ -162,7 +189,7 @@ impl State {
             is_leader: follows && place == 0,
             periods: self.periods(other.id),
         });
-        Some(Guard { state: self, schedule, named: named.collect() })
+        Some(Guard { state: self, schedule, named: named.collect(), last_item: Cell::default() })
     }
 
     /// The schedules that a schedule names, in its order.

@@ -171,6 +171,22 @@ async fn every_item_gets_the_values_of_a_trigger() {
 }
 
 #[tokio::test]
+async fn the_resume_of_a_schedule_makes_up_for_the_pause_of_one_item() {
+    let alone = still().await;
+    put(&alone, hourly(listing(&["a"]))).await.unwrap();
+    let pause =
+        pb::PauseScheduleRequest { name: format!("{GROUP}@a"), reason: "move".into(), ..Default::default() };
+    alone.schedules().pause_schedule(pause).await.unwrap();
+    super::report::pass(&alone, Duration::from_hours(1)).await;
+    let missed = pb::resume_schedule_request::Missed::FireAll.into();
+    let resume = pb::ResumeScheduleRequest { name: GROUP.into(), missed, ..Default::default() };
+    alone.schedules().resume_schedule(resume).await.unwrap();
+    let grant = dial(&alone, hello("host")).await.take(1).await.remove(0);
+    assert_eq!((&*grant.item, grant.backfill), ("a", true));
+    alone.stop().await;
+}
+
+#[tokio::test]
 async fn an_executor_that_does_not_know_items_gets_none() {
     let alone = still().await;
     put(&alone, hourly(listing(&["a"]))).await.unwrap();
