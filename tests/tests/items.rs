@@ -17,16 +17,16 @@ const HOSTS: usize = 500;
 const PATIENCE: Duration = Duration::from_secs(120);
 
 /// Starts an executor that writes its name and the item of each run into the witness file.
-fn host(cluster: &Cluster, name: String, witness: &Path) -> (CancellationToken, JoinHandle<()>) {
+fn host(endpoints: Vec<String>, name: String, witness: &Path) -> (CancellationToken, JoinHandle<()>) {
     let file = Arc::new(std::fs::OpenOptions::new().create(true).append(true).open(witness).unwrap());
-    let builder = Executor::builder().endpoints(cluster.endpoints()).display_name(&name).label("role", "web");
+    let builder = Executor::builder().endpoints(endpoints).display_name(&name).label("role", "web");
     let executor = builder.handler("rotate", move |run: RunContext| {
         (&*file).write_all(format!("{name} {}\n", run.item.unwrap()).as_bytes()).unwrap();
         std::future::ready(Outcome::Succeeded)
     });
     let stop = CancellationToken::new();
     let running = executor.build().unwrap().run(stop.clone().cancelled_owned());
-    (stop, tokio::spawn(async { drop(running.await.unwrap()) }))
+    (stop, tokio::spawn(async { _ = running.await.unwrap() }))
 }
 
 /// The number of times that each line stands in a witness file.
@@ -58,15 +58,17 @@ pub(crate) async fn until(cluster: &Cluster, line: &str, text: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_500_hosts_the_one_that_is_away_is_named_and_runs_late() {
-    let cluster = Cluster::start(3, "").await.unwrap();
+    // An election on a busy machine would make all hosts dial again at once.
+    let cluster = Cluster::start(3, "[raft]\nelection_min_ms = 1500\nelection_max_ms = 3000").await.unwrap();
     let leader = cluster.wait_for_leader().await.unwrap();
     let witness = cluster.folder().join("witness");
     let name = |number: usize| format!("web-{number:03}");
-    let mut hosts: Vec<_> = (0..HOSTS).map(|number| host(&cluster, name(number), &witness)).collect();
+    let mut hosts: Vec<_> =
+        (0..HOSTS).map(|number| host(vec![cluster.endpoint(leader)], name(number), &witness)).collect();
     let create = "schedule create rotate --at 2099-01-01T00:00:00Z --each-executor --executor-label role=web \
         --start-grace 1s --handler rotate";
     cli(&cluster, create).await.ok().unwrap();
-    until(&cluster, "schedule describe rotate", "500 items").await;
+    until(&cluster, "schedule list", "(0/500 done)").await;
     let (stop, stopped) = hosts.swap_remove(7);
     stop.cancel();
     stopped.await.unwrap();
@@ -89,7 +91,7 @@ async fn of_500_hosts_the_one_that_is_away_is_named_and_runs_late() {
     hosts.iter().for_each(|(stop, _)| stop.cancel());
     futures_util::future::join_all(hosts.into_iter().map(|(_, stopped)| stopped)).await;
     cluster.lead(leader % 3 + 1).await.unwrap();
-    let _back = host(&cluster, name(7), &witness);
+    let _back = host(cluster.endpoints(), name(7), &witness);
     until(&cluster, "report rotate", "Items of default/rotate: 500 of 500 done").await;
     assert_eq!(lines(&witness), worked(&mut (0..HOSTS)));
 

@@ -21,6 +21,9 @@ const PERIOD: Duration = Duration::from_millis(250);
 /// A round is followed by a rest of this many times its length, so that large rosters take little of the leader's time.
 const REST_FACTOR: u32 = 20;
 
+/// Longest rest. A round seems long if its thread was held up, too.
+const REST_MAX: Duration = Duration::from_secs(5);
+
 /// Proposes changes of rosters until the reign ends.
 pub(super) async fn run(shared: Arc<Shared>, executors: Arc<Mutex<pb::ListExecutorsResponse>>) {
     let (began_at, mut rest) = (Instant::now(), PERIOD);
@@ -39,7 +42,7 @@ pub(super) async fn run(shared: Arc<Shared>, executors: Arc<Mutex<pb::ListExecut
             busy_for += update(&shared, group, &connected, began_at.elapsed() >= EXECUTORS_DIAL_FOR).await;
             tokio::task::yield_now().await;
         }
-        rest = PERIOD.max(busy_for * REST_FACTOR);
+        rest = (busy_for * REST_FACTOR).clamp(PERIOD, REST_MAX);
     }
 }
 

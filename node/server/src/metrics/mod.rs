@@ -71,7 +71,7 @@ const ENDS_BY_NAMESPACE: [&str; 5] = ["SUCCEEDED", "FAILED", "TIMED_OUT", "UNKNO
 /// The values of the label `trigger`, for rows that a leader makes.
 const TRIGGERS: [&str; 3] = ["timer", "catch_up", "manual"];
 /// The values of the label `what`, for the leader's own commands.
-const OWN_COMMANDS: [&str; 10] = [
+const OWN_COMMANDS: [&str; 11] = [
     "fire",
     "retime",
     "begin",
@@ -81,6 +81,7 @@ const OWN_COMMANDS: [&str; 10] = [
     "advance backfill",
     "prune",
     "rezone",
+    "roster",
     "raise feature level",
 ];
 /// The reasons of refused calls, as callers get them.
