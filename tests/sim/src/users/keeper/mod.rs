@@ -233,7 +233,8 @@ impl Keeper {
         let request = pb::ReportRunsRequest { parent: self.name.clone(), ..Default::default() };
         let answer =
             self.ask(None, |client, _| client.report_runs(request.clone())).await.unwrap_or_default();
-        let Some(report) = answer.schedules.into_iter().next() else { return Default::default() };
+        // An executor that was forgotten and has joined again has a report for each time.
+        let Some(report) = answer.schedules.into_iter().next_back() else { return Default::default() };
         let is_open = |count: &pb::schedule_report::StateCount| {
             matches!(count.state(), pb::run::State::Due | pb::run::State::Running)
         };
