@@ -217,7 +217,7 @@ impl<'a> Affected<'a> {
 }
 
 impl Why {
-    /// The same cause for another schedule, if it is the cause of one schedule.
+    /// Moves a cause of one schedule to another schedule. Other causes stay as they are.
     fn about(mut self, name: &str) -> Self {
         if let Why::PausedByFailures { schedule, .. }
         | Why::Unserved { schedule, .. }
