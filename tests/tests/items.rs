@@ -76,6 +76,7 @@ async fn of_500_hosts_the_one_that_is_away_is_named_and_runs_late() {
     let soon = belfry_sdk::UnixMillis(belfry_tests::scenario::now_ms() / 1000 * 1000 + 2000);
     let schedule = belfry_sdk::Schedule::at(soon).handler("rotate", &()).allow_past();
     cluster.client().unwrap().ensure(schedule).await.unwrap();
+    until(&cluster, "schedule list", "(499/500 done)").await;
     let named = "rotate waits for an executor that is away: web-007. Items of default/rotate: 499 of 500 done, 1 waiting";
     let report = until(&cluster, "report", named).await;
     assert!(
@@ -92,7 +93,7 @@ async fn of_500_hosts_the_one_that_is_away_is_named_and_runs_late() {
     futures_util::future::join_all(hosts.into_iter().map(|(_, stopped)| stopped)).await;
     cluster.lead(leader % 3 + 1).await.unwrap();
     let _back = host(cluster.endpoints(), name(7), &witness);
-    until(&cluster, "report rotate", "Items of default/rotate: 500 of 500 done").await;
+    until(&cluster, "report rotate", "Items of rotate: 500 of 500 done").await;
     assert_eq!(lines(&witness), worked(&mut (0..HOSTS)));
 
     until(&cluster, "executor list", "web-007").await;
