@@ -59,9 +59,9 @@ export function timelineChart(redraw, filter) {
     state, schedule: name && (name.includes("/schedules/") ? short(name) : `${short(name)}/-`), filter, from: new Date(from).toISOString(), to: new Date(to).toISOString(),
   });
 
-  /** @param {Lane} lane @param {Scale} scale @param {any[]} grid */
-  function draw({ name = "", cells = [], marks = [], text }, scale, grid) {
-    const { from, to, step } = scale;
+  /** @param {Lane} lane @param {Scale} scale @param {number} to - The end of the range. @param {any[]} grid */
+  function draw({ name = "", cells = [], marks = [], text }, scale, to, grid) {
+    const { from, step } = scale;
     const isChosen = chosen.name === name && chosen.at >= from;
     const isSchedule = name.includes("/schedules/");
     const notable = [...cells.filter(({ outcome }) => OUTCOMES[outcome]?.[1] || outcome === "OPEN").map(({ index = 0 }) => index), ...marks.map(({ cell = 0 }) => cell)];
@@ -94,7 +94,9 @@ export function timelineChart(redraw, filter) {
   }
 
   return ({ from_time: start, to_time: end, step, lanes = [], further_count: further, whole_from_time: whole, summary }) => {
-    const scale = { from: Date.parse(start), to: Date.parse(end), step: millis(step) };
+    const [from, to, width] = [Date.parse(start), Date.parse(end), millis(step)];
+    // The range may end inside its last cell, which is drawn whole.
+    const scale = { from, to: from + Math.ceil((to - from) / width) * width, step: width };
     const line = (/** @type {number} */ at, kind = "line") => h(kind, { x1: place(scale, at), x2: place(scale, at), y2: "100%" });
     const grid = [...ticks(scale).map((at) => line(at)), ...now() < scale.to ? [line(now(), "line.now")] : []];
     /** @type {any[]} */
@@ -102,10 +104,10 @@ export function timelineChart(redraw, filter) {
     let left = 0;
     for (const [index, lane] of lanes.entries()) {
       left = lane.further_count ?? left;
-      if (lane.name || lane.marks) rows.push(draw(lane, scale, grid));
+      if (lane.name || lane.marks) rows.push(draw(lane, scale, to, grid));
       if (!left || lanes[index + 1]?.name?.includes("/schedules/")) continue;
       const namespace = `namespaces/${lane.name?.split("/")[1]}`;
-      rows.push(h("p.further", {}, h("a", { href: runs(namespace, FAILED, scale.from, scale.to) }, `and ${count(left, "more schedule")}`)));
+      rows.push(h("p.further", {}, h("a", { href: runs(namespace, FAILED, from, to) }, `and ${count(left, "more schedule")}`)));
       left = 0;
     }
     const has = (/** @type {string} */ key) => lanes.some(({ cells = [], marks = [] }) => cells.some(({ outcome }) => outcome === key) || marks.some(({ kind }) => kind === key));

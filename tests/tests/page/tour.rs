@@ -34,6 +34,8 @@ impl Site {
         let script = "return axe.run({ resultTypes: ['violations'] }).then(({ violations }) => [
             ...violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`),
             ...performance.getEntriesByType('resource').map(({ name }) => name).filter((name) => new URL(name).host !== location.host),
+            ...[...document.querySelectorAll('svg.cells rect')].filter((cell) =>
+                cell.getBoundingClientRect().right > cell.ownerSVGElement.getBoundingClientRect().right + 1).map(() => 'a cell leaves its lane'),
             ...document.documentElement.scrollWidth > document.documentElement.clientWidth ? ['it scrolls sideways'] : [],
         ])";
         let mut found = Vec::new();
