@@ -3,7 +3,7 @@
 //! ```text
 //!   bin/report ──► scenarios ──► `belfry bench … -o json`, on clusters of real processes
 //!             ├──► postgres      the design that people use today, on a server of its own
-//!             └──► page          the text of these figures in docs/performance.md, as a pure function
+//!             └──► page          the table of these figures, as a pure function
 //! ```
 //!
 //! - REPORT-1: a scenario with a missed or a doubled run has failed, whatever its speed.

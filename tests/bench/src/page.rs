@@ -1,4 +1,4 @@
-//! Writes `docs/performance.md`, as a pure function of the measurements.
+//! Writes the table of all figures, as a pure function of the measurements.
 
 use std::fmt::Write as _;
 
@@ -47,10 +47,6 @@ pub struct Report {
     pub rows: Vec<Row>,
 }
 
-/// The comments in the page between which the figures stand.
-const BEGIN: &str = "<!-- measured: begin -->\n";
-const END: &str = "<!-- measured: end -->";
-
 /// The median: the middle value, or the mean of the two in the middle. `None` for an empty list.
 pub fn median(values: &[f64]) -> Option<f64> {
     let mut sorted = values.to_vec();
@@ -60,18 +56,8 @@ pub fn median(values: &[f64]) -> Option<f64> {
     Some(f64::midpoint(lower, upper))
 }
 
-/// Puts new figures in the place of the page's former ones. A page without a place for them becomes the figures
-/// alone.
-pub fn renewed(page: &str, report: &Report) -> String {
-    let around = page.split_once(BEGIN).and_then(|(head, rest)| Some((head, rest.split_once(END)?.1)));
-    match around {
-        Some((head, tail)) => format!("{head}{BEGIN}{}{END}{tail}", figures(report)),
-        None => figures(report),
-    }
-}
-
 /// The machine, and a line for each figure.
-fn figures(report: &Report) -> String {
+pub fn figures(report: &Report) -> String {
     let Report { machine, date, sizes, baseline, rows } = report;
     let mut text = String::new();
     let facts = [
@@ -185,16 +171,5 @@ mod tests {
         let report = Report { rows: vec![failed.clone(), failed], ..Report::default() };
         let figures = figures(&report);
         assert_eq!(figures.matches("- storm: 1 was missed\n").count(), 1, "{figures}");
-    }
-
-    #[test]
-    fn new_figures_leave_the_text_around_them() {
-        let report = Report { date: "today".to_owned(), ..Report::default() };
-        let page = format!("before\n{BEGIN}| measured | yesterday |\n{END}\nafter\n");
-        let page = renewed(&page, &report);
-        assert!(page.starts_with("before\n") && page.ends_with("\nafter\n"), "{page}");
-        assert!(page.contains("| measured | today |") && !page.contains("yesterday"), "{page}");
-        assert_eq!(renewed(&page, &report), page);
-        assert_eq!(renewed("", &report), figures(&report));
     }
 }

@@ -1,4 +1,4 @@
-//! Measures everything on this machine and writes `docs/performance.md`.
+//! Measures everything on this machine and writes the table of all figures.
 //!
 //! ```text
 //! cargo build --profile dist && cargo run --profile dist -p belfry-bench --bin report -- --quick --page /tmp/performance.md
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use belfry_bench::machine::{Machine, said_by};
-use belfry_bench::page::{Asked, Report, Row, median, renewed};
+use belfry_bench::page::{Asked, Report, Row, figures, median};
 use belfry_bench::postgres::{Server, Storm};
 use belfry_bench::scenarios::{
     Bench, ColdStart, Figures, Interval, Kill, Sizes, cold_start, kill_the_leader, restart,
@@ -50,14 +50,14 @@ const SINGLE_WORKERS: u32 = 32;
 /// Runs that a worker claims at once, if it claims in batches.
 const BATCH: u32 = 1000;
 
-/// Measures everything on this machine and writes the figures of docs/performance.md.
+/// Measures everything on this machine and writes the table of all figures.
 #[derive(Parser)]
 struct Options {
     /// Small sizes: some minutes.
     #[arg(long)]
     quick: bool,
-    /// The page that gets the figures. A new file has nothing else.
-    #[arg(long, value_name = "FILE", default_value = "docs/performance.md")]
+    /// The file that gets the figures.
+    #[arg(long, value_name = "FILE", default_value = "target/performance.md")]
     page: PathBuf,
     /// Only these groups; separate several by commas.
     #[arg(long, value_enum, value_delimiter = ',')]
@@ -119,8 +119,7 @@ async fn main() -> anyhow::Result<()> {
             ColdStart => cold(&mut cluster, &sizes, rows).await?,
         }
         // Write the page after each group, so that a later failure loses no figures.
-        let former = std::fs::read_to_string(&options.page).unwrap_or_default();
-        std::fs::write(&options.page, renewed(&former, &report))?;
+        std::fs::write(&options.page, figures(&report))?;
     }
     eprintln!("written to {}", options.page.display());
     let failed = report.rows.iter().filter(|row| row.problem.is_some()).count();
