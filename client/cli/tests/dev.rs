@@ -26,9 +26,13 @@ impl Dev {
 
     /// Starts it by a command that takes the arguments of `belfry`.
     fn start_by(belfry: &mut Command, data: &Path) -> Self {
+        Self::start_with(belfry, "--no-demo", data)
+    }
+
+    fn start_with(belfry: &mut Command, demo: &str, data: &Path) -> Self {
         let mut process = belfry
             .env_clear()
-            .args(["dev", "--nodes", "1", "--no-demo", "--api", "127.0.0.1:0", "--data"])
+            .args(["dev", "--nodes", "1", demo, "--api", "127.0.0.1:0", "--data"])
             .arg(data)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
@@ -120,6 +124,31 @@ fn create_greet(dev: &Dev) -> Value {
     let ended = dev.run(&[&["-o", "json"], &words[..], &program].concat());
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
     serde_json::from_str(&ended.stdout).expect("the document is JSON")
+}
+
+#[test]
+fn the_demo_has_its_troubles_once_and_they_can_be_repaired() {
+    let folder = tempfile::tempdir().unwrap();
+    let start = || Dev::start_with(&mut Command::new(env!("CARGO_BIN_EXE_belfry")), "--demo", folder.path());
+    let runs = |dev: &Dev, schedule, state| {
+        dev.run(&["run", "list", schedule, "--state", state, "-o", "name"]).stdout
+    };
+    let mut dev = start();
+    dev.line_with("why billing/payout");
+    dev.line_with("UNKNOWN");
+    while runs(&dev, "data/load-orders", "failed").lines().count() < 2 {
+        dev.line_with("");
+    }
+    assert!(dev.interrupt().0.success());
+
+    let mut dev = start();
+    dev.line_with("Runs as they end");
+    assert_eq!(runs(&dev, "billing/payout", "unknown").lines().count(), 1);
+    assert_eq!(dev.run(&["backfill", "list", "data/load-orders", "-o", "name"]).stdout.lines().count(), 1);
+    for run in runs(&dev, "data/load-orders", "failed").lines() {
+        let repeated = dev.run(&["run", "repeat", run, "--reason", "there is space again", "--wait"]);
+        assert!(repeated.stdout.contains("loaded the orders"), "{}{}", repeated.stdout, repeated.stderr);
+    }
 }
 
 #[test]

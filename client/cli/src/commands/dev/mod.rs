@@ -1,6 +1,8 @@
 //! `belfry dev`: a whole cluster in one process, to try Belfry with. The parts are the real ones: nodes that
 //! replicate over loopback, stores in a folder, an executor that dials in.
 
+mod company;
+
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -57,9 +59,12 @@ pub(crate) struct DevArgs {
     /// Allow other hosts to connect if they can reach the --api address: they can run commands here.
     #[arg(long)]
     insecure: bool,
-    /// Do not create the demo schedule.
+    /// Do not create the schedule `hello`.
     #[arg(long)]
     no_demo: bool,
+    /// Start with a small company that has a few troubles to look at. It has stores of its own.
+    #[arg(long, conflicts_with = "no_demo")]
+    demo: bool,
 }
 
 fn number_of_nodes(text: &str) -> Result<u8, String> {
@@ -176,7 +181,7 @@ fn data_folder(args: &DevArgs) -> Result<PathBuf, Failure> {
             None => return Err(Failure::usage("HOME is not set: name a folder with --data DIR")),
         },
     };
-    let folder = base.join(format!("{}-nodes", args.nodes));
+    let folder = base.join(format!("{}{}-nodes", if args.demo { "demo-" } else { "" }, args.nodes));
     std::fs::create_dir_all(&folder).map_err(|error| {
         failed(&format!(
             "cannot create the folder {}: {error}; name another with --data DIR",
@@ -287,7 +292,9 @@ async fn show(
     let mut ended = EndedRuns::default();
     // Skip runs that ended in an earlier session.
     ended.take(list(client).await?);
-    if !args.no_demo {
+    if args.demo {
+        company::make(&cluster.endpoints).await?;
+    } else if !args.no_demo {
         create_demo(client).await?;
     }
     out.write(what_to_try(&program(), cluster, args));
@@ -384,15 +391,20 @@ fn what_to_try(belfry: &str, cluster: &DevCluster, args: &DevArgs) -> String {
     let export = format!("export BELFRY_ENDPOINT={endpoint}");
     let create = format!("{belfry} schedule create tick --cron '*/10 * * * * *' --command date");
     let pause = format!("{belfry} schedule pause hello --reason 'seen enough'");
-    let lines = [
-        (endpoint != LOCAL_NODE).then_some(export),
+    let export = (endpoint != LOCAL_NODE).then_some(export);
+    let first_steps = [
         Some(format!("{belfry} cluster status")),
         Some(create),
         Some(format!("{belfry} schedule trigger tick --wait")),
         Some(format!("{belfry} schedule describe tick")),
         (!args.no_demo).then_some(pause),
     ];
-    let lines: String = lines.into_iter().flatten().map(|line| format!("  {line}\n")).collect();
+    let steps: Vec<_> = if args.demo {
+        company::TOUR.map(|words| format!("{belfry} {words}")).into()
+    } else {
+        first_steps.into_iter().flatten().collect()
+    };
+    let lines: String = export.into_iter().chain(steps).map(|line| format!("  {line}\n")).collect();
     format!("\nIn another terminal:\n{lines}\nRuns as they end (Ctrl-C stops):\n")
 }
 

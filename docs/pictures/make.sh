@@ -1,0 +1,22 @@
+#!/usr/bin/env bash
+# Makes the pictures in this folder from `belfry dev --demo`, and prints the text that the README quotes. Needs Chromium.
+#
+#   docs/pictures/make.sh [PROGRAM]
+set -euo pipefail
+here=$(cd "$(dirname "$0")" && pwd)
+belfry=${1:-$here/../../target/debug/belfry}
+work=$(mktemp -d)
+"$belfry" dev --demo --api 127.0.0.1:0 --data "$work" >"$work/log" &
+dev=$!
+trap 'kill $dev; wait; rm -rf "$work"' EXIT
+
+# The fifth failure in a row comes after two minutes. The other troubles are there by then.
+until [ "$(grep -c 'invoice-mail.*FAILED' "$work/log")" -ge 5 ]; do kill -0 $dev && sleep 1; done
+page=$(awk '$1 == "page" { print $2 }' "$work/log")
+picture() {
+    chromium --headless --no-sandbox --disable-background-networking --hide-scrollbars --user-data-dir="$work/browser" \
+        --timeout=8000 --window-size="$3" --screenshot="$here/$1.png" "$page/#/$2" 2>/dev/null
+}
+picture now '' 1100,1000
+picture schedule namespaces/data/schedules/load-orders 1100,900
+"$belfry" --endpoint "$(awk 'NR == 1 { sub(/:$/, "", $3); print $3 }' "$work/log")" why billing/payout
