@@ -32,7 +32,7 @@ impl Drop for Group {
 
 /// Adds the parts of the company that the cluster lacks.
 pub(super) async fn make(endpoints: &[String]) -> Result<(), Failure> {
-    let cannot = |cause: &dyn std::fmt::Display| failed(&format!("cannot make the demo: {cause}"));
+    let cannot = |cause: &dyn std::fmt::Display| failed(&format!("cannot create the demo: {cause}"));
     let program = std::env::current_exe().map_err(|error| cannot(&error))?;
     let now = text::now_millis();
     let script = Command::new("/bin/sh")

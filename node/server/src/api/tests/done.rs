@@ -42,7 +42,7 @@ fn declared(id: &str, cron: &str, after: &[&str], done_within: Option<u64>) -> p
 }
 
 impl Site {
-    async fn with(schedules: impl IntoIterator<Item = pb::Schedule>) -> Self {
+    async fn with(schedules: Vec<pb::Schedule>) -> Self {
         let tune = |config: &mut Config| config.notify.hosts = vec!["127.0.0.1".into()];
         let alone = Alone::start_by(Arc::new(StillClock(FRIDAY)), tune).await;
         for schedule in schedules.into_iter().map(Some) {
@@ -98,7 +98,7 @@ fn check(said: String, begins: &str, ends: &str) {
 /// The chain begins at two, takes two hours, and is due at six.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_warning_names_the_link_that_is_late_slow_or_failed() {
-    let mut site = Site::with([
+    let mut site = Site::with(vec![
         declared("extract", "0 2 * * *", &[], None),
         declared("load", "", &["extract"], None),
         declared("publish", "", &["load"], Some(240)),
@@ -152,7 +152,7 @@ async fn a_channel_hears_at_three_that_six_will_be_missed_and_that_the_repair_wa
     standby.after[0].set_when(pb::after::When::Failed);
     let mut publish = declared("publish", "30 5 * * *", &["extract"], Some(30));
     publish.labels.insert("owner".into(), "ann".into());
-    let mut site = Site::with([declared("extract", "0 3 * * *", &[], None), publish, standby]).await;
+    let mut site = Site::with(vec![declared("extract", "0 3 * * *", &[], None), publish, standby]).await;
     let (hook, url) = listener().await;
     put(&site.alone, pb::Channel { selector: "owner=ann".into(), ..webhook("own", &url) }).await.unwrap();
     site.at(0, 3, 0).await;
@@ -194,7 +194,7 @@ impl Site {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failure_that_the_next_run_makes_up_for_in_time_is_no_risk() {
     let hourly = declared("rates", "0 * * * *", &[], None);
-    let mut site = Site::with([hourly, declared("publish", "0 1 * * *", &["rates"], Some(90))]).await;
+    let mut site = Site::with(vec![hourly, declared("publish", "0 1 * * *", &["rates"], Some(90))]).await;
     site.at(0, 1, 0).await;
     site.fail().await;
     assert_eq!(site.said().await, "");
@@ -215,7 +215,7 @@ fn with_items(max_running: u32, done_within: Option<u64>) -> pb::Schedule {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn late_items_are_one_concern_that_names_them() {
-    let mut site = Site::with([with_items(0, Some(60))]).await;
+    let mut site = Site::with(vec![with_items(0, Some(60))]).await;
     site.at(0, 2, 0).await;
     let leases = site.begin(4).await;
     site.hand.succeed(&[leases[0], leases[2]]).await;
@@ -231,7 +231,7 @@ async fn late_items_are_one_concern_that_names_them() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_queue_of_a_rolling_schedule_counts() {
-    let mut site = Site::with([with_items(1, Some(60))]).await;
+    let mut site = Site::with(vec![with_items(1, Some(60))]).await;
     for day in 0..5 {
         site.at(day, 2, 0).await;
         for _item in 0..4 {
@@ -252,7 +252,8 @@ async fn the_queue_of_a_rolling_schedule_counts() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_of_items_is_warned_of_the_one_that_failed() {
-    let mut site = Site::with([with_items(0, None), declared("publish", "", &["vacuum"], Some(240))]).await;
+    let mut site =
+        Site::with(vec![with_items(0, None), declared("publish", "", &["vacuum"], Some(240))]).await;
     site.at(0, 2, 0).await;
     let leases = site.begin(4).await;
     assert_eq!(site.said().await, "");
@@ -272,7 +273,7 @@ async fn the_limit_counts_from_the_moved_instant() {
     let timing = pay.timing.as_mut().unwrap();
     timing.time_zone = "Europe/Berlin".into();
     timing.set_on_holiday(pb::OnHoliday::Next);
-    let site = Site::with([pay, declared("book", "", &["pay"], Some(30))]).await;
+    let site = Site::with(vec![pay, declared("book", "", &["pay"], Some(30))]).await;
     site.at(3, 8, 30).await;
     assert_eq!(site.said().await, "");
     site.at(3, 8, 31).await;
