@@ -222,9 +222,13 @@ impl Step<'_> {
         let id = ScheduleId(self.state.totals.next_schedule);
         let uid = Ulid(xxhash_rust::xxh3::xxh3_128_with_seed(group.uid.as_bytes(), id.0)).into();
         let pause = group.pause.as_deref().filter(|pause| pause.holds(self.now)).cloned();
-        let Schedule { next_fire_at, timed_with, generation, .. } = *group;
+        let Schedule { next_fire_at, timed_with, generation, watermark, .. } = *group;
         let (key, occurrences) = (group.key.with_item(item), group.rare().occurrences.clone());
+        // The clock may be behind the last instant of the group, and followers would wait for the item's row of it.
+        let now = self.now;
+        self.now = now.max(watermark);
         let made = self.create_schedule(key, uid, definition, next_fire_at, timed_with, pause);
+        self.now = now;
         debug_assert!(made.is_ok(), "EACH-1: item {item} was checked, and is refused with {made:?}");
         if made.is_ok() {
             let schedule = &mut self.state.slot_mut(id).schedule;
