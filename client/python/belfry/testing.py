@@ -3,8 +3,8 @@
 They need no node and never wait. Settings and names are checked by the code of a node, with its default limits. Each
 stand-in has its own schedules and runs, which ``find_schedule``, ``schedules``, ``runs`` and ``find_run`` read back.
 
-Nothing runs: a triggered run stays DUE, and an instant makes no run. Calendars, pools and rights do not exist, and a
-schedule is ACTIVE or PAUSED and has no warnings. ``wait``, ``watch``, ``cancel``, ``resolve``, ``repeat``,
+Nothing runs: a triggered run stays DUE, and an instant makes no run. Chains, calendars, pools and rights do not exist,
+and a schedule is ACTIVE or PAUSED and has no warnings. ``wait``, ``watch``, ``cancel``, ``resolve``, ``repeat``,
 ``dismiss`` and a trigger with ``downstream`` raise :class:`NotImplementedError`.
 """
 

@@ -57,6 +57,8 @@ def test_a_chain_is_stored_and_triggered_as_a_whole(client: belfry.Client) -> No
     load = belfry.Settings(handler="nobody", after=["extract:ended"])
     client.ensure_all([("load", load), ("extract", belfry.Settings(handler="nobody", cron="@yearly"))])
     assert load.items() <= found(client, "load").settings.items()
+    if isinstance(client, FakeClient):
+        return  # It stores `after`, and has no chains.
     assert found(client, "load").next_time == found(client, "extract").next_time
     client.trigger("extract", downstream=True)
     assert [run.state for run in client.runs("load")] == ["DUE"]
