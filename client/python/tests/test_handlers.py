@@ -317,6 +317,6 @@ def test_a_forked_process_is_told_that_it_has_no_run() -> None:
             os.write(write, str(error).encode())
         os._exit(0)
     os.waitpid(child, 0)
-    assert b"forked" in os.read(read, 1000)
+    assert b"belongs to the parent process" in os.read(read, 1000)
     os.close(read)
     os.close(write)
