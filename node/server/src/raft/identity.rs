@@ -36,6 +36,9 @@ pub trait IdentityPort: Send + Sync + 'static {
 
     /// Refuses a log and a checkpoint that do not belong together.
     fn verify(&self, log: &LogState, applied: Option<LogId>) -> io::Result<()>;
+
+    /// Lets the next node open the disk.
+    fn release(&self) {}
 }
 
 impl IdentityPort for Mutex<DataFolder> {
@@ -56,6 +59,10 @@ impl IdentityPort for Mutex<DataFolder> {
         let folder = self.lock().unwrap_or_else(PoisonError::into_inner);
         folder.verify(log, applied).map_err(io::Error::other)
     }
+
+    fn release(&self) {
+        self.lock().unwrap_or_else(PoisonError::into_inner).release();
+    }
 }
 
 /// The identity of this node.
@@ -63,7 +70,7 @@ pub(super) struct Identity {
     pub(super) node: u64,
     pub(super) incarnation: String,
     cluster: RwLock<Option<String>>,
-    port: std::sync::Arc<dyn IdentityPort>,
+    pub(super) port: std::sync::Arc<dyn IdentityPort>,
     offload: Offload,
     joining: tokio::sync::Mutex<()>,
     /// The cluster whose members called this node by a former id or incarnation, while it belongs to none.

@@ -511,6 +511,8 @@ impl Replica {
         if let Err(error) = log_closed.and(inner.checkpoints.clone().close().await) {
             tracing::error!(%error, "the stores were not closed cleanly");
         }
+        // The task of a closing connection can hold the replica a little longer.
+        inner.identity.port.release();
     }
 }
 

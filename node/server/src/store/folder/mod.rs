@@ -71,16 +71,22 @@ pub struct StoredIdentity {
     pub created: String,
 }
 
-/// An opened data folder. The lock is held until it is dropped.
+/// An opened data folder. The lock is held until it is released or dropped.
 #[derive(Debug)]
 pub struct DataFolder {
     path: PathBuf,
     identity: StoredIdentity,
     incarnation: Ulid,
-    _lock: File,
+    lock: File,
 }
 
 impl DataFolder {
+    /// Gives up the lock. Call it after the stores are closed.
+    pub fn release(&self) {
+        // If this fails, closing the file gives it up.
+        let _ = self.lock.unlock();
+    }
+
     /// Opens the folder at `path` for this node. Makes it if it does not exist or is empty.
     pub fn open(path: &Path, identity: Identity) -> Result<DataFolder, FolderError> {
         check_cluster_id(identity.cluster_id.as_deref())?;
@@ -139,7 +145,7 @@ impl DataFolder {
                 return Err(FolderError::Missing(part));
             }
         }
-        let mut folder = DataFolder { path: path.to_path_buf(), identity: stored, incarnation, _lock: lock };
+        let mut folder = DataFolder { path: path.to_path_buf(), identity: stored, incarnation, lock };
         if let Some(cluster_id) = identity.cluster_id {
             folder.set_cluster_id(&cluster_id)?;
         }
