@@ -23,7 +23,7 @@ pub const BASE64: &str = "_base64";
 const SHAPES: [(&str, &str); 29] = [
     (
         "Schedule",
-        "name uid etag- generation labels description? timing target params? policies pool priority \
+        "name uid etag- generation labels description? timing after? target params? policies pool priority \
          executor_labels each max_runs completion_action history liveness state pause create_time update_time \
          status",
     ),
@@ -34,7 +34,7 @@ const SHAPES: [(&str, &str); 29] = [
         "ScheduleStatus",
         "next_times ledger_complete_time due_count running_count succeeded_count unsuccessful_count \
          not_started_count begun_count consecutive_failures last_success_time last_failure_time warnings \
-         freeze words?",
+         freeze words? dependents?",
     ),
     ("Timing", "include time_zone exclude? calendars? workweek? on_holiday?"),
     ("Cron", "expression allow_never resolved_expression?"),
@@ -74,7 +74,7 @@ const SHAPES: [(&str, &str); 29] = [
          create_time begin_time end_time lateness window_start_time merged_count merged_into? attempt \
          executor? executor_name? fencing_token exit_code message? output_tail output_dropped? \
          output_file? idempotency_key params? actor? cancel resolution next_attempt_time backfill? progress? \
-         reason_text? output_note?",
+         reason_text? output_note? item? passed? downstream?",
     ),
     (
         "Backfill",
