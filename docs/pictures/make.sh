@@ -6,7 +6,7 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 belfry=${1:-$here/../../target/debug/belfry}
 work=$(mktemp -d)
-"$belfry" dev --demo --api 127.0.0.1:0 --data "$work" >"$work/log" &
+"$belfry" dev --demo --api 127.0.0.1:0 --data "$work" >"$work/log" 2>&1 &
 dev=$!
 trap 'kill $dev; wait; rm -rf "$work"' EXIT
 
@@ -15,8 +15,8 @@ until [ "$(grep -c 'invoice-mail.*FAILED' "$work/log")" -ge 5 ]; do kill -0 $dev
 page=$(awk '$1 == "page" { print $2 }' "$work/log")
 picture() {
     chromium --headless --no-sandbox --disable-background-networking --hide-scrollbars --user-data-dir="$work/browser" \
-        --timeout=8000 --window-size="$3" --screenshot="$here/$1.png" "$page/#/$2" 2>/dev/null
+        --virtual-time-budget=2000 --timeout=20000 --window-size="$3" --screenshot="$here/$1.png" "$page/#/$2" 2>/dev/null
 }
 picture now '' 1100,1000
 picture schedule namespaces/data/schedules/load-orders 1100,900
-"$belfry" --endpoint "$(awk 'NR == 1 { sub(/:$/, "", $3); print $3 }' "$work/log")" why billing/payout
+"$belfry" --endpoint "$(awk '$1 == "belfry" && $2 == "on" { sub(/:$/, "", $3); print $3 }' "$work/log")" why billing/payout
