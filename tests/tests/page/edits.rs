@@ -132,7 +132,7 @@ async fn a_new_schedule_fires_as_its_preview_says_and_the_form_has_every_field()
                 return properties ? Object.entries(properties).flatMap(([at, one]) => ofContract(one, join(path, at)))
                     : values?.slice(1).map(value => `${path}=${value}`) ?? [path];
             };
-            const fixed = /^(name|uid|etag|generation|state|pause|create_time|update_time|status)\\b/;
+            const fixed = /^(name|uid|etag|generation|state|pause|create_time|update_time|status|each.is_item)\\b/;
             const inOneLine = /\\.(expression|resolved_expression|interval\\.every|weekdays\\.\\w+)$/;
             const has = ofForm(SCHEDULE, '');
             return ofContract({ $ref: 'Schedule' }, '').filter(path => !has.includes(path) && !fixed.test(path) && !inOneLine.test(path));

@@ -589,7 +589,7 @@ NOT CLEAN: 5 instants in 1 schedule. 1970-01-01T00:00:00Z to 1970-01-02T00:00:00
         for (namespace, selector, expected) in [
             (Some("ops"), "", "there is no schedule of namespace ops to report on: check the name"),
             (None, "team=billng", "there is no schedule with the labels team=billng to report on: check -l"),
-            (Some("ops"), "a=b", "no schedule of namespace ops with the labels a=b was there"),
+            (Some("ops"), "a=b", "there is no schedule of namespace ops with the labels a=b to"),
         ] {
             let nothing = nothing_found(namespace, selector).unwrap();
             assert!(nothing.starts_with(expected), "{nothing}");

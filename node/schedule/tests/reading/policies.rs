@@ -59,7 +59,7 @@ fn policies_are_refused_with_their_bounds() {
     assert_eq!(
         read(with(given)).unwrap_err(),
         [
-            "INVALID_FIELD schedule.policies.overlap_policy: 99 is an unknown policy: it has HOLD_ONE, SKIP, BUFFER_ALL, ALLOW and CANCEL_RUNNING",
+            "INVALID_FIELD schedule.policies.overlap_policy: unknown policy 99: this release supports HOLD_ONE, SKIP, BUFFER_ALL, ALLOW and CANCEL_RUNNING",
             "INVALID_FIELD schedule.policies.start_deadline: 0s is not between 1ms and 30d",
             "INVALID_FIELD schedule.policies.lease_duration: 1s is not between 2s and 1h",
         ]

@@ -224,7 +224,7 @@ fn what_is_printed_can_be_read_again_and_says_its_origin() {
 #[test]
 fn the_reference_is_the_defaults() {
     let reference = Config::reference();
-    assert!(reference.contains("# Payload of a schedule: its encoded target.\npayload_bytes_max = 262144\n"));
+    assert!(reference.contains("# A schedule's encoded target.\npayload_bytes_max = 262144\n"));
     assert_eq!(load(&reference, &[], &[]).unwrap().0, load("", &[], &[]).unwrap().0);
 }
 

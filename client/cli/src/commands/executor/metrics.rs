@@ -253,7 +253,7 @@ mod tests {
     #[test]
     fn is_ready_while_it_is_connected_and_takes_runs() {
         let metrics = ExecutorMetrics::new(&[], 8, None);
-        assert!(metrics.not_ready().is_some_and(|why| why.contains("welcomed")));
+        assert!(metrics.not_ready().is_some_and(|why| why.contains("not connected")));
         metrics.observe(Event::Connected);
         assert_eq!(metrics.not_ready(), None);
         metrics.observe(Event::Disconnected);

@@ -30,7 +30,7 @@ impl<'a> Node<'a> {
     }
 
     pub(super) fn text(&self, key: &str) -> Result<Option<&'a str>, String> {
-        self.typed(key, "a text", Value::as_str)
+        self.typed(key, "a string", Value::as_str)
     }
 
     /// A text that is present and not empty.
@@ -49,7 +49,7 @@ impl<'a> Node<'a> {
     /// The items of a list; none if it is missing.
     pub(super) fn items(&self, key: &str) -> Result<Vec<Node<'a>>, String> {
         let Some(node) = self.get(key) else { return Ok(Vec::new()) };
-        let list = node.value.as_array().ok_or_else(|| format!("{}: is not a list", node.path))?;
+        let list = node.value.as_array().ok_or_else(|| format!("{}: must be a list", node.path))?;
         let items = list.iter().enumerate();
         Ok(items.map(|(index, value)| Node { value, path: format!("{}[{index}]", node.path) }).collect())
     }
@@ -65,7 +65,7 @@ impl<'a> Node<'a> {
     /// The pairs of an object whose values are texts, numbers or switches; none if it is missing.
     pub(super) fn pairs(&self, key: &str) -> Result<Vec<(String, String)>, String> {
         let Some(node) = self.get(key) else { return Ok(Vec::new()) };
-        let object = node.value.as_object().ok_or_else(|| format!("{}: is not an object", node.path))?;
+        let object = node.value.as_object().ok_or_else(|| format!("{}: must be an object", node.path))?;
         let pair = |(key, value): (&String, &Value)| match value {
             Value::String(text) => Ok((key.clone(), text.clone())),
             Value::Number(_) | Value::Bool(_) => Ok((key.clone(), value.to_string())),
@@ -78,7 +78,7 @@ impl<'a> Node<'a> {
     /// The keys of an object; none if it is missing.
     pub(super) fn keys(&self, key: &str) -> Result<Vec<&'a str>, String> {
         let Some(node) = self.get(key) else { return Ok(Vec::new()) };
-        let object = node.value.as_object().ok_or_else(|| format!("{}: is not an object", node.path))?;
+        let object = node.value.as_object().ok_or_else(|| format!("{}: must be an object", node.path))?;
         Ok(object.keys().map(String::as_str).collect())
     }
 
@@ -96,7 +96,7 @@ impl<'a> Node<'a> {
         read: impl FnOnce(&'a Value) -> Option<T>,
     ) -> Result<Option<T>, String> {
         let Some(node) = self.get(key) else { return Ok(None) };
-        read(node.value).map(Some).ok_or_else(|| format!("{}: is not {expected}", node.path))
+        read(node.value).map(Some).ok_or_else(|| format!("{}: must be {expected}", node.path))
     }
 }
 

@@ -154,7 +154,7 @@ impl Guard<'_> {
                 cause.map_or(Ok(None), |cause| wait(newest, Obstacle::Open(cause.id)))
             }
             Ruling::Go => Ok(None),
-            // Nobody has judged yet whether a missed period needs its run.
+            // A missed period was never judged, so it may not need its run.
             Ruling::NotNeeded if is_missed() => Err(Reason::NotNeeded),
             // A person has asked for this very period.
             Ruling::Excused | Ruling::NotNeeded if run.trigger == Trigger::Repeat => Ok(None),

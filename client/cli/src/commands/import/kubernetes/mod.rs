@@ -492,7 +492,7 @@ mod tests {
                 "env[0].value: must be a string: put 80 in quotes",
             ),
             ("name: c", "name: c, args: [--force, yes]", "args[1]: must be a string"),
-            ("name: c", "name: c, command: sleep", "command: is not a list"),
+            ("name: c", "name: c, command: sleep", "command: must be a list"),
             ("template: {", "template: {metadata: {labels: {v: 1.0}}, ", "labels.v: must be a string"),
             ("Never", "Always", "restartPolicy: must be Never or OnFailure"),
             (
