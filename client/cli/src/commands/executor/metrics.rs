@@ -260,7 +260,7 @@ mod tests {
         assert!(metrics.not_ready().is_some());
         metrics.observe(Event::Connected);
         metrics.observe(Event::Draining);
-        assert!(metrics.not_ready().is_some_and(|why| why.contains("drains")));
+        assert!(metrics.not_ready().is_some_and(|why| why.contains("draining")));
     }
 
     #[test]
