@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belfry_sdk::pb;
+use belfry_sdk::{Client, pb};
 use clap::Args;
 use pb::fact::{Kind, Wait};
 use pb::run_explanation::Finding;
@@ -17,7 +17,7 @@ use crate::text;
 
 #[derive(Debug, Args)]
 pub(crate) struct WhyArgs {
-    /// SCHEDULE@TIME, a run as SCHEDULE/RUN or its resource name, or SCHEDULE for its newest run. TIME is
+    /// SCHEDULE@TIME, a run as SCHEDULE/RUN or its resource name, or SCHEDULE[@ITEM] for its newest run. TIME is
     /// `2026-11-23T02:00:00Z`; or, in the schedule's zone, `2026-11-23T03:00`, or `03:00` for the last one.
     #[arg(value_name = "SCHEDULE@TIME|RUN")]
     subject: String,
@@ -99,16 +99,31 @@ fn is_zero(number: &u64) -> bool {
 
 pub(crate) fn run(context: &Context, args: &WhyArgs) -> Result<(), Failure> {
     converse(async {
-        let request = request(context, &args.subject)?;
-        let answer = context.client()?.explain_run(request).await?;
+        let client = context.client()?;
+        let request = request(context, &args.subject, names_item(context, &client, &args.subject).await)?;
+        let answer = client.explain_run(request).await?;
         let (explanation, now) = (Explanation::of(answer), text::now_millis());
         let name = explanation.run.as_ref().map_or(&explanation.schedule, |run| &run.name).clone();
         context.printer.one(&explanation, &name, |printer| explanation.screen(printer, now))
     })
 }
 
-fn request(context: &Context, subject: &str) -> Result<pb::ExplainRunRequest, Failure> {
-    if let Some((schedule, at)) = subject.split_once('@') {
+/// Returns true if the last `@` is followed by an item, or by a run of one, and not by a time.
+async fn names_item(context: &Context, client: &Client, subject: &str) -> bool {
+    let Some((_, rest)) =
+        subject.rsplit_once('@').filter(|(_, rest)| !rest.is_empty() && !rest.contains(':'))
+    else {
+        return false;
+    };
+    match context.schedule(subject) {
+        _ if rest.contains('/') => true,
+        Ok(name) => client.get_schedule(pb::GetScheduleRequest { name }).await.is_ok(),
+        Err(_) => false,
+    }
+}
+
+fn request(context: &Context, subject: &str, names_item: bool) -> Result<pb::ExplainRunRequest, Failure> {
+    if let Some((schedule, at)) = subject.rsplit_once('@').filter(|_| !names_item) {
         if at.is_empty() {
             return Err(Failure::usage("write a time after the @, or no @ for the newest run"));
         }
