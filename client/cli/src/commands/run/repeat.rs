@@ -169,6 +169,12 @@ async fn repeat_one(
     again: &Again,
 ) -> Result<(), Failure> {
     let run = args.repeated(client, again).await?;
+    let schedule = client.get_schedule(pb::GetScheduleRequest { name: again.schedule().to_owned() }).await;
+    if schedule.is_ok_and(|schedule| schedule.generation != run.schedule_generation) {
+        warning(
+            "the schedule has changed since, and a repeat uses the former definition: `belfry backfill create --failed` uses the present one",
+        );
+    }
     if args.wait.wait {
         return args.wait.see_out(context, client, &run).await;
     }
