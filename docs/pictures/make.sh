@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes the pictures in this folder from `belfry dev --demo`, and prints the text that the README quotes. Needs Chromium.
+# Makes the picture in this folder from `belfry dev --demo`, and prints the text that the README quotes. Needs Chromium.
 #
 #   docs/pictures/make.sh [PROGRAM]
 set -euo pipefail
@@ -13,10 +13,12 @@ trap 'kill $dev; wait; rm -rf "$work"' EXIT
 # The fifth failure in a row comes after two minutes. The other troubles are there by then.
 until [ "$(grep -c 'invoice-mail.*FAILED' "$work/log")" -ge 5 ]; do kill -0 $dev && sleep 1; done
 page=$(awk '$1 == "page" { print $2 }' "$work/log")
-picture() {
+# Chromium sometimes takes the picture before the page has its data. Such a file is small.
+for _ in 1 2 3 4 5; do
     chromium --headless --no-sandbox --disable-background-networking --hide-scrollbars --user-data-dir="$work/browser" \
-        --virtual-time-budget=2000 --timeout=20000 --window-size="$3" --screenshot="$here/$1.png" "$page/#/$2" 2>/dev/null
-}
-picture now '' 1100,1000
-picture schedule namespaces/data/schedules/load-orders 1100,900
+        --virtual-time-budget=2000 --timeout=20000 --window-size=1100,750 --screenshot="$work/now.png" "$page" 2>/dev/null
+    [ "$(wc -c <"$work/now.png")" -lt 40000 ] || break
+done
+[ "$(wc -c <"$work/now.png")" -ge 40000 ] || { echo "the page stayed empty" >&2 && exit 1; }
+mv "$work/now.png" "$here"
 "$belfry" --endpoint "$(awk '$1 == "belfry" && $2 == "on" { sub(/:$/, "", $3); print $3 }' "$work/log")" why billing/payout

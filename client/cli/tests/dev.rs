@@ -135,8 +135,7 @@ fn the_demo_has_its_troubles_once_and_they_can_be_repaired() {
     };
     let mut dev = start();
     dev.line_with("why billing/payout");
-    dev.line_with("UNKNOWN");
-    while runs(&dev, "data/load-orders", "failed").lines().count() < 2 {
+    while runs(&dev, "billing/payout", "unknown").is_empty() {
         dev.line_with("");
     }
     assert!(dev.interrupt().0.success());
@@ -145,9 +144,18 @@ fn the_demo_has_its_troubles_once_and_they_can_be_repaired() {
     dev.line_with("Runs as they end");
     assert_eq!(runs(&dev, "billing/payout", "unknown").lines().count(), 1);
     assert_eq!(dev.run(&["backfill", "list", "data/load-orders", "-o", "name"]).stdout.lines().count(), 1);
-    for run in runs(&dev, "data/load-orders", "failed").lines() {
+    for subject in ["ops/vacuum@shard-1", "ops/vacuum@shard-1@03:00"] {
+        assert_eq!(dev.json(&["why", subject])["schedule"], "namespaces/ops/schedules/vacuum@shard-1");
+    }
+    let failed = runs(&dev, "data/load-orders", "failed");
+    assert_eq!(failed.lines().count(), 2);
+    for (run, is_edited) in failed.lines().zip([false, true]) {
+        if is_edited {
+            dev.json(&["schedule", "set", "data/load-orders", "--command", "true"]);
+        }
         let repeated = dev.run(&["run", "repeat", run, "--reason", "there is space again", "--wait"]);
         assert!(repeated.stdout.contains("loaded the orders"), "{}{}", repeated.stdout, repeated.stderr);
+        assert_eq!(repeated.stderr.contains("uses the former definition"), is_edited);
     }
 }
 

@@ -1,5 +1,6 @@
 //! `belfry dev --demo`: a small company with a few troubles. A script of ordinary commands makes it, and its runs are real.
 
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -31,7 +32,7 @@ impl Drop for Group {
 }
 
 /// Adds the parts of the company that the cluster lacks.
-pub(super) async fn make(endpoints: &[String]) -> Result<(), Failure> {
+pub(super) async fn make(endpoints: &[String], folder: &Path) -> Result<(), Failure> {
     let cannot = |cause: &dyn std::fmt::Display| failed(&format!("cannot create the demo: {cause}"));
     let program = std::env::current_exe().map_err(|error| cannot(&error))?;
     let now = text::now_millis();
@@ -39,6 +40,7 @@ pub(super) async fn make(endpoints: &[String]) -> Result<(), Failure> {
         .args(["-c", include_str!("company.sh"), "company"])
         .arg(program)
         .args([now - DAY_MS, now].map(belfry_timing::format_time))
+        .arg(std::path::absolute(folder).map_err(|error| cannot(&error))?)
         // The user's own endpoint, namespace and login are meant for another cluster.
         .env_clear()
         .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))

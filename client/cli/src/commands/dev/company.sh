@@ -1,7 +1,7 @@
 #!/bin/sh
-# The company of `belfry dev --demo`. It gets the program, the start of the last day, and its end.
+# The company of `belfry dev --demo`. It gets the program, the start of the last day, its end, and a folder.
 set -eu
-program=$1 from=$2 to=$3
+program=$1 from=$2 to=$3 folder=$4
 belfry() { "$program" "$@"; }
 
 # A later start finds the company as it was left. An interrupted one goes on with the parts that are missing.
@@ -29,8 +29,10 @@ create data/load-orders --cron '0 * * * *' --owes each --command "
 create data/sales-report --cron '0 6 * * *' --after load-orders --done-within 2h --command 'echo "report sent"'
 last_day data/load-orders
 
-# A password has expired.
-create billing/invoice-mail --every 30s --command 'echo "smtp: 535 authentication failed" >&2; exit 1'
+# A password is missing.
+create billing/invoice-mail --every 30s --workdir "$folder" --command "
+    [ -e smtp.password ] || { echo \"cannot log in to the mail server: create \$PWD/smtp.password\" >&2; exit 1; }
+    echo '31 invoices sent'"
 
 # The only host of a pool is switched off.
 create shop/orders-to-erp --every 15s --pool erp --start-grace 5s --command 'echo "12 orders copied"'
@@ -43,3 +45,7 @@ if [ -z "$(belfry run list billing/payout -o name)" ]; then
     until belfry run list billing/payout | grep -q 'RUNNING\|SUCCEEDED\|UNKNOWN'; do sleep 1; done
     kill -KILL $!
 fi
+
+for schedule in shop/search-index data/load-orders; do
+    until belfry backfill list "$schedule" | grep -q 'COMPLETED\|CANCELLED'; do sleep 1; done
+done

@@ -289,12 +289,14 @@ async fn show(
     args: &DevArgs,
     out: &Outlet,
 ) -> Result<(), Failure> {
-    let mut ended = EndedRuns::default();
-    // Skip runs that ended in an earlier session.
-    ended.take(list(client).await?);
     if args.demo {
-        company::make(&cluster.endpoints).await?;
-    } else if !args.no_demo {
+        out.write("\nCreating a company with four troubles. The errors that follow are theirs.\n");
+        company::make(&cluster.endpoints, &data_folder(args)?).await?;
+    }
+    let mut ended = EndedRuns::default();
+    // Skip runs that ended in an earlier session, or in the past of the company.
+    ended.take(list(client).await?);
+    if !args.demo && !args.no_demo {
         create_demo(client).await?;
     }
     out.write(what_to_try(&program(), cluster, args));
