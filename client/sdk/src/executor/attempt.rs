@@ -420,6 +420,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_failure_is_logged_with_its_run_and_without_secrets() {
+        // With only one subscriber, tracing lets the first thread that reaches a log call decide for all whether it is enabled.
+        let _second = tracing::Dispatch::new(tracing_subscriber::registry());
         let lines = OutputTail::new();
         let written = lines.clone();
         let log = tracing_subscriber::fmt().with_ansi(false).with_max_level(tracing::Level::ERROR);
