@@ -59,6 +59,8 @@ impl Journal {
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => return Err(error.into()),
         }
+        // A reader can see the first part of a line that is being written across the end of a page.
+        text.truncate(text.rfind('\n').map_or(0, |end| end + 1));
         *from += text.len() as u64;
         text.lines().map(Entry::parse).collect()
     }
