@@ -115,7 +115,7 @@ def test_a_block_in_an_event_loop_drains_and_can_be_entered_again(node: Node) ->
         await client.ensure("lifespan", handler="lifespan")
         begun.clear()
         async with executor:
-            with pytest.raises(RuntimeError, match="still runs"):
+            with pytest.raises(RuntimeError, match="already running"):
                 executor.start()
             run = await client.trigger("lifespan")
             assert await asyncio.to_thread(begun.wait, 60)

@@ -277,7 +277,7 @@ test("an unknown option is refused by its name", async () => {
 test("a handler or an option that cannot work is refused", async () => {
   const executor = executorWith();
   executor.handler("one", () => undefined);
-  assert.throws(() => executor.handler("one", () => undefined), /exists already/);
+  assert.throws(() => executor.handler("one", () => undefined), /already exists/);
   assert.throws(() => executor.handler("steps", async function* () { yield await Promise.resolve(1); }), /generator/);
   assert.throws(() => executor.handler("bare", z.string() as never, () => undefined), /input: schema/);
   for (const options of [{ slots: -1 }, { slots: 0 }, { namespaces: [] }, { pool: "no pool" }]) {
