@@ -121,14 +121,15 @@ impl Schedule {
         self.rare = Some(rare).filter(|rare| **rare != Rare::default());
     }
 
-    /// Its first [occurrences](Rare::occurrences), if it has had rows and now gets a timing that moves. They are the text
-    /// `~LAST NEXT ZONE`, from which the leader tells whether the day of the last row is done with.
+    /// Its [occurrences](Rare::occurrences), if it has had rows and now gets a timing that moves. They are the line
+    /// `~LAST NEXT ZONE`, from which the leader tells whether the day of the last row is done with, and the former ones.
     pub fn unmoved_rows(&self, new: &crate::definition::Timing) -> Option<Vec<u8>> {
         let former = &self.definition.timing;
-        let begins_to_move = new.moves && !former.moves && self.rare().occurrences.is_empty();
+        let begins_to_move = new.moves && !former.moves;
         (begins_to_move && self.handed_until > self.created_at).then(|| {
             let next = self.next_fire_at.map_or(String::new(), |next| next.0.to_string());
-            format!("~{} {next} {}", self.handed_until.0, former.time_zone).into_bytes()
+            let line = format!("~{} {next} {}\n", self.handed_until.0, former.time_zone);
+            [line.as_bytes(), &self.rare().occurrences].concat()
         })
     }
 

@@ -48,10 +48,13 @@ struct Series<'a> {
 }
 
 impl Occurrences {
-    /// Reads the stored form: points, or the text `~LAST NEXT ZONE` about a timing that did not move.
+    /// Reads the stored form: points, which may follow a line `~LAST NEXT ZONE` about a timing that did not move.
     pub fn decode(bytes: &[u8]) -> Occurrences {
         if let Some(text) = bytes.strip_prefix(b"~") {
-            return Self::unmoved(text).unwrap_or_default();
+            let mut parts = text.splitn(2, |byte| *byte == b'\n');
+            let mut all = parts.next().and_then(Self::unmoved).unwrap_or_default();
+            all.0.extend(Self::decode(parts.next().unwrap_or_default()).0);
+            return all;
         }
         let point = |bytes: &[u8; 8]| {
             let packed = i64::from_le_bytes(*bytes);

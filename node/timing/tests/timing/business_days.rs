@@ -241,6 +241,19 @@ fn a_day_that_has_fired_unmoved_is_done_unless_it_had_a_later_time() {
     }
 }
 
+#[test]
+fn rows_without_moves_add_to_the_occurrences_of_a_former_timing() {
+    let early = timing(&["days=31 times=09:00"], Some(OnHoliday::Previous), days(&[]));
+    let mut former = Occurrences::default();
+    former.note(&early, at("2027-01-29T09:00"), true, &mut budget()).unwrap();
+    let (last, pending) = (at("2027-01-30T09:00"), at("2027-03-30T09:00"));
+    let line = format!("~{last} {pending} Europe/Berlin\n");
+    let passed = Occurrences::decode(&[line.as_bytes(), &former.encode()].concat());
+    // Saturday and Sunday would both move to February 1.
+    let edited = timing(&["days=30,31 times=09:00"], Some(OnHoliday::Next), days(&[]));
+    assert_eq!(passed.next(&edited, last, &mut budget()), Ok(Some(at("2027-03-30T09:00"))));
+}
+
 /// 2027-01-01, a Friday, in days since the epoch. The model has January to April.
 const NEW_YEAR: i64 = 20_819;
 const MONTHS: [(i64, i64); 4] = [(0, 31), (31, 59), (59, 90), (90, 120)];
