@@ -62,38 +62,35 @@ pub(super) fn read(bytes: Vec<u8>, (first, last): (Date, Date)) -> Result<Vec<Ev
             Entry::Eof => return Ok(events),
             _text_around_it => continue,
         };
-        let current = current_events(&calendar);
-        let all = || current.iter().copied();
-        let replacements = all().filter(|it| it.has_property(&Property::RecurrenceId)).collect();
         let zone = calendar
             .components
             .first()
             .map(|head| text_of(head, &Property::Other("X-WR-TIMEZONE".to_owned())));
         let zone = zone.and_then(|name| TimeZone::get(&name).ok());
-        let reader = Reader { zones: calendar.build_tz_resolver(), zone, replacements, first, last };
-        for event in all().filter(|event| event.status() != Some(&ICalendarStatus::Cancelled)) {
-            let name = || text_of(event, &Property::Summary);
-            events.push(reader.event(event).map_err(|why| format!("event `{:.80}`: {why}", name()))?);
+        let mut reader =
+            Reader { zones: calendar.build_tz_resolver(), zone, replacements: Vec::new(), first, last };
+        let current = reader.current_events(&calendar)?;
+        reader.replacements = current.iter().copied().filter(|event| is_replacement(event)).collect();
+        for event in current.into_iter().filter(|event| !is_cancelled(event)) {
+            events.push(reader.event(event).map_err(|why| in_event(event, &why))?);
         }
     }
 }
 
-/// The events without those that a version with a higher SEQUENCE replaces.
-fn current_events(calendar: &ICalendar) -> Vec<&ICalendarComponent> {
-    let first = |event: &ICalendarComponent, property| event.property(&property)?.values.first().cloned();
-    let key =
-        |event: &ICalendarComponent| format!("{:?} {:?}", event.uid(), first(event, Property::RecurrenceId));
-    let version =
-        |event: &ICalendarComponent| first(event, Property::Sequence).and_then(|it| it.as_integer());
-    let all = || calendar.components.iter().filter(|it| it.component_type == ICalendarComponentType::VEvent);
-    let mut newest = BTreeMap::<String, i64>::new();
-    for event in all().filter(|event| event.uid().is_some()) {
-        let known = newest.entry(key(event)).or_default();
-        *known = version(event).unwrap_or(0).max(*known);
-    }
-    all()
-        .filter(|event| newest.get(&key(event)).is_none_or(|known| version(event).unwrap_or(0) >= *known))
-        .collect()
+fn in_event(event: &ICalendarComponent, why: &str) -> String {
+    format!("event `{:.80}`: {why}", text_of(event, &Property::Summary))
+}
+
+fn is_replacement(event: &ICalendarComponent) -> bool {
+    event.has_property(&Property::RecurrenceId)
+}
+
+fn is_cancelled(event: &ICalendarComponent) -> bool {
+    event.status() == Some(&ICalendarStatus::Cancelled)
+}
+
+fn version(event: &ICalendarComponent) -> i64 {
+    event.property(&Property::Sequence).and_then(|entry| entry.values.first()?.as_integer()).unwrap_or(0)
 }
 
 /// The text with whole lines. Refuses a file whose BEGIN and END lines do not match, or whose rules have unknown parts.
@@ -198,7 +195,54 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn event(&self, event: &ICalendarComponent) -> Result<Event, String> {
+    /// The events of a calendar without their outdated versions.
+    fn current_events<'a>(&self, calendar: &'a ICalendar) -> Result<Vec<&'a ICalendarComponent>, String> {
+        // Two versions may write the occurrence that they replace in different zones.
+        let key = |event: &'a ICalendarComponent| {
+            let id = self.times(event, &Property::RecurrenceId).ok().and_then(|mut times| times.pop());
+            (event.uid(), id.map(|id| id.text_of(id.civil).unwrap_or_else(|_| id.civil.to_string())))
+        };
+        let all =
+            || calendar.components.iter().filter(|it| it.component_type == ICalendarComponentType::VEvent);
+        let mut newest = BTreeMap::new();
+        for event in all().filter(|event| event.uid().is_some()) {
+            let known = newest.entry(key(event)).or_default();
+            *known = version(event).max(*known);
+        }
+        let is_newest = |event: &&'a _| newest.get(&key(event)).is_none_or(|known| version(event) >= *known);
+        let (mut replacements, mut events): (Vec<_>, Vec<_>) =
+            all().filter(is_newest).partition(|event| is_replacement(event));
+        for series in events.iter().filter(|series| series.uid().is_some()) {
+            self.drop_outdated(series, &mut replacements).map_err(|why| in_event(series, &why))?;
+        }
+        events.append(&mut replacements);
+        Ok(events)
+    }
+
+    /// Drops the replacements of occurrences that a later version of their series does not have any more.
+    fn drop_outdated(
+        &self,
+        series: &ICalendarComponent,
+        replacements: &mut Vec<&ICalendarComponent>,
+    ) -> Result<(), String> {
+        let is_older = |it: &ICalendarComponent| it.uid() == series.uid() && version(it) < version(series);
+        let id = |it: &ICalendarComponent| self.times(it, &Property::RecurrenceId).ok()?.pop();
+        let days = replacements.iter().filter(|it| is_older(it)).filter_map(|it| Some(id(it)?.civil));
+        let Some(last) = days.max() else { return Ok(()) };
+        if is_cancelled(series) {
+            replacements.retain(|it| !is_older(it));
+            return Ok(());
+        }
+        let (start, _, is_days) = self.extent(series)?;
+        let (starts, _) = self.starts(series, &start, is_days, last.saturating_add(DAY * 2).date())?;
+        // An id that cannot be read stays, so that the series is refused for it.
+        let has = |id: Written| id.names(&start, is_days).ok().is_none_or(|names| starts.iter().any(names));
+        replacements.retain(|it| !is_older(it) || id(it).is_none_or(has));
+        Ok(())
+    }
+
+    /// The start and the length of an event, and whether it covers whole days.
+    fn extent(&self, event: &ICalendarComponent) -> Result<(Written, SignedDuration, bool), String> {
         let mut start = self.times(event, &Property::Dtstart)?.pop().ok_or("DTSTART is missing")?;
         if !start.is_date && start.zone == Ok(None) {
             start.zone = Ok(self.zone.clone());
@@ -207,7 +251,18 @@ impl Reader<'_> {
         // Some programs end a whole day at 23:59.
         let is_whole = !length.is_zero() && (length.as_secs() + 60) % DAY.as_secs() <= 60;
         let is_days = start.is_date || (start.civil.time() == Time::midnight() && is_whole);
-        let (starts, goes_on) = self.starts(event, &start, is_days)?;
+        Ok((start, length, is_days))
+    }
+
+    fn event(&self, event: &ICalendarComponent) -> Result<Event, String> {
+        let (start, length, is_days) = self.extent(event)?;
+        let (mut starts, goes_on) = self.starts(event, &start, is_days, self.last)?;
+        for other in self.replacements.iter().filter(|it| !is_replacement(event) && it.uid() == event.uid()) {
+            for id in self.times(other, &Property::RecurrenceId)? {
+                let names = id.names(&start, is_days)?;
+                starts.retain(|start| !names(start));
+            }
+        }
         let (mut days, mut periods, mut last_day) = (Vec::new(), Vec::new(), start.civil.date());
         let is_in_range = |begin: &DateTime| (self.first..=self.last).contains(&begin.date());
         let is_moment = !is_days && length.is_zero() && starts.iter().any(is_in_range);
@@ -251,15 +306,15 @@ impl Reader<'_> {
         }
     }
 
-    /// The starts of all occurrences, and whether a rule goes on after the last day.
+    /// The starts of all occurrences, and whether a rule goes on after the day `last`.
     fn starts(
         &self,
         event: &ICalendarComponent,
         start: &Written,
         is_days: bool,
+        last: Date,
     ) -> Result<(Vec<DateTime>, bool), String> {
-        let place =
-            |time: &Written| if is_days { Ok(time.day_beside(start).into()) } else { time.beside(start) };
+        let place = |time: &Written| time.place(start, is_days);
         let id = event.property(&Property::RecurrenceId);
         if event.has_property(&Property::Exrule)
             || id.is_some_and(|id| id.has_parameter(&ICalendarParameterName::Range))
@@ -278,7 +333,7 @@ impl Reader<'_> {
                 Value::Text(text) if text.is_empty() => continue,
                 other => return Err(unreadable(&Property::Rrule, other, "FREQ=YEARLY;BYMONTH=5;BYDAY=-1MO")),
             };
-            let horizon = self.last.to_datetime(Time::MAX);
+            let horizon = last.to_datetime(Time::MAX);
             let until = match rule.until.as_ref().map(|until| self.written(until, None)) {
                 Some(Some(until)) if until.is_date => until.civil.date().to_datetime(Time::MAX),
                 Some(Some(until)) => place(&until)?,
@@ -296,13 +351,9 @@ impl Reader<'_> {
                 place(&time)?
             });
         }
-        let mut removed = self.times(event, &Property::Exdate)?;
-        for other in self.replacements.iter().filter(|other| other.uid() == event.uid()) {
-            removed.extend(self.times(other, &Property::RecurrenceId)?);
-        }
-        for time in removed {
-            let at = place(&time)?;
-            starts.retain(|start| if time.is_date { start.date() != at.date() } else { *start != at });
+        for time in self.times(event, &Property::Exdate)? {
+            let names = time.names(start, is_days)?;
+            starts.retain(|start| !names(start));
         }
         Ok((starts, goes_on))
     }
@@ -344,6 +395,17 @@ impl Reader<'_> {
 }
 
 impl Written {
+    /// This time as the start of an occurrence of an event.
+    fn place(&self, start: &Written, is_days: bool) -> Result<DateTime, String> {
+        if is_days { Ok(self.day_beside(start).into()) } else { self.beside(start) }
+    }
+
+    /// A test of whether this time names an occurrence of an event. A date names all of its day.
+    fn names(&self, start: &Written, is_days: bool) -> Result<impl Fn(&DateTime) -> bool + use<>, String> {
+        let (at, is_date) = (self.place(start, is_days)?, self.is_date);
+        Ok(move |other: &DateTime| if is_date { other.date() == at.date() } else { *other == at })
+    }
+
     /// This time on the clock of an event's start.
     fn beside(&self, start: &Written) -> Result<DateTime, String> {
         if self.is_date || start.is_date || self.zone == start.zone {
@@ -443,14 +505,18 @@ mod tests {
         Ok(read(file.into(), (date(2027, 1, 1), date(2028, 12, 31)))?.into_iter().map(line).collect())
     }
 
+    fn event(lines: &str) -> String {
+        format!("BEGIN:VEVENT\nSUMMARY:A\n{}\nEND:VEVENT\n", lines.replace(' ', "\n"))
+    }
+
     #[test]
     fn whole_days_are_read_however_they_end_recur_and_move() {
         let expected = [
             "Christmas Day: 2028-12-25",
-            "Christmas Day: 2027-12-27",
             "Spring holiday: 2027-05-31",
             "Fête du village, été: 2027-07-14",
             "Mother's Day: 2027-05-09",
+            "Christmas Day: 2027-12-27",
         ];
         assert_eq!(lines(HOLIDAYS).unwrap(), expected);
         let (before, after) = HOLIDAYS.as_bytes().split_at(HOLIDAYS.find('ê').unwrap() + 1);
@@ -477,8 +543,6 @@ mod tests {
 
     #[test]
     fn versions_and_zones_are_read_as_their_programs_mean_them() {
-        let event =
-            |lines: &str| format!("BEGIN:VEVENT\nSUMMARY:A\n{}\nEND:VEVENT\n", lines.replace(' ', "\n"));
         let file = [
             event("UID:1 SEQUENCE:2 DTSTART:20270102"),
             event("UID:1 SEQUENCE:1 DTSTART:20270101"),
@@ -496,6 +560,26 @@ mod tests {
         ];
         let file = format!("BEGIN:VCALENDAR\nX-WR-TIMEZONE:Asia/Tokyo\n{}END:VCALENDAR\n", file.concat());
         assert_eq!(lines(file).unwrap(), expected);
+    }
+
+    #[test]
+    fn a_moved_occurrence_stays_until_a_later_version_of_its_series_removes_it() {
+        let read = |events: &[&str]| {
+            let events: String = events.iter().map(|lines| event(&format!("UID:1 {lines}"))).collect();
+            lines(format!("BEGIN:VCALENDAR\n{events}END:VCALENDAR\n")).unwrap().join(", ")
+        };
+        let moved = "SEQUENCE:2 RECURRENCE-ID:20290101 DTSTART:20281231";
+        for (series, expected) in [
+            ("SEQUENCE:3 RRULE:FREQ=YEARLY", "A: 2028-01-01, A: 2028-12-31"),
+            ("SEQUENCE:3 RRULE:FREQ=YEARLY EXDATE:20290101", "A: 2028-01-01"),
+            ("SEQUENCE:3 RRULE:FREQ=YEARLY;COUNT=1", "A: 2028-01-01"),
+            ("SEQUENCE:3 RRULE:FREQ=YEARLY STATUS:CANCELLED", ""),
+            ("SEQUENCE:2 RRULE:FREQ=YEARLY EXDATE:20290101", "A: 2028-01-01, A: 2028-12-31"),
+        ] {
+            assert_eq!(read(&[moved, &format!("DTSTART:20280101 {series}")]), expected, "{series}");
+        }
+        let newer = "SEQUENCE:2 RECURRENCE-ID;TZID=Europe/Berlin:20270101T090000 DTSTART:20270103";
+        assert_eq!(read(&[newer, "RECURRENCE-ID:20270101T080000Z DTSTART:20270102"]), "A: 2027-01-03");
     }
 
     #[test]
