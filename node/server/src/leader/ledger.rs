@@ -3,7 +3,7 @@
 
 use std::cell::RefCell;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use belfry_core::{Definition, Effect, Run, RunId, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use tokio::time::Instant;
 
-use super::dispatch::{Class, Ledger, NamespaceLimits, Need, PoolLimits, Priority, Rate, ReadyRun};
+use super::dispatch::{Class, Extras, Ledger, NamespaceLimits, Need, PoolLimits, Priority, Rate, ReadyRun};
 use super::rolling::Rolling;
 use crate::freeze::Freeze;
 use crate::names::RunIds;
@@ -41,36 +41,30 @@ const GRANT_BYTES: usize = 512;
 #[derive(Default)]
 pub(super) struct Needs {
     known: HashMap<(String, String), Need>,
-    no_labels: Arc<BTreeMap<ArcStr, ArcStr>>,
+    no_extras: Arc<Extras>,
     /// The definition that was asked for last, and its need. Schedules that are due
     /// together often share one definition.
     last: Option<(Arc<Definition>, Need)>,
 }
 
 impl Needs {
-    fn of(&mut self, definition: &Arc<Definition>) -> Need {
+    fn of(&mut self, definition: &Arc<Definition>, taker: Taker) -> Need {
         if let Some((last, need)) = &self.last
             && Arc::ptr_eq(last, definition)
+            && need.extras.taker == taker
         {
             return need.clone();
         }
         let Definition { pool, target, params, executor_labels, .. } = &**definition;
+        let selector = executor_labels.iter().map(|(key, value)| (key.into(), value.into())).collect();
         let need =
-            Need { has_params: !params.is_empty(), ..self.intern(pool, &target.handler, executor_labels) };
+            self.intern(pool, &target.handler, Extras { selector, has_params: !params.is_empty(), taker });
         self.last.insert((definition.clone(), need)).1.clone()
     }
 
-    fn intern(&mut self, pool: &str, handler: &str, labels: &BTreeMap<String, String>) -> Need {
-        if !labels.is_empty() {
-            let selector = labels.iter().map(|(key, value)| (key.as_str().into(), value.as_str().into()));
-            let selector = Arc::new(selector.collect());
-            return Need {
-                pool: pool.into(),
-                handler: handler.into(),
-                selector,
-                has_params: false,
-                taker: Taker::Any,
-            };
+    fn intern(&mut self, pool: &str, handler: &str, extras: Extras) -> Need {
+        if extras != *self.no_extras {
+            return Need { pool: pool.into(), handler: handler.into(), extras: Arc::new(extras) };
         }
         if self.known.len() >= NEEDS_MAX {
             self.known.clear();
@@ -80,9 +74,7 @@ impl Needs {
             .or_insert_with(|| Need {
                 pool: pool.into(),
                 handler: handler.into(),
-                selector: self.no_labels.clone(),
-                has_params: false,
-                taker: Taker::Any,
+                extras: self.no_extras.clone(),
             })
             .clone()
     }
@@ -232,7 +224,7 @@ pub(super) fn ready_run(state: &State, now: UnixMillis, id: RunId, needs: &mut N
     let wait = run.not_before().max(next_try_at.unwrap_or_default()).since(now);
     Some(ReadyRun {
         id,
-        need: Need { taker: schedule.taker(), ..needs.of(definition) },
+        need: needs.of(definition, schedule.taker()),
         namespace: schedule.key.namespace.clone(),
         class,
         priority: Priority::new(definition.priority.get()).unwrap_or_default(),
@@ -337,12 +329,16 @@ mod tests {
             with(|definition| definition.executor_labels = [("zone".into(), "b".into())].into()),
         ];
         let mut needs = Needs::default();
-        let need = needs.of(&one);
-        assert_eq!(needs.of(&with(|_| ())), need, "alike, and not the same");
+        let need = needs.of(&one, Taker::Any);
+        assert_eq!(needs.of(&with(|_| ()), Taker::Any), need, "alike, and not the same");
+        for host in ["web-1", "web-2"] {
+            let taker = Taker::Named(host.into());
+            assert_eq!(needs.of(&one, taker.clone()).extras.taker, taker, "items share their definition");
+        }
         for other in others {
-            let (asked, afresh) = (needs.of(&other), Needs::default().of(&other));
+            let (asked, afresh) = (needs.of(&other, Taker::Any), Needs::default().of(&other, Taker::Any));
             assert!(asked == afresh && asked != need);
-            assert_eq!(needs.of(&one), need);
+            assert_eq!(needs.of(&one, Taker::Any), need);
         }
     }
 }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::ids::{RunId, UnixMillis};
+use crate::ids::{RunId, ScheduleId, UnixMillis};
 use crate::run::{Ending, Run, RunState, Series};
 use crate::schedule::Schedule;
 use crate::state::State;
@@ -22,22 +22,20 @@ const LOOKED_AT_MAX: usize = 64;
 
 impl Step<'_> {
     /// Keeps the duration of a run that has just succeeded.
-    pub(super) fn note_duration(&mut self, id: RunId) {
-        let run = &self.state.runs[&id];
-        let schedule = &self.state.slots[&run.schedule].schedule;
+    pub(super) fn note_duration(&mut self, id: ScheduleId, run: RunId) {
+        let schedule = &self.state.slots[&id].schedule;
         let stored = &schedule.rare().took_ms;
         let took_ms = match (self.state.is_timed(schedule), stored.is_empty()) {
             (false, true) => return,
             (false, false) => Vec::new(),
             (true, true) => self.state.took_in_rows(schedule),
             (true, false) => {
-                let all: Vec<_> = stored.iter().copied().chain(took_ms(run)).collect();
+                let all: Vec<_> = stored.iter().copied().chain(took_ms(&self.state.runs[&run])).collect();
                 all[all.len().saturating_sub(KEPT_MAX)..].to_vec()
             }
         };
         // The caller has marked the block of the schedule.
-        let schedule = run.schedule;
-        self.state.slot_mut(schedule).schedule.change_rare(|rare| rare.took_ms = took_ms);
+        self.state.slot_mut(id).schedule.change_rare(|rare| rare.took_ms = took_ms);
     }
 }
 

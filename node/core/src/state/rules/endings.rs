@@ -36,7 +36,7 @@ impl Step<'_> {
         add(counters, (id, ended_at), ending, |last| !is_aside && (!by_end || ended_by(last, ended_at)));
         self.book_ending(id);
         match ending {
-            Ending::Succeeded if self.state.knows_level_7() => self.note_duration(id),
+            Ending::Succeeded if self.state.knows_level_7() => self.note_duration(schedule, id),
             Ending::Succeeded => self.state.note_success(id),
             // The outcome policy PAUSE applies to any run that may have been left half done, also one of a
             // backfill.
@@ -149,11 +149,11 @@ impl State {
     /// Reports whether a run has succeeded with values of its own while the latest work of its schedule is not done. Such a
     /// success must not end an alert (PARAMS-2).
     fn is_aside(&self, run: &Run) -> bool {
-        let coverage = self.slots[&run.schedule].schedule.coverage();
-        let mut stretches = coverage.into_iter().flat_map(|coverage| &coverage.stretches);
+        let stretches =
+            || self.slots[&run.schedule].schedule.coverage().into_iter().flat_map(|it| &it.stretches);
         run.has_own_values()
             && run.state.ending() == Some(Ending::Succeeded)
-            && (stretches.any(|stretch| stretch.kind.is_debt() && stretch.is_latest)
+            && (stretches().any(|stretch| stretch.kind.is_debt() && stretch.is_latest)
                 || (self.active_runs(run.schedule).chain(self.unknown_runs(run.schedule)))
                     .any(|other| !other.window().is_empty()))
     }

@@ -140,12 +140,12 @@ impl Executor {
         !self.draining
             && self.pool == need.pool
             && self.handlers.contains(&need.handler)
-            && (self.takes_params || !need.has_params)
+            && (self.takes_params || !need.extras.has_params)
     }
 
     pub(super) fn has_labels(&self, need: &Need) -> bool {
-        need.selector.iter().all(|(key, value)| self.labels.get(key) == Some(value))
-            && need.taker.admits(self.knows_items, self.has_fixed_name.then_some(&self.display_name))
+        need.extras.selector.iter().all(|(key, value)| self.labels.get(key) == Some(value))
+            && need.extras.taker.admits(self.knows_items, self.has_fixed_name.then_some(&self.display_name))
     }
 
     /// True if the executor takes the runs of a namespace. `None` stands for those that no executor names.

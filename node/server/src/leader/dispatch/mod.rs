@@ -60,7 +60,7 @@ use slab::Id;
 pub(crate) use allowance::Rate;
 pub(crate) use executor::{Executor, SessionId};
 pub(crate) use limits::{NamespaceLimits, PoolLimits};
-pub(crate) use ready::{Class, Need, Priority, ReadyRun};
+pub(crate) use ready::{Class, Extras, Need, Priority, ReadyRun};
 pub(crate) use why::Told;
 
 /// Runs offered in one message: enough to make a message cheap, few enough to spread runs over executors.

@@ -211,7 +211,7 @@ impl Book {
             && executor.pool == need.pool
             && (executor.namespaces.is_empty() || executor.namespaces.contains(&run.namespace))
             && executor.handlers.contains(&need.handler)
-            && need.selector.iter().all(|(key, value)| executor.labels.get(key) == Some(value))
+            && need.extras.selector.iter().all(|(key, value)| executor.labels.get(key) == Some(value))
             && slots.is_none_or(|slots| self.at_handler(session, HANDLERS[0]) < slots)
     }
 
@@ -224,11 +224,12 @@ impl Book {
                 let run = ReadyRun {
                     id,
                     need: Need {
-                        taker: Default::default(),
-                        has_params: false,
                         pool: POOLS[pool].into(),
                         handler: HANDLERS[handler].into(),
-                        selector: Arc::new(label.into_iter().collect()),
+                        extras: Arc::new(Extras {
+                            selector: label.into_iter().collect(),
+                            ..Default::default()
+                        }),
                     },
                     namespace: NAMESPACES[namespace].into(),
                     class: Class::ALL[class],

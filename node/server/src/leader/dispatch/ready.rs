@@ -19,10 +19,17 @@ pub(crate) const AGING_STEP: Duration = Duration::from_secs(30);
 pub(crate) struct Need {
     pub(crate) pool: ArcStr,
     pub(crate) handler: ArcStr,
+    /// Behind one pointer, because every waiting run has a need.
+    pub(crate) extras: Arc<Extras>,
+}
+
+/// The needs that most runs do not have. Those runs share one empty value.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+pub(crate) struct Extras {
+    /// Labels that an executor must have.
+    pub(crate) selector: BTreeMap<ArcStr, ArcStr>,
     /// True if the executor must pass parameters on.
     pub(crate) has_params: bool,
-    /// Labels that an executor must have. Most runs need none and share one empty map.
-    pub(crate) selector: Arc<BTreeMap<ArcStr, ArcStr>>,
     pub(crate) taker: Taker,
 }
 

@@ -37,13 +37,7 @@ const BUDGET: Rate = Rate { per: Duration::from_secs(1), count: 3 };
 const SECOND: Duration = Duration::from_secs(1);
 
 fn need(pool: &str, handler: &str) -> Need {
-    Need {
-        pool: pool.into(),
-        handler: handler.into(),
-        selector: Arc::default(),
-        has_params: false,
-        taker: Default::default(),
-    }
+    Need { pool: pool.into(), handler: handler.into(), extras: Arc::default() }
 }
 
 fn run(id: u64) -> ReadyRun {
@@ -567,8 +561,9 @@ fn a_selector_is_met_by_all_labels_or_not_at_all() {
     let labels = |pairs: &[(&str, &str)]| -> BTreeMap<ArcStr, ArcStr> {
         pairs.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect()
     };
-    let selector = Arc::new(labels(&[("zone", "a"), ("disk", "ssd")]));
-    dispatch.offer(ReadyRun { need: Need { selector, ..need("default", "command") }, ..run(1) }, now);
+    let extras =
+        Arc::new(Extras { selector: labels(&[("zone", "a"), ("disk", "ssd")]), ..Default::default() });
+    dispatch.offer(ReadyRun { need: Need { extras, ..need("default", "command") }, ..run(1) }, now);
     let why = |dispatch: &mut Dispatch| dispatch.why_waiting(RunId(1), now, &FakeLedger::default());
     dispatch.join(SessionId(1), executor(5, "command").with_labels(labels(&[("zone", "a")])));
     dispatch.credit(SessionId(1), 5);

@@ -8,7 +8,7 @@ use belfry_proto::v1::fact::Wait;
 use tokio::time::Instant;
 
 use super::executor::SessionId;
-use super::{Dispatch, Ledger, Need, Stage};
+use super::{Dispatch, Extras, Ledger, Need, Stage};
 
 /// The reason of a wait. "It" followed by `text` makes a sentence.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -49,7 +49,8 @@ impl Waiting {
     /// The reason as part of a sentence: "it waits …", or "it is offered …". `need` belongs to the run;
     /// `name` names the executor of a session.
     pub(crate) fn in_words(&self, need: &Need, now: Instant, name: impl Fn(SessionId) -> String) -> String {
-        let Need { pool, handler, selector, has_params, taker } = need;
+        let Need { pool, handler, extras } = need;
+        let Extras { selector, has_params, taker } = &**extras;
         let within = |until: Instant| {
             belfry_timing::format_duration(Duration::from_secs(
                 until.saturating_duration_since(now).as_secs().max(1),
