@@ -124,7 +124,7 @@ export function schedulePage({ path: name, redraw }) {
 
       const { timing, status = {}, labels = {} } = schedule;
       const words = status.words ?? {};
-      const zone = timing.time_zone || "UTC";
+      const zone = status.leader_time_zone || timing.time_zone || "UTC";
       const next = (status.next_times ?? []).map((time) => ({ time }));
       const isToCome = (/** @type {Fire} */ { time }) => Date.parse(time) > now();
       // Only the ledger knows which instants have come and have no row. They are the first of its next ones.

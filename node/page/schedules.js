@@ -138,7 +138,7 @@ function choice(label, word, filter) {
 function row(schedule, isChosen, toggle) {
   const { name, timing, status = {} } = schedule;
   const [namespace, own] = short(name).split("/");
-  const zone = timing.time_zone && timing.time_zone !== "UTC" ? timing.time_zone : "";
+  const zone = status.leader_time_zone || (timing.time_zone && timing.time_zone !== "UTC" ? timing.time_zone : "");
   return h("tr", { "data-key": name, "aria-selected": isChosen && "true" },
     h("td.pick", {}, may("RUN", name) && h("input", { type: "checkbox", "aria-label": `Choose ${short(name)}`, checked: isChosen, onchange: toggle })),
     h("td.name", {}, h("a", { href: link(name) }, h("span.soft", {}, namespace, "/"), own)),

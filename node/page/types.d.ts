@@ -99,6 +99,7 @@ export interface Status {
   items?: { summary?: string };
   next_times?: string[];
   dependents?: string[];
+  leader_time_zone?: string;
   due_count?: number;
   running_count?: number;
   succeeded_count?: number;

@@ -34,7 +34,7 @@ const SHAPES: [(&str, &str); 29] = [
         "ScheduleStatus",
         "next_times ledger_complete_time due_count running_count succeeded_count unsuccessful_count \
          not_started_count begun_count consecutive_failures last_success_time last_failure_time warnings \
-         freeze words? dependents?",
+         freeze words? dependents? leader_time_zone?",
     ),
     ("Timing", "include time_zone exclude? calendars? workweek? on_holiday?"),
     ("Cron", "expression allow_never resolved_expression?"),

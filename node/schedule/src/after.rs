@@ -38,6 +38,13 @@ pub fn text(after: &pb::After) -> String {
     }
 }
 
+/// The zone in which the times of a stored schedule are read and shown.
+pub fn zone(schedule: &pb::Schedule) -> &str {
+    let of_leader = schedule.status.as_ref().map(|status| status.leader_time_zone.as_str());
+    let own = schedule.timing.as_ref().map(|timing| timing.time_zone.as_str());
+    [of_leader, own].into_iter().flatten().find(|zone| !zone.is_empty()).unwrap_or("UTC")
+}
+
 /// The schedule whose instants this one has, if it has no rules of its own.
 pub fn leader(schedule: &pb::Schedule) -> Option<&str> {
     let has_rules = schedule.timing.as_ref().is_some_and(|timing| !timing.include.is_empty());

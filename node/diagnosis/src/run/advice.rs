@@ -96,6 +96,9 @@ fn headline(answer: &pb::RunExplanation) -> String {
                 let runs = words::counted(runs.into(), "run", "runs");
                 format!("{schedule} has no run at {time}: it completed after {runs}, its --max-runs.")
             }
+            None if answer.previous_time.or(answer.next_time).is_none() => {
+                format!("{schedule} has no run at {time}, and its timing has no instants.")
+            }
             None => {
                 let previous = both(answer.previous_time).map(|at| format!(" The previous one is {at}."));
                 let next = both(answer.next_time).map(|at| format!(" The next one is {at}."));

@@ -32,6 +32,8 @@ pub(super) struct ScheduleView {
     pub(super) running: usize,
     pub(super) owed: Option<Owed>,
     pub(super) dependents: Vec<String>,
+    /// The zone of its leader, if that stands in for its own.
+    pub(super) leader_zone: String,
     pub(super) items: Option<Box<pb::ItemCounts>>,
     /// The states of the newest runs, as [`recent`] gives them.
     pub(super) recent: String,
@@ -53,12 +55,24 @@ impl ScheduleView {
         schedule.next_fire_at = state.next_instant(&schedule);
         let dependents =
             state.dependents(schedule.id).take(DEPENDENTS_SHOWN).map(|it| it.key.name.to_string()).collect();
+        let leader_zone = Some(state.zone_of(&schedule))
+            .filter(|zone| *zone != "UTC" && *zone != schedule.definition.timing.time_zone);
+        let leader_zone = leader_zone.unwrap_or_default().to_owned();
         let (due, running) = state.active_counts(schedule.id);
         let timing = Uncompiled::assuming(state, timings, &schedule, assumed);
         let has_account = schedule.coverage().is_some() && state.schedule(schedule.id).is_some();
         let owed = has_account.then(|| state.periods(schedule.id).debts().all).flatten();
-        let mut view =
-            Self { schedule, timing, due, running, owed, dependents, items: None, recent: String::new() };
+        let mut view = Self {
+            schedule,
+            timing,
+            due,
+            running,
+            owed,
+            dependents,
+            leader_zone,
+            items: None,
+            recent: String::new(),
+        };
         if let Some(group) = view.schedule.is_group().then(|| state.schedule(view.schedule.id)).flatten()
             && group.uid == view.schedule.uid
         {
@@ -235,7 +249,7 @@ pub(super) fn schedule_state(schedule: &Schedule, next: Option<UnixMillis>) -> p
 }
 
 fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::ScheduleStatus {
-    let ScheduleView { schedule, timing, due, running, owed, dependents, items, recent } = view;
+    let ScheduleView { schedule, timing, due, running, owed, dependents, leader_zone, items, recent } = view;
     let (compiled, mut budget) = (timing.compile(), Budget::new(freeze::QUESTIONS_MAX));
     let counters = &schedule.counters;
     // A timing that this build cannot read has no further times to show, and neither has a fixed delay. A
@@ -288,6 +302,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         consecutive_failures: counters.consecutive_failures,
         begun_count: counters.begun,
         dependents: dependents.clone(),
+        leader_time_zone: leader_zone.clone(),
         freeze: freeze.and_then(|(timing, next)| Freeze::around(timing, next)).map(Freeze::encoded),
         items: items.clone(),
         recent: recent.clone(),

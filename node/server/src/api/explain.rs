@@ -1,7 +1,6 @@
 //! `ExplainRun`: why a run is where it is, or why there is none.
 
 use belfry_core::account::Right;
-use belfry_core::definition::Definition;
 use belfry_core::run::{Reason, RunState, Series};
 use belfry_core::state::{Merges, Standing};
 use belfry_core::{Run, ScheduleId, ScheduleKey, State, UnixMillis, ledger, liveness};
@@ -38,7 +37,7 @@ struct Found {
 /// The data that is read under one lock.
 struct Reading {
     key: ScheduleKey,
-    definition: std::sync::Arc<Definition>,
+    zone: String,
     timing: encode::Uncompiled,
     time: UnixMillis,
     created_at: UnixMillis,
@@ -123,7 +122,7 @@ impl Api {
         let missing = || ApiError::ScheduleNotFound { name: request.name.clone() };
         let known = self.0.replica.read(|state| {
             let schedule = state.schedule_named(key).or_else(|| state.deleted_named(key).next())?;
-            Some((schedule.id, schedule.definition.timing.time_zone.clone()))
+            Some((schedule.id, state.zone_of(schedule).to_owned()))
         });
         let (id, zone) = known.ok_or_else(missing)?;
         let time = match request.at.as_str() {
@@ -140,7 +139,8 @@ impl Api {
                 let by_timing = state.rows_before(id, end).find(|run| run.series() == Series::Timing);
                 // One that has only been started by hand so far.
                 let newest = by_timing.or_else(|| state.rows_before(id, end).next());
-                let time = newest.map_or(now, |run| run.nominal_at);
+                let next = || state.next_instant(state.schedule(id)?);
+                let time = newest.map(|run| run.nominal_at).or_else(next).unwrap_or(now);
                 return read(state, &self.0.timings, id, time, newest, now);
             };
             // A name may have been given again: the row may be that of the one before.
@@ -152,7 +152,6 @@ impl Api {
     }
 
     async fn explained(&self, caller: &Caller, reading: Reading, now: UnixMillis) -> pb::RunExplanation {
-        let timing = &reading.definition.timing;
         let compiled = reading.timing.compile();
         // A timing that this build cannot read has no other instants to show.
         let next_after = |at: UnixMillis| compiled.as_ref()?.next(at.0).map(UnixMillis);
@@ -168,7 +167,7 @@ impl Api {
         let mut explanation = pb::RunExplanation {
             finding: finding.into(),
             schedule: names::schedule_name(&reading.key),
-            time_zone: if timing.time_zone.is_empty() { "UTC".to_owned() } else { timing.time_zone.clone() },
+            time_zone: reading.zone.clone(),
             time: Some(encode::timestamp(time)),
             ..Default::default()
         };
@@ -284,7 +283,8 @@ impl Api {
         let kind = if told.wait == Wait::Answer { Kind::Offered } else { Kind::WaitsFor };
         self.0.replica.read(|state| {
             let paused_by = holders::pause_of_pool(state, run, told.wait).unwrap_or_default();
-            let labels = told.need.selector.iter().map(|(key, value)| (key.to_string(), value.to_string()));
+            let labels =
+                told.need.extras.selector.iter().map(|(key, value)| (key.to_string(), value.to_string()));
             let waits = pb::Fact {
                 text: told.text + &paused_by,
                 wait: told.wait.into(),
@@ -364,7 +364,7 @@ fn read(
     };
     Some(Reading {
         key: schedule.key.clone(),
-        definition: schedule.definition.clone(),
+        zone: state.zone_of(schedule).to_owned(),
         timing: encode::Uncompiled::of(state, timings, schedule),
         time,
         created_at: schedule.created_at,

@@ -38,7 +38,7 @@ pub(crate) struct CreateArgs {
     #[arg(long)]
     downstream: bool,
     /// Reason, for the record.
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT", value_parser = common::reason)]
     reason: String,
     #[command(flatten)]
     actor: ActorArgs,
@@ -82,9 +82,8 @@ async fn create(
     request_id: String,
 ) -> Result<(), Failure> {
     let parent = schedule.name.clone();
-    let zone = schedule.timing.as_ref().map_or("", |timing| &timing.time_zone);
     let refused = |error: &dyn std::fmt::Display| Failure::usage(error.to_string());
-    let zone = TimeZone::parse(text::zone_or_utc(zone)).map_err(|error| refused(&error))?;
+    let zone = TimeZone::parse(belfry_schedule::after::zone(schedule)).map_err(|error| refused(&error))?;
     let instant = |text: &str| parse_time(text, &zone).map_err(|error| refused(&error));
     let (from, to) = (instant(&args.from)?, instant(&args.to)?);
     let mode = if args.reprocess { pb::backfill::Mode::Reprocess } else { pb::backfill::Mode::Missing };

@@ -210,7 +210,7 @@ impl Description {
     }
 
     fn fires(&self, now: i64) -> Vec<Vec<Cell>> {
-        let zone = &self.schedule.timing().time_zone;
+        let zone = belfry_schedule::after::zone(&self.schedule);
         let label = if self.schedule.is_paused() { "Next if resumed" } else { "Next" };
         let fires = self.schedule.next_times().take(FIRES_SHOWN).enumerate();
         let fire = |(index, time): (usize, Instant)| {

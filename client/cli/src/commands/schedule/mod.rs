@@ -134,7 +134,7 @@ fn changed_table(printer: &Printer, view: &ScheduleView, now: i64) -> String {
     let first = next.next().map_or_else(|| Cell::new("none: only by hand", Tone::Faint), Cell::from);
     let name = names::shown(&view.name).into();
     let (timing, zone) =
-        (text::shortened(&belfry_schedule::words::when(view), 40), view.timing().time_zone.as_str());
+        (text::shortened(&belfry_schedule::words::when(view), 40), belfry_schedule::after::zone(view));
     let mut rows: Vec<Vec<Cell>> = vec![vec![name, view.state_cell(), timing.into(), zone.into(), first]];
     rows.extend(next.map(|time| vec!["".into(), "".into(), "".into(), "".into(), time.into()]));
     let next = if view.is_paused() { "NEXT IF RESUMED" } else { "NEXT FIRES" };

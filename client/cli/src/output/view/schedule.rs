@@ -26,10 +26,6 @@ impl Shown for pb::Schedule {
 }
 
 impl ScheduleView {
-    pub(crate) fn timing(&self) -> &pb::Timing {
-        self.timing.as_ref().expect(COMPLETE)
-    }
-
     pub(crate) fn status(&self) -> &pb::ScheduleStatus {
         self.status.as_ref().expect(COMPLETE)
     }
@@ -101,7 +97,7 @@ impl Row for ScheduleView {
             text::short_name(&self.name).into(),
             self.state_cell(),
             (text::shortened(&belfry_schedule::words::when(self), 40) + &items.unwrap_or_default()).into(),
-            self.timing().time_zone.as_str().into(),
+            belfry_schedule::after::zone(self).into(),
             next.unwrap_or_else(|| "-".to_owned()).into(),
             ago(&self.status().last_success_time).into(),
             ago(&self.status().last_failure_time).into(),

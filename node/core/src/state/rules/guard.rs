@@ -244,6 +244,12 @@ impl State {
         self.leaders(schedule).last().unwrap_or(schedule)
     }
 
+    /// The zone in which the times of a schedule are read and shown. A follower in UTC, the default, has its leader's.
+    pub fn zone_of<'a>(&'a self, schedule: &'a Schedule) -> &'a str {
+        let mut zones = self.leaders(schedule).map(|it| &*it.definition.timing.time_zone);
+        zones.find(|zone| !matches!(*zone, "" | "UTC")).unwrap_or("UTC")
+    }
+
     /// The first instant of a schedule that has no row yet. A follower has that of its leader.
     pub fn next_instant(&self, schedule: &Schedule) -> Option<UnixMillis> {
         if schedule.definition.leader().is_none() {

@@ -249,3 +249,33 @@ async fn a_completed_schedule_has_no_instant_that_is_missing() {
     assert_eq!(completed.count, 1);
     alone.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_follower_is_explained_by_its_first_instant_in_the_zone_of_its_leader() {
+    let alone = start().await;
+    let in_zone = |zone: &str, timing| Some(pb::Timing { time_zone: zone.into(), ..timing });
+    let mut made = Vec::new();
+    for (id, after, timing) in [
+        ("head", None, in_zone("Asia/Tokyo", yearly())),
+        ("invoices", Some("head"), None),
+        ("mail", Some("invoices"), in_zone("Europe/Berlin", pb::Timing::default())),
+    ] {
+        let after = Vec::from_iter(after.map(|id| pb::After { schedule: id.into(), ..Default::default() }));
+        let schedule = Some(pb::Schedule { timing, after, ..schedule() });
+        let request = pb::CreateScheduleRequest { schedule, ..creation("team", id) };
+        made.push(alone.schedules().create_schedule(request).await.unwrap().into_inner());
+    }
+    let zones: Vec<_> = made.iter().map(belfry_schedule::after::zone).collect();
+    assert_eq!(zones, ["Asia/Tokyo", "Asia/Tokyo", "Europe/Berlin"]);
+
+    let first = made[0].status.as_ref().unwrap().next_times[0];
+    let in_tokyo = belfry_timing::format_time((first.seconds + 9 * 3600) * 1000).replace('Z', "");
+    for at in ["", &in_tokyo] {
+        let answer = why(&alone, NAME, at).await.unwrap();
+        assert_eq!(
+            (answer.finding(), answer.time, &*answer.time_zone),
+            (Finding::NotYet, Some(first), "Asia/Tokyo")
+        );
+    }
+    alone.stop().await;
+}
