@@ -155,7 +155,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The clock of {{ $labels.instance }} is out by {{ $value | humanizeDuration }}. At 0.5 s that node may not lead."
+          summary: "The clock of {{ $labels.instance }} is out by {{ $value | humanizeDuration }}. At 0.5 s that node cannot lead."
           runbook: docs/runbooks.md#belfryclockout
       - alert: BelfrySlowDisk
         expr: histogram_quantile(0.99, rate(belfry_log_sync_seconds_bucket[5m])) > 0.1

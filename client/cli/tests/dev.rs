@@ -565,7 +565,7 @@ fn remedies_given_twice_do_each_period_once() {
     assert_eq!((&dismissed["dismissed_count"], &dismissed["owed_count"]), (&1.into(), &2.into()));
     let repeat = ["run", "repeat", "-l", "team=a", "--since", "20000d", "--reason", "mended", "--yes"];
     assert!(dev.run(&repeat).stderr.contains("repeated 2 of 2"));
-    assert!(dev.run(&repeat).stderr.contains("no such runs to repeat"));
+    assert!(dev.run(&repeat).stderr.contains("nothing to repeat"));
     assert_eq!(dev.run(&[&backfill[..], &["--failed"]].concat()).code, Some(0));
     // A trigger waits behind the repeats.
     dev.json(&["schedule", "trigger", "pay", "--wait"]);

@@ -5,7 +5,6 @@ use belfry_core::{Schedule, State};
 use belfry_proto::v1 as pb;
 
 use crate::now::Need;
-use crate::words::counted;
 
 /// Items that a summary names for each state.
 const NAMED_MAX: usize = 5;
@@ -48,7 +47,7 @@ pub fn counts(state: &State, group: &Schedule) -> Option<pb::ItemCounts> {
     let count = |wanted| u32::try_from(of(wanted).count()).unwrap_or(u32::MAX);
     let mut summary = match all.len() {
         0 => "no items yet".to_owned(),
-        total if of(Standing::Idle).count() == total => counted(total as u64, "item", "items"),
+        total if of(Standing::Idle).count() == total => format!("{total} idle"),
         total => format!("{} of {total} done", count(Standing::Done)),
     };
     let open = [

@@ -48,6 +48,14 @@ impl RequestArgs {
     }
 }
 
+/// Reads a reason. Advice has `…` in its place, which a person must replace. Scripts may pass any text.
+pub(crate) fn reason(text: &str) -> Result<String, &'static str> {
+    match text == "…" && io::stdin().is_terminal() {
+        true => Err("replace … with your reason, such as --reason 'the disk was full'"),
+        false => Ok(text.to_owned()),
+    }
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct ActorArgs {
     /// Name to record as the author of the change. Default: the local user.

@@ -98,12 +98,16 @@ struct Sum {
     late: u64,
     #[serde(skip)]
     lateness_max_ms: u64,
+    /// The schedules that have bad instants.
+    #[serde(skip)]
+    bad_schedules: u64,
 }
 
 impl Sum {
     fn add(&mut self, report: &ScheduleReportView) {
         self.schedules += 1;
         self.unclean_schedules += u64::from(!report.is_clean());
+        self.bad_schedules += u64::from(report.outcomes.bad > 0);
         self.expected += report.expected_count;
         self.outcomes.add(report.outcomes);
         self.discrepancies += report.discrepancy_count;
@@ -127,7 +131,7 @@ impl Sum {
 }
 
 /// The whole report.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 struct Report {
     from_time: Option<Instant>,
     to_time: Option<Instant>,
@@ -221,16 +225,7 @@ async fn read(
     mut request: pb::ReportRunsRequest,
 ) -> Result<Report, Failure> {
     let client = context.client()?;
-    let mut report = Report {
-        from_time: None,
-        to_time: None,
-        clean: true,
-        attention: Vec::new(),
-        summary: Sum::default(),
-        groups: BTreeMap::new(),
-        schedules: Vec::new(),
-        paused: Vec::new(),
-    };
+    let mut report = Report::default();
     // Hold the last schedule back, because the next page may continue it.
     let mut last: Option<ScheduleReportView> = None;
     // The reports of items are added to that of their schedule, which comes before them.
@@ -286,6 +281,11 @@ fn screen(printer: &Printer, report: &Report, args: &ReportArgs) -> String {
     let (headers, rows) = counts(report, args);
     if !rows.is_empty() {
         text.push_str(&printer.lay_out(&mut Table::new(headers), &rows));
+        if report.schedules.iter().any(has_uncounted_run) {
+            text.push_str(
+                "These counts leave out triggers, repeats and backfills. Their failures are listed below.\n",
+            );
+        }
         text.push('\n');
     }
     let mut unclean: Vec<_> = report.schedules.iter().filter(|one| !one.is_clean()).collect();
@@ -321,11 +321,19 @@ fn screen(printer: &Printer, report: &Report, args: &ReportArgs) -> String {
     text
 }
 
+/// Reports whether a run has not succeeded although the counts show no bad instant.
+fn has_uncounted_run(report: &ScheduleReportView) -> bool {
+    let has_failed = |one: &DiscrepancyView| one.kind() == pb::discrepancy::Kind::NotSucceeded;
+    report.outcomes.bad == 0 && report.discrepancies.iter().any(has_failed)
+}
+
 /// Reports whether the remedy for the most urgent discrepancy of a schedule stands among the concerns already.
 fn is_told(report: &ScheduleReportView, concerns: &[ConcernView]) -> bool {
     let step = report.most_urgent().and_then(|urgent| urgent.steps.first());
     let has_it = |concern: &ConcernView| {
-        step.is_some_and(|step| concern.remedy.contains(&belfry_diagnosis::words::step(step)))
+        step.is_some_and(|step| {
+            concern.remedy.contains(if step.command.is_empty() { &step.text } else { &step.command })
+        })
     };
     concerns.iter().any(|concern| concern.schedules.contains(&report.schedule) && has_it(concern))
 }
@@ -419,7 +427,7 @@ fn summary(report: &Report) -> String {
         (true, 0) if sum.schedules == 0 => "Nothing to report on".to_owned(),
         (true, 0) => "Clean: no instant was expected".to_owned(),
         (true, _) => "Clean".to_owned(),
-        (false, _) if sum.outcomes.bad > 0 => {
+        (false, _) if sum.outcomes.bad > 0 && sum.bad_schedules == sum.unclean_schedules => {
             format!("NOT CLEAN: {} in {unclean}", counted(sum.outcomes.bad, "instant", "instants"))
         }
         (false, _) if sum.unclean_schedules > 0 => {
@@ -554,16 +562,7 @@ NOT CLEAN: 5 instants in 1 schedule. 1970-01-01T00:00:00Z to 1970-01-02T00:00:00
     #[test]
     fn unknown_runs_come_first_and_paused_schedules_are_all_named() {
         let args = args(Grouping::Schedule);
-        let mut report = Report {
-            from_time: None,
-            to_time: None,
-            clean: false,
-            attention: Vec::new(),
-            summary: Sum::default(),
-            groups: BTreeMap::new(),
-            schedules: Vec::new(),
-            paused: Vec::new(),
-        };
+        let mut report = Report::default();
         let of = |name: &str, states: &[State]| pb::ScheduleReport {
             schedule: format!("namespaces/default/schedules/{name}"),
             discrepancy_count: states.len() as u64,
@@ -581,6 +580,35 @@ NOT CLEAN: 5 instants in 1 schedule. 1970-01-01T00:00:00Z to 1970-01-02T00:00:00
         assert!(to_do.starts_with("  - lost: Check whether the work was done"), "{text}");
         assert!(to_do.lines().next().unwrap().contains("`belfry schedule resume lost`"), "{text}");
         assert!(to_do.contains("\nPaused: lost, clean\n"), "{text}");
+    }
+
+    #[test]
+    fn a_failed_backfill_beside_counts_of_zero_is_explained_and_its_remedy_is_told_once() {
+        let mut failed = discrepancy(0, State::Failed);
+        failed.steps =
+            vec![pb::Step { text: "Repeat it".into(), command: "belfry x".into(), ..Default::default() }];
+        let schedule = "namespaces/default/schedules/load".to_owned();
+        let concern = pb::Concern {
+            remedy: "Repeat it on web-1: `belfry x`".into(),
+            schedules: vec![schedule.clone()],
+            ..Default::default()
+        };
+        let mut report = Report { attention: vec![concern.into()], ..Report::default() };
+        let load = pb::ScheduleReport {
+            schedule,
+            discrepancy_count: 1,
+            discrepancies: vec![failed],
+            outcomes: Some(Default::default()),
+            ..Default::default()
+        };
+        let args = args(Grouping::Schedule);
+        [load.into(), backup()].into_iter().for_each(|one| report.take(Some(one), &args));
+        let text = screen(&Printer::new(Format::Table, true), &report, &args);
+        assert!(
+            text.contains("These counts leave out") && text.contains("NOT CLEAN: 2 schedules."),
+            "{text}"
+        );
+        assert_eq!(text.matches("`belfry x`").count(), 1, "{text}");
     }
 
     #[test]

@@ -94,7 +94,7 @@ pub(crate) struct CancelArgs {
     #[arg(required = true, value_name = "RUN")]
     runs: Vec<String>,
     /// Reason, recorded with the run.
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT", value_parser = common::reason)]
     reason: String,
     #[command(flatten)]
     actor: ActorArgs,
@@ -119,7 +119,7 @@ pub(crate) struct ResolveArgs {
     #[arg(long, group = "outcome")]
     did_not_run: bool,
     /// Evidence for this outcome, for the record.
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT", value_parser = common::reason)]
     reason: String,
     #[command(flatten)]
     actor: ActorArgs,

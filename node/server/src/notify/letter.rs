@@ -131,7 +131,7 @@ impl Letter<'_> {
             "channel": self.channel,
             "cause": notice.cause,
             "urgent": notice.urgent,
-            "text": notice.text,
+            "text": if notice.kind() == Kind::Resolved { self.title() } else { notice.text.clone() },
             "schedule_count": notice.schedule_count,
             "schedules": notice.schedules,
             "run": notice.run,
@@ -290,6 +290,7 @@ mod tests {
             letter(&resolved, "").slack()["text"],
             "Resolved: 7 schedules fail\nSchedules: ops/a, ops/b and 5 more\nIt lasted 1m30s.\nhttps://belfry.example.com/#/"
         );
+        assert_eq!(letter(&resolved, "").webhook().1["text"], "Resolved: 7 schedules fail");
     }
 
     #[test]

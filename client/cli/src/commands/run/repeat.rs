@@ -10,7 +10,7 @@ use clap::Args;
 use super::selection::{Again, NOT_OWED, SelectionArgs};
 use super::{WaitArgs, show};
 use crate::commands::Context;
-use crate::commands::common::{ActorArgs, CheckArgs, Failures, RequestArgs, confirm};
+use crate::commands::common::{self, ActorArgs, CheckArgs, Failures, RequestArgs, confirm};
 use crate::exit::Failure;
 use crate::names;
 use crate::output::view::RunView;
@@ -31,7 +31,7 @@ pub(crate) struct RepeatArgs {
     #[arg(long)]
     unless_served: bool,
     /// Reason, recorded with the new run.
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT", value_parser = common::reason)]
     reason: String,
     #[command(flatten)]
     actor: ActorArgs,

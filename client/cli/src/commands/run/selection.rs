@@ -233,7 +233,7 @@ impl Selected {
             prose(&format!("{} more are left out: their work is not owed", self.left_out));
         }
         if self.chosen.is_empty() {
-            prose("no such runs to repeat");
+            prose("nothing to repeat: no matching run has work left");
         }
         if self.unknown > 0 {
             prose(&format!("{} of them are UNKNOWN: their work may be done already", self.unknown));

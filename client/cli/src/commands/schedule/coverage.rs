@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use belfry_diagnosis::words::counted;
 use belfry_document::written;
 use belfry_sdk::pb;
 use clap::Args;
 
 use super::matched::{Asks, MatchArgs};
 use crate::commands::Context;
-use crate::commands::common::{ActorArgs, CheckArgs, Failures, RequestArgs, range};
+use crate::commands::common::{self, ActorArgs, CheckArgs, Failures, RequestArgs, range};
 use crate::exit::Failure;
 use crate::names;
 use crate::output::view::{Instant, enum_name};
@@ -30,7 +31,7 @@ pub(crate) struct DismissArgs {
     #[command(flatten)]
     range: RangeArgs,
     /// Reason why the work is no longer needed, for the audit.
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT", value_parser = common::reason)]
     reason: String,
     #[command(flatten)]
     actor: ActorArgs,
@@ -72,8 +73,8 @@ pub(super) async fn show(context: &Context, args: &CoverageArgs) -> Result<(), F
         printer.lay_out(&mut Table::new(vec!["AFTER", "UNTIL", "STATE", "PERIODS", "NOTE"]), &rows)
     })?;
     if coverage.owed_count > 0 {
-        let (name, count) = (names::shown(&name), coverage.owed_count);
-        prose(&format!("{name} owes {count} period(s); what to do: `belfry report {name}`"));
+        let (name, periods) = (names::shown(&name), counted(coverage.owed_count, "period", "periods"));
+        prose(&format!("{name} owes {periods}. `belfry report {name}` says what to do."));
     }
     Ok(())
 }

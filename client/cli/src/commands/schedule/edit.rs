@@ -77,7 +77,8 @@ pub(crate) async fn create(context: &Context, args: &CreateArgs) -> Result<(), F
     let schedule = client.create_schedule(request).await?;
     if suggests_each {
         prose(
-            "this command works by period: with `--owes each`, a failed period is reported until it is made up for",
+            "hint: the command reads the time of its run. If every period matters, add `--owes each`: a failed one is then \
+             reported until it is made up for",
         );
     }
     if args.dry_run {

@@ -263,6 +263,6 @@ async fn requests_that_do_not_fit_items_are_refused_with_the_way_out() {
     }
     let most =
         put(&alone, hourly(pb::Each { items: many[1..].to_vec(), ..Default::default() })).await.unwrap();
-    assert_eq!(most.status.unwrap().items.unwrap().summary, "10000 items");
+    assert_eq!(most.status.unwrap().items.unwrap().summary, "10000 idle");
     alone.stop().await;
 }
