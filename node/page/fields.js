@@ -131,7 +131,7 @@ function errorsOf(path, editor) {
 /** The node's message follows the path of its field, and may name a flag of the command line. @param {string} message */
 const forPeople = (message) => message.replace(/[,;] (or pass --allow-never|to run a one-off of the past).*/, "").replaceAll("`", "")
   .replace("argv or shell", "a command, or a program with arguments").replace("--quartz", "a rule that begins with the word quartz")
-  .replace(/^(is|has|must|means|lies|may|needs|cannot) /, "This $1 ").replace(/^[a-z]+ /, (word) => word[0].toUpperCase() + word.slice(1));
+  .replace(/^(is|has|must|applies|means|lies|may|needs|cannot) /, "This $1 ").replace(/^[a-z]+ /, (word) => word[0].toUpperCase() + word.slice(1));
 
 /** @param {Field} field @param {string} path @param {Editor} editor @param {string} around */
 function single(field, path, editor, around) {

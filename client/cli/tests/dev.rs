@@ -155,7 +155,7 @@ fn the_demo_has_its_troubles_once_and_they_can_be_repaired() {
         }
         let repeated = dev.run(&["run", "repeat", run, "--reason", "there is space again", "--wait"]);
         assert!(repeated.stdout.contains("loaded the orders"), "{}{}", repeated.stdout, repeated.stderr);
-        assert_eq!(repeated.stderr.contains("uses the former definition"), is_edited);
+        assert_eq!(repeated.stderr.contains("uses the old definition"), is_edited);
     }
 }
 

@@ -57,7 +57,7 @@ class _Output:
 
 
 def command(attempt: Attempt, arguments: Arguments, check: bool, options: dict[str, Any], stop: threading.Event) -> int:
-    """Runs a child until it ends, the run is to end, or ``stop`` is set. Returns its exit code."""
+    """Runs a child until it ends, the run must stop, or ``stop`` is set. Returns its exit code."""
     options = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, **options}
     if options["stdout"] != subprocess.PIPE and options["stderr"] == subprocess.STDOUT:
         # The caller's file gets the data, and the run gets the complaints.

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 
 class Cancelled(BaseException):
-    """The run is to end. Clean up and let it pass: ``except Exception`` does not catch it."""
+    """The run must stop. Clean up and let it pass: ``except Exception`` does not catch it."""
 
 
 class NoRetry(Exception):

@@ -32,7 +32,7 @@ def _millis(field: str, moment: datetime) -> int:
 class Run:
     """Facts about one attempt of a run, and ways to talk to the cluster.
 
-    :meth:`check`, :meth:`progress`, :meth:`extend` and :meth:`sleep` raise :class:`Cancelled` once cancelling the run.
+    :meth:`check`, :meth:`progress`, :meth:`extend` and :meth:`sleep` raise :class:`Cancelled` once the run must stop.
     All instants are aware datetimes in UTC.
     """
 
@@ -184,16 +184,16 @@ class Run:
 
     @property
     def cancelled(self) -> bool:
-        """True once the run is to end. Only this and :attr:`cancellation` do not raise then."""
+        """True once the run must stop. Only this and :attr:`cancellation` do not raise then."""
         return self._attempt.cancellation is not None
 
     @property
     def cancellation(self) -> str | None:
-        """The reason for which the run is to end: a cancel, its attempt timeout, or the end of the executor."""
+        """The reason why the run must stop: a cancel, its attempt timeout, or the end of the executor."""
         return self._attempt.cancellation
 
     def check(self) -> None:
-        """Raises :class:`Cancelled` if the run is to end."""
+        """Raises :class:`Cancelled` if the run must stop."""
         reason = self._attempt.cancellation
         if reason is not None:
             raise Cancelled(reason)
@@ -214,14 +214,14 @@ class Run:
         return instant(self._attempt.extend())
 
     def sleep(self, seconds: float) -> None:
-        """Waits like :func:`time.sleep`, and no longer than until the run is to end. Not for coroutines."""
+        """Waits like :func:`time.sleep`, and no longer than until the run must stop. Not for coroutines."""
         self._attempt.wait(seconds)
         self.check()
 
     def command(self, arguments: _command.Arguments, *, check: bool = True, **options: Any) -> int:
         """Runs a child process as part of the run, and returns its exit code. Not for coroutines.
 
-        Its output is the run's. If cancelling the run, its process group gets SIGTERM, and SIGKILL 5 seconds later.
+        Its output is the run's. If the run must stop, its process group gets SIGTERM, and SIGKILL 5 seconds later.
         With ``check`` another exit code than 0 raises :class:`belfry.CommandFailed`. The ``options`` are those of
         :class:`subprocess.Popen`, such as ``cwd``, ``env`` and ``shell``.
         """

@@ -30,7 +30,7 @@ pub enum ClientError {
     #[error("already exists: {0}; choose another name or update the existing one")]
     AlreadyExists(Box<Refusal>),
     /// Another caller has changed the resource meanwhile: the etag is not the current one.
-    #[error("conflict: {0}; read it again and retry the change")]
+    #[error("conflict: {0}; read it again and apply the change to the new version")]
     Conflict(Box<Refusal>),
     /// The request breaks the rules of the contract; [`ClientError::fields`] says where.
     #[error("invalid request: {0}")]
@@ -357,7 +357,10 @@ mod tests {
         let details = ErrorDetails::with_error_info("ETAG_MISMATCH", "belfry", []);
         let conflict = ClientError::refused(status(Code::Aborted, "etag is 4, not 3", details));
         assert_eq!(conflict.reason(), Some("ETAG_MISMATCH"));
-        assert_eq!(conflict.to_string(), "conflict: etag is 4, not 3; read it again and retry the change");
+        assert_eq!(
+            conflict.to_string(),
+            "conflict: etag is 4, not 3; read it again and apply the change to the new version"
+        );
         let unknown =
             ClientError::OutcomeUnknown { request_id: Some("R".into()), cause: "connection lost".into() };
         assert_eq!(

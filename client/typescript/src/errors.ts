@@ -4,7 +4,7 @@ class Named extends Error {
   override name = this.constructor.name;
 }
 
-/** The reason of `run.signal` once the run is to end. */
+/** The reason of `run.signal` once the run must stop. */
 export class Cancelled extends Named {}
 /** Throw it in a handler for a failure that no further attempt can fix. */
 export class NoRetry extends Named {}

@@ -41,7 +41,7 @@ export interface Facts {
   item: string | undefined;
 }
 
-/** `check`, `progress` and `extend` throw Cancelled once the run is to end, also while the event loop is blocked. */
+/** `check`, `progress` and `extend` throw Cancelled once the run must stop, also while the event loop is blocked. */
 export interface Run extends Readonly<Facts> {
   /** Aborts at a cancel, at the attempt timeout, and at the end of the executor's grace period. */
   readonly signal: AbortSignal;

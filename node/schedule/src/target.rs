@@ -176,7 +176,7 @@ fn check_words(of: &str, command: &pb::CommandTarget, found: &mut Violations) {
     let mut short = |name: &dyn Display, size: usize| {
         if size > ARGUMENT_BYTES_MAX {
             let why = format_args!(
-                "has {size} bytes, and no process can be given more than {ARGUMENT_BYTES_MAX} in one piece: pass it in stdin or in a file"
+                "has {size} bytes, and the limit for one argument or variable is {ARGUMENT_BYTES_MAX}: pass it in stdin or in a file"
             );
             found.add(format_args!("{of}.{name}"), why);
         }

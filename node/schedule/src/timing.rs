@@ -183,8 +183,7 @@ impl Reader<'_> {
         if timing.include.iter().any(is_delay) {
             let alone = timing.include.len() == 1 && timing.exclude.is_empty() && timing.calendars.is_empty();
             if !alone {
-                let why =
-                    "a fixed_delay (--delay) cannot be combined with other rules, exclusions or calendars";
+                let why = "a fixed delay cannot be combined with other rules, exclusions or calendars";
                 found.add(format_args!("{FIELD}.include"), why);
             }
             if has_business_days(timing) {

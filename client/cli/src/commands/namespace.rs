@@ -45,7 +45,7 @@ pub(crate) struct SetArgs {
     /// Spread of its schedules that have none of their own, or none.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     spread: Option<Limit>,
-    /// Pools that its editors may use, or `none` for `default` and the pool of its own name.
+    /// Pools that its editors may use. `none` allows only `default` and the pool named after the namespace.
     #[arg(long, value_name = "POOL", value_delimiter = ',')]
     pools: Vec<String>,
     /// Free-text description, such as the owner.

@@ -203,7 +203,9 @@ fn span(key: &str, value: &Bound<'_, PyAny>) -> PyResult<Duration> {
     if let Ok(seconds) = value.extract::<f64>() {
         return crate::attempt::duration(key, seconds);
     }
-    let wrong = |_| PyTypeError::new_err(format!("{key}: give a timedelta or seconds, not negative"));
+    let wrong = |_| {
+        PyTypeError::new_err(format!("{key}: must be a timedelta or a number of seconds, and not negative"))
+    };
     value.extract::<Duration>().map_err(wrong)
 }
 

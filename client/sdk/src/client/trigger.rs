@@ -33,7 +33,7 @@ impl<'a> Trigger<'a> {
         self.with(|request| _ = request.params.insert(name.into(), value.into()))
     }
 
-    /// Also runs the followers of the schedule, each after the runs of this trigger that it names.
+    /// Also runs the followers of the schedule, each after its upstream runs from this trigger.
     pub fn downstream(self) -> Self {
         self.with(|request| request.downstream = true)
     }

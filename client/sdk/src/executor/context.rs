@@ -140,7 +140,7 @@ pub struct RunContext {
     pub params: BTreeMap<String, String>,
     /// The output of the run, for people to read.
     pub output: OutputTail,
-    /// Fires when the run is to end: it was cancelled, its attempt timeout passed, or the executor's grace
+    /// Fires when the run must stop: it was cancelled, its attempt timeout passed, or the executor's grace
     /// period did. [`RunContext::cancellation`] gives the reason.
     pub cancelled: CancellationToken,
     told: Arc<Told>,
@@ -503,7 +503,7 @@ impl RunContext {
         self.told.reported.take().tell();
     }
 
-    /// The reason why the run is to end, or `None` until [`RunContext::cancelled`] fires.
+    /// The reason why the run must stop, or `None` until [`RunContext::cancelled`] fires.
     ///
     /// ```
     /// # use belfry_sdk::executor::{Cancellation, Outcome, RunContext};

@@ -56,7 +56,7 @@ pub fn attention(facts: &Facts) -> pb::Attention {
         urgent => format!("{} you", counted(urgent as u64, "thing needs", "things need")),
     };
     let summary = if all_clear && facts.suspects.iter().any(|suspect| suspect.is_making_up) {
-        "Catch-up runs have not finished yet.".to_owned()
+        "Runs that make up for missed or failed work have not finished yet.".to_owned()
     } else if all_clear {
         "Everything that was due has run.".to_owned()
     } else if unserved_schedule_count > 0 {

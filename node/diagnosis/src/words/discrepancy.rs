@@ -30,7 +30,7 @@ pub fn why(discrepancy: &pb::Discrepancy) -> String {
     let reason = match discrepancy.kind() {
         Kind::NoRow => Some("the cluster had no leader, or the leader could not write"),
         Kind::MergedIntoDropped => Some("the ledger has dropped the run that covered it"),
-        Kind::SuccessMissed => Some("no instant has succeeded since the last success"),
+        Kind::SuccessMissed => Some("runs were due since the last success, and none succeeded"),
         Kind::Ahead => Some("a clock was ahead, so nothing starts before that time"),
         Kind::Owed => Some("the ledger has no row for it"),
         Kind::Blurred => Some("the account has no details of it"),

@@ -36,7 +36,8 @@ pub fn beside(timing: &pb::Timing) -> Vec<String> {
         Ok(Mode::Unspecified) | Err(_) => format!("{} calendar {}", used.mode, used.calendar),
     };
     let spread = timing.spread.as_ref().map(duration);
-    let spread = spread.map(|spread| format!("Each begins up to {spread} later, by a fixed offset"));
+    let spread = spread
+        .map(|spread| format!("Each begins up to {spread} later, by an offset that is fixed per schedule"));
     timing.calendars.iter().map(in_words).chain(spread).collect()
 }
 

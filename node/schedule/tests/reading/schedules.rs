@@ -69,8 +69,8 @@ fn targets_are_refused_with_field_and_way_out() {
     let variable = pb::CommandTarget { shell: "true".into(), environment, ..Default::default() };
     for (target, field) in [(argument, "argv[1]"), (variable, "environment[BIG]")] {
         let expected = format!(
-            "INVALID_FIELD schedule.target.command.{field}: has 131072 bytes, and no process can be given more than \
-             131071 in one piece: pass it in stdin or in a file"
+            "INVALID_FIELD schedule.target.command.{field}: has 131072 bytes, and the limit for one argument or variable is \
+             131071: pass it in stdin or in a file"
         );
         assert_eq!(problem(Kind::Command(target)), expected);
     }

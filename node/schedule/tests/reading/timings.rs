@@ -178,8 +178,7 @@ fn what_does_not_fit_together_is_said() {
     let delay = Rule::FixedDelay(pb::FixedDelay { delay: seconds(60) });
     let beside = problem(&including(vec![delay.clone(), cron("* * * * *")]));
     assert!(
-        beside
-            .contains("schedule.timing.include: a fixed_delay (--delay) cannot be combined with other rules"),
+        beside.contains("schedule.timing.include: a fixed delay cannot be combined with other rules"),
         "{beside}"
     );
     let alone = read_timing(&including(vec![delay]));

@@ -72,7 +72,9 @@ impl Api {
         preview.warnings.splice(0..0, of_text);
         if let Some(spread) = timing.spread.and_then(|spread| spread.try_into().ok()) {
             let spread = format_duration(spread);
-            preview.description.push_str(&format!(" Each begins up to {spread} later, by a fixed offset."));
+            preview.description.push_str(&format!(
+                " Each begins up to {spread} later, by an offset that is fixed per schedule."
+            ));
         }
         Ok(preview)
     }

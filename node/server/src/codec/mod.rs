@@ -75,7 +75,7 @@ pub enum CodecError {
         max: usize,
     },
     /// A block has records next to its compressed part, or is compressed twice.
-    #[error("a compressed block has more beside it: written by a newer release?")]
+    #[error("a compressed block contains unexpected data: was it written by a newer release?")]
     CompressedWithMore,
     /// A packed blob is cut or malformed.
     #[error("packed {what} is malformed at byte {at}")]

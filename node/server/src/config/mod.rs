@@ -118,7 +118,7 @@ section! {
         /// member knows of one. A single node always does.
         bootstrap: bool = false,
         /// Peer addresses of the founding nodes: `["node-1:7401", "node-2:7401", "node-3:7401"]`. New nodes,
-        /// and those that lost their disk, join through them. Replaces `members`.
+        /// and those that lost their disk, join through them. Excludes `members`.
         join: Vec<String> = Vec::new(),
         /// All nodes, with ids you choose and reachable addresses: `[{ id = 1, api = "host:7400", peer =
         /// "host:7401" }, …]`. Without this or `join`, the node runs alone.
@@ -148,8 +148,8 @@ section! {
         peer: String = "127.0.0.1:7401".to_owned(),
         /// Health and metrics (HTTP).
         admin: String = "127.0.0.1:7402".to_owned(),
-        /// Dashboard and JSON API (HTTP). Empty: off. The default is always loopback, and is skipped if port
-        /// 7403 is taken. See docs/rest.md.
+        /// Dashboard and JSON API (HTTP). Empty: off. The default is always loopback; if port 7403 is
+        /// taken, it is off. See docs/rest.md.
         web: String = WEB_USUAL.to_owned(),
     }
 }
@@ -310,7 +310,7 @@ section! {
         /// Total run messages and output. The schedule that keeps most loses output first: oldest first, its
         /// last failure last.
         reports_bytes_max: u64 = 256 * 1024 * 1024,
-        /// Age of remembered answers to request ids.
+        /// How long a request id is remembered.
         answers_for: Period = Period::from_secs(3600),
         /// Age of changes in `belfry audit` and `belfry schedule history`.
         changes_for: Period = Period::from_secs(400 * 24 * 3600),

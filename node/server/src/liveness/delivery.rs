@@ -82,7 +82,7 @@ impl Delivery {
             Verdict::Taken => return self.metrics.count_webhooks("delivered", 1),
             Verdict::Refused => false,
             Verdict::NotNow { wait } => {
-                tracing::debug!(id, run, schedule, why, "a webhook did not take an event: trying again");
+                tracing::debug!(id, run, schedule, why, "a webhook did not accept an event: retrying");
                 line.put_back(waiting, wait, Instant::now())
             }
             Verdict::TooMany { wait } => {

@@ -121,8 +121,8 @@ impl Sample {
         };
         let runs = &mut self.runs.iter().map(|(state, count)| (*state, *count));
         family(to, "runs", "Rows of the ledger by state.", by_state(runs))?;
-        let help = "Schedules by what they do next, as of the last round of judgement: \
-                    active, paused, or idle, because no instant is to come.";
+        let help =
+            "Schedules by state at the last liveness check: active, paused, or idle (no future instant).";
         let schedules = &mut self.schedules_by_state.iter().copied();
         family(to, "schedules_by_state", help, by_state(schedules))?;
 

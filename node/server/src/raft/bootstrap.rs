@@ -67,7 +67,7 @@ impl Bootstrap {
                     return found(&self.identity, &self.raft, &self.faults, members).await;
                 }
                 Verdict::Wait(reason) if round % SAY_EVERY_ROUNDS == 0 => {
-                    tracing::info!(reason, "waiting to become part of a cluster");
+                    tracing::info!(reason, "waiting to join a cluster");
                 }
                 Verdict::Wait(_) => {}
             }

@@ -117,8 +117,8 @@ impl Joining {
             };
             if round % SAY_EVERY_ROUNDS == SAY_EVERY_ROUNDS / 4 {
                 match if is_refused { self.obstacle(&answers).await } else { None } {
-                    Some(reason) => tracing::warn!(reason, "waiting to become part of a cluster"),
-                    None => tracing::info!(reason, "waiting to become part of a cluster"),
+                    Some(reason) => tracing::warn!(reason, "waiting to join a cluster"),
+                    None => tracing::info!(reason, "waiting to join a cluster"),
                 }
             }
             sleep(ROUND).await;
@@ -187,7 +187,7 @@ impl Joining {
         }
         match verdict {
             Verdict::Found(_) if began.elapsed() < silence::bound(&self.config) => {
-                Err("a cluster that knows this address would call now".to_owned())
+                Err("waiting in case an existing cluster contacts this node".to_owned())
             }
             Verdict::Found(members) => match self.identity.called_by() {
                 Some(cluster) => Err(format!(
@@ -233,7 +233,7 @@ impl Joining {
     async fn ask(&self, addresses: Vec<String>, was_added: bool) -> Result<pb::JoinResponse, String> {
         let peer_address = own_address(&self.config).to_owned();
         let request = pb::JoinRequest { node_id: self.config.node_id.0, peer_address, was_added };
-        let mut refusal = "no node of the cluster knows a leader: most of its members must be up".to_owned();
+        let mut refusal = "the cluster has no leader: a majority of its members must be up".to_owned();
         for address in addresses {
             let mut asked = address;
             let mut answer = self.network.join(&asked, request.clone(), STEP_TIMEOUT).await;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 /// Advice for data that is lost on this node. An older copy lacks votes and acknowledged entries, and
 /// nothing would show that.
-pub const LOST_DATA_ADVICE: &str = "if most nodes of the cluster run, empty the data folder and let this node join as a \
+pub const LOST_DATA_ADVICE: &str = "if a majority of the nodes is up, empty the data folder and let this node join as a \
      new member (with cluster.join: start it again); if the folder was only moved, put it back, but never an older \
      copy; see \"A lost or damaged disk\" in docs/operations.md";
 

@@ -31,10 +31,10 @@ pub(crate) struct CreateArgs {
     /// Also run the periods whose runs began and failed, with the current target.
     #[arg(long, conflicts_with = "reprocess")]
     failed: bool,
-    /// Also run the rest of a window that is partly handed out, such as the one around the creation.
+    /// Also run the rest of a partly covered window, such as the one in which the schedule was created.
     #[arg(long, conflicts_with = "reprocess")]
     partial: bool,
-    /// Make the same backfill for its followers. Each of their runs waits for the same period before it in the chain.
+    /// Also backfill its followers. Each of their runs waits for the upstream run of the same period.
     #[arg(long)]
     downstream: bool,
     /// Reason, for the record.

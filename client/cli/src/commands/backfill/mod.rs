@@ -48,7 +48,7 @@ pub(crate) struct NameArgs {
 pub(crate) struct ControlArgs {
     /// The backfill, as SCHEDULE/NUMBER or NAMESPACE/SCHEDULE/NUMBER.
     backfill: String,
-    /// Reason, for colleagues who find the backfill in this state.
+    /// Reason, recorded with the backfill.
     #[arg(long, value_name = "TEXT")]
     reason: String,
     #[command(flatten)]

@@ -172,7 +172,7 @@ async fn repeat_one(
     let schedule = client.get_schedule(pb::GetScheduleRequest { name: again.schedule().to_owned() }).await;
     if schedule.is_ok_and(|schedule| schedule.generation != run.schedule_generation) {
         warning(
-            "the schedule has changed since, and a repeat uses the former definition: `belfry backfill create --failed` uses the present one",
+            "the schedule has changed since this run, and a repeat uses the old definition: `belfry backfill create --failed` uses the current one",
         );
     }
     if args.wait.wait {

@@ -238,7 +238,7 @@ mod tests {
             [
                 "1h after the last run.",
                 "Not inside calendar holidays.",
-                "Each begins up to 5m later, by a fixed offset."
+                "Each begins up to 5m later, by an offset that is fixed per schedule."
             ]
         );
     }

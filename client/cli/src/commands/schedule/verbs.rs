@@ -98,7 +98,7 @@ pub(crate) struct TriggerArgs {
     /// If a run of the schedule is already running: wait for it, run alongside it, or refuse.
     #[arg(long, value_enum, default_value_t)]
     overlap: OverlapArg,
-    /// Also run its followers, each after the runs of this trigger that it names. --wait waits only for the first run.
+    /// Also run its followers, each after its upstream runs from this trigger. --wait waits only for the first run.
     #[arg(long)]
     downstream: bool,
     #[command(flatten)]

@@ -166,7 +166,7 @@ impl Report {
         if total.on_time > 0 {
             facts.push((
                 "On time",
-                format!("{} start(s) less than a minute late, beside it", total.on_time).into(),
+                format!("{} other start(s), less than a minute late", total.on_time).into(),
             ));
         }
         let run_time = format_duration(self.run_time);

@@ -180,8 +180,11 @@ impl ClusterView {
             |ahead: &i64| self.clock_offset_max_ms > 0 && ahead.unsigned_abs() > self.clock_offset_max_ms;
         let known = self.nodes.iter().filter_map(|node| node.clock_ahead_ms);
         let later = known.clone().filter(|ahead| *ahead > 0 && is_out(ahead)).count();
-        let verdict =
-            if 2 * later == known.count() { "no majority decides which is correct" } else { "must not lead" };
+        let verdict = if 2 * later == known.count() {
+            "the clocks are evenly split, so the correct one is unknown"
+        } else {
+            "must not lead"
+        };
         let text = format!("{ahead:+} ms");
         if is_out(&ahead) { Cell::new(format!("{text}, {verdict}"), Tone::Bad) } else { text.into() }
     }
@@ -292,7 +295,10 @@ mod tests {
         status.nodes.truncate(1);
         status.nodes.push(pb::NodeStatus { clock_ahead_ms: Some(0), ..Default::default() });
         let screen = ClusterView::from(status).screen(&printer);
-        assert!(screen.contains("+501 ms, no majority decides which is correct"), "{screen}");
+        assert!(
+            screen.contains("+501 ms, the clocks are evenly split, so the correct one is unknown"),
+            "{screen}"
+        );
     }
 
     #[test]

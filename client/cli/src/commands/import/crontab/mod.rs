@@ -42,7 +42,7 @@ pub(crate) struct CrontabArgs {
     /// folder.
     #[arg(long, conflicts_with = "system")]
     per_user: bool,
-    /// The user whose crontab it is, where neither the file's place nor its lines say so.
+    /// Owner of the crontab, if neither its path nor its lines name one.
     #[arg(long, value_name = "USER", conflicts_with_all = ["system", "per_user"])]
     user: Option<String>,
     #[command(flatten)]
