@@ -67,12 +67,12 @@ pub(super) fn read(bytes: Vec<u8>, (first, last): (Date, Date)) -> Result<Vec<Ev
             .first()
             .map(|head| text_of(head, &Property::Other("X-WR-TIMEZONE".to_owned())));
         let zone = zone.and_then(|name| TimeZone::get(&name).ok());
-        let mut reader =
-            Reader { zones: calendar.build_tz_resolver(), zone, replacements: Vec::new(), first, last };
-        let current = reader.current_events(&calendar)?;
-        reader.replacements = current.iter().copied().filter(|event| is_replacement(event)).collect();
-        for event in current.into_iter().filter(|event| !is_cancelled(event)) {
-            events.push(reader.event(event).map_err(|why| in_event(event, &why))?);
+        let reader = Reader { zones: calendar.build_tz_resolver(), zone, first, last };
+        for Versions { series, replacements } in reader.current_events(&calendar)? {
+            for event in series.iter().chain(&replacements).filter(|event| !is_cancelled(event)) {
+                let replaced = if is_replacement(event) { &[] } else { &replacements[..] };
+                events.push(reader.event(event, replaced).map_err(|why| in_event(event, &why))?);
+            }
         }
     }
 }
@@ -83,6 +83,10 @@ fn in_event(event: &ICalendarComponent, why: &str) -> String {
 
 fn is_replacement(event: &ICalendarComponent) -> bool {
     event.has_property(&Property::RecurrenceId)
+}
+
+fn has_range(event: &ICalendarComponent) -> bool {
+    event.property(&Property::RecurrenceId).is_some_and(|id| id.has_parameter(&ICalendarParameterName::Range))
 }
 
 fn is_cancelled(event: &ICalendarComponent) -> bool {
@@ -183,61 +187,77 @@ fn is_out_of_range(part: &str) -> bool {
         .any(|number| !number.is_empty() && !number.parse::<i64>().is_ok_and(is_valid))
 }
 
+/// The events with one UID.
+#[derive(Default)]
+struct Versions<'a> {
+    series: Vec<&'a ICalendarComponent>,
+    /// The events that replace one occurrence of the series.
+    replacements: Vec<&'a ICalendarComponent>,
+}
+
 /// Reads the events of one VCALENDAR.
 struct Reader<'a> {
     zones: TzResolver<&'a str>,
     /// The zone of events that name none, if the calendar has one.
     zone: Option<TimeZone>,
-    /// The events that replace one occurrence of another.
-    replacements: Vec<&'a ICalendarComponent>,
     first: Date,
     last: Date,
 }
 
 impl Reader<'_> {
-    /// The events of a calendar without their outdated versions.
-    fn current_events<'a>(&self, calendar: &'a ICalendar) -> Result<Vec<&'a ICalendarComponent>, String> {
-        // Two versions may write the occurrence that they replace in different zones.
-        let key = |event: &'a ICalendarComponent| {
-            let id = self.times(event, &Property::RecurrenceId).ok().and_then(|mut times| times.pop());
-            (event.uid(), id.map(|id| id.text_of(id.civil).unwrap_or_else(|_| id.civil.to_string())))
-        };
-        let all =
-            || calendar.components.iter().filter(|it| it.component_type == ICalendarComponentType::VEvent);
-        let mut newest = BTreeMap::new();
-        for event in all().filter(|event| event.uid().is_some()) {
-            let known = newest.entry(key(event)).or_default();
+    /// The events of a calendar without their outdated versions, in the order of the file.
+    fn current_events<'a>(&self, calendar: &'a ICalendar) -> Result<Vec<Versions<'a>>, String> {
+        let (mut all, mut newest) = (Vec::new(), BTreeMap::new());
+        for event in
+            calendar.components.iter().filter(|it| it.component_type == ICalendarComponentType::VEvent)
+        {
+            // Two versions may write the occurrence that they replace in different zones.
+            let id = self.times(event, &Property::RecurrenceId).map_err(|why| in_event(event, &why))?.pop();
+            let key =
+                (event.uid(), id.map(|id| id.text_of(id.civil).unwrap_or_else(|_| id.civil.to_string())));
+            let known: &mut i64 = newest.entry(key.clone()).or_default();
             *known = version(event).max(*known);
+            all.push((key, event));
         }
-        let is_newest = |event: &&'a _| newest.get(&key(event)).is_none_or(|known| version(event) >= *known);
-        let (mut replacements, mut events): (Vec<_>, Vec<_>) =
-            all().filter(is_newest).partition(|event| is_replacement(event));
-        for series in events.iter().filter(|series| series.uid().is_some()) {
-            self.drop_outdated(series, &mut replacements).map_err(|why| in_event(series, &why))?;
+        let (mut groups, mut places) = (Vec::<Versions<'_>>::new(), BTreeMap::new());
+        for (key, event) in all.iter().filter(|(key, event)| key.0.is_none() || version(event) >= newest[key])
+        {
+            let place = *places.entry(key.0).or_insert(groups.len());
+            groups.resize_with(groups.len().max(place + 1), Versions::default);
+            let group = &mut groups[place];
+            if is_replacement(event) { &mut group.replacements } else { &mut group.series }.push(event);
         }
-        events.append(&mut replacements);
-        Ok(events)
+        for Versions { series, replacements } in &mut groups {
+            if let [series] = series[..] {
+                self.drop_outdated(series, replacements).map_err(|why| in_event(series, &why))?;
+            }
+        }
+        Ok(groups)
     }
 
-    /// Drops the replacements of occurrences that a later version of their series does not have any more.
+    /// Drops the replacements of occurrences that a later version of their series cancels, excludes or ends before. An id
+    /// that merely matches no occurrence is no such proof: programs write ids in many ways.
     fn drop_outdated(
         &self,
         series: &ICalendarComponent,
         replacements: &mut Vec<&ICalendarComponent>,
     ) -> Result<(), String> {
-        let is_older = |it: &ICalendarComponent| it.uid() == series.uid() && version(it) < version(series);
-        let id = |it: &ICalendarComponent| self.times(it, &Property::RecurrenceId).ok()?.pop();
-        let days = replacements.iter().filter(|it| is_older(it)).filter_map(|it| Some(id(it)?.civil));
-        let Some(last) = days.max() else { return Ok(()) };
-        if is_cancelled(series) {
+        let is_older = |it: &ICalendarComponent| version(it) < version(series) && !has_range(it);
+        if is_cancelled(series) || !replacements.iter().any(|it| is_older(it)) {
             replacements.retain(|it| !is_older(it));
             return Ok(());
         }
         let (start, _, is_days) = self.extent(series)?;
-        let (starts, _) = self.starts(series, &start, is_days, last.saturating_add(DAY * 2).date())?;
-        // An id that cannot be read stays, so that the series is refused for it.
-        let has = |id: Written| id.names(&start, is_days).ok().is_none_or(|names| starts.iter().any(names));
-        replacements.retain(|it| !is_older(it) || id(it).is_none_or(has));
+        let (starts, goes_on) = self.starts(series, &start, is_days)?;
+        let last_day = starts.iter().max().filter(|_| !goes_on).map(|last| last.date());
+        let excluded = self.times(series, &Property::Exdate)?;
+        let excluded: Vec<_> =
+            excluded.iter().map(|it| it.names(&start, is_days)).collect::<Result<_, _>>()?;
+        let is_gone = |at: DateTime| {
+            last_day.is_some_and(|last| at.date() > last) || excluded.iter().any(|names| names(&at))
+        };
+        let replaced = |it| self.times(it, &Property::RecurrenceId).ok()?.pop()?.place(&start, is_days).ok();
+        replacements.retain(|it| !(is_older(it) && replaced(*it).is_some_and(is_gone)));
         Ok(())
     }
 
@@ -254,10 +274,14 @@ impl Reader<'_> {
         Ok((start, length, is_days))
     }
 
-    fn event(&self, event: &ICalendarComponent) -> Result<Event, String> {
+    fn event(
+        &self,
+        event: &ICalendarComponent,
+        replacements: &[&ICalendarComponent],
+    ) -> Result<Event, String> {
         let (start, length, is_days) = self.extent(event)?;
-        let (mut starts, goes_on) = self.starts(event, &start, is_days, self.last)?;
-        for other in self.replacements.iter().filter(|it| !is_replacement(event) && it.uid() == event.uid()) {
+        let (mut starts, goes_on) = self.starts(event, &start, is_days)?;
+        for other in replacements {
             for id in self.times(other, &Property::RecurrenceId)? {
                 let names = id.names(&start, is_days)?;
                 starts.retain(|start| !names(start));
@@ -274,7 +298,7 @@ impl Reader<'_> {
                 let from = begin.date().max(self.first).series(jiff::Span::new().days(1));
                 days.extend(from.take_while(|day| *day <= until.min(self.last)));
             } else if begin < end && until >= self.first && begin.date() <= self.last {
-                periods.push((start.text_of(begin)?, start.text_of(end)?));
+                periods.push(start.period(begin, end)?);
             }
             if days.len() > OCCURRENCES_MAX {
                 return Err(
@@ -306,25 +330,21 @@ impl Reader<'_> {
         }
     }
 
-    /// The starts of all occurrences, and whether a rule goes on after the day `last`.
+    /// The starts of all occurrences, and whether a rule goes on after the last day.
     fn starts(
         &self,
         event: &ICalendarComponent,
         start: &Written,
         is_days: bool,
-        last: Date,
     ) -> Result<(Vec<DateTime>, bool), String> {
         let place = |time: &Written| time.place(start, is_days);
-        let id = event.property(&Property::RecurrenceId);
-        if event.has_property(&Property::Exrule)
-            || id.is_some_and(|id| id.has_parameter(&ICalendarParameterName::Range))
-        {
+        if event.has_property(&Property::Exrule) || has_range(event) {
             return Err(
                 "EXRULE and RANGE are not supported: export the calendar with single events".to_owned()
             );
         }
         let (mut starts, mut goes_on) = (vec![start.civil], false);
-        if id.is_some() {
+        if is_replacement(event) {
             return Ok((starts, false));
         }
         for value in event.properties(&Property::Rrule).flat_map(|entry| &entry.values) {
@@ -333,7 +353,7 @@ impl Reader<'_> {
                 Value::Text(text) if text.is_empty() => continue,
                 other => return Err(unreadable(&Property::Rrule, other, "FREQ=YEARLY;BYMONTH=5;BYDAY=-1MO")),
             };
-            let horizon = last.to_datetime(Time::MAX);
+            let horizon = self.last.to_datetime(Time::MAX);
             let until = match rule.until.as_ref().map(|until| self.written(until, None)) {
                 Some(Some(until)) if until.is_date => until.civil.date().to_datetime(Time::MAX),
                 Some(Some(until)) => place(&until)?,
@@ -355,6 +375,8 @@ impl Reader<'_> {
             let names = time.names(start, is_days)?;
             starts.retain(|start| !names(start));
         }
+        starts.sort_unstable();
+        starts.dedup();
         Ok((starts, goes_on))
     }
 
@@ -423,6 +445,13 @@ impl Written {
             return civil.saturating_add(DAY).date();
         }
         self.beside(start).unwrap_or(civil).date()
+    }
+
+    /// A period on this clock. One that begins in the hour that summer time skips is moved, and keeps its length.
+    fn period(&self, begin: DateTime, end: DateTime) -> Result<(String, String), String> {
+        let zoned = self.zone.clone()?.and_then(|zone| begin.to_zoned(zone).ok());
+        let moved = zoned.map_or(SignedDuration::ZERO, |zoned| zoned.datetime().duration_since(begin));
+        Ok((self.text_of(begin)?, self.text_of(end.saturating_add(moved))?))
     }
 
     /// A time on this clock as the end of a period: an instant, or a civil time if there is no zone.
@@ -513,10 +542,10 @@ mod tests {
     fn whole_days_are_read_however_they_end_recur_and_move() {
         let expected = [
             "Christmas Day: 2028-12-25",
+            "Christmas Day: 2027-12-27",
             "Spring holiday: 2027-05-31",
             "Fête du village, été: 2027-07-14",
             "Mother's Day: 2027-05-09",
-            "Christmas Day: 2027-12-27",
         ];
         assert_eq!(lines(HOLIDAYS).unwrap(), expected);
         let (before, after) = HOLIDAYS.as_bytes().split_at(HOLIDAYS.find('ê').unwrap() + 1);
@@ -550,6 +579,7 @@ mod tests {
             event("UID:2 DTSTART:20270202"),
             event("DTSTART:20270301T090000 DURATION:PT1H"),
             event("DTSTART;TZID=/example.org/Europe/berlin:20270301T090000 DURATION:PT1H"),
+            event("DTSTART;TZID=Europe/Berlin:20270328T020000 DURATION:PT1H"),
         ];
         let expected = [
             "A: 2027-01-02",
@@ -557,6 +587,7 @@ mod tests {
             "A: 2027-02-02",
             "A: 2027-03-01T00:00:00Z/2027-03-01T01:00:00Z",
             "A: 2027-03-01T08:00:00Z/2027-03-01T09:00:00Z",
+            "A: 2027-03-28T01:00:00Z/2027-03-28T02:00:00Z",
         ];
         let file = format!("BEGIN:VCALENDAR\nX-WR-TIMEZONE:Asia/Tokyo\n{}END:VCALENDAR\n", file.concat());
         assert_eq!(lines(file).unwrap(), expected);
@@ -578,6 +609,9 @@ mod tests {
         ] {
             assert_eq!(read(&[moved, &format!("DTSTART:20280101 {series}")]), expected, "{series}");
         }
+        let in_nepal = "RECURRENCE-ID:20270110T181500Z DTSTART:20270113";
+        let weekly = "SEQUENCE:1 DTSTART:20270111 RRULE:FREQ=WEEKLY;COUNT=2";
+        assert!(read(&[in_nepal, weekly]).ends_with("A: 2027-01-13"), "an id that matches nothing");
         let newer = "SEQUENCE:2 RECURRENCE-ID;TZID=Europe/Berlin:20270101T090000 DTSTART:20270103";
         assert_eq!(read(&[newer, "RECURRENCE-ID:20270101T080000Z DTSTART:20270102"]), "A: 2027-01-03");
     }
@@ -589,6 +623,7 @@ mod tests {
             ("DTSTART:20270601T080000", "DTSTART:01.06.2027", "event `Move`: cannot read DTSTART"),
             ("DTSTART:20270601T080000\n", "", "DTSTART is missing"),
             ("DATE:20260303", "DATE:20260301", "it ends before it starts"),
+            ("DURATION:PT90M", "RECURRENCE-ID:soon", "cannot read RECURRENCE-ID"),
             ("PT90M", "90 minutes", "cannot read DURATION"),
             ("FREQ=YEARLY", "FREQ=ANNUALLY", "cannot read RRULE"),
             ("FREQ=YEARLY", "FREQ=YEARLY;BYEASTER=1", "unknown part `BYEASTER`"),
