@@ -1,10 +1,11 @@
 //! The items of a schedule, by their present state.
 
 use belfry_core::coverage::Kind;
-use belfry_core::{Schedule, State};
+use belfry_core::{Schedule, ScheduleKey, State};
 use belfry_proto::v1 as pb;
 
 use crate::now::Need;
+use crate::{names, steps};
 
 /// Items that a summary names for each state.
 const NAMED_MAX: usize = 5;
@@ -68,6 +69,18 @@ pub fn counts(state: &State, group: &Schedule) -> Option<pb::ItemCounts> {
         owed_count: count(Standing::Owed),
         summary,
     })
+}
+
+/// The resource name of the schedule whose resume ends the pause of another: its group, if that is paused, too.
+pub fn paused_with(state: &State, key: &ScheduleKey) -> String {
+    let group = state.schedule_named(&key.declared()).filter(|group| group.pause.is_some());
+    names::schedule_name(group.map_or(key, |group| &group.key))
+}
+
+/// Lets the steps that resume an item resume another schedule, such as its paused group.
+pub fn resume_instead(steps: &mut [pb::Step], schedule: &str) {
+    let resumes = steps.iter_mut().filter(|step| step.action() == pb::step::Action::Resume);
+    resumes.for_each(|step| *step = steps::resume(schedule));
 }
 
 /// The first names, and the number of the others.

@@ -80,9 +80,7 @@ fn row(kind: Kind) -> (Wire, Cause, &'static str) {
         Kind::Cancelled => (Wire::Excused, Cause::Cancelled, "excused: its run was cancelled"),
         Kind::Dismissed => (Wire::Excused, Cause::Dismissed, "excused: its debt was dismissed"),
         Kind::Upstream => (Wire::Excused, Cause::Upstream, "excused, like the work that it runs after"),
-        Kind::Before => {
-            (Wire::Excused, Cause::Before, "excused: before the schedule existed or had an account")
-        }
+        Kind::Before => (Wire::Excused, Cause::Before, "excused: before Belfry tracked this schedule"),
         Kind::Blurred => (Wire::Blurred, Cause::Unspecified, "no details: it may have been served"),
         Kind::BlurredOwing => (Wire::Blurred, Cause::Unspecified, "no details: some of it may be owed"),
     }

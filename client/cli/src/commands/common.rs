@@ -48,7 +48,7 @@ impl RequestArgs {
     }
 }
 
-/// Reads a reason. Advice has `…` in its place, which a person must replace. Scripts may pass any text.
+/// Reads a reason. Advice has `…` in its place, which a person must replace. Without a terminal, any text passes.
 pub(crate) fn reason(text: &str) -> Result<String, &'static str> {
     match text == "…" && io::stdin().is_terminal() {
         true => Err("replace … with your reason, such as --reason 'the disk was full'"),

@@ -234,8 +234,11 @@ async fn read(
         let page = client.report_runs(request.clone()).await?;
         report.from_time = Instant::of(page.from_time.as_ref());
         report.to_time = Instant::of(page.to_time.as_ref());
-        for next in page.schedules {
+        for mut next in page.schedules {
             if let Some(group) = groups.get_mut(belfry_schedule::each::declared(&next.schedule)) {
+                for one in next.discrepancies.iter_mut().filter(|_| group.paused) {
+                    belfry_diagnosis::items::resume_instead(&mut one.steps, &group.schedule);
+                }
                 group.add(next.into());
                 continue;
             }

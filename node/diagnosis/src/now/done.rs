@@ -207,7 +207,8 @@ impl Reader<'_> {
             && run.series() == Series::Timing
         {
             let why = format!("{} is paused", names::short(&work.schedule));
-            work.stand = Stand::Stuck(why, vec![steps::resume(&work.schedule)]);
+            work.stand =
+                Stand::Stuck(why, vec![steps::resume(&crate::items::paused_with(self.state, &schedule.key))]);
             work.not_before = pause.until.unwrap_or(NEVER);
         }
         if self.left == 0 {

@@ -198,6 +198,8 @@ pub(super) enum Limit {
 /// The pause of a schedule.
 #[derive(Clone, Debug)]
 pub(super) struct Paused {
+    /// The schedule to resume.
+    pub(super) with: String,
     pub(super) since: UnixMillis,
     pub(super) has_end: bool,
     /// True if Belfry paused it after failures.
@@ -302,6 +304,7 @@ impl Suspect {
             no_row_since: overdue.filter(|overdue| overdue.run.is_none()).and(schedule.next_fire_at),
             pause: pause.map(|pause| Paused {
                 since: pause.paused_at,
+                with: crate::items::paused_with(state, &schedule.key),
                 has_end: pause.until.is_some(),
                 is_automatic: pause.is_automatic(),
                 actor: pause.actor.clone(),

@@ -250,7 +250,14 @@ fn schedules_that_fail_with_one_message_have_one_cause() {
 fn a_pause_is_a_concern_if_it_seems_forgotten() {
     let paused = |name: &str, days: i64, has_end: bool, is_automatic: bool| {
         let (actor, reason) = ("ann".into(), "migration".into());
-        let pause = Paused { since: ago(days * 24 * 60 + 1), has_end, is_automatic, actor, reason };
+        let pause = Paused {
+            with: suspect(name).name,
+            since: ago(days * 24 * 60 + 1),
+            has_end,
+            is_automatic,
+            actor,
+            reason,
+        };
         Suspect { pause: Some(pause), ..suspect(name) }
     };
     let suspects = vec![
@@ -394,7 +401,8 @@ fn a_lost_run_says_why_and_is_run_again_and_never_triggered() {
 #[test]
 fn a_pause_does_not_hide_a_debt() {
     let (actor, reason) = ("ann".into(), "migration".into());
-    let pause = Paused { since: ago(1), has_end: true, is_automatic: false, actor, reason };
+    let pause =
+        Paused { with: String::new(), since: ago(1), has_end: true, is_automatic: false, actor, reason };
     for owes_each in [false, true] {
         let answer =
             attention(&facts(vec![Suspect { pause: Some(pause.clone()), owes_each, ..failing("a", "") }]));

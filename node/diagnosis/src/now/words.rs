@@ -238,7 +238,12 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
         Why::SuccessMissed { .. } => return each(&|name, _| vec![steps::see_runs(name)]),
         Why::Ahead => return each(&|name, _| steps::create_again(name)),
         Why::Slow { .. } => return runs().map(steps::running).collect(),
-        Why::LongPause { .. } => return each(&|name, _| vec![steps::resume(name)]),
+        Why::LongPause { .. } => {
+            let pause = |suspect: Option<&Suspect>| Some(steps::resume(&suspect?.pause.as_ref()?.with));
+            let mut groups: Vec<Vec<_>> = each(&|_, suspect| pause(suspect).into_iter().collect());
+            groups.dedup();
+            return groups;
+        }
         Why::NoLeader => vec![steps::advice(
             "Start the nodes that do not answer, or fix their network",
             "belfry cluster status",

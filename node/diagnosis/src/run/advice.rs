@@ -106,6 +106,9 @@ fn headline(answer: &pb::RunExplanation) -> String {
                 format!("{time} is not an instant of {schedule}.{near}")
             }
         },
+        (Finding::NotYet, ..) if fact(answer, Kind::Paused).is_some() => {
+            format!("{schedule} is paused, and not due yet: {time}.")
+        }
         (Finding::NotYet, ..) => format!("{schedule} is not due yet: {time}."),
         (Finding::NoRow, ..) => format!("{schedule} should have a run at {time} and has none yet."),
         (Finding::BeforeSchedule, ..) => format!("{schedule} did not exist at {time}."),

@@ -99,15 +99,22 @@ impl Api {
                     let item = items_of::most_urgent(state, group)?;
                     Some((item.key.clone(), items_of::counts(state, group)?.summary))
                 });
-                items = group.as_ref().map(|(item, summary)| format!("Items: {summary}. {item}: "));
+                items = group.as_ref().map(|(_, summary)| format!("Items: {summary}. "));
                 self.read_at(&group.map_or(key, |(item, _)| item), &request, now)?
             }
         };
+        let paused_with = reading
+            .key
+            .item()
+            .map(|_| self.0.replica.read(|state| items_of::paused_with(state, &reading.key)));
         let mut answer = self.explained(caller, reading, now).await;
         let mut concerns = belfry_diagnosis::now::concerns(&judged);
         concerns.retain(|concern| is_of_schedule || story::bears_on(concern, &answer));
         (answer.concerns, answer.unjudged) = (concerns, belfry_diagnosis::now::unjudged(&judged));
         story::complete(&mut answer);
+        if let Some(paused) = paused_with {
+            items_of::resume_instead(&mut answer.steps, &paused);
+        }
         answer.headline.insert_str(0, &items.unwrap_or_default());
         Ok(answer)
     }

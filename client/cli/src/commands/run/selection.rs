@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
+use belfry_diagnosis::words::counted;
 use belfry_sdk::{Client, ClientError, pb};
 use clap::Args;
 
@@ -230,7 +231,10 @@ impl Selected {
             prose(&format!("  and {} more", self.chosen.len() - SHOWN));
         }
         if self.left_out > 0 {
-            prose(&format!("{} more are left out: their work is not owed", self.left_out));
+            prose(&format!(
+                "left out, because no work is owed: {}",
+                counted(self.left_out as u64, "run", "runs")
+            ));
         }
         if self.chosen.is_empty() {
             prose("nothing to repeat: no matching run has work left");

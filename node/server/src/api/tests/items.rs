@@ -94,7 +94,7 @@ async fn items_that_fail_are_one_schedule_and_one_cause() {
     assert_eq!(concern.text, format!("ops/vacuum@b FAILED: disk full. Items of ops/vacuum: {summary}"));
     assert_eq!((&*concern.subject, attention.schedule_count), (GROUP, 1));
     let story = why(&alone, GROUP).await;
-    assert!(story.headline.starts_with(&format!("Items: {summary}. ops/vacuum@b: ")), "{}", story.headline);
+    assert!(story.headline.starts_with(&format!("Items: {summary}. ops/vacuum@b/")), "{}", story.headline);
 
     // A repeat after an edit runs what the item ran, also after a restart.
     let edited = pb::Schedule { target: Some(handler("other")), ..hourly(listing(&["a", "b"])) };
@@ -183,6 +183,25 @@ async fn the_resume_of_a_schedule_makes_up_for_the_pause_of_one_item() {
     alone.schedules().resume_schedule(resume).await.unwrap();
     let grant = dial(&alone, hello("host")).await.take(1).await.remove(0);
     assert_eq!((&*grant.item, grant.backfill), ("a", true));
+    alone.stop().await;
+}
+
+#[tokio::test]
+async fn the_advice_on_a_paused_schedule_resumes_all_its_items() {
+    let alone = still().await;
+    put(&alone, hourly(listing(&["a", "b"]))).await.unwrap();
+    let pause = pb::PauseScheduleRequest { name: GROUP.into(), reason: "move".into(), ..Default::default() };
+    alone.schedules().pause_schedule(pause).await.unwrap();
+    let story = why(&alone, GROUP).await;
+    assert!(story.headline.contains("is paused, and not due yet"), "{}", story.headline);
+    assert_eq!(
+        Vec::from_iter(story.steps.iter().map(|step| &*step.command)),
+        ["belfry schedule resume ops/vacuum"]
+    );
+    super::report::pass(&alone, Duration::from_hours(25)).await;
+    let request = pb::GetAttentionRequest { parent: "namespaces/-".into(), ..Default::default() };
+    let attention = alone.runs().get_attention(request).await.unwrap().into_inner();
+    assert!(attention.concerns[0].remedy.ends_with("`belfry schedule resume ops/vacuum`"), "{attention:#?}");
     alone.stop().await;
 }
 

@@ -76,7 +76,13 @@ impl DefinitionArgs {
     /// Changes the fields that the flags name (DEF-1), and returns their paths for the update mask.
     pub(crate) fn apply(&self, schedule: &mut pb::Schedule) -> Result<Vec<&'static str>, Failure> {
         let mut paths = Vec::new();
-        if self.timing.apply(&mut schedule.timing)? {
+        // A follower that gets its own rules keeps the zone that it has shown.
+        let mut timing = schedule.timing.clone();
+        if let Some(timing) = &mut timing {
+            timing.time_zone = belfry_schedule::after::zone(schedule).to_owned();
+        }
+        if self.timing.apply(&mut timing)? {
+            schedule.timing = timing;
             paths.push("timing");
         }
         self.chain.apply(schedule, &mut paths)?;
@@ -211,6 +217,15 @@ mod tests {
 
         assert!(args(&[]).is_empty() && args(&[]).apply(&mut schedule).unwrap().is_empty());
         assert_eq!(command_of(&schedule).shell, "backup");
+    }
+
+    #[test]
+    fn a_follower_that_gets_a_rule_keeps_the_zone_of_its_leader() {
+        let status = pb::ScheduleStatus { leader_time_zone: "Asia/Tokyo".into(), ..Default::default() };
+        let mut follower =
+            pb::Schedule { timing: Some(pb::Timing::default()), status: Some(status), ..nightly() };
+        args(&["--cron", "30 9 * * *"]).apply(&mut follower).unwrap();
+        assert_eq!(follower.timing.unwrap().time_zone, "Asia/Tokyo");
     }
 
     #[test]
