@@ -293,7 +293,7 @@ fn mark(
     run: &RunContext,
     run_key: &str,
 ) -> Result<(), ManifestError> {
-    let (namespace, schedule) = (run.run.namespace(), run.run.schedule());
+    let (namespace, schedule) = (run.run.namespace(), belfry_schedule::each::declared(run.run.schedule()));
     let labels = object_in(metadata, "labels", &format!("{path}.labels"))?;
     labels.insert(RUN_KEY.to_owned(), run_key.into());
     labels.insert(ATTEMPT.to_owned(), run.attempt.to_string().into());
@@ -482,7 +482,7 @@ mod tests {
         let env = json!([{"name": "WHEN", "value": "$(BELFRY_NOMINAL_TIME)"}, {"name": "BELFRY_RUN", "value": "forged"}]);
         own["spec"]["template"]["spec"]["containers"][0]["env"] = env;
         own["spec"]["template"]["spec"]["initContainers"] = json!([{"name": "before"}]);
-        let run = run("report", &own).with_param("note", "$(PASSWORD)");
+        let run = run("report@eu", &own).with_param("note", "$(PASSWORD)");
         let job = Manifest::of(&run, &apps()).unwrap().job;
         let pod = &job["spec"]["template"]["spec"];
         let told = run.variables().len();
