@@ -3,6 +3,7 @@
 use belfry_core::coverage::Kind;
 use belfry_core::{Schedule, ScheduleKey, State};
 use belfry_proto::v1 as pb;
+use belfry_schedule::each::declared;
 
 use crate::now::Need;
 use crate::{names, steps};
@@ -77,10 +78,10 @@ pub fn paused_with(state: &State, key: &ScheduleKey) -> String {
     names::schedule_name(group.map_or(key, |group| &group.key))
 }
 
-/// Lets the steps that resume an item resume another schedule, such as its paused group.
-pub fn resume_instead(steps: &mut [pb::Step], schedule: &str) {
+/// Lets the steps that resume an item of a paused group resume the group. Steps for other schedules stay.
+pub fn resume_instead(steps: &mut [pb::Step], group: &str) {
     let resumes = steps.iter_mut().filter(|step| step.action() == pb::step::Action::Resume);
-    resumes.for_each(|step| *step = steps::resume(schedule));
+    resumes.filter(|step| declared(&step.subject) == group).for_each(|step| *step = steps::resume(group));
 }
 
 /// The first names, and the number of the others.
@@ -125,4 +126,17 @@ pub fn left_out(state: &State, group: &Schedule, executors: &[pb::ExecutorStatus
         false => "they need this release, and a --name of letters, digits, `-`, `_` and `.`",
     };
     (!names.is_empty()).then(|| format!("these executors match, but are not on the roster: {names}; {why}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_resume_of_an_upstream_schedule_is_not_taken_for_that_of_an_item() {
+        let resume = |name: &str| steps::resume(&format!("namespaces/ops/schedules/{name}"));
+        let mut all = [resume("vacuum@a"), resume("load")];
+        resume_instead(&mut all, "namespaces/ops/schedules/vacuum");
+        assert_eq!(all, [resume("vacuum"), resume("load")]);
+    }
 }

@@ -310,7 +310,7 @@ section! {
         /// Total run messages and output. The schedule that keeps most loses output first: oldest first, its
         /// last failure last.
         reports_bytes_max: u64 = 256 * 1024 * 1024,
-        /// How long a request id is remembered.
+        /// Time for which a request id is remembered.
         answers_for: Period = Period::from_secs(3600),
         /// Age of changes in `belfry audit` and `belfry schedule history`.
         changes_for: Period = Period::from_secs(400 * 24 * 3600),
