@@ -110,7 +110,7 @@ impl Late {
         let mut reader = Reader { state, now, left: 0, looked_at };
         let late = |work: Work, due_at: UnixMillis, run: Option<&Run>| {
             let due = || {
-                let zone = TimeZone::parse(&state.timed_by(schedule).definition.timing.time_zone);
+                let zone = TimeZone::parse(state.zone_of(schedule));
                 format_clock(due_at.0, &zone.unwrap_or_else(|_| TimeZone::utc()))
             };
             let ((cause, text), first) = (work.judge(due_at, due, now)?, work.first(now));

@@ -243,8 +243,10 @@ impl Reader<'_> {
         replacements: &mut Vec<&ICalendarComponent>,
     ) -> Result<(), String> {
         let is_older = |it: &ICalendarComponent| version(it) < version(series) && !has_range(it);
-        if is_cancelled(series) || !replacements.iter().any(|it| is_older(it)) {
+        if is_cancelled(series) {
             replacements.retain(|it| !is_older(it));
+        }
+        if !replacements.iter().any(|it| is_older(it)) {
             return Ok(());
         }
         let (start, _, is_days) = self.extent(series)?;
