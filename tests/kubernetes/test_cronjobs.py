@@ -4,7 +4,7 @@ import json
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import pytest
@@ -209,13 +209,15 @@ def test_a_run_that_waits_outlives_the_deletion_of_its_schedule(
 
 @pytest.mark.parametrize("by_belfry", [False, True], ids=["of-kubernetes", "of-a-former-schedule"])
 def test_replace_ends_an_earlier_job(belfry: Installation, name: str, witness: Witness, by_belfry: bool) -> None:
-    apply(cron_job("shop", name, pod(witness, "hold"), adopt=by_belfry, concurrencyPolicy="Replace"))
+    # The work takes three seconds to stop. The object of its pod may still exist when the next Job begins.
+    spec = pod(witness, "trap 'sleep 3' TERM; hold & wait") | {"terminationGracePeriodSeconds": 60}
+    apply(cron_job("shop", name, spec, adopt=by_belfry, concurrencyPolicy="Replace"))
     first = wait_for("the first Job", lambda: lines(witness))[0]
     if by_belfry:
         belfry.call("schedule", "delete", f"shop/{name}", "--yes")
-    apply(cron_job("shop", name, pod(witness, "hold"), adopt=True, concurrencyPolicy="Replace"))
-    wait_for("the next Job of Belfry", lambda: [line for line in lines(witness)[1:] if line.scheduler == "belfry"])
-    assert not items("pods", "shop", f"job-name={name}-{first.minute}")
+    apply(cron_job("shop", name, spec, adopt=True, concurrencyPolicy="Replace"))
+    wait_for("the next Job of Belfry", lambda: any(line.scheduler == "belfry" for line in lines(witness, "begin")[1:]))
+    assert lines(witness)[:2] == [first, replace(first, step="end")]
 
 
 def test_describe_shows_how_runs_ended(belfry: Installation, name: str, witness: Witness) -> None:
