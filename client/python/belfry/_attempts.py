@@ -153,7 +153,7 @@ def _rank(error: BaseException) -> int:
 
 def verdict(run: Run, end: End) -> tuple[int, str]:
     """The level and the verb of the log line for an end."""
-    if run._attempt.timed_out:
+    if run._attempt.timed_out and end.result != "unknown":
         return logging.ERROR, "timed out"
     if end.result == "succeeded":
         return logging.INFO, "succeeded"

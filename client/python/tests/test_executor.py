@@ -104,6 +104,21 @@ def test_a_timeout_reaches_code_that_asks_and_code_that_does_not(node: Node) -> 
             assert end.wait(60), name
 
 
+def test_an_unknown_result_after_the_timeout_is_not_retried(node: Node) -> None:
+    executor = belfry.Executor()
+
+    @executor.handler("pays-slowly")
+    async def pays_slowly() -> None:
+        try:
+            await asyncio.sleep(3600)
+        except asyncio.CancelledError as stop:
+            raise belfry.ResultUnknown("payment sent") from stop
+
+    with serving(executor):
+        run = result_of(node, "pays-slowly", "--attempt-timeout", "1s", "--retries", "1")
+    assert (run["state"], run["attempt"]) == ("UNKNOWN", 1)
+
+
 def test_many_blocking_functions_run_at_once(node: Node) -> None:
     count = 20
     executor = belfry.Executor(slots=count)

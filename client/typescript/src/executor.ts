@@ -202,7 +202,7 @@ export class Executor {
     this.#attempts.delete(runId);
     report({ kind: "ended", ending });
     const cause = Atomics.load(cell, 0);
-    const result = cause === Cell.TIMED_OUT ? "timed out" : ending.result;
+    const result = cause === Cell.TIMED_OUT && ending.result !== "unknown" ? "timed out" : ending.result;
     const text = `run ${grant.run}, attempt ${grant.attempt}: ${result}`;
     if (result === "succeeded" || (result === "cancelled" && cause === Cell.CANCELLED)) this.#logger.info(text);
     else if (result === "not started") this.#logger.warn(`${text}: ${ending.message}`);

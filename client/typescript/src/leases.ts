@@ -277,8 +277,8 @@ export class Leases {
     clearTimeout(entry.timer);
     const cause = Atomics.load(entry.cell, 0);
     let completion = COMPLETIONS[result];
-    // Code that came to a result of its own has that result, unless its time was up.
-    if (cause === Cell.TIMED_OUT) {
+    // Code that came to a result of its own has that result, unless its time was up. Work that may be done is not retried.
+    if (cause === Cell.TIMED_OUT && result !== "unknown") {
       completion = result === "not started" ? { result: "FAILED", detail: "BLOCKED" } : { result: "TIMED_OUT" };
     }
     if (cause === Cell.CANCELLED && (result === "cancelled" || result === "not started")) completion = { result: "CANCELLED" };

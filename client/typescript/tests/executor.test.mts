@@ -199,16 +199,16 @@ test("a run whose lease was lost while the process was frozen does not start", a
   assert.equal(await exit, 0);
 });
 
-test("after its timeout an attempt is TIMED_OUT and retried, whatever the handler throws", async (t) => {
+test("after its timeout an attempt is retried, unless the handler says that its result is unknown", async (t) => {
   const executor = executorWith();
   const handler = executor.handler("overdue", async ({ attempt, signal }) => {
     await once(signal, "abort");
     throw attempt === 1 ? new NoRetry("declined") : new ResultUnknown("payment sent");
   });
   serve(t, executor);
-  await client.ensure("overdue", { handler, retries: 1, policies: { attemptTimeout: "1s", retry: { initialBackoff: "100ms" } } });
+  await client.ensure("overdue", { handler, retries: 2, policies: { attemptTimeout: "1s", retry: { initialBackoff: "100ms" } } });
   const { state, attempt, message } = await client.trigger("overdue").wait();
-  assert.deepEqual([state, attempt, message], ["TIMED_OUT", 2, "the attempt timeout passed: payment sent"]);
+  assert.deepEqual([state, attempt, message], ["UNKNOWN", 2, "the attempt timeout passed: payment sent"]);
 });
 
 test("runs at the same time have their own prints, within the slots of their handler", async (t) => {

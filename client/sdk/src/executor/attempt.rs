@@ -116,7 +116,7 @@ async fn within_its_time(lease: Lease, told: &Told, output: OutputTail, abort_af
     if matches!(ended, Some(Outcome::NotStarted { .. })) {
         told.choose(obstacle(cancellation.as_ref(), told.detail()));
     }
-    reported(cancellation.as_ref(), ended)
+    reported(cancellation.as_ref(), ended, told.detail())
 }
 
 /// The detail of a handler's report that its work has not begun. `chosen` is the detail that it has set.
@@ -170,8 +170,8 @@ async fn until_told(user_code: &mut Boxed<'_>, told: &Told, abort_after: Duratio
 }
 
 /// The outcome to report, given the reason for which the run was told to end. `ended` is `None` if the
-/// handler did not end by itself and was dropped.
-fn reported(cancellation: Option<&Cancellation>, ended: Option<Outcome>) -> Outcome {
+/// handler did not end by itself and was dropped. `chosen` is the detail that it has set.
+fn reported(cancellation: Option<&Cancellation>, ended: Option<Outcome>, chosen: Detail) -> Outcome {
     let ended = ended.unwrap_or_else(|| Outcome::cancelled("it did not stop when cancelled and was dropped"));
     let Some(cancellation) = cancellation else { return unasked(ended) };
     let (exit_code, last_words) = last_words(&ended);
@@ -180,6 +180,10 @@ fn reported(cancellation: Option<&Cancellation>, ended: Option<Outcome>) -> Outc
     match (cancellation, ended) {
         // No work was cut short.
         (Cancellation::AttemptTimeout { .. }, Outcome::NotStarted { .. }) => Outcome::failed(message),
+        // RESULT-8: a timeout is retried, and this work may be done.
+        (Cancellation::AttemptTimeout { .. }, Outcome::Failed { .. }) if chosen == Detail::Unknown => {
+            Outcome::Failed { exit_code, message }
+        }
         (Cancellation::AttemptTimeout { .. }, _) => Outcome::TimedOut { message },
         // Nothing has happened and nothing shall: the run must not be offered again.
         (Cancellation::Requested { .. }, Outcome::Cancelled { .. } | Outcome::NotStarted { .. }) => {
@@ -281,6 +285,10 @@ mod tests {
         assert_eq!(shortened("short".into()), "short");
     }
 
+    fn reported(cancellation: Option<&Cancellation>, ended: Option<Outcome>) -> Outcome {
+        super::reported(cancellation, ended, Detail::Unspecified)
+    }
+
     fn requested() -> Cancellation {
         Cancellation::Requested { reason: "by ann: wrong data".to_owned(), grace: Duration::from_secs(5) }
     }
@@ -378,6 +386,7 @@ mod tests {
             (blocked, Some(Cancellation::Draining), (RunResult::NotStarted, Detail::Unspecified)),
             (blocked, Some(requested()), (RunResult::Cancelled, Detail::Unspecified)),
             (|run| Some(run.unknown("lost")), None, (RunResult::Failed, Detail::Unknown)),
+            (|run| Some(run.unknown("lost")), Some(timeout.clone()), (RunResult::Failed, Detail::Unknown)),
             (unanswered, None, (RunResult::Failed, Detail::Unanswered)),
             (unanswered, Some(Cancellation::Draining), (RunResult::Failed, Detail::Unanswered)),
             (unanswered, Some(timeout), (RunResult::TimedOut, Detail::Unspecified)),
