@@ -75,7 +75,7 @@ pub fn reason_in_words(reason: i32) -> Option<&'static str> {
         Reason::BackfillCancelled => "its backfill was cancelled",
         Reason::Restored => "the cluster was restored from a snapshot, and the former one may have run it",
         Reason::After => "it had to wait for a schedule that it runs after",
-        Reason::AfterExcused => "the work that it runs after will not be done",
+        Reason::AfterExcused => "the work that it runs after was left out at the time",
         Reason::NotNeeded => "it runs only after a failure, and there was none",
         Reason::PoolFull => "its pool had no free slot",
         Reason::PoolPaused => "its pool was paused",
