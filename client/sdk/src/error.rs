@@ -109,6 +109,12 @@ pub enum ClientError {
 }
 
 impl ClientError {
+    /// A refusal by the client itself, with a reason such as nodes give.
+    pub(crate) fn precondition(reason: &str, message: String) -> Self {
+        let reason = Some(reason.to_owned());
+        Self::FailedPrecondition(Box::new(Refusal { message, reason, ..Refusal::default() }))
+    }
+
     /// The reason in UPPER_SNAKE that the node gave (`ErrorInfo.reason`), if it gave one.
     #[must_use]
     pub fn reason(&self) -> Option<&str> {

@@ -4,7 +4,9 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Service } from "protobufjs";
 import { contract, decode, encode } from "./codec.js";
+import type * as api from "./contract.js";
 import * as errors from "./errors.js";
+import { newFieldOf } from "./level.js";
 import { type Address, backoff, type Cluster, connect, proofOf } from "./nodes.js";
 import { invalid, type Refusal, refusalOf } from "./refusal.js";
 
@@ -25,6 +27,7 @@ const METHODS = new Map(services.flatMap((service) => service.methodsArray.map((
 
 export class Caller {
   #turn = 0;
+  #hasLevel7 = false;
   readonly #connections = new Map<string, Promise<grpc.Client>>();
 
   constructor(private readonly cluster: Cluster, private readonly timeoutMs: number) {}
@@ -37,6 +40,8 @@ export class Caller {
     const isChange = method.getOption("(belfry.v1.method).change") === true;
     const hasId = isChange && "requestId" in asked.fields;
     const bytes = encode(asked, hasId ? { ...request, requestId: request.requestId ?? randomUUID() } : request);
+    const newField = isChange && !this.#hasLevel7 && newFieldOf(asked, asked.decode(bytes));
+    if (newField) await this.#needsLevel7(newField);
     const path = `/belfry.v1.${method.parent?.name ?? ""}/${name}`;
     const [{ nodes }, deadline] = [this.cluster, performance.now() + this.timeoutMs];
     let [mayBeDone, foreign, leaderless] = [false, 0, undefined as errors.BelfryError | undefined];
@@ -68,6 +73,19 @@ export class Caller {
 
   close(): void {
     for (const [key, connection] of this.#connections) this.#drop(key, connection);
+  }
+
+  /** A new leader refuses a new field by itself, but during an upgrade the leader may be an old node. */
+  async #needsLevel7(field: string): Promise<void> {
+    this.#hasLevel7 = ((await this.call("GetClusterStatus", {})) as api.ClusterStatus).featureLevel >= 7;
+    if (this.#hasLevel7) return;
+    // That node may lag. The leader answers this call. A cluster below level 5 is forming, and will have its members' level.
+    const { featureLevel, members } = (await this.call("ListMembers", {})) as api.ListMembersResponse;
+    const level = featureLevel < 5 ? Math.min(7, ...members.map((member) => member.featureLevel ?? 7)) : featureLevel;
+    if (level < 7) {
+      const why = `${field} needs feature level 7, and the cluster has ${String(level)}: upgrade all nodes`;
+      throw Object.assign(new errors.FailedPrecondition(why), { reason: "FEATURE_LEVEL" });
+    }
   }
 
   async #try(node: Address, path: string, request: Buffer, limitMs: number): Promise<Buffer | Refusal> {

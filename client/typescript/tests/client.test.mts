@@ -1,8 +1,10 @@
+import * as grpc from "@grpc/grpc-js";
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { test } from "node:test";
+import { promisify } from "node:util";
 import { Client, InvalidArgument, NoLeader, NotEnded, NotFound, OutcomeUnknown, Unreachable } from "belfry-sdk";
 import { BELFRY, Cluster, exec, freeAddresses, own } from "./surroundings.mjs";
 
@@ -157,4 +159,28 @@ test("a trigger whose answer is lost makes one run", async (t) => {
   losses = Infinity;
   await assert.rejects(hasty.trigger("lost"), OutcomeUnknown);
   assert.equal((await all(client.runs("lost"))).length, 2);
+});
+
+test("a cluster of feature level 6 gets no request with a field that it would drop", async (t) => {
+  const [server, calls] = [new grpc.Server(), [] as string[]];
+  const answers = {
+    "ClusterService/GetClusterStatus": [0x28, 6], "ClusterService/ListMembers": [0x10, 6], "ScheduleService/UpdateSchedule": [],
+  };
+  const same = (bytes: Buffer) => bytes;
+  for (const [name, bytes] of Object.entries(answers)) {
+    const answer: grpc.handleUnaryCall<Buffer, Buffer> = (_, done) => {
+      calls.push(name);
+      done(null, Buffer.from(bytes));
+    };
+    server.register(`/belfry.v1.${name}`, answer, same, same, "unary");
+  }
+  const port = await promisify(server.bindAsync.bind(server))("127.0.0.1:0", grpc.ServerCredentials.createInsecure());
+  t.after(() => { server.forceShutdown(); });
+  const older = new Client({ endpoints: [`127.0.0.1:${String(port)}`] });
+  const payday = { timing: { include: [{ calendar: { workdays: [-1] } }] }, handler: "pay" };
+  await assert.rejects(older.ensure("pay", payday), { reason: "FEATURE_LEVEL", message: /^workdays needs feature level 7/ });
+  await assert.rejects(older.trigger("pay", { params: { dry_run: "true" } }), { reason: "FEATURE_LEVEL" });
+  calls.length = 0;
+  await older.ensure("pay", { cron: "@daily", handler: "pay", labels: { after: "lunch" }, params: [] });
+  assert.deepEqual(calls, ["ScheduleService/UpdateSchedule"]);
 });

@@ -24,6 +24,7 @@ pub mod container;
 pub mod defaults;
 pub mod each;
 pub mod filter;
+mod level;
 mod mask;
 pub mod names;
 pub mod params;
@@ -41,6 +42,7 @@ pub mod words;
 pub use compile::{
     CalendarProblem, calendar, calendar_rule, compile, compile_as_written, parse_calendar_rule,
 };
+pub use level::part_of_level_7;
 pub use mask::Mask;
 pub use reader::{Limits, Reader};
 pub use resources::{
@@ -49,5 +51,5 @@ pub use resources::{
 };
 pub use target::{COMMAND, CONTAINER, CRON_JOB, HTTP, handler_with_secrets, plain_secrets};
 pub use time::{duration, instant, span, timestamp};
-pub use timing::{allows_never, has_business_days, is_one_off, may_never_fire, moves};
+pub use timing::{allows_never, is_one_off, may_never_fire, moves};
 pub use violations::{INVALID_CRON, INVALID_FIELD, PAYLOAD_TOO_LARGE, Violation, Violations};

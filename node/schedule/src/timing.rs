@@ -222,7 +222,7 @@ pub fn may_never_fire(timing: &pb::Timing) -> bool {
 }
 
 /// Returns true if a timing counts weeks or working days.
-pub fn has_business_days(timing: &pb::Timing) -> bool {
+pub(crate) fn has_business_days(timing: &pb::Timing) -> bool {
     let counts = |rule: &pb::Rule| matches!(&rule.rule, Some(Kind::Calendar(rule)) if rule.weeks != 0 || !rule.workdays.is_empty());
     timing.on_holiday != 0
         || !timing.workweek.is_empty()

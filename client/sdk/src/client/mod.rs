@@ -5,6 +5,7 @@
 mod batch;
 mod call;
 mod ensure;
+mod level;
 mod remedy;
 mod snapshot;
 mod trigger;
@@ -13,6 +14,7 @@ mod watch;
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -105,6 +107,8 @@ pub struct Client {
 struct Shared {
     options: ClientOptions,
     state: Mutex<State>,
+    /// True once the cluster is known to have feature level 7.
+    has_level_7: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -119,7 +123,8 @@ impl Client {
         let nodes = parse_all(&options.endpoints, options.dialer.has_credentials())?;
         let directory = Directory::new(nodes).ok_or(ClientError::NoEndpoints)?;
         let state = Mutex::new(State { directory, connections: BTreeMap::new() });
-        Ok(Self { shared: Arc::new(Shared { options, state }), namespace: NAMESPACE.into() })
+        let shared = Shared { options, state, has_level_7: AtomicBool::new(false) };
+        Ok(Self { shared: Arc::new(shared), namespace: NAMESPACE.into() })
     }
 
     /// A client with the settings of the environment, as the command line reads them: nodes in `BELFRY_ENDPOINT`

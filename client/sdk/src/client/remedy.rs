@@ -6,13 +6,10 @@ use std::ops::{Bound, RangeBounds};
 pub use pb::resolve_run_request::Outcome as Resolution;
 
 use super::{Call, Client};
-use crate::error::{ClientError, Refusal};
+use crate::error::ClientError;
 use crate::run::{Run, RunState};
 use crate::time::UnixMillis;
 use crate::{names, pb};
-
-/// The feature level from which on a cluster knows which periods are served.
-const ACCOUNTS_LEVEL: u32 = 7;
 
 impl Client {
     /// Records the outcome of an UNKNOWN run. `reason` is the evidence for it. Nothing runs: [`Client::repeat`] does that.
@@ -41,14 +38,14 @@ impl Client {
         Box::pin(async move {
             let request = pb::RepeatRunRequest { unless_served: true, ..request? };
             // Older nodes ignore `unless_served`.
-            self.needs_accounts("a repeat that leaves served work out", ", or force the repeat").await?;
+            self.needs_level_7("a repeat that leaves served work out", ", or force the repeat").await?;
             // Nodes repeat an UNKNOWN run that is named. The command line asks its user, and a program has none to ask.
             if self.read_run(request.name.clone()).await?.state() == RunState::Unknown {
                 let name = request.name;
                 let why = format!(
                     "{name} is UNKNOWN, so its work may be done: resolve it first, or force the repeat"
                 );
-                return Err(refused("RUN_UNKNOWN", why));
+                return Err(ClientError::precondition("RUN_UNKNOWN", why));
             }
             Ok(self.repeat_run(request).await?.into())
         })
@@ -73,24 +70,13 @@ impl Client {
         Box::pin(async move {
             let request =
                 pb::DismissDebtRequest { name: name?, from_time, to_time, reason, ..Default::default() };
-            self.needs_accounts("dismissing a debt", "").await?;
+            self.needs_level_7("dismissing a debt", "").await?;
             Ok(self.dismiss_debt(request).await?.dismissed_count)
         })
     }
 
     fn repetition(&self, run: &str, reason: String) -> Result<pb::RepeatRunRequest, ClientError> {
         Ok(pb::RepeatRunRequest { name: names::run(&self.namespace, run)?, reason, ..Default::default() })
-    }
-
-    async fn needs_accounts(&self, what: &str, or_else: &str) -> Result<(), ClientError> {
-        let level = self.get_cluster_status(pb::GetClusterStatusRequest::default()).await?.feature_level;
-        if level >= ACCOUNTS_LEVEL {
-            return Ok(());
-        }
-        let why = format!(
-            "{what} needs feature level {ACCOUNTS_LEVEL}, and the cluster has {level}: upgrade all nodes{or_else}"
-        );
-        Err(refused("FEATURE_LEVEL", why))
     }
 }
 
@@ -108,14 +94,6 @@ fn half_open(times: &impl RangeBounds<UnixMillis>) -> [Option<UnixMillis>; 2] {
         Bound::Unbounded => None,
     };
     [from, to]
-}
-
-fn refused(reason: &str, message: String) -> ClientError {
-    ClientError::FailedPrecondition(Box::new(Refusal {
-        message,
-        reason: Some(reason.to_owned()),
-        ..Refusal::default()
-    }))
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::{Request, Response, Status};
 
 use super::call::Repeat;
+use super::level::new_part;
 use super::{ANSWER_BYTES_MAX, Call, Client};
 use crate::transport::Link;
 
@@ -56,7 +57,7 @@ impl Client {
     pub(super) fn unary<A: Message + Default + 'static>(
         &self,
         method: Method,
-        request: &impl Message,
+        request: &(impl Message + Any),
         repeat: Repeat,
     ) -> Call<'_, A> {
         self.unary_checked(method, request, repeat, belfry_proto::decode)
@@ -66,17 +67,27 @@ impl Client {
     pub(super) fn unary_checked<A: Send + 'static>(
         &self,
         method: Method,
-        request: &impl Message,
+        request: &(impl Message + Any),
         repeat: Repeat,
         read: fn(Bytes) -> Result<A, Status>,
     ) -> Call<'_, A> {
         let read = Box::new(move |answer| Ok(Box::new(read(answer)?) as Answer));
-        let answer = self.tries(method, request.encode_to_vec().into(), repeat, read);
+        let answer = self.tries(method, request.encode_to_vec().into(), new_part(request), repeat, read);
         Box::pin(async { Ok(*answer.await?.downcast().expect("`read` has made it")) })
     }
 
-    fn tries(&self, method: Method, request: Bytes, repeat: Repeat, read: Box<Read>) -> Call<'_, Answer> {
+    fn tries(
+        &self,
+        method: Method,
+        request: Bytes,
+        new_part: Option<&'static str>,
+        repeat: Repeat,
+        read: Box<Read>,
+    ) -> Call<'_, Answer> {
         Box::pin(async move {
+            if let Some(what) = new_part {
+                self.needs_level_7(what, "").await?;
+            }
             let send = |link, request| async {
                 read(method.send(link, request).await?.into_inner()).map(Response::new)
             };

@@ -314,6 +314,41 @@ async fn a_snapshot_may_take_longer_than_a_call() {
     assert_eq!(node.calls(), ["snapshot"]);
 }
 
+#[tokio::test]
+async fn an_older_cluster_gets_no_request_with_a_field_that_it_would_drop() {
+    let node = FakeNode::start([]).await;
+    let client = client(&[&node.endpoint]);
+    let schedule = Some(pb::Schedule { after: vec![pb::After::default()], ..Default::default() });
+    let creation = pb::CreateScheduleRequest { schedule: schedule.clone(), ..Default::default() };
+    let update = pb::UpdateScheduleRequest { schedule, ..Default::default() };
+    let takeover = pb::CreateScheduleRequest { after_time: Some(Default::default()), ..Default::default() };
+    let params = [("dry_run".to_owned(), "true".to_owned())].into();
+    let trigger = pb::TriggerScheduleRequest { params, ..Default::default() };
+    let backfill = pb::CreateBackfillRequest { downstream: true, ..Default::default() };
+    let calendar = Some(pb::Calendar { complete_until: "2027-12-31".to_owned(), ..Default::default() });
+    let refusals = [
+        client.create_schedule(creation.clone()).await.unwrap_err(),
+        client.create_schedule(takeover).await.unwrap_err(),
+        client.update_schedule(update.clone()).await.unwrap_err(),
+        client.batch_create_schedules(vec![Default::default(), creation]).await.unwrap_err(),
+        client.batch_update_schedules(vec![update]).await.unwrap_err(),
+        client.trigger_schedule(trigger).await.unwrap_err(),
+        client.create_backfill(backfill).await.unwrap_err(),
+        client.put_calendar(pb::PutCalendarRequest { calendar, ..Default::default() }).await.unwrap_err(),
+    ];
+    for error in &refusals {
+        assert_eq!(error.reason(), Some("FEATURE_LEVEL"), "{error}");
+    }
+    assert_eq!(node.calls(), ["status", "members"].repeat(refusals.len()));
+
+    client.trigger_schedule(Default::default()).await.unwrap();
+    assert_eq!(
+        node.calls().len(),
+        2 * refusals.len() + 1,
+        "a request without such a field needs no question"
+    );
+}
+
 /// Nodes of feature level 6 ignore `unless_served`, and would do served work again.
 #[tokio::test]
 async fn an_older_cluster_gets_no_repeat_that_it_cannot_judge() {

@@ -304,7 +304,8 @@ impl ClusterService for Node {
     }
 
     async fn list_members(&self, _: Request<pb::ListMembersRequest>) -> Answer<pb::ListMembersResponse> {
-        unused()
+        self.play("members".to_owned(), pb::ListMembersResponse { feature_level: 6, ..Default::default() })
+            .await
     }
 
     async fn add_member(&self, _: Request<pb::AddMemberRequest>) -> Answer<pb::AddMemberResponse> {

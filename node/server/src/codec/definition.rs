@@ -27,30 +27,6 @@ use super::{CodecError, level_5, required};
 /// The feature level from which on declarations are stored in the contract's own form.
 pub const DECLARED_FROM: u32 = 6;
 
-/// The feature level from which on all members read rules in the dialect of Quartz.
-const QUARTZ_FROM: u32 = 7;
-
-/// The feature level from which on all members count weeks and working days, and read calendars that recur or end.
-pub const BUSINESS_DAYS_FROM: u32 = 7;
-
-/// The feature level from which on all members know which debts need a person.
-const OWES_FROM: u32 = 7;
-
-/// The feature level from which on all members keep containers with options from executors that would drop them.
-const CONTAINER_OPTIONS_FROM: u32 = 7;
-
-/// The feature level from which on all members keep usual durations.
-const DONE_WITHIN_FROM: u32 = 7;
-
-/// The feature level from which on all members know parameters.
-const PARAMS_FROM: u32 = 7;
-
-/// The feature level from which on all members let runs wait for other schedules.
-const AFTER_FROM: u32 = 7;
-
-/// The feature level from which on all members know items.
-const EACH_FROM: u32 = 7;
-
 /// Limit on the bytes of cached definitions: some thousands of small ones, or a few large ones.
 const REMEMBERED_BYTES_MAX: usize = 256 << 10;
 
@@ -70,36 +46,10 @@ pub struct TooNew {
 
 /// Defines a schedule by its normal form. Refuses a field that members at this feature level do not know.
 pub fn define(schedule: pb::Schedule, level: u32) -> Result<Arc<Definition>, TooNew> {
-    if level < CONTAINER_OPTIONS_FROM
-        && let Some(pb::Target { target: Some(TargetKind::Container(target)) }) = &schedule.target
-        && container::has_options(target)
+    if level < 7
+        && let Some(what) = belfry_schedule::part_of_level_7(&schedule)
     {
-        let what = "a container with volumes, network, memory, cpus or pull";
-        return Err(TooNew { what, needed: CONTAINER_OPTIONS_FROM });
-    }
-    let mut all_rules =
-        schedule.timing.iter().flat_map(|timing| timing.include.iter().chain(&timing.exclude));
-    if level < QUARTZ_FROM && all_rules.any(|rule| matches!(rule.rule, Some(pb::rule::Rule::Quartz(_)))) {
-        return Err(TooNew { what: "a quartz rule", needed: QUARTZ_FROM });
-    }
-    if level < BUSINESS_DAYS_FROM && schedule.timing.as_ref().is_some_and(belfry_schedule::has_business_days)
-    {
-        return Err(TooNew { what: "a timing by weeks or working days", needed: BUSINESS_DAYS_FROM });
-    }
-    if level < PARAMS_FROM && !schedule.params.is_empty() {
-        return Err(TooNew { what: "a parameter", needed: PARAMS_FROM });
-    }
-    if level < DONE_WITHIN_FROM && schedule.liveness.is_some_and(|liveness| liveness.done_within.is_some()) {
-        return Err(TooNew { what: "liveness.done_within", needed: DONE_WITHIN_FROM });
-    }
-    if level < AFTER_FROM && !schedule.after.is_empty() {
-        return Err(TooNew { what: "after", needed: AFTER_FROM });
-    }
-    if level < OWES_FROM && schedule.liveness.is_some_and(|liveness| liveness.owes() == pb::Owes::Each) {
-        return Err(TooNew { what: "liveness.owes", needed: OWES_FROM });
-    }
-    if level < EACH_FROM && schedule.each.is_some() {
-        return Err(TooNew { what: "each", needed: EACH_FROM });
+        return Err(TooNew { what, needed: 7 });
     }
     let former = if level >= DECLARED_FROM {
         None
@@ -636,7 +586,7 @@ mod tests {
                 "when SUCCEEDED",
                 "when WHEN_UNSPECIFIED",
             ],
-            "these came after feature level 6: let `define` refuse a new one below its level, and name it here"
+            "these came after feature level 6: add a new one to `part_of_level_7` and to level.ts of the TypeScript SDK, and name it here"
         );
     }
 

@@ -15,7 +15,6 @@ use crate::access::Caller;
 use crate::api::encode::timestamp;
 use crate::api::propose::request_key;
 use crate::api::{Api, Freshness};
-use crate::codec::definition::BUSINESS_DAYS_FROM;
 use crate::codec::normal;
 use crate::errors::ApiError;
 use crate::names;
@@ -40,7 +39,7 @@ impl CalendarService for Api {
         let read = self.read_calendar("calendar", given, &mut found);
         let (declared, compiled) = found.or(read).map_err(ApiError::from)?;
         let permit = caller.may(Right::Edit, &declared.key.namespace).map_err(ApiError::from)?;
-        let (level, needed) = (self.0.replica.read(|state| state.feature_level()), BUSINESS_DAYS_FROM);
+        let (level, needed) = (self.0.replica.read(|state| state.feature_level()), 7);
         if level < needed && (compiled.is_some_and(|it| it.recurs()) || !declared.complete_until.is_empty()) {
             return Err(
                 ApiError::FeatureLevel { what: "a calendar that recurs or ends", level, needed }.into()

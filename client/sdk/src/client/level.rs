@@ -1,0 +1,84 @@
+//! Keeps requests from a cluster that is too old for them.
+//!
+//! A node drops the fields that it does not know, and carries out the rest: a rule without its `workdays` fires every
+//! day. A new leader refuses such requests by itself, but during an upgrade the leader may be an old node.
+
+use std::any::Any;
+use std::sync::atomic::Ordering;
+
+use belfry_schedule::part_of_level_7;
+
+use super::Client;
+use crate::error::ClientError;
+use crate::pb;
+
+/// Names a part of a request that nodes below feature level 7 would drop, if it has one.
+pub(super) fn new_part(request: &dyn Any) -> Option<&'static str> {
+    let of_update = |it: &pb::UpdateScheduleRequest| part_of_level_7(it.schedule.as_ref()?);
+    let of_creation = |it: &pb::CreateScheduleRequest| {
+        it.after_time.map(|_| "after_time").or_else(|| part_of_level_7(it.schedule.as_ref()?))
+    };
+    if let Some(request) = request.downcast_ref() {
+        of_creation(request)
+    } else if let Some(request) = request.downcast_ref() {
+        of_update(request)
+    } else if let Some(pb::BatchCreateSchedulesRequest { requests }) = request.downcast_ref() {
+        requests.iter().find_map(of_creation)
+    } else if let Some(pb::BatchUpdateSchedulesRequest { requests }) = request.downcast_ref() {
+        requests.iter().find_map(of_update)
+    } else if let Some(pb::TriggerScheduleRequest { params, downstream, .. }) = request.downcast_ref() {
+        (!params.is_empty()).then_some("a parameter").or(downstream.then_some("downstream"))
+    } else if let Some(pb::CreateBackfillRequest { backfill, downstream, .. }) = request.downcast_ref() {
+        let is_wider = backfill.as_ref().is_some_and(|it| it.include_failed || it.include_partial);
+        is_wider.then_some("a backfill of failed or partial periods").or(downstream.then_some("downstream"))
+    } else if let Some(pb::PutCalendarRequest { calendar: Some(calendar), .. }) = request.downcast_ref() {
+        (!calendar.complete_until.is_empty()).then_some("a calendar that ends")
+    } else {
+        None
+    }
+}
+
+/// The level in force. A cluster below level 5 is just forming, and will have that of its oldest member.
+fn level_of(cluster: &pb::ListMembersResponse) -> u32 {
+    let oldest = cluster.members.iter().filter_map(|member| member.feature_level).min();
+    oldest.filter(|_| cluster.feature_level < 5).unwrap_or(cluster.feature_level)
+}
+
+impl Client {
+    /// Refuses `what` unless the cluster has feature level 7. A level never falls, so a client that has seen it asks no more.
+    pub(super) async fn needs_level_7(&self, what: &str, or_else: &str) -> Result<(), ClientError> {
+        if self.shared.has_level_7.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        if self.get_cluster_status(pb::GetClusterStatusRequest::default()).await?.feature_level >= 7 {
+            self.shared.has_level_7.store(true, Ordering::Relaxed);
+            return Ok(());
+        }
+        // That node may lag, or may not have joined yet. The leader answers this call.
+        let level = level_of(&self.list_members(pb::ListMembersRequest::default()).await?);
+        if level < 7 {
+            let why = format!(
+                "{what} needs feature level 7, and the cluster has {level}: upgrade all nodes{or_else}"
+            );
+            return Err(ClientError::precondition("FEATURE_LEVEL", why));
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_forming_cluster_is_judged_by_its_members() {
+        let level = |feature_level, known: [Option<u32>; 2]| {
+            let members =
+                known.map(|feature_level| pb::Member { feature_level, ..Default::default() }).into();
+            level_of(&pb::ListMembersResponse { members, feature_level })
+        };
+        assert_eq!(level(1, [Some(7), None]), 7);
+        assert_eq!(level(1, [Some(7), Some(6)]), 6);
+        assert_eq!(level(6, [Some(7), None]), 6);
+    }
+}
