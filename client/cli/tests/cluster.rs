@@ -151,7 +151,7 @@ fn a_resume_says_what_was_skipped_and_what_becomes_of_it() {
     assert!(paused.stdout.contains(r#""until":"2099-01-01T00:00:00Z""#), "{}", paused.stdout);
     let resumed = run(&node, &["schedule", "resume", "x", "--missed", "coalesce"]);
     assert_eq!(
-        resumed.stderr.lines().next(),
+        resumed.stderr.lines().nth(1),
         Some("x: 3 instant(s) were skipped in the pause; those that are not served run together")
     );
     assert_eq!(node.calls().last().map(String::as_str), Some("resume x Coalesce"));

@@ -421,3 +421,15 @@ fn who_joins_a_herd_is_told() {
     assert!(herd.stderr.contains(notice), "{}", herd.stderr);
     assert!(ok(&node, &["schedule", "herd", "joining"]).contains("20 of 21 schedules"));
 }
+
+#[test]
+fn a_resume_by_reason_leaves_another_pause_on_an_older_node() {
+    let node = StandIn::start();
+    node.raise_feature_level(6);
+    ok(&node, &["schedule", "create", "pay", "--cron", "@daily", "--command", "true"]);
+    ok(&node, &["schedule", "pause", "pay", "--reason", "incident"]);
+    let other = run(&node, &["schedule", "resume", "pay", "--reason", "deploy"]);
+    assert!(other.stderr.contains("pay stays paused by anna: incident"), "{}", other.stderr);
+    assert_eq!(node.calls(), ["create pay", "pause pay"]);
+    assert!(ok(&node, &["schedule", "resume", "pay", "--reason", "incident"]).contains("ACTIVE"));
+}

@@ -626,7 +626,8 @@ impl ClusterService for Node {
         &self,
         _request: Request<pb::ListMembersRequest>,
     ) -> Answer<pb::ListMembersResponse> {
-        Err(Status::unimplemented("members are tested with real nodes"))
+        let feature_level = self.state().feature_level;
+        Ok(Response::new(pb::ListMembersResponse { feature_level, ..Default::default() }))
     }
 
     async fn add_member(&self, _request: Request<pb::AddMemberRequest>) -> Answer<pb::AddMemberResponse> {

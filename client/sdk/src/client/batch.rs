@@ -68,15 +68,19 @@ macro_rules! batches {
     ($($(#[$doc:meta])* $name:ident($item:ident, $request:ident) -> $answer:ty, $read:ident;)+) => {
         impl Client {$(
             $(#[$doc])*
-            pub fn $name(&self, requests: Vec<pb::$item>) -> Call<'_, Vec<ItemResult<$answer>>> {
+            pub fn $name(&self, mut requests: Vec<pb::$item>) -> Call<'_, Vec<ItemResult<$answer>>> {
                 Box::pin(async move {
+                    let too_new = self.take_too_new(&mut requests).await?;
+                    if requests.is_empty() && !too_new.is_empty() {
+                        return Ok(with_refusals(Vec::new(), too_new));
+                    }
                     let (requests, repeat) = repeatable(requests);
                     let count = requests.len();
                     let method = Method { service: SERVICE, name: stringify!($name) };
                     let answer = self.unary_checked(method, &pb::$request { requests }, repeat, settled);
                     let response = answer.await?;
                     let results: Vec<_> = response.results.into_iter().map(|it| $read(it.result)).collect();
-                    complete(results, count)
+                    Ok(with_refusals(complete(results, count)?, too_new))
                 })
             }
         )+}
@@ -271,6 +275,15 @@ fn refusal(item: Option<Item>) -> ClientError {
 
 fn complete<T>(results: Vec<ItemResult<T>>, count: usize) -> Result<Vec<ItemResult<T>>, ClientError> {
     if results.len() == count { Ok(results) } else { Err(malformed("not one answer for each item")) }
+}
+
+/// Puts the refusals of items that were not sent into their places.
+fn with_refusals<T>(
+    mut results: Vec<ItemResult<T>>,
+    refusals: Vec<(usize, ClientError)>,
+) -> Vec<ItemResult<T>> {
+    refusals.into_iter().for_each(|(place, refusal)| results.insert(place, Err(refusal)));
+    results
 }
 
 fn malformed(what: &str) -> ClientError {

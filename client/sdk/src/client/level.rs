@@ -14,18 +14,12 @@ use crate::pb;
 
 /// Names a part of a request that nodes below feature level 7 would drop, if it has one.
 pub(super) fn new_part(request: &dyn Any) -> Option<&'static str> {
-    let of_update = |it: &pb::UpdateScheduleRequest| part_of_level_7(it.schedule.as_ref()?);
-    let of_creation = |it: &pb::CreateScheduleRequest| {
-        it.after_time.map(|_| "after_time").or_else(|| part_of_level_7(it.schedule.as_ref()?))
-    };
-    if let Some(request) = request.downcast_ref() {
-        of_creation(request)
-    } else if let Some(request) = request.downcast_ref() {
-        of_update(request)
-    } else if let Some(pb::BatchCreateSchedulesRequest { requests }) = request.downcast_ref() {
-        requests.iter().find_map(of_creation)
-    } else if let Some(pb::BatchUpdateSchedulesRequest { requests }) = request.downcast_ref() {
-        requests.iter().find_map(of_update)
+    if let Some(pb::CreateScheduleRequest { schedule, after_time, .. }) = request.downcast_ref() {
+        after_time.map(|_| "after_time").or_else(|| part_of_level_7(schedule.as_ref()?))
+    } else if let Some(pb::UpdateScheduleRequest { schedule, .. }) = request.downcast_ref() {
+        part_of_level_7(schedule.as_ref()?)
+    } else if let Some(pb::ResumeScheduleRequest { reason, .. }) = request.downcast_ref() {
+        (!reason.is_empty()).then_some("a resume by reason")
     } else if let Some(pb::TriggerScheduleRequest { params, downstream, .. }) = request.downcast_ref() {
         (!params.is_empty()).then_some("a parameter").or(downstream.then_some("downstream"))
     } else if let Some(pb::CreateBackfillRequest { backfill, downstream, .. }) = request.downcast_ref() {
@@ -44,25 +38,43 @@ fn level_of(cluster: &pb::ListMembersResponse) -> u32 {
     oldest.filter(|_| cluster.feature_level < 5).unwrap_or(cluster.feature_level)
 }
 
+fn refusal(what: &str, level: u32, or_else: &str) -> ClientError {
+    let why =
+        format!("{what} needs feature level 7, and the cluster has {level}: upgrade all nodes{or_else}");
+    ClientError::precondition("FEATURE_LEVEL", why)
+}
+
 impl Client {
-    /// Refuses `what` unless the cluster has feature level 7. A level never falls, so a client that has seen it asks no more.
+    /// Refuses `what` unless the cluster has feature level 7.
     pub(super) async fn needs_level_7(&self, what: &str, or_else: &str) -> Result<(), ClientError> {
-        if self.shared.has_level_7.load(Ordering::Relaxed) {
-            return Ok(());
-        }
-        if self.get_cluster_status(pb::GetClusterStatusRequest::default()).await?.feature_level >= 7 {
+        self.level_below_7().await?.map_or(Ok(()), |level| Err(refusal(what, level, or_else)))
+    }
+
+    /// Takes the items out of a batch that the cluster is too old for. Returns their places and refusals, in order.
+    pub(super) async fn take_too_new<R: Any>(
+        &self,
+        items: &mut Vec<R>,
+    ) -> Result<Vec<(usize, ClientError)>, ClientError> {
+        let parts: Vec<_> =
+            items.iter().enumerate().filter_map(|(place, item)| Some((place, new_part(item)?))).collect();
+        let level = if parts.is_empty() { None } else { self.level_below_7().await? };
+        let Some(level) = level else { return Ok(Vec::new()) };
+        items.retain(|item| new_part(item).is_none());
+        Ok(parts.into_iter().map(|(place, what)| (place, refusal(what, level, ""))).collect())
+    }
+
+    /// A level never falls, so a client that has seen level 7 asks no more.
+    async fn level_below_7(&self) -> Result<Option<u32>, ClientError> {
+        let is_known = self.shared.has_level_7.load(Ordering::Relaxed);
+        if is_known
+            || self.get_cluster_status(pb::GetClusterStatusRequest::default()).await?.feature_level >= 7
+        {
             self.shared.has_level_7.store(true, Ordering::Relaxed);
-            return Ok(());
+            return Ok(None);
         }
         // That node may lag, or may not have joined yet. The leader answers this call.
         let level = level_of(&self.list_members(pb::ListMembersRequest::default()).await?);
-        if level < 7 {
-            let why = format!(
-                "{what} needs feature level 7, and the cluster has {level}: upgrade all nodes{or_else}"
-            );
-            return Err(ClientError::precondition("FEATURE_LEVEL", why));
-        }
-        Ok(())
+        Ok((level < 7).then_some(level))
     }
 }
 

@@ -322,6 +322,7 @@ async fn an_older_cluster_gets_no_request_with_a_field_that_it_would_drop() {
     let creation = pb::CreateScheduleRequest { schedule: schedule.clone(), ..Default::default() };
     let update = pb::UpdateScheduleRequest { schedule, ..Default::default() };
     let takeover = pb::CreateScheduleRequest { after_time: Some(Default::default()), ..Default::default() };
+    let resume = pb::ResumeScheduleRequest { reason: "deploy".to_owned(), ..Default::default() };
     let params = [("dry_run".to_owned(), "true".to_owned())].into();
     let trigger = pb::TriggerScheduleRequest { params, ..Default::default() };
     let backfill = pb::CreateBackfillRequest { downstream: true, ..Default::default() };
@@ -330,8 +331,8 @@ async fn an_older_cluster_gets_no_request_with_a_field_that_it_would_drop() {
         client.create_schedule(creation.clone()).await.unwrap_err(),
         client.create_schedule(takeover).await.unwrap_err(),
         client.update_schedule(update.clone()).await.unwrap_err(),
-        client.batch_create_schedules(vec![Default::default(), creation]).await.unwrap_err(),
-        client.batch_update_schedules(vec![update]).await.unwrap_err(),
+        client.batch_update_schedules(vec![update]).await.unwrap().remove(0).unwrap_err(),
+        client.resume_schedule(resume).await.unwrap_err(),
         client.trigger_schedule(trigger).await.unwrap_err(),
         client.create_backfill(backfill).await.unwrap_err(),
         client.put_calendar(pb::PutCalendarRequest { calendar, ..Default::default() }).await.unwrap_err(),
@@ -347,6 +348,12 @@ async fn an_older_cluster_gets_no_request_with_a_field_that_it_would_drop() {
         2 * refusals.len() + 1,
         "a request without such a field needs no question"
     );
+
+    let batch = vec![creation.clone(), Default::default(), creation, Default::default()];
+    let results = client.batch_create_schedules(batch).await.unwrap();
+    let reasons: Vec<_> =
+        results.iter().map(|result| result.as_ref().err().and_then(ClientError::reason)).collect();
+    assert_eq!(reasons, [Some("FEATURE_LEVEL"), None, Some("FEATURE_LEVEL"), Some("SCHEDULE_EXISTS")]);
 }
 
 /// Nodes of feature level 6 ignore `unless_served`, and would do served work again.

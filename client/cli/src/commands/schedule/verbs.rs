@@ -298,8 +298,10 @@ async fn newest_reason(client: &Client, names: &[String]) -> Option<String> {
     holds.max_by_key(|hold| hold.pause_time.as_ref().map(text::millis)).map(|hold| hold.reason)
 }
 
+/// An older node reports its one hold only as the pause.
 fn holds_of(schedule: &pb::Schedule) -> &[pb::Pause] {
-    schedule.status.as_ref().map_or(&[], |status| &status.holds)
+    let holds = schedule.status.as_ref().map(|status| &*status.holds);
+    holds.filter(|holds| !holds.is_empty()).unwrap_or(schedule.pause.as_slice())
 }
 
 fn say_holds<'a>(name: &str, verb: &str, holds: impl Iterator<Item = &'a pb::Pause>) {
