@@ -267,7 +267,7 @@ pub enum Reason {
     NamespaceFull = 21,
     /// It waited for a schedule that its own names. Feature level 7, like the next two.
     After = 40,
-    /// The work that it waited for will not be done.
+    /// The work that it waited for was left out at the time.
     AfterExcused = 41,
     /// It runs only after a failure, and there was none.
     NotNeeded = 42,
