@@ -522,6 +522,19 @@ impl Cluster {
         bail!("no leader within {PATIENCE:?}\n{}", self.logs())
     }
 
+    /// Waits until the feature level that every node understands is in force. A new cluster has a leader before that.
+    pub async fn wait_for_level(&self) -> anyhow::Result<()> {
+        let start = Instant::now();
+        while start.elapsed() < PATIENCE {
+            let said = self.client()?.list_members(pb::ListMembersRequest {}).await?;
+            if said.members.iter().all(|member| member.feature_level == Some(said.feature_level)) {
+                return Ok(());
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        bail!("the feature level does not rise to that of the nodes\n{}", self.logs())
+    }
+
     /// Waits until a node is ready, as the step of a rolling restart does.
     pub async fn wait_until_ready(&self, id: u64) -> anyhow::Result<()> {
         let start = Instant::now();

@@ -4,11 +4,11 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{bail, ensure};
+use anyhow::ensure;
 use belfry_sdk::pb;
 
 use crate::binary;
-use crate::cluster::{Cluster, PATIENCE, Setup};
+use crate::cluster::{Cluster, Setup};
 use crate::history;
 use crate::scenario::{Carrier, Scenario, now_ms};
 use crate::writes::{Manner, Writes, read_all};
@@ -112,7 +112,7 @@ pub async fn deploy(program: &Path, deploy: Deploy) -> anyhow::Result<Report> {
             }
             scenario.wait_for_runs(1).await?;
         }
-        wait_for_level(&scenario.cluster).await?;
+        scenario.cluster.wait_for_level().await?;
         let name = executors[round % executors.len()];
         scenario.cluster.stop_executor(name).await?;
         scenario.cluster.start_executor_of(name, program, &arguments(name))?;
@@ -158,17 +158,4 @@ pub async fn deploy(program: &Path, deploy: Deploy) -> anyhow::Result<Report> {
 
 async fn level_in_force(cluster: &Cluster) -> anyhow::Result<u32> {
     Ok(cluster.client()?.get_cluster_status(pb::GetClusterStatusRequest {}).await?.feature_level)
-}
-
-/// Waits until the feature level that every node understands is in force.
-async fn wait_for_level(cluster: &Cluster) -> anyhow::Result<()> {
-    let start = Instant::now();
-    while start.elapsed() < PATIENCE {
-        let said = cluster.client()?.list_members(pb::ListMembersRequest {}).await?;
-        if said.members.iter().all(|member| member.feature_level == Some(said.feature_level)) {
-            return Ok(());
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    bail!("the feature level does not rise to that of the nodes\n{}", cluster.logs())
 }

@@ -38,7 +38,7 @@ async fn kill_the_leader(cluster: &mut Cluster) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_link_runs_once_after_a_repair_although_the_leader_dies_between_them() {
     let mut cluster = Cluster::start(3, "").await.unwrap();
-    cluster.wait_for_leader().await.unwrap();
+    cluster.wait_for_level().await.unwrap();
     for (link, flags) in [
         ("extract", "--at 2099-01-01T00:00:00Z"),
         ("rates", "--after extract:ended"),
@@ -82,7 +82,7 @@ async fn each_link_runs_once_after_a_repair_although_the_leader_dies_between_the
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_chain_is_applied_triggered_and_deleted_as_a_whole() {
     let mut cluster = Cluster::start(3, "").await.unwrap();
-    cluster.wait_for_leader().await.unwrap();
+    cluster.wait_for_level().await.unwrap();
     cluster.start_executor("host", 4).unwrap();
     let (witness, file) = (cluster.folder().join("witness"), cluster.folder().join("chain.yaml"));
     // The names sort against the order of the chain.

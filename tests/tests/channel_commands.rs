@@ -22,9 +22,7 @@ async fn json(cluster: &Cluster, node: u64, line: &str) -> Value {
 async fn start(setup: Setup) -> (Cluster, u64) {
     let cluster = setup.start().await.unwrap();
     let leader = cluster.wait_for_leader().await.unwrap();
-    while cluster.status(leader).await.is_none_or(|status| status.feature_level < 7) {
-        tokio::task::yield_now().await;
-    }
+    cluster.wait_for_level().await.unwrap();
     (cluster, leader)
 }
 

@@ -51,15 +51,18 @@ pub(crate) async fn until(cluster: &Cluster, line: &str, text: &str) -> String {
         if output.contains(text) {
             return output;
         }
-        assert!(start.elapsed() < PATIENCE, "`{line}` lacks {text:?}: {ended:?}");
+        assert!(start.elapsed() < PATIENCE, "`{line}` lacks {text:?}: {ended:?}\n{}", cluster.logs());
         tokio::time::sleep(Duration::from_millis(300)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_500_hosts_the_one_that_is_away_is_named_and_runs_late() {
-    // An election on a busy machine would make all hosts dial again at once.
-    let cluster = Cluster::start(3, "[raft]\nelection_min_ms = 1500\nelection_max_ms = 3000").await.unwrap();
+    // On a busy machine, an election or three seconds of silence would make all hosts dial again, which keeps it busy.
+    let config = "[raft]\nelection_min_ms = 1500\nelection_max_ms = 3000\n\
+        [dispatch]\nkeep_alive = \"10s\"\n[limits]\nlease_min = \"20s\"";
+    let cluster = Cluster::start(3, config).await.unwrap();
+    cluster.wait_for_level().await.unwrap();
     let leader = cluster.wait_for_leader().await.unwrap();
     let witness = cluster.folder().join("witness");
     let name = |number: usize| format!("web-{number:03}");
@@ -106,7 +109,7 @@ async fn of_500_hosts_the_one_that_is_away_is_named_and_runs_late() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_get_their_items_and_documents_keep_one_schedule() {
     let mut cluster = Cluster::start(3, "").await.unwrap();
-    cluster.wait_for_leader().await.unwrap();
+    cluster.wait_for_level().await.unwrap();
     cluster.start_executor("host", 4).unwrap();
     let (witness, file) = (cluster.folder().join("witness"), cluster.folder().join("vacuum.yaml"));
     let command = format!("echo $BELFRY_ITEM >> {}; test $BELFRY_ITEM != b", witness.display());
