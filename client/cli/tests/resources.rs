@@ -433,3 +433,12 @@ fn a_resume_by_reason_leaves_another_pause_on_an_older_node() {
     assert_eq!(node.calls(), ["create pay", "pause pay"]);
     assert!(ok(&node, &["schedule", "resume", "pay", "--reason", "incident"]).contains("ACTIVE"));
 }
+
+#[test]
+fn an_older_node_gets_no_repeat_unless_served() {
+    let node = StandIn::start();
+    node.raise_feature_level(6);
+    let ended = run(&node, &["run", "repeat", "pay/20270101T000000Z", "--unless-served", "--reason", "x"]);
+    assert!(ended.stderr.contains("--unless-served needs feature level 7"), "{}", ended.stderr);
+    assert_eq!((ended.code, node.calls().len()), (Some(1), 0));
+}

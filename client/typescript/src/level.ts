@@ -12,6 +12,7 @@ const NEW_FIELDS: Record<string, readonly string[] | undefined> = {
   Calendar: ["completeUntil"],
   Backfill: ["includeFailed", "includePartial"],
   CreateScheduleRequest: ["afterTime"],
+  RepeatRunRequest: ["unlessServed"],
   ResumeScheduleRequest: ["reason"],
   TriggerScheduleRequest: ["params", "downstream"],
   CreateBackfillRequest: ["downstream"],

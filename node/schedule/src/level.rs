@@ -1,4 +1,4 @@
-//! The parts of a schedule that older releases do not know. Nodes and clients refuse them by this one list.
+//! The parts of a schedule that older releases do not know. Nodes and the Rust SDK refuse them by this list.
 
 use belfry_proto::v1 as pb;
 

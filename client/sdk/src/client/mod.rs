@@ -52,7 +52,8 @@ pub struct ClientOptions {
     /// Nodes as `host:port` or `http://host:port`, tried in this order. Any node takes any call. One text may
     /// hold several nodes, separated by commas.
     pub endpoints: Vec<String>,
-    /// Limit of a call over all its tries. Default: 10 s.
+    /// Limit of a call over all its tries. Default: 10 s. A request with a field of feature level 7 may be preceded by
+    /// two calls that ask for the level, each with this limit.
     pub timeout: Duration,
     /// Limit of one try while there is another node to ask: a node that hangs costs no more than this.
     /// Default: 3 s.
@@ -269,6 +270,8 @@ calls! {
         /// Sets the result of a run whose outcome is unknown.
         mutation resolve_run(ResolveRunRequest) -> pb::Run;
         /// Makes a run again, for the same instant and with the same target.
+        ///
+        /// Nodes of older releases ignore `unless_served`. [`Client::repeat`] checks for them.
         mutation repeat_run(RepeatRunRequest) -> pb::Run;
         /// Reads the causes for which a person is needed now, the most urgent first.
         read get_attention(GetAttentionRequest) -> pb::Attention;
