@@ -142,7 +142,10 @@ fn the_demo_has_its_troubles_once_and_they_can_be_repaired() {
 
     let mut dev = start();
     dev.line_with("Runs as they end");
-    assert_eq!(runs(&dev, "billing/payout", "unknown").lines().count(), 1);
+    let lost = runs(&dev, "billing/payout", "unknown");
+    assert_eq!(lost.lines().count(), 1);
+    let again = dev.run(&["run", "repeat", lost.trim(), "--unless-served", "--reason", "in doubt"]);
+    assert!(again.code == Some(1) && again.stderr.contains("resolve it first"), "{}", again.stderr);
     assert_eq!(dev.run(&["backfill", "list", "data/load-orders", "-o", "name"]).stdout.lines().count(), 1);
     for subject in ["ops/vacuum@shard-1", "ops/vacuum@shard-1@03:00"] {
         assert_eq!(dev.json(&["why", subject])["schedule"], "namespaces/ops/schedules/vacuum@shard-1");

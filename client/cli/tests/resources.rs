@@ -439,6 +439,10 @@ fn an_older_node_gets_no_repeat_unless_served() {
     let node = StandIn::start();
     node.raise_feature_level(6);
     let ended = run(&node, &["run", "repeat", "pay/20270101T000000Z", "--unless-served", "--reason", "x"]);
-    assert!(ended.stderr.contains("--unless-served needs feature level 7"), "{}", ended.stderr);
+    assert!(
+        ended.stderr.contains("has 6: upgrade all nodes, or leave out --unless-served"),
+        "{}",
+        ended.stderr
+    );
     assert_eq!((ended.code, node.calls().len()), (Some(1), 0));
 }

@@ -45,9 +45,8 @@ fn refusal(what: &str, level: u32, or_else: &str) -> ClientError {
 }
 
 impl Client {
-    /// Refuses `what` unless the cluster has feature level 7. `or_else` is appended to the advice. For the command line.
-    #[doc(hidden)]
-    pub async fn needs_level_7(&self, what: &str, or_else: &str) -> Result<(), ClientError> {
+    /// Refuses `what` unless the cluster has feature level 7. `or_else` is appended to the advice.
+    pub(super) async fn needs_level_7(&self, what: &str, or_else: &str) -> Result<(), ClientError> {
         self.level_below_7().await?.map_or(Ok(()), |level| Err(refusal(what, level, or_else)))
     }
 

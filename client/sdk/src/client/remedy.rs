@@ -37,18 +37,24 @@ impl Client {
         let request = self.repetition(run.as_ref(), reason.into());
         Box::pin(async move {
             let request = pb::RepeatRunRequest { unless_served: true, ..request? };
-            // Older nodes ignore `unless_served`.
-            self.needs_level_7("a repeat that leaves served work out", ", or force the repeat").await?;
-            // Nodes repeat an UNKNOWN run that is named. The command line asks its user, and a program has none to ask.
-            if self.read_run(request.name.clone()).await?.state() == RunState::Unknown {
-                let name = request.name;
-                let why = format!(
-                    "{name} is UNKNOWN, so its work may be done: resolve it first, or force the repeat"
-                );
-                return Err(ClientError::precondition("RUN_UNKNOWN", why));
-            }
+            self.check_repeat(&request.name, "force the repeat").await?;
             Ok(self.repeat_run(request).await?.into())
         })
+    }
+
+    /// Refuses a repeat with `unless_served` that nodes would carry out although the work may be done. `override_by` is
+    /// the caller's way to repeat anyway. The command line shares it.
+    #[doc(hidden)]
+    pub async fn check_repeat(&self, run: &str, override_by: &str) -> Result<(), ClientError> {
+        // Older nodes ignore `unless_served`.
+        self.needs_level_7("a repeat that leaves served work out", &format!(", or {override_by}")).await?;
+        // Nodes repeat an UNKNOWN run that is named.
+        if self.read_run(run.to_owned()).await?.state() == RunState::Unknown {
+            let why =
+                format!("{run} is UNKNOWN, so its work may be done: resolve it first, or {override_by}");
+            return Err(ClientError::precondition("RUN_UNKNOWN", why));
+        }
+        Ok(())
     }
 
     /// Makes a run again, even if its work is then done twice.

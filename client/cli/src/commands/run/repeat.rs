@@ -79,10 +79,7 @@ impl RepeatArgs {
     /// Asks at a terminal before it repeats a named run whose work may be done.
     async fn named(&self, client: &Client, name: String) -> Result<Again, Failure> {
         if self.unless_served {
-            // An older leader ignores it, and would do served work again.
-            client
-                .needs_level_7("--unless-served", ", or check the run and repeat it without this flag")
-                .await?;
+            client.check_repeat(&name, "leave out --unless-served").await?;
         } else if io::stdin().is_terminal() && !self.selection.yes && !self.check.dry_run {
             let run = client.get_run(pb::GetRunRequest { name: name.clone() }).await;
             if let Some(doubt) = run.ok().as_ref().and_then(doubt_about) {
