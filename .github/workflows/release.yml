@@ -1,4 +1,4 @@
-# Publishes the release of a tag such as v0.1.0. CONTRIBUTING.md lists the settings that the repository needs.
+# Publishes the release of a tag such as v0.2.0. CONTRIBUTING.md lists the settings that the repository needs.
 name: release
 
 on:
