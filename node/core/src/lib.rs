@@ -80,4 +80,5 @@ pub const OLDEST_FEATURE_LEVEL: u32 = 5;
 ///   the holder of a lost lease is told its token; executors report
 ///   work that could not begin, and work whose result they do not know; changes keep the rights before and after,
 ///   and retention drops single changes and former definitions; channels.
-pub const FEATURE_LEVEL: u32 = 7;
+/// - 8: not released, so its rules may still change.
+pub const FEATURE_LEVEL: u32 = 8;

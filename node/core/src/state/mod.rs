@@ -158,6 +158,11 @@ impl State {
         self.totals.feature_level >= 7
     }
 
+    /// Reports whether every member decides as feature level 8 does.
+    pub fn knows_level_8(&self) -> bool {
+        self.totals.feature_level >= 8
+    }
+
     // ---- records to change
 
     fn next_run_id(&mut self) -> RunId {
