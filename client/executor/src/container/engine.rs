@@ -5,6 +5,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
+use tokio::process::Child;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::command::clean_environment;
@@ -14,10 +15,8 @@ pub(super) const CALL_MAX: Duration = Duration::from_secs(10);
 /// Time between two questions to an engine that is making a container.
 const ASK_EVERY: Duration = Duration::from_secs(5);
 /// Longest time without an answer to them. A restart of the daemon takes less.
-const SILENT_MAX: Duration = Duration::from_secs(30);
+pub(super) const SILENT_MAX: Duration = Duration::from_secs(30);
 
-/// The events that the daemon of docker keeps. It forgets them when it restarts.
-const EVENTS_KEPT: usize = 256;
 /// The exit code of a container whose end the daemon has missed.
 const LOST: i32 = 255;
 /// Parts of the refusals of `create` that waiting does not mend, as docker and podman word them.
@@ -241,29 +240,34 @@ impl Engine {
         }
     }
 
-    /// Returns true if the engine has told a container that has ended to stop, by `docker stop` or at the end of its
-    /// daemon. The state of the container does not show that. After an error the question is still open.
-    pub(super) async fn has_stopped(&self, name: &str, daemon_was_away: bool) -> Result<bool, EngineError> {
-        let (outlives_daemon, events) = match self.events().await {
-            Ok(known) => known,
-            Err(error) if says_daemon_is_away(&error.to_string()) => return Err(error),
-            Err(error) if error.to_string().contains(NO_ANSWER) => return Err(error),
-            // podman has no daemon, and does not know the question.
-            Err(_) => return Ok(daemon_was_away),
-        };
-        let (was_signalled, daemon_is_new) = read_events(&events, name);
-        Ok(was_signalled || (daemon_is_new || daemon_was_away) && !outlives_daemon)
+    /// Asks whether containers outlive the daemon. `None` for podman, which has no daemon and does not know the question.
+    pub(super) async fn live_restore(&self) -> Result<Option<bool>, EngineError> {
+        match self.call_within(["info", "--format={{.LiveRestoreEnabled}}"], "info").await {
+            Ok(answer) => Ok(answer.trim().parse().ok()),
+            Err(EngineError::Refused { program, words, .. })
+                if says_daemon_is_away(&words) || words.contains(NO_ANSWER) =>
+            {
+                Err(EngineError::Away { program, words })
+            }
+            Err(EngineError::Refused { .. }) => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 
-    /// Asks whether containers outlive the daemon (`live-restore`), and for the events that it keeps.
-    async fn events(&self) -> Result<(bool, String), EngineError> {
-        let info =
-            self.call_within(["info", "--format={{.LiveRestoreEnabled}} {{.SystemTime}}"], "info").await?;
-        let (outlives_daemon, now) = info.trim().split_once(' ').unwrap_or_default();
-        let format = "--format={{.Actor.Attributes.name}} {{.Action}} {{.Actor.Attributes.signal}}";
-        let events =
-            self.call_within(["events", "--since=1", &format!("--until={now}"), format], "events").await?;
-        Ok((outlives_daemon == "true", events))
+    /// Starts a process that prints a container's events as `NAME ACTION SIGNAL`, beginning with those that the daemon
+    /// still keeps. It ends with the daemon, or when it is dropped.
+    pub(super) fn events(&self, name: &str) -> Result<Child, EngineError> {
+        // A process that has lost its executor ends at its next line, which is `destroy` at the latest.
+        let actions = ["create", "start", "kill", "die", "stop", "destroy"];
+        tokio::process::Command::from(quiet(&self.program))
+            .args(["events", "--since=1", &format!("--filter=container={name}")])
+            .args(actions.map(|action| format!("--filter=event={action}")))
+            .arg("--format={{.Actor.Attributes.name}} {{.Action}} {{.Actor.Attributes.signal}}")
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .kill_on_drop(true)
+            .spawn()
+            .map_err(|error| self.not_called(error))
     }
 
     /// Kills and removes a container. After an error the container may still run.
@@ -320,16 +324,6 @@ impl Engine {
 /// The words of a call that took too long.
 const NO_ANSWER: &str = "no answer within";
 
-/// Reads whether a container got a signal to stop, and whether the daemon is newer than the container.
-fn read_events(events: &str, name: &str) -> (bool, bool) {
-    let own = || events.lines().filter_map(|event| event.strip_prefix(name)?.strip_prefix(' '));
-    // SIGHUP, SIGUSR1 and SIGUSR2 ask a program to reload or to report.
-    let stops =
-        |event: &str| event.strip_prefix("kill ").is_some_and(|signal| !["1", "10", "12"].contains(&signal));
-    let is_forgotten = !own().any(|event| event.starts_with("create"));
-    (own().any(stops), is_forgotten && events.lines().count() < EVENTS_KEPT)
-}
-
 /// A command that reads no input and gets no signals from the terminal.
 fn quiet(program: &str) -> Command {
     let mut command = Command::new(program);
@@ -362,18 +356,6 @@ mod tests {
         let never = state(Phase::NeverStarted, 127, false, "exec: no file");
         assert_eq!(State::read("created 127 false exec: no file\n"), never);
         assert_eq!(State::read("<no value>"), None);
-    }
-
-    #[test]
-    fn container_5_events_tell_of_a_stop_and_of_a_new_daemon() {
-        let read = |events: &str| read_events(events, "c-1");
-        assert_eq!(
-            read("c-1 create <no value>\nc-1 kill 1\nc-12 kill 15\nc-1 die <no value>"),
-            (false, false)
-        );
-        assert_eq!(read("c-1 create <no value>\nc-1 kill 15"), (true, false));
-        assert_eq!(read("c-12 create <no value>"), (false, true));
-        assert_eq!(read(&"db exec_die <no value>\n".repeat(EVENTS_KEPT)), (false, false), "a busy daemon");
     }
 
     #[test]

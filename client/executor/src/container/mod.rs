@@ -28,6 +28,7 @@
 mod allowance;
 mod engine;
 mod removal;
+mod stops;
 
 use std::time::Duration;
 
@@ -41,6 +42,7 @@ use crate::command::{HOLD_OFFERS_FOR, KILL_AFTER, UserNotAllowed, Users, is_with
 pub use allowance::{Allowance, AllowedVolume};
 use engine::{CALL_MAX, Engine, EngineError, Phase, State, says_daemon_is_away};
 use removal::{Container, Containers};
+use stops::Stops;
 
 /// Time between two tries.
 const TRY_AGAIN: Duration = Duration::from_secs(1);
@@ -101,7 +103,8 @@ impl ContainerHandler {
     async fn attempt(&self, run: &RunContext) -> Result<Outcome, ContainerError> {
         let wanted = Wanted::read(run, &self.users, &self.allowance).await?;
         let not_started = || Outcome::NotStarted { message: "the container was not started".to_owned() };
-        let Some(mut container) = self.create(&wanted, run).await? else { return Ok(not_started()) };
+        let Some((mut container, stops)) = self.create(&wanted, run).await? else { return Ok(not_started()) };
+        run.cancelled.run_until_cancelled(stops.until_open()).await;
         let start = self.engine.start(&wanted.name, !wanted.stdin.is_empty());
         container.may_run(true);
         let let_go = match supervise(start, wanted.stdin, run, self.kill_after).await {
@@ -116,7 +119,7 @@ impl ContainerHandler {
             }
         };
         // From here on only the engine can tell that the container was not started.
-        let outcome = self.follow(&wanted.name, run, &mut container, let_go).await;
+        let outcome = self.follow(&wanted.name, run, &mut container, &stops, let_go).await;
         container.remove().await;
         Ok(outcome)
     }
@@ -127,11 +130,12 @@ impl ContainerHandler {
         name: &str,
         run: &RunContext,
         container: &mut Container,
+        stops: &Stops,
         mut let_go: Outcome,
     ) -> Outcome {
         while !matches!(let_go, Outcome::Cancelled { .. }) {
             let (state, was_stopped) = tokio::select! {
-                state = self.state(name, run) => state,
+                state = self.state(name, run, stops) => state,
                 () = run.cancelled.cancelled() => break,
             };
             if state.phase != Phase::Running {
@@ -156,19 +160,14 @@ impl ContainerHandler {
     }
 
     /// The state of the container, and whether the engine has stopped it (CONTAINER-5). Asks until the engine answers.
-    async fn state(&self, name: &str, run: &RunContext) -> (State, bool) {
+    async fn state(&self, name: &str, run: &RunContext, stops: &Stops) -> (State, bool) {
         let mut daemon_was_away = false;
         loop {
-            let known = match self.engine.state(name).await {
-                Ok(state) if state.may_hide_a_stop() => self
-                    .engine
-                    .has_stopped(name, daemon_was_away)
-                    .await
-                    .map(|was_stopped| (state, was_stopped)),
-                known => known.map(|state| (state, false)),
-            };
-            match known {
-                Ok(known) => return known,
+            match self.engine.state(name).await {
+                Ok(state) => {
+                    let was_stopped = state.may_hide_a_stop() && stops.was_stopped(daemon_was_away).await;
+                    return (state, was_stopped);
+                }
                 Err(error) => {
                     daemon_was_away |= says_daemon_is_away(&error.to_string());
                     run.progress(format!("the state of the container is not known: {error}"));
@@ -180,10 +179,18 @@ impl ContainerHandler {
 
     /// Makes the container, for which the engine may pull the image. `None` if the run was told
     /// to end meanwhile.
-    async fn create(&self, wanted: &Wanted, run: &RunContext) -> Result<Option<Container>, ContainerError> {
+    async fn create(
+        &self,
+        wanted: &Wanted,
+        run: &RunContext,
+    ) -> Result<Option<(Container, Stops)>, ContainerError> {
         if !self.remove_former(run).await? {
             return Ok(None);
         }
+        let stops = tokio::select! {
+            stops = Stops::follow(&self.engine, &wanted.name) => stops?,
+            () = run.cancelled.cancelled() => return Ok(None),
+        };
         let container = self.containers.add(&self.engine, &wanted.name, run);
         let created = tokio::select! {
             created = self.engine.create(&wanted.arguments) => created,
@@ -191,7 +198,7 @@ impl ContainerHandler {
             () = run.cancelled.cancelled() => return Ok(None),
         };
         match created {
-            Ok(()) => Ok(Some(container)),
+            Ok(()) => Ok(Some((container, stops))),
             // The engine may still make the container.
             Err(error @ EngineError::Away { .. }) => Err(error.into()),
             Err(error) => {

@@ -81,6 +81,14 @@ async fn exit_code_and_output_are_those_of_the_container() {
 }
 
 #[tokio::test]
+async fn a_daemon_that_refuses_its_events_is_judged_by_exit_codes() {
+    let docker = Docker::install();
+    docker.set("proxied");
+    let (outcome, _) = docker.outcome(in_image("backup:3", shell("true"))).await;
+    assert_eq!(outcome, Outcome::SucceededWith { exit_code: 0, message: String::new() });
+}
+
+#[tokio::test]
 async fn what_cannot_start_says_why() {
     let docker = Docker::install();
     let (outcome, output) = docker.outcome(in_image("missing:1", shell("true"))).await;

@@ -91,6 +91,11 @@ inspect)
     fi
     cat "$home/$name/state" 2>/dev/null || refuse "Error: No such container: $name"
     ;;
+info)
+    # podman does not know the question. A proxy before docker may answer it, and refuse `events`.
+    [ -e "$home/proxied" ] || refuse "Error: can't evaluate field LiveRestoreEnabled" 125
+    echo false
+    ;;
 kill | rm)
     [ ! -e "$home/stuck" ] || refuse "Error response from daemon: cannot kill container: $name: tried to kill container, but did not receive an exit event"
     if [ "$call" = rm ]; then
