@@ -17,7 +17,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use pb::run::{Reason, State};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpSocket;
+use tokio::net::{TcpSocket, UnixStream};
 use tokio::process::{Child, Command};
 
 const ENDED: [State; 5] =
@@ -208,19 +208,23 @@ async fn a_hangup_drains_an_executor_unless_it_is_ignored() {
     }
 }
 
-/// A daemon of docker with its own folder, socket, network, mounts and processes.
+/// A daemon of docker with its own folder, socket, network, mounts and processes, and a neighbour with 20 events a second.
 struct Docker {
     folder: tempfile::TempDir,
     daemon: Option<Child>,
 }
 
 impl Docker {
-    /// The daemon ends with its input, also if the test is killed.
-    const DAEMON: &str = "ip link set lo up && mount -t tmpfs run /run && echo {} > daemon.json || exit
-        dockerd --host \"$DOCKER_HOST\" --config-file daemon.json --data-root \"$PWD/data\" --exec-root /run/docker \
-            --storage-driver vfs --iptables=false --bridge=none 2>> log &
-        (cat <&3; kill $!) &
-        wait $(jobs -p | head -n 1)";
+    /// The daemon ends with its input, also if the test is killed. A line of input restarts it.
+    const DAEMON: &str = "ip link set lo up && mount -t tmpfs run /run || exit
+        while :; do
+            dockerd --host \"$DOCKER_HOST\" --config-file daemon.json --data-root \"$PWD/data\" --exec-root /run/docker \
+                --storage-driver vfs --iptables=false --bridge=none 2>> log &
+            daemon=$!
+            (read -r <&3 && > again; kill $daemon) &
+            wait $daemon
+            rm again 2> /dev/null || exit
+        done";
 
     fn host(&self) -> String {
         format!("unix://{}/socket", self.folder.path().display())
@@ -238,15 +242,31 @@ impl Docker {
         Ok(String::from_utf8(output.stdout)?)
     }
 
-    /// Starts a daemon that has the image `box`.
-    async fn install() -> anyhow::Result<Self> {
+    /// Starts a daemon that has the image `box`. `None` if this machine cannot, outside of the gate.
+    async fn for_test(what: &str, config: &str) -> Option<Self> {
+        needs::or_not_run(
+            what,
+            Self::install(config).await.context("it needs root, docker.io and busybox-static"),
+        )
+    }
+
+    async fn install(config: &str) -> anyhow::Result<Self> {
         let mut docker = Self { folder: tempfile::tempdir()?, daemon: None };
+        std::fs::write(docker.folder.path().join("daemon.json"), config)?;
         docker
             .shell("command -v dockerd && command -v docker && ! ldd /bin/busybox && [ -x /bin/busybox ]")
             .await?;
         docker.start().await?;
         let image = "mkdir -p root/bin; cp /bin/busybox root/bin; ln -s busybox root/bin/sh";
         docker.shell(&format!("{image}; tar -C root -c . | docker import - box")).await?;
+        let folder = docker.folder.path().to_owned();
+        tokio::spawn(async move {
+            loop {
+                // The daemon is away at times.
+                let _ = cause_an_event(&folder).await;
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        });
         Ok(docker)
     }
 
@@ -278,6 +298,19 @@ impl Docker {
         self.daemon.take().unwrap().wait().await.unwrap();
     }
 
+    /// Restarts the daemon alone. Its namespaces stay, and so can its containers.
+    async fn restart(&mut self) {
+        self.daemon.as_mut().unwrap().stdin.as_mut().unwrap().write_all(b"\n").await.unwrap();
+        until(async || self.shell("[ $(grep -c 'API listen on' log) = 2 ]").await.ok()).await;
+    }
+
+    /// Pushes all events out of the daemon's memory, which holds 256.
+    async fn forget_events(&self) {
+        for _ in 0..256 {
+            cause_an_event(self.folder.path()).await.unwrap();
+        }
+    }
+
     /// Waits until the only container has written a line, and returns its id.
     async fn at_work(&self) -> String {
         until(async || {
@@ -287,13 +320,19 @@ impl Docker {
     }
 }
 
+/// Tags an image at the daemon in this folder. A process of `docker` for each event would cost far more.
+async fn cause_an_event(folder: &Path) -> anyhow::Result<()> {
+    let mut daemon = UnixStream::connect(folder.join("socket")).await?;
+    daemon.write_all(b"POST /images/box/tag?repo=noise HTTP/1.0\r\n\r\n").await?;
+    let mut answer = String::new();
+    daemon.read_to_string(&mut answer).await?;
+    ensure!(answer.contains("201 Created"), "{answer}");
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn containers_of_a_real_daemon_get_the_options_that_their_executor_allows() {
-    let installed = Docker::install().await.context("it needs root, docker.io and busybox-static");
-    let mut docker = match installed {
-        Ok(docker) => docker,
-        Err(cause) => return needs::not_run("options of containers", &cause),
-    };
+    let Some(mut docker) = Docker::for_test("options of containers", "{}").await else { return };
     let images = "docker tag box 127.0.0.1:1/box; docker network create shop";
     docker.shell(&format!("mkdir in out; echo order > in/file; {images}")).await.unwrap();
     let at = |name: &str| format!("{}/{name}", docker.folder.path().display());
@@ -346,11 +385,7 @@ async fn containers_of_a_real_daemon_get_the_options_that_their_executor_allows(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn containers_of_a_real_daemon_end_as_what_happened() {
-    let installed = Docker::install().await.context("it needs root, docker.io and busybox-static");
-    let mut docker = match installed {
-        Ok(docker) => docker,
-        Err(cause) => return needs::not_run("containers of a real daemon", &cause),
-    };
+    let Some(mut docker) = Docker::for_test("containers of a real daemon", "{}").await else { return };
     let mut site = Site::start(1).await;
     let host = format!("DOCKER_HOST={}", docker.host());
     site.executor_by("one", &["env", "-u", "DOCKER_CONTEXT", &host], &["--container", "docker"]);
@@ -390,4 +425,102 @@ async fn containers_of_a_real_daemon_end_as_what_happened() {
     assert_eq!(paid(&site.ended(&waits).await), (State::Succeeded, 1, true));
     assert_eq!(docker.shell("docker ps --all --quiet").await.unwrap(), "", "CONTAINER-2");
     docker.stop().await;
+}
+
+/// Containers that work until they are released, and then pay. SIGTERM and SIGUSR1 make them exit with 0 unpaid.
+struct Payments {
+    docker: Docker,
+    site: Site,
+}
+
+impl Payments {
+    const WORK: &str = "say() { echo $1 >> /out/$BELFRY_SCHEDULE; }
+        trap 'say stopping; stops=1' TERM USR1; trap 'say reloaded' HUP
+        busybox hostname > /out/$BELFRY_SCHEDULE.id; say began
+        until [ -e /out/go ]; do sleep 0.2; done; [ $stops ] || say paid";
+
+    async fn start(config: &str) -> Option<Self> {
+        let docker = Docker::for_test("containers on a busy host", config).await?;
+        let image = "docker commit $(docker create --stop-signal SIGUSR1 box sh) usr1";
+        docker.shell(&format!("mkdir out; {image}")).await.unwrap();
+        let mut site = Site::start(1).await;
+        let host = format!("DOCKER_HOST={}", docker.host());
+        let volume = format!("--allow-volume={}/out", docker.folder.path().display());
+        site.executor_by(
+            "one",
+            &["env", "-u", "DOCKER_CONTEXT", &host],
+            &["--container=docker", "--slots=8", &volume],
+        );
+        Some(Self { docker, site })
+    }
+
+    /// Returns the name of the run once its container is at work.
+    async fn begin(&self, name: &str, flags: &[&str]) -> String {
+        let volume = format!("--volume={}/out:/out", self.docker.folder.path().display());
+        let run = self.site.run(name, &[&["--command", Self::WORK, &volume], flags].concat()).await;
+        until(async || self.witness(name).pop()).await;
+        run
+    }
+
+    /// Calls docker for a container, and returns when the signal has arrived.
+    async fn signal(&self, name: &str, call: &str) {
+        self.docker.shell(&format!("docker {call} $(cat out/{name}.id) >> log 2>&1 &")).await.unwrap();
+        until(async || (self.witness(name).len() > 1).then_some(())).await;
+    }
+
+    /// Releases all containers once the daemon has forgotten their events. Returns each run's state and witness.
+    async fn finish(mut self, runs: &[String]) -> Vec<String> {
+        self.docker.forget_events().await;
+        self.docker.shell("> out/go").await.unwrap();
+        let mut endings = Vec::new();
+        for run in runs {
+            let state = self.site.ended(run).await.state();
+            let name = run.split('/').nth(3).unwrap();
+            endings.push(format!("{name} {state:?}: {}", self.witness(name).join(" ")));
+        }
+        let listeners = "docker info --format {{.NEventsListener}} | grep -qx 0";
+        until(async || self.docker.shell(listeners).await.ok()).await;
+        self.docker.stop().await;
+        endings
+    }
+
+    fn witness(&self, name: &str) -> Vec<String> {
+        lines(&self.docker.folder.path().join("out").join(name))
+    }
+}
+
+/// CONTAINER-5.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn containers_on_a_busy_host_succeed_once_unless_they_were_stopped() {
+    let Some(payments) = Payments::start("{}").await else { return };
+    let retried = ["--image=box", "--on-unknown=retry", "--retries=1", "--retry-backoff=1s"];
+    let mut runs = vec![payments.begin("long", &retried).await];
+    for (name, image, call) in [
+        ("hup", "box", "kill --signal HUP"),
+        ("term", "box", "kill --signal TERM"),
+        ("drain", "box", "stop -t 600"),
+        ("usr1", "usr1", "stop -t 600"),
+    ] {
+        runs.push(payments.begin(name, &["--image", image]).await);
+        payments.signal(name, call).await;
+    }
+    let expected = [
+        "long Succeeded: began paid",
+        "hup Succeeded: began reloaded paid",
+        "term Unknown: began stopping",
+        "drain Unknown: began stopping",
+        "usr1 Unknown: began stopping",
+    ];
+    assert_eq!(payments.finish(&runs).await, expected);
+}
+
+/// CONTAINER-5.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn containers_that_outlive_their_daemon_succeed_unless_they_were_stopped() {
+    let Some(mut payments) = Payments::start(r#"{"live-restore": true}"#).await else { return };
+    let runs =
+        [payments.begin("long", &["--image=box"]).await, payments.begin("drain", &["--image=box"]).await];
+    payments.docker.restart().await;
+    payments.signal("drain", "stop -t 600").await;
+    assert_eq!(payments.finish(&runs).await, ["long Succeeded: began paid", "drain Unknown: began stopping"]);
 }
