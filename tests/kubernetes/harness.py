@@ -94,11 +94,11 @@ def _credentials() -> tuple[ssl.SSLContext, str]:
     return ssl.create_default_context(cafile=STATE / "pki/ca.crt"), token
 
 
-def api(method: str, path: str, body: Json = None) -> Json:
+def api(method: str, path: str, body: Json = None, server: str = API_SERVER) -> Json:
     """Calls the API server as its administrator. A PATCH is a merge patch. The result of 404 is None."""
     context, token = _credentials()
     form = "application/merge-patch+json" if method == "PATCH" else "application/json"
-    connection = http.client.HTTPSConnection(API_SERVER, context=context, timeout=DEADLINE)
+    connection = http.client.HTTPSConnection(server, context=context, timeout=DEADLINE)
     try:
         headers = {"Authorization": f"Bearer {token}", "Content-Type": form}
         connection.request(method, path, None if body is None else json.dumps(body), headers)

@@ -63,6 +63,8 @@ struct World {
     events: Vec<(u64, String, Value)>,
     /// Watches from before this version are refused as too old.
     compacted: u64,
+    /// The number of restores. Each one ends all watches.
+    restores: u64,
     started: Vec<String>,
     calls: Vec<String>,
     planned: Vec<Planned>,
@@ -87,7 +89,7 @@ struct Request {
 enum Answer {
     Json(u16, Value),
     Text(String),
-    Events { collection: String, since: u64 },
+    Events { collection: String, since: u64, restores: u64 },
 }
 
 impl ApiServer {
@@ -170,6 +172,16 @@ impl ApiServer {
         self.change(|world| {
             world.working().iter().for_each(|job| world.succeed(job));
             world.compacted = world.version;
+        });
+    }
+
+    /// Goes back to an empty backup. Watches end without an error, as when an API server shuts down.
+    pub fn restore(&self) {
+        self.change(|world| {
+            world.objects.clear();
+            world.events.clear();
+            world.version = 1;
+            world.restores += 1;
         });
     }
 
@@ -307,7 +319,9 @@ async fn send(stream: &mut TcpStream, answer: Answer, shared: &Shared) -> std::i
     let (status, body) = match answer {
         Answer::Json(status, body) => (status, body.to_string()),
         Answer::Text(text) => (200, text),
-        Answer::Events { collection, since } => return send_events(stream, &collection, since, shared).await,
+        Answer::Events { collection, since, restores } => {
+            return send_events(stream, &collection, since, restores, shared).await;
+        }
     };
     let text = format!("HTTP/1.1 {status} Status\r\ncontent-length: {}\r\n\r\n{body}", body.len());
     stream.write_all(text.as_bytes()).await
@@ -318,11 +332,12 @@ async fn send_events(
     stream: &mut TcpStream,
     collection: &str,
     mut since: u64,
+    restores: u64,
     shared: &Shared,
 ) -> std::io::Result<()> {
     stream.write_all(b"HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n").await?;
     let mut changed = shared.changed.subscribe();
-    loop {
+    while shared.world().restores == restores {
         let lines = {
             let world = shared.world();
             let new = world.events.iter().filter(|(version, of, _)| *version > since && of == collection);
@@ -400,7 +415,11 @@ impl World {
             ("create", _) => self.create(request.body.clone()),
             ("watch", _) => {
                 let since = request.query.get("resourceVersion").and_then(|version| version.parse().ok());
-                Answer::Events { collection: collection.clone(), since: since.unwrap_or(0) }
+                Answer::Events {
+                    collection: collection.clone(),
+                    since: since.unwrap_or(0),
+                    restores: self.restores,
+                }
             }
             ("list", _) => {
                 let items = Vec::from_iter(self.all(collection).filter(|object| request.selects(object)));

@@ -24,6 +24,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// for all that time, so only TCP keepalive notices a lost connection sooner.
 const WATCH_SECONDS: u64 = 600;
 const WATCH_TIMEOUT: Duration = Duration::from_secs(WATCH_SECONDS + 10);
+/// A watch that ends sooner was cut short, as by an API server that shuts down.
+pub(crate) const WHOLE_WATCH: Duration = Duration::from_secs(WATCH_SECONDS - 10);
 /// Objects in a page of a list. A Job or a pod has about 6 kB.
 const PAGE_OBJECTS: &str = "250";
 /// Largest answer or event accepted. Kubernetes keeps objects of at most 1.5 MiB, and most are far smaller.
@@ -81,8 +83,7 @@ impl ApiError {
         matches!(self, Self::Refused { status: StatusCode::NOT_FOUND, .. })
     }
 
-    /// Returns true if the API server does not have the version that a watch or a page goes on from. After a restore
-    /// of etcd the version lies in the future.
+    /// Returns true if the API server does not have the version that a watch or a page goes on from.
     pub(crate) fn is_expired(&self) -> bool {
         matches!(self, Self::Refused { status: StatusCode::GONE, .. })
             || matches!(self, Self::Unanswered { cause } if cause.contains("Too large resource version"))
@@ -391,21 +392,25 @@ fn refusal(status: StatusCode, retry_after: Option<Duration>, answer: &[u8]) -> 
     let Refusal { reason, message } = serde_json::from_slice(answer).unwrap_or_default();
     let message = if message.is_empty() { format!("status {status}") } else { message };
     let message = message[..message.floor_char_boundary(WORDS_MAX)].to_owned();
-    // A used-up quota has room again when other Jobs end. A quota that several callers use is in
-    // conflict now and then.
-    let is_full = status == StatusCode::FORBIDDEN && message.contains("exceeded quota");
+    let forbids =
+        |parts: &[&str]| status == StatusCode::FORBIDDEN && parts.iter().any(|part| message.contains(part));
+    // A used-up quota has room again when other Jobs end, and a new one when it is counted. A quota that several
+    // callers use is in conflict now and then.
+    let is_full = forbids(&["exceeded quota", "status unknown for quota"]);
     let is_in_conflict = status == StatusCode::CONFLICT && reason != "AlreadyExists";
-    // Other refusals with 403 come from admission and concern the object.
-    let has_no_right = status == StatusCode::UNAUTHORIZED
-        || status == StatusCode::FORBIDDEN && message.contains(" cannot ") && message.contains(" resource ");
+    let is_starting = forbids(&["not yet ready to handle request"]);
+    // A webhook or a policy has judged the object, or its namespace is being deleted.
+    let is_denied = forbids(&["denied the request", "denied request", "is being terminated"]);
+    // A 403 in unknown words may pass, like a missing right: the run waits and says why, and is not lost.
+    let has_no_right = matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) && !is_denied;
     if is_full || is_in_conflict && message.contains("resourcequotas") {
         ApiError::Full { cause: message }
     } else if is_in_conflict {
         ApiError::Conflict { cause: message }
+    } else if is_starting || status == StatusCode::TOO_MANY_REQUESTS {
+        ApiError::NotNow { cause: message, retry_after }
     } else if has_no_right {
         ApiError::NoRight { cause: message }
-    } else if status == StatusCode::TOO_MANY_REQUESTS {
-        ApiError::NotNow { cause: message, retry_after }
     } else if status.is_server_error() || status == StatusCode::REQUEST_TIMEOUT {
         ApiError::Unanswered { cause: message }
     } else {
@@ -505,7 +510,9 @@ mod tests {
             refusal(StatusCode::from_u16(code).unwrap(), None, answer.as_bytes())
         };
         assert!(matches!(of(429, "TooManyRequests", ""), ApiError::NotNow { .. }));
+        assert!(matches!(of(403, "Forbidden", "not yet ready to handle request"), ApiError::NotNow { .. }));
         for (code, reason, message) in [
+            (403, "Forbidden", "jobs.batch is forbidden: status unknown for quota: jobs"),
             (403, "Forbidden", "jobs.batch is forbidden: exceeded quota: jobs, used: 5, limited: 5"),
             (409, "Conflict", "Operation cannot be fulfilled on resourcequotas"),
         ] {
@@ -513,7 +520,7 @@ mod tests {
         }
         let no_right =
             r#"jobs.batch is forbidden: User "a" cannot create resource "jobs" in API group "batch""#;
-        for (code, message) in [(401, "Unauthorized"), (403, no_right)] {
+        for (code, message) in [(401, "Unauthorized"), (403, no_right), (403, "unknown words")] {
             assert!(matches!(of(code, "", message), ApiError::NoRight { .. }), "{code}");
         }
         for code in [500, 503, 504, 408] {
@@ -525,7 +532,13 @@ mod tests {
                 && of(504, "Timeout", "Too large resource version: 9").is_expired()
         );
         assert!(of(409, "AlreadyExists", "").is_already_there());
-        assert_eq!(of(403, "Forbidden", "no").to_string(), "no");
-        assert_eq!(refusal(StatusCode::FORBIDDEN, None, b"<html>").to_string(), "status 403 Forbidden");
+        for message in [
+            r#"admission webhook "images" denied the request: no tag"#,
+            "ValidatingAdmissionPolicy 'images' with binding 'all' denied request: no tag",
+            "unable to create new content in namespace shop because it is being terminated",
+        ] {
+            assert!(matches!(of(403, "Forbidden", message), ApiError::Refused { .. }), "{message}");
+        }
+        assert_eq!(refusal(StatusCode::BAD_REQUEST, None, b"<html>").to_string(), "status 400 Bad Request");
     }
 }

@@ -3,6 +3,10 @@
 use std::time::Duration;
 
 use belfry_executor::{ClusterAccess, JobHandler};
+use belfry_kube::access::Access;
+use belfry_kube::api::Api;
+use belfry_kube::mirror::Mirror;
+use belfry_kube::objects::Job;
 use belfry_sdk::executor::{Cancellation, Handler as _, Outcome, RunContext, RunName};
 use belfry_sdk::pb::completion::Detail;
 use belfry_tests::kubernetes::{ApiServer, Fault};
@@ -172,8 +176,8 @@ async fn a_job_that_an_evicted_pod_has_completed_is_no_proof_for_the_next_attemp
 }
 
 #[tokio::test]
-async fn a_mirror_lists_again_only_when_its_version_is_too_old() {
-    for (is_too_old, lists) in [(false, 1), (true, 2)] {
+async fn a_mirror_catches_up_after_its_watch_has_failed() {
+    for is_too_old in [false, true] {
         let server = ApiServer::start().await.unwrap();
         server.plan("watch jobs", 0, Fault::Unanswered);
         server.plan("watch jobs", 1, Fault::Status(503));
@@ -181,14 +185,34 @@ async fn a_mirror_lists_again_only_when_its_version_is_too_old() {
             is_followed(&server).await;
             if is_too_old { server.finish_and_compact() } else { server.finish() }
         });
-        assert_eq!((ended, count(&server, "list jobs")), (SUCCESS, lists));
+        assert_eq!(ended, SUCCESS);
     }
+}
+
+/// MIRROR-3.
+#[tokio::test]
+async fn a_mirror_forgets_a_job_that_a_restore_has_undone() {
+    let server = ApiServer::start().await.unwrap();
+    let api = Api::new(Access::of(&ClusterAccess::Address(server.url())).unwrap());
+    let mut job = manifest("works");
+    job["metadata"] = json!({"name": "report"});
+    api.create::<Job>("apps", &job).await.unwrap();
+    let jobs = Mirror::<Job>::start(&api, "apps");
+    let changes = jobs.changes(|_| true);
+    changes.next().await;
+    // Only a watch shows this change.
+    server.finish();
+    changes.next().await;
+    server.restore();
+    server.until(|server| count(server, "list jobs") == 2).await;
+    assert!(changes.next().await[0].is_deleted);
 }
 
 #[tokio::test]
 async fn faults_of_the_api_server_start_nothing_twice_and_end_nothing() {
     for (call, fault) in [
         ("create jobs", Fault::Status(500)),
+        ("create jobs", Fault::Status(403)),
         ("create jobs", Fault::Busy(0)),
         ("create jobs", Fault::FailsAfterwards),
         ("create jobs", Fault::Unanswered),

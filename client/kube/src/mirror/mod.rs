@@ -1,14 +1,17 @@
 //! A copy of the objects of one kind in one namespace, which many readers share.
 //!
 //! ```text
-//!  list in pages ──► watch ──ended or broken──► watch from the last version
-//!       ▲              ├── 410: that version is too old ──┐
-//!       │              └── no right to watch: a pause ────┤
-//!       └─────────────────────────────────────────────────┘
+//!  list in pages ──► watch ──its time is up──► watch from the last version
+//!       ▲              ├── cut short: replay what was missed ──┐
+//!       │              ├── 410: that version is too old ───────┤
+//!       │              └── no right to watch: a pause ─────────┤
+//!       └──────────────────────────────────────────────────────┘
 //! ```
 //!
 //! - MIRROR-1: an object is deleted only by an event, or by a complete list that lacks it. No error deletes one.
 //! - MIRROR-2: a mirror is always a little behind. A decision that needs the present state uses [`Api::get`].
+//! - MIRROR-3: a watch that fails or is cut short is followed by a list, because etcd may have been restored meanwhile.
+//!   No event tells what a restore has undone, and a watch from a version that lies in the future is only silent.
 
 mod store;
 
@@ -23,7 +26,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 pub use store::{Change, Changes};
 
-use crate::api::{Api, ApiError, Watched};
+use crate::api::{Api, ApiError, WHOLE_WATCH, Watch, Watched};
 use crate::metadata::Object;
 use crate::tries::Tries;
 use store::{Store, lock};
@@ -67,6 +70,13 @@ struct Shared<T> {
 }
 
 struct Task(JoinHandle<()>);
+
+/// The next call of a mirror, with the version from which it goes on.
+enum Step {
+    List,
+    Watch(String),
+    Replay(String),
+}
 
 impl Health {
     /// Returns true once a list was complete.
@@ -127,14 +137,28 @@ impl<T: Object> Mirror<T> {
 
 impl<T: Object> Shared<T> {
     async fn keep_up(self: Arc<Self>) {
-        let (mut tries, mut version) = (Tries::new(), None);
+        let (mut tries, mut step) = (Tries::new(), Step::List);
         loop {
             let began = Instant::now();
-            let ended = match &mut version {
-                Some(version) => self.watch(version).await,
-                None => match self.list().await {
-                    Ok(listed) => {
-                        version = Some(listed);
+            let ended = match &mut step {
+                Step::List => match self.list().await {
+                    Ok(version) => {
+                        step = Step::Watch(version);
+                        continue;
+                    }
+                    Err(error) => Err(error),
+                },
+                Step::Watch(version) => {
+                    let ended = self.watch(version).await;
+                    if ended.is_err() || began.elapsed() < WHOLE_WATCH {
+                        // MIRROR-3
+                        step = Step::Replay(std::mem::take(version));
+                    }
+                    ended
+                }
+                Step::Replay(version) => match self.replay(version).await {
+                    Ok(()) => {
+                        step = Step::List;
                         continue;
                     }
                     Err(error) => Err(error),
@@ -152,13 +176,13 @@ impl<T: Object> Shared<T> {
                 continue;
             };
             let lacks_right = matches!(error, ApiError::NoRight { .. });
-            let pause = match &version {
+            let pause = match &step {
                 _ if !lacks_right => Duration::ZERO,
-                Some(_) => LIST_EVERY,
-                None => ASK_AGAIN_EVERY,
+                Step::Watch(_) | Step::Replay(_) => LIST_EVERY,
+                Step::List => ASK_AGAIN_EVERY,
             };
             if lacks_right || error.is_expired() {
-                version = None;
+                step = Step::List;
             }
             let retry_after = error.retry_after();
             self.fail(error);
@@ -190,25 +214,8 @@ impl<T: Object> Shared<T> {
 
     /// Applies changes until the watch ends, and keeps `version` at the last of them.
     async fn watch(&self, version: &mut String) -> Result<(), ApiError> {
-        let mut watch = self.api.watch::<T>(&self.namespace, version).await?;
-        let apply = async {
-            while let Some(event) = watch.next().await? {
-                match event {
-                    Watched::Bookmark(reached) => *version = reached,
-                    Watched::Changed(object) => {
-                        version.clone_from(&object.metadata().resource_version);
-                        lock(&self.store).put(object);
-                        self.note_size();
-                    }
-                    Watched::Deleted(object) => {
-                        version.clone_from(&object.metadata().resource_version);
-                        lock(&self.store).delete(object);
-                    }
-                }
-            }
-            Ok(())
-        };
-        let mut apply = std::pin::pin!(apply);
+        let watch = self.api.watch(&self.namespace, version).await?;
+        let mut apply = std::pin::pin!(self.apply(watch, version));
         let has_missed_nothing =
             self.health.borrow().listed_at.is_some_and(|at| at.elapsed() < CAUGHT_UP_AFTER);
         if !has_missed_nothing && let Ok(ended) = timeout(CAUGHT_UP_AFTER, &mut apply).await {
@@ -216,6 +223,30 @@ impl<T: Object> Shared<T> {
         }
         self.health.send_modify(|health| (health.is_watching, health.error) = (true, None));
         apply.await
+    }
+
+    /// Applies the changes that were missed. A list lacks the last state of a deleted object, such as a pod's eviction.
+    async fn replay(&self, version: &mut String) -> Result<(), ApiError> {
+        let watch = self.api.watch(&self.namespace, version).await?;
+        timeout(CAUGHT_UP_AFTER, self.apply(watch, version)).await.unwrap_or(Ok(()))
+    }
+
+    async fn apply(&self, mut watch: Watch<T>, version: &mut String) -> Result<(), ApiError> {
+        while let Some(event) = watch.next().await? {
+            match event {
+                Watched::Bookmark(reached) => *version = reached,
+                Watched::Changed(object) => {
+                    version.clone_from(&object.metadata().resource_version);
+                    lock(&self.store).put(object);
+                    self.note_size();
+                }
+                Watched::Deleted(object) => {
+                    version.clone_from(&object.metadata().resource_version);
+                    lock(&self.store).delete(object);
+                }
+            }
+        }
+        Ok(())
     }
 
     fn note_size(&self) {
