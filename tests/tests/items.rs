@@ -44,9 +44,14 @@ pub(crate) async fn cli(cluster: &Cluster, line: &str) -> belfry_tests::cluster:
 
 /// Repeats a command until it prints a text, and returns its output with single spaces.
 pub(crate) async fn until(cluster: &Cluster, line: &str, text: &str) -> String {
+    until_at(cluster, &[1, 2, 3], line, text).await
+}
+
+/// Does [`until`] at some nodes.
+pub(crate) async fn until_at(cluster: &Cluster, nodes: &[u64], line: &str, text: &str) -> String {
     let start = Instant::now();
     loop {
-        let ended = cli(cluster, line).await;
+        let ended = cluster.cli(nodes, &line.split(' ').collect::<Vec<_>>()).await.unwrap();
         let output = ended.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
         if output.contains(text) {
             return output;

@@ -21,6 +21,7 @@ mod membership;
 mod notify;
 mod page;
 mod recovery;
+mod releases;
 mod requests;
 mod rest;
 mod service;

@@ -6,6 +6,7 @@ mod faults;
 mod links;
 mod membership;
 mod packing;
+mod releases;
 mod replication;
 mod site;
 mod suite;

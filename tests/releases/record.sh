@@ -1,0 +1,138 @@
+#!/usr/bin/env bash
+# Records the data of a released program, which all later releases must read: tests/releases/COMMIT.tar.gz.
+# Usage: tests/releases/record.sh PROGRAM COMMIT        It needs unshare, ip, jq and libfaketime, and takes two minutes.
+#
+#   data/                the folder of a killed node: a checkpoint, and the log from its first entry to beyond the checkpoint
+#   snapshot             saved just before the kill
+#   digests              lines of `INDEX DIGEST`, as the program reported them
+#   cluster.key, token   made for this recording, and of no other use
+#
+# Add the features of a new release to the namespace `busy`. tests/tests/releases.rs relies on the namespace `default`.
+set -euo pipefail
+
+program=$(realpath "${1:?usage: tests/releases/record.sh PROGRAM COMMIT}")
+archive=$(realpath "$(dirname "$0")")/${2:?usage: tests/releases/record.sh PROGRAM COMMIT}.tar.gz
+[ ! -e "$archive" ] || { echo "$archive exists: a release is recorded only once" >&2 && exit 1; }
+[ $$ = 1 ] || exec unshare --map-root-user --net --uts --pid --mount-proc --kill-child "$0" "$@"
+ip link set lo up
+hostname recorder
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+cd "$scratch"
+
+# The data is years old from the start, so retention treats it alike whenever a test runs.
+FAKETIME=$(($(date -d 2024-01-01T00:00:00Z +%s) - $(date +%s)))
+LD_PRELOAD=$(ls /usr/lib/*/faketime/libfaketimeMT.so.1)
+host=127.0.7.1
+export FAKETIME LD_PRELOAD FAKETIME_DONT_FAKE_MONOTONIC=1 BELFRY_ENDPOINT=$host:17400 BELFRY_KEY_FILE=$scratch/cluster.key
+
+note_digest() { "$program" cluster status -o json | jq -r '"\(.applied_index) \(.state_digest)"' >>digests; }
+belfry() { "$program" "$@" >/dev/null && note_digest; }
+in_seconds() { date -u -d "+$1 seconds" +%FT%TZ; }
+pass_until() { while [[ $(in_seconds 0) < $1 ]]; do note_digest && sleep 0.1; done; }
+pass() { pass_until "$(in_seconds "$1")"; }
+newest() { "$program" run list "$1" --state "$2" --limit 1 -o name; }
+stop() { kill "$@" && wait "$@"; }
+
+start_node() {
+    "$program" node --id 1 --data data --set security.key_file=cluster.key --set raft.checkpoint_interval=1h \
+        --set listen.api=$host:17400 --set listen.peer=$host:17401 --set listen.admin=$host:17402 \
+        --set notify.hosts=$host:17402 --set retention.rows_per_schedule_max=20 --set log.level=error &
+    node=$!
+    sleep 5
+}
+
+# Creates a schedule that writes a line into the file `witness`, and fails while a file has its name.
+create() {
+    local name=$1
+    shift
+    belfry schedule create "$name" "$@" --command \
+        "echo $name \$BELFRY_ITEM \$BELFRY_PARAM_REGION \$BELFRY_NOMINAL_TIME | tee -a witness; test ! -e ${name#*/}\$BELFRY_ITEM.fails"
+}
+busy() { create "busy/$1" --pool busy "${@:2}"; }
+
+"$program" key new cluster.key
+start_node
+"$program" executor --name host-1 2>/dev/null &
+host_1=$!
+"$program" executor --name host-2 2>/dev/null &
+host_2=$!
+"$program" executor --name busy-1 --pool busy 2>/dev/null &
+busy_1=$!
+belfry account set ann --edit default
+"$program" account token ann --expires never >./token
+# The node's own admin port refuses each message, so the channel keeps incidents and an outbox.
+belfry channel set team --webhook "http://bot:password@$host:17402/hook" --signing-secret secret --every-run failed
+
+first=2024-01-01T00:00:30Z second=2024-01-01T00:01:10Z
+twice=(--at "$first" --at "$second" --at 2099-01-01T00:00:00Z --owes each)
+create extract "${twice[@]}" --param region=eu
+create rates "${twice[@]}"
+create load --after extract --each a,b --each-max 1 --owes each
+create publish --after load --after rates --owes each
+create undo --after extract:failed
+create vacuum "${twice[@]}" --each a,b,c
+create analyze --after vacuum --owes each
+create rotate "${twice[@]}" --each-executor
+create pack --at 2099-01-01T00:00:00Z --param region=eu --param-choices region=eu,us
+create ship --after pack --param region=eu
+
+end=(--end 2024-01-01T00:01:20Z)
+belfry namespace set busy --running-max 8 --weight 2
+belfry pool set busy --slots 4
+belfry calendar set busy/freeze --period 2024-01-01T00:00:54/2024-01-01T00:01:00
+busy root --every 2s "${end[@]}" --param region=eu --freeze-calendar freeze
+busy left --after root --owes each --param region=eu
+busy right --after root:ended --retries 1 --retry-backoff 1s
+busy join --after left --after right --done-within 5s
+busy rescue --after left:failed
+busy summary --every 6s "${end[@]}" --after join --owes each --window since-success
+busy hasty --quartz '0/5 * * ? * *' "${end[@]}" --after left --start-deadline 3s
+busy source --every 3s "${end[@]}"
+busy shards --after source --each a,b,c --each-max 2 --owes each
+busy merge --after shards
+busy hosts --every 4s "${end[@]}" --each-executor
+busy payday --calendar-rule 'years=2099 workdays=-1 times=18:00' --tz Europe/Berlin
+pass 5
+belfry schedule trigger busy/root --param region=us --downstream
+belfry backfill create busy/root --from 2023-12-31T00:00:00Z --to 2023-12-31T00:00:05Z --reason history --downstream
+touch left.fails right.fails shardsb.fails
+pass 7
+rm ./*.fails
+belfry run repeat "$(newest busy/left failed)" --reason repaired
+belfry schedule dismiss busy/shards@b --reason 'not needed'
+belfry pool pause busy --reason maintenance
+pass_until "$first"
+pass 7
+belfry run cancel "$(newest busy/source due)" --reason 'too late'
+
+# A node that stops writes a checkpoint. All that follows is in the log alone.
+stop $host_2
+stop $node
+start_node
+touch extract.fails vacuumb.fails
+belfry pool resume busy
+belfry schedule set busy/shards --each a,c,d
+belfry schedule pause busy/source --reason deploy
+pass 5
+belfry schedule resume busy/source
+belfry schedule set busy/join --after left
+belfry schedule delete busy/right
+belfry schedule trigger busy/shards
+belfry schedule create busy/lost --pool busy --at "$(in_seconds 2)" --lease 2s --command 'sleep 20'
+pass 6
+kill -9 $busy_1
+pass_until "$second"
+pass 13
+belfry executor forget busy-1
+stop $host_1
+belfry schedule trigger pack --param region=us --downstream
+"$program" cluster snapshot save snapshot -o json | jq -r '"\(.index) \(.digest)"' >>digests
+kill -9 $node
+wait $node || true
+cp -r data copy
+"$program" cluster snapshot save last --data copy -o json | jq -r '"\(.index) \(.digest)"' >>digests
+
+sort -nu digests -o digests
+tar --create --gzip --numeric-owner --file "$archive" data snapshot digests cluster.key token
+grep -v ^busy/ witness

@@ -1,0 +1,101 @@
+//! A node goes on with the data folder or the snapshot of a released program, judged by a witness file.
+//!
+//! `tests/releases/record.sh` has the schedules, and their story up to here.
+
+#![allow(clippy::unwrap_used, reason = "this is a test")]
+
+use std::path::Path;
+
+use belfry_tests::cluster::{Cluster, Setup};
+
+use crate::items::until_at;
+
+const RELEASES: [&str; 1] = ["6f31d2e9"];
+
+/// The instant at which `extract` and `vacuum@b` failed, and `host-2` was away.
+const OWED: &str = "2024-01-01T00:01:10Z";
+
+async fn cli(cluster: &Cluster, line: &str) -> String {
+    cluster.cli(&[1], &line.split(' ').collect::<Vec<_>>()).await.unwrap().ok().unwrap()
+}
+
+/// A stopped node without data. The files of the release are in its cluster's folder, where they replace the key.
+async fn unpack(release: &str) -> Cluster {
+    let mut cluster = Setup::new(1).secured().config("[notify]\nhosts = []").start().await.unwrap();
+    cluster.kill_node(1).await.unwrap();
+    std::fs::remove_dir_all(cluster.data(1)).unwrap();
+    let archive = format!("{}/releases/{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+    let tar =
+        std::process::Command::new("tar").args(["-xzf", &archive]).current_dir(cluster.folder()).status();
+    assert!(tar.unwrap().success());
+    cluster
+}
+
+async fn check_that_the_work_goes_on(mut cluster: Cluster) {
+    cluster.start_node(1).unwrap();
+    cluster.wait_until_ready(1).await.unwrap();
+    cluster.wait_for_level().await.unwrap();
+    // The next start reads a checkpoint that both releases have written.
+    cli(&cluster, "schedule set vacuum --each a,b,c,d").await;
+    cluster.stop_node(1).await.unwrap();
+    cluster.start_node(1).unwrap();
+    cluster.wait_until_ready(1).await.unwrap();
+
+    let folder = cluster.folder().display().to_string();
+    let belfry = belfry_tests::binary::belfry().unwrap().display().to_string();
+    let whoami = ["whoami", "--token-file", &format!("{folder}/token"), "--endpoint", &cluster.endpoint(1)];
+    let caller = tokio::process::Command::new(&belfry).args(whoami).output().await.unwrap();
+    assert!(String::from_utf8_lossy(&caller.stdout).contains("ann"), "{caller:?}");
+    let channel = cli(&cluster, "channel get team").await;
+    assert!(channel.contains("extract") && !channel.contains("sealed"), "{channel}");
+
+    let executor =
+        ["-C", &folder, &belfry, "executor", "--name", "host-2", "--endpoint", &cluster.endpoint(1)];
+    cluster.start_executor_of("host-2", Path::new("env"), &executor.map(str::to_owned)).unwrap();
+    for name in ["extract", "vacuum@b"] {
+        let range = "--from 2024-01-01T00:00:00Z --to 2024-01-02T00:00:00Z";
+        cli(&cluster, &format!("backfill create {name} {range} --failed --reason repaired")).await;
+    }
+    for name in ["publish", "analyze", "rotate@host-2"] {
+        until_at(&cluster, &[1], &format!("run list {name} --state succeeded -o json"), OWED).await;
+    }
+    until_at(&cluster, &[1], "run list ship", "SUCCEEDED").await;
+
+    let witness = std::fs::read_to_string(cluster.folder().join("witness")).unwrap();
+    let lines: Vec<_> = witness.lines().map(|line| line.rsplit_once(' ').unwrap().0).collect();
+    let chains: [&[&str]; 4] = [
+        &["extract eu", "load a", "load b", "publish"],
+        &["vacuum b", "analyze"],
+        &["rotate host-2"],
+        &["pack us", "ship us"],
+    ];
+    for chain in chains {
+        assert!(lines.iter().filter(|line| chain.contains(line)).eq(chain), "{witness}");
+    }
+    assert_eq!((lines.len(), witness.matches(OWED).count()), (9, 7), "{witness}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_goes_on_with_the_folder_of_a_release() {
+    for release in RELEASES {
+        let cluster = unpack(release).await;
+        std::fs::rename(cluster.folder().join("data"), cluster.data(1)).unwrap();
+        check_that_the_work_goes_on(cluster).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_goes_on_with_the_snapshot_of_a_release() {
+    for release in RELEASES {
+        let cluster = unpack(release).await;
+        let restore = format!(
+            "cluster snapshot restore {}/snapshot --catch-up --node-id 1 --data {} --api {} --peer {}",
+            cluster.folder().display(),
+            cluster.data(1).display(),
+            cluster.endpoint(1).trim_start_matches("https://"),
+            cluster.peer(1),
+        );
+        cli(&cluster, &restore).await;
+        check_that_the_work_goes_on(cluster).await;
+    }
+}
