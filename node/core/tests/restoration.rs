@@ -8,6 +8,7 @@ use std::sync::Arc;
 use belfry_core::backfill::{BackfillMode, BackfillRequest, BackfillState};
 use belfry_core::command::{Action, Begin, BeginGroup, Command, Fire, FireGroup, Outcome, TriggerOverlap};
 use belfry_core::definition::{Declaration, Definition, Target, Timing};
+use belfry_core::each::Each;
 use belfry_core::run::Reason;
 use belfry_core::state::{COUNTER_GAP, Record, Restoration, Restore, Totals, counter_after_restore};
 use belfry_core::{AttemptNo, LogPosition, RunId, RunState, ScheduleId, ScheduleKey, State, UnixMillis};
@@ -23,6 +24,18 @@ fn key(name: &str) -> ScheduleKey {
 
 fn at(seconds: i64) -> UnixMillis {
     UnixMillis(seconds * 1000)
+}
+
+fn reprocessing() -> BackfillRequest {
+    BackfillRequest {
+        scope: Default::default(),
+        from_at: at(10),
+        until_at: at(50),
+        mode: BackfillMode::Reprocess,
+        expected: 4,
+        actor: "a".into(),
+        reason: "r".into(),
+    }
 }
 
 impl World {
@@ -177,16 +190,7 @@ fn restore_2_and_3_a_running_run_keeps_its_lease_and_numbers_go_on_above() {
 fn restore_4_a_backfill_waits_for_somebody_to_look() {
     let mut world = World::new();
     let schedule = world.create("s", 1000);
-    let request = BackfillRequest {
-        scope: Default::default(),
-        from_at: at(10),
-        until_at: at(50),
-        mode: BackfillMode::Reprocess,
-        expected: 4,
-        actor: "a".into(),
-        reason: "r".into(),
-    };
-    world.act(60, Action::CreateBackfill { key: key("s"), request });
+    world.act(60, Action::CreateBackfill { key: key("s"), request: reprocessing() });
     let restored = world.restored(70, Some(70));
     let backfill = restored.state.backfills_of(schedule).next().unwrap();
     assert!(matches!(backfill.state, BackfillState::Paused(_)), "{backfill:?}");
@@ -216,6 +220,40 @@ fn restore_3_numbers_rise_across_any_restore() {
         last = numbers;
         worlds.push(restored);
     }
+}
+
+#[test]
+fn restore_3_items_and_backfills_share_no_key_with_those_of_the_former_cluster() {
+    let onboard = |world: &mut World, item: &str| {
+        let with = |each: Each| {
+            let target = Target { handler: "command".into(), payload: Default::default() };
+            let mut definition = Definition::new(Declaration::default(), Timing::of("every 10s"), target);
+            definition.each = Some(each.into());
+            Arc::new(definition)
+        };
+        let action = Action::CreateSchedule {
+            key: key("bill"),
+            uid: "equal in all clusters".into(),
+            definition: with(Each {
+                items: vec![item.into()],
+                of_items: Some(with(Each::default())),
+                ..Each::default()
+            }),
+            next_fire_at: Some(at(TODAY + 100)),
+            calendars: Default::default(),
+            pause: None,
+        };
+        world.act(TODAY + 20, action);
+        let key = key("bill").with_item(item);
+        world.act(TODAY + 20, Action::CreateBackfill { key: key.clone(), request: reprocessing() });
+        let item = world.state.schedule_named(&key).unwrap();
+        [item.uid.to_string(), world.state.backfills_of(item.id).next().unwrap().id.to_string()]
+    };
+    let mut former = World::new();
+    former.act(0, Action::RaiseFeatureLevel(7));
+    let [mut one, mut other] = [TODAY, TODAY + 10].map(|now| former.restored(now, Some(now)));
+    let parts = [onboard(&mut former, "acme"), onboard(&mut one, "globex"), onboard(&mut other, "initech")];
+    assert_eq!(parts.iter().flatten().collect::<std::collections::BTreeSet<_>>().len(), 6, "{parts:?}");
 }
 
 #[test]

@@ -8,8 +8,9 @@
 //!   that a remedy of the former cluster may have served. An operator who knows better reprocesses it.
 //! - RESTORE-2: rows that were RUNNING stay so, because their executors may still report. If none does within
 //!   the lease, the policy for unknown outcomes decides.
-//! - RESTORE-3: tokens and handles of runs jump to the time of the restore. So no former cluster can have handed
-//!   them out, not even one that was restored from the same snapshot.
+//! - RESTORE-3: tokens, and the handles of runs, schedules, objects and changes, jump to the time of the restore. So no
+//!   former cluster can have handed them out, not even one that was restored from the same snapshot. Idempotency keys
+//!   rest on this: they contain the handle of a backfill or a repeat, and the uid of an item follows from its handle.
 //! - RESTORE-4: backfills are paused, because the former cluster may have gone on with them.
 //! - RESTORE-5: the feature level rises, so that only nodes that know these rules take part.
 //! - RESTORE-6: the state names its origin and the time of its restore. So nodes and executors can tell which of two
@@ -22,9 +23,9 @@ use crate::coverage::{Kind, Window};
 use crate::ids::{BackfillId, LogPosition, UnixMillis};
 use crate::object::ObjectName;
 use crate::run::{Reason, Run, RunEvent, RunState, Series, Verdict};
-use crate::state::State;
 use crate::state::rules::BELFRY;
 use crate::state::step::Step;
+use crate::state::{State, Totals};
 
 /// Least value of the counters of a restored cluster, in every release. A cluster that begins a million runs a
 /// second needs eleven days for as many.
@@ -89,8 +90,11 @@ impl State {
     pub fn begin_anew(&mut self, restoration: &Restoration) -> RestoreTally {
         let Restoration { ref former_cluster, drop_tokens, at, now, skip_until } = *restoration;
         let totals = self.totals_mut();
-        totals.next_token = counter_after_restore(totals.next_token, now);
-        totals.next_run = counter_after_restore(totals.next_run, now);
+        // The sequence of answers never leaves the cluster, and their index allows no gap of this size.
+        let Totals { next_token, next_run, next_schedule, next_object, next_change, .. } = totals;
+        for counter in [next_token, next_run, next_schedule, next_object, next_change] {
+            *counter = counter_after_restore(*counter, now);
+        }
         totals.restored_until = skip_until;
         totals.restore = Some(match totals.restore.take() {
             Some(Restore { origin, at }) => Restore { origin, at: now.max(UnixMillis(at.0 + 1)) },
