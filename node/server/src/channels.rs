@@ -23,8 +23,6 @@ use crate::outbound::Url;
 const URL_BYTES_MAX: usize = 2048;
 /// Longest key. A routing key has 32 bytes, and a signing secret up to 94.
 const KEY_BYTES_MAX: usize = 256;
-/// Shortest part of a secret that is masked in a text. Shorter ones occur in ordinary words.
-const MASKED_BYTES_MIN: usize = 4;
 
 /// The error for secrets that this node cannot open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -51,23 +49,6 @@ pub(crate) fn opened(channel: &Channel, keys: Option<&ClusterKeys>) -> Result<pb
         }
     }
     Ok(opened)
-}
-
-/// A text, such as the answer of a receiver, with `***` in place of the secrets of an opened channel.
-pub(crate) fn masked(opened: &pb::Channel, text: &str) -> String {
-    let mut receiver = opened.receiver.clone();
-    let Parts { kind, url, key } = Parts::of(&mut receiver);
-    let url = url.and_then(|url| Url::parse(url).ok());
-    let mut secrets: Vec<&str> = key.map(|key| key.as_str()).into_iter().collect();
-    if let Some(url) = &url {
-        let values = url.query().unwrap_or_default().split('&').filter_map(|pair| pair.splitn(2, '=').last());
-        secrets.extend(values.chain(url.password()).chain([url.username()]));
-        secrets.extend(url.path().split('/').filter(|_| kind == SLACK));
-    }
-    // A short secret may be a part of a long one.
-    secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
-    let secrets = secrets.into_iter().filter(|secret| secret.len() >= MASKED_BYTES_MIN);
-    secrets.fold(text.to_owned(), |text, secret| text.replace(secret, HIDDEN))
 }
 
 /// The secrets of a channel, sealed with these keys. `None` if they are already, or if they cannot be opened.

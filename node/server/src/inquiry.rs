@@ -22,6 +22,7 @@ use crate::clock::GuardedClock;
 use crate::leader::Leader;
 use crate::liveness::Board;
 use crate::names;
+use crate::outbound::post::without_quote;
 use crate::raft::{Leadership, Replica};
 use crate::timings::Timings;
 
@@ -103,7 +104,7 @@ impl Inquiry {
                 since: UnixMillis(deliveries.failing_unix_ms?),
                 name: names::channel_name(&channel.key),
                 is_refused: deliveries.refused,
-                error: deliveries.error,
+                error: without_quote(&deliveries.error),
             })
         };
         self.replica.read(|state| match namespace {

@@ -57,7 +57,7 @@ impl Delivery {
                 under_way.spawn(async move {
                     let Event { id, kind, body, .. } = &*waiting.parcel.event;
                     let (url, key) = (&*delivery.url, delivery.key.as_ref());
-                    let post = Post { url, body, event: Some((kind, id)), key, mask: &|_| String::new() };
+                    let post = Post { url, body, event: Some((kind, id)), key };
                     let answer = post.send(&delivery.client).await;
                     (waiting, answer)
                 });

@@ -64,7 +64,7 @@ impl Line {
     /// Serves a channel until the task is dropped.
     pub(super) async fn run(notifier: Notifier, turn: Arc<Mutex<()>>, id: ObjectId, channel: &Channel) {
         let (memory, now) = (super::memory(&channel.memory), Instant::now());
-        let (stored, backoff) = (memory.clone(), BACKOFF.0);
+        let (stored, backoff) = (ChannelMemory::decode(&*channel.memory).unwrap_or_default(), BACKOFF.0);
         let (stored_at, judge_at, send_at, refresh_at, edited_at) =
             (now, now, now, now, UnixMillis::default());
         let mut line = Self {

@@ -36,7 +36,7 @@ use crate::clock::SharedClock;
 use crate::config::Config;
 use crate::inquiry::Inquiry;
 use crate::keyring::Keyring;
-use crate::outbound::post::{Answer, Post, Verdict};
+use crate::outbound::post::{Answer, Post, Verdict, without_quote};
 use crate::outbound::{self, Url};
 use crate::raft::{Leadership, Replica};
 use crate::tasks::Owner;
@@ -172,8 +172,7 @@ impl Notifier {
         let (Some(url), Some(client)) = (url, self.0.client.get_or_init(|| outbound::client(TIMEOUT))) else {
             return Answer::not_now("the node has no HTTP client: read its log");
         };
-        let mask = |text: &str| channels::masked(opened, text);
-        Post { url: url.as_str(), body: &body, event, key: key.as_ref(), mask: &mask }.send(client).await
+        Post { url: url.as_str(), body: &body, event, key: key.as_ref() }.send(client).await
     }
 
     /// The address of a receiver, which is `None` for mail. The error has a field of the channel, and its fault.
@@ -246,7 +245,16 @@ pub(crate) fn status(bytes: &[u8]) -> pb::ChannelStatus {
 
 /// Reads the memory of a channel. Without a readable one, the open causes are told anew.
 fn memory(bytes: &[u8]) -> ChannelMemory {
-    ChannelMemory::decode(bytes).unwrap_or_default()
+    let mut memory = ChannelMemory::decode(bytes).unwrap_or_default();
+    // Nodes of feature level 7 store the text of receivers (POST-2).
+    let notices = memory.incidents.iter_mut().filter_map(|it| it.last.as_mut()).chain(&mut memory.outbox);
+    let about_channels = notices.filter(|it| it.cause == pb::concern::Cause::ChannelFailing.as_str_name());
+    for text in
+        about_channels.map(|it| &mut it.text).chain(memory.deliveries.as_mut().map(|it| &mut it.error))
+    {
+        *text = without_quote(text);
+    }
+    memory
 }
 
 /// The output that a message shows. Executors have masked the secrets in it.
@@ -294,5 +302,20 @@ mod tests {
         ] {
             assert_eq!(allows(entry, &Url::parse(url).unwrap()), is_allowed, "{entry} {url}");
         }
+    }
+
+    #[test]
+    fn post_2_a_stored_text_of_a_receiver_is_neither_shown_nor_sent() {
+        let memory_with = |error: &str| {
+            let text = format!("Channel a/b cannot deliver its messages: {error}");
+            let notice = Notice { cause: "CHANNEL_FAILING".into(), text, ..Notice::default() };
+            let of_run = Notice { text: "a/c FAILED: 500 rows: lost".into(), ..Notice::default() };
+            let incidents = vec![Incident { last: Some(notice.clone()), ..Incident::default() }];
+            let mut memory = ChannelMemory { incidents, outbox: vec![notice, of_run], ..Default::default() };
+            memory.deliveries.get_or_insert_default().error = error.into();
+            memory
+        };
+        let stored = memory_with("401 Unauthorized: Basic Ym90OnB3").encode_to_vec();
+        assert_eq!(memory(&stored), memory_with("401 Unauthorized"));
     }
 }

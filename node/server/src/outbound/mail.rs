@@ -72,9 +72,13 @@ impl Mail {
         Ok(match transport(config, domain)?.send(&message.body(self.body)?) {
             Ok(answer) => Answer::new(
                 Verdict::Taken,
-                &format!("{} {}", answer.code(), answer.first_line().unwrap_or_default()),
+                &format!("{} OK: {}", answer.code(), answer.first_line().unwrap_or_default()),
             ),
             Err(error) if error.is_permanent() => Answer::new(Verdict::Refused, &error.to_string()),
+            // The error would quote the answer (POST-2).
+            Err(error) if error.is_response() => {
+                Answer::not_now("the answer of the mail server is not valid SMTP")
+            }
             Err(error) => Answer::not_now(&error.to_string()),
         })
     }

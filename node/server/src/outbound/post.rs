@@ -1,6 +1,8 @@
 //! One POST of JSON, and the meaning of its answer. Channels and the webhooks of the configuration share it.
 //!
-//! - POST-1: the words of an answer are one short line, without the address and without secrets.
+//! - POST-1: the words of an answer are one short line, without the address.
+//! - POST-2: they have the receiver's status and a known error code, and none of its own text. A receiver may quote the
+//!   request in any encoding, so masking cannot find all secrets.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -11,8 +13,25 @@ use serde_json::Value;
 /// Bytes of an answer that are read.
 const BODY_BYTES_MAX: usize = 4096;
 
-/// Characters of an answer that people get to see. The error codes of Slack and PagerDuty are shorter.
+/// Characters of an answer that people get to see.
 const WORDS_CHARS_MAX: usize = 160;
+
+/// Errors of Slack, Discord and PagerDuty that say more than their status.
+const KNOWN_CODES: [&str; 13] = [
+    "action_prohibited",
+    "channel_is_archived",
+    "channel_not_found",
+    "invalid_payload",
+    "invalid_token",
+    "no_active_hooks",
+    "no_service",
+    "no_team",
+    "team_disabled",
+    "Invalid Webhook Token",
+    "Unknown Webhook",
+    "Invalid routing key",
+    "Event object is invalid",
+];
 
 /// A request.
 #[derive(Clone, Copy)]
@@ -23,8 +42,6 @@ pub(crate) struct Post<'a> {
     pub(crate) event: Option<(&'a str, &'a str)>,
     /// The key that signs the request.
     pub(crate) key: Option<&'a hmac::Key>,
-    /// Takes the secrets out of the body of the answer.
-    pub(crate) mask: &'a (dyn Fn(&str) -> String + Sync),
 }
 
 /// The result of one try.
@@ -52,10 +69,11 @@ pub(crate) enum Verdict {
 }
 
 impl Answer {
-    /// An answer whose words are cut to one short line.
+    /// An answer whose words are cut to one short line (POST-1, POST-2).
     pub(crate) fn new(verdict: Verdict, words: &str) -> Self {
         let words = words.split(|each: char| each.is_whitespace() || each.is_control());
         let line = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
+        let line = without_quote(&line);
         Self { verdict, words: format!("{line:.WORDS_CHARS_MAX$}") }
     }
 
@@ -89,9 +107,32 @@ impl Post<'_> {
         {
             text.extend_from_slice(&part);
         }
-        let text = (self.mask)(&String::from_utf8_lossy(&text));
-        Answer::new(verdict, format!("{status}: {text}").trim_end_matches([':', ' ', '\n']))
+        Answer::new(
+            verdict,
+            format!("{status}: {}", String::from_utf8_lossy(&text)).trim_end_matches([':', ' ', '\n']),
+        )
     }
+}
+
+/// A text up to the status of a receiver in it, followed by a known code from the rest (POST-2).
+///
+/// A status reads `404 Not Found` for HTTP, and `permanent error (550)` for SMTP.
+pub(crate) fn without_quote(text: &str) -> String {
+    let is_number = |word: &str| (1..=3).contains(&word.len()) && word.bytes().all(|it| it.is_ascii_digit());
+    let is_status = |part: &str| {
+        let smtp = part.strip_suffix(')').and_then(|part| part.rsplit_once(" error ("));
+        smtp.is_some_and(|(_, code)| is_number(code))
+            || part.split_once(' ').is_some_and(|(code, _)| code.len() == 3 && is_number(code))
+    };
+    let mut halves = text.match_indices(": ").map(|(at, colon)| (&text[..at], &text[at + colon.len()..]));
+    let Some((own, quote)) = halves.find(|(own, _)| own.rsplit(": ").next().is_some_and(is_status)) else {
+        return text.to_owned();
+    };
+    // RFC 3463: a mail server's text begins with a code such as 5.7.1.
+    let first = quote.split(' ').next().unwrap_or_default();
+    let is_code = quote == "ok" || first.split('.').map(is_number).eq([true; 3]);
+    let code = if is_code { Some(first) } else { KNOWN_CODES.into_iter().find(|code| quote.contains(code)) };
+    code.map_or_else(|| own.to_owned(), |code| format!("{own}: {code}"))
 }
 
 /// Reads an answer. A status about the request itself is final. Others may end with a deploy or a new token, 401 and 404
@@ -157,5 +198,20 @@ mod tests {
     fn post_1_an_answer_is_one_short_line() {
         assert_eq!(Answer::not_now("a\r\n\x1b b").words, "a b");
         assert_eq!(Answer::not_now(&"é".repeat(999)).words.chars().count(), WORDS_CHARS_MAX);
+    }
+
+    #[test]
+    fn post_2_an_answer_has_no_text_of_the_receiver() {
+        for (said, kept) in [
+            ("401 Unauthorized: refused: Basic Ym90OnB3 /in?sig=a+b=", "401 Unauthorized"),
+            ("599 <unknown status code>: hunter2", "599 <unknown status code>"),
+            ("200 OK: ok", "200 OK: ok"),
+            ("404 Not Found: no_service for /hunter2", "404 Not Found: no_service"),
+            ("permanent error (535): 5.7.8 AGFubgBwdw== is wrong", "permanent error (535): 5.7.8"),
+            ("transient error (454): AGFubgBwdw==", "transient error (454)"),
+            ("no connection: refused (os error 111)", "no connection: refused (os error 111)"),
+        ] {
+            assert_eq!([said, kept].map(|text| Answer::not_now(text).words), [kept; 2]);
+        }
     }
 }

@@ -131,10 +131,7 @@ impl ChannelService for Api {
         let channel = stored.as_ref().and_then(Object::channel).ok_or(ApiError::WrongOutcome)?;
         self.record(&caller, "TestChannel", names::channel_name(&key)).await;
         Ok(Response::new(match self.with_keys(|keys| channels::opened(channel, keys)) {
-            Ok(opened) => {
-                let tested = self.0.notifier.test(&opened).await;
-                pb::TestChannelResponse { answer: channels::masked(&opened, &tested.answer), ..tested }
-            }
+            Ok(opened) => self.0.notifier.test(&opened).await,
             Err(unopened) => pb::TestChannelResponse { delivered: false, answer: unopened.to_string() },
         }))
     }

@@ -266,7 +266,8 @@ async fn a_receiver_that_refuses_is_a_cause_and_an_edit_sends_its_messages() {
     let grants = hand.take(1).await;
     let leases = hand.begin(&grants).await;
     hand.succeed(&leases).await;
-    let refused = arrives(&hook, "410 Gone\r\ncontent-length: 15\r\n\r\ns3cr3t\nis wrong").await.event();
+    let refused =
+        arrives(&hook, "410 Gone\r\ncontent-length: 22\r\n\r\nczNjcjN0\ninvalid_token").await.event();
     let concern = async |namespace: &str| {
         let request =
             pb::GetAttentionRequest { parent: format!("namespaces/{namespace}"), ..Default::default() };
@@ -274,7 +275,7 @@ async fn a_receiver_that_refuses_is_a_cause_and_an_edit_sends_its_messages() {
     };
     let told = until(async || concern("team").await).await;
     assert_eq!(told.cause(), Cause::ChannelFailing);
-    assert_eq!(told.text, "Channel team/own cannot deliver its messages: 410 Gone: *** is wrong");
+    assert_eq!(told.text, "Channel team/own cannot deliver its messages: 410 Gone: invalid_token");
     assert_eq!(concern("shop").await, None);
 
     put(&alone, channel(&format!("{url}/new"))).await.unwrap();
