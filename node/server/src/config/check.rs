@@ -275,6 +275,12 @@ fn check_channels(config: &Config, check: &mut Check<'_>) {
         });
     }
     let mail = &config.mail;
+    for domain in &mail.domains {
+        let name = domain.strip_prefix("*.").unwrap_or(domain);
+        check.that(is_host(name) && !name.contains(['*', ':', '@']), "mail.domains", || {
+            format!("`{domain}` is not a domain: write example.com or *.example.com")
+        });
+    }
     if mail.server.is_empty() {
         return;
     }

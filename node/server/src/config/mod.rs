@@ -366,6 +366,8 @@ section! {
         server: String = String::new(),
         /// The sender: `belfry@example.com`, or `Belfry <belfry@example.com>`.
         from: String = String::new(),
+        /// Domains that channels may send to: `["example.com", "*.example.com"]`. Empty: all.
+        domains: Vec<String> = Vec::new(),
         /// `starttls` (usually port 587), `tls` (port 465), or `none` for a relay that needs no password.
         tls: MailTls = MailTls::Starttls,
         /// Certificate authorities to trust besides the system's.

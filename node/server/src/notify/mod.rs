@@ -6,7 +6,7 @@
 //!                        └─ the memory of the channel, in the replicated state ─┘
 //! ```
 //! - NOTIFY-1: a channel is judged on its namespace and its selector alone. It learns nothing of other schedules.
-//! - NOTIFY-2: a channel sends only to the hosts in `notify.hosts`. That is checked at each put and at each message.
+//! - NOTIFY-2: a channel sends only to `notify.hosts` and `mail.domains`. That is checked at each put and at each message.
 //! - NOTIFY-3: no channel waits for the receiver of another one.
 
 mod incidents;
@@ -191,7 +191,16 @@ impl Notifier {
                     "needs a mail server: set mail.server and mail.from on every node".to_owned(),
                 ));
             }
-            Some(Receiver::Mail(_)) | None => return Ok(None),
+            Some(Receiver::Mail(mail)) => {
+                let Some(to) = mail.to.iter().find(|to| !may_mail(&config.mail.domains, to)) else {
+                    return Ok(None);
+                };
+                return Err((
+                    "mail.to",
+                    format!("has {to}, which is not allowed: add its domain to mail.domains on every node"),
+                ));
+            }
+            None => return Ok(None),
         };
         let url = Url::parse(url).map_err(|_| (field, "is not an address".to_owned()))?;
         if !config.notify.hosts.iter().any(|allowed| allows(allowed, &url)) {
@@ -277,7 +286,17 @@ fn output(state: &State, notice: &Notice) -> Option<String> {
 fn allows(entry: &str, url: &Url) -> bool {
     let (entry, host) = (entry.to_ascii_lowercase(), url.host_str().unwrap_or_default());
     let port = url.port_or_known_default().map(|port| format!(":{port}")).unwrap_or_default();
-    let name = entry.strip_suffix(&port).unwrap_or(&entry);
+    covers(entry.strip_suffix(&port).unwrap_or(&entry), host)
+}
+
+/// Reports whether `mail.domains` allows an address.
+fn may_mail(domains: &[String], address: &str) -> bool {
+    let is_listed = |domain: String| domains.iter().any(|entry| covers(&entry.to_ascii_lowercase(), &domain));
+    domains.is_empty() || outbound::mail::domain_of(address).is_some_and(is_listed)
+}
+
+/// Reports whether a name, which may begin with `*.`, stands for a host.
+fn covers(name: &str, host: &str) -> bool {
     name.strip_prefix('*').map_or(name == host, |domain| host.ends_with(domain))
 }
 

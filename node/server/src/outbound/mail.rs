@@ -39,6 +39,13 @@ pub(crate) fn is_mailbox(text: &str) -> bool {
     text.parse::<Mailbox>().is_ok()
 }
 
+/// The domain that gets the mail for an address, in lower case. `None` if that is not certain: relays may send the mail
+/// for `a%other.example@example.org` on to `other.example`.
+pub(crate) fn domain_of(address: &str) -> Option<String> {
+    let address = address.parse::<Mailbox>().ok()?.email;
+    (!address.user().contains(['%', '!', '@'])).then(|| address.domain().to_ascii_lowercase())
+}
+
 impl Mail {
     /// Sends it once.
     pub(crate) async fn send(self, config: config::Mail) -> Answer {

@@ -365,3 +365,34 @@ async fn a_cluster_channel_hears_of_a_token_that_ends_and_a_team_does_not() {
     assert_eq!(status(&alone, "team").await, pb::ChannelStatus::default());
     alone.stop().await;
 }
+
+/// NOTIFY-2.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn mail_goes_only_to_the_domains_of_the_configuration() {
+    let (server, _) = listener().await;
+    let mut alone = Alone::start_by(Arc::new(SystemClock), |config| {
+        config.mail.server = server.local_addr().unwrap().to_string();
+        config.mail.from = "belfry@example.com".into();
+    })
+    .await;
+    let mail = |to: &str| {
+        let receiver =
+            Some(Receiver::Mail(pb::channel::Mail { to: vec!["ops@example.com".into(), to.into()] }));
+        pb::Channel { receiver, ..webhook("own", "") }
+    };
+    let name = put(&alone, mail("a@example.org")).await.unwrap().name;
+    alone.config.mail.domains = vec!["Example.com".into(), "*.example.net".into()];
+    alone = alone.be_away_for(0).await;
+    let request = pb::TestChannelRequest { name };
+    let tested =
+        ChannelServiceClient::new(alone.channel.clone()).test_channel(request).await.unwrap().into_inner();
+    assert!(!tested.delivered && tested.answer.contains("mail.domains"), "{tested:?}");
+    for to in ["a@example.org", "a@badexample.net", "a@eu.example.com", "a%example.org@example.com"] {
+        assert!(fields(&put(&alone, mail(to)).await.unwrap_err())[0].starts_with("channel.mail.to"), "{to}");
+    }
+    for to in ["a@EXAMPLE.com", "a+b@eu.example.net"] {
+        put(&alone, mail(to)).await.unwrap();
+    }
+    assert!(server.into_std().unwrap().accept().is_err());
+    alone.stop().await;
+}
