@@ -414,7 +414,7 @@ section! {
         /// Labels of the schedules to export: `tier=critical`, or `belfry/cronjob` for adopted CronJobs.
         /// Empty: none.
         schedule_selector: String = String::new(),
-        /// If more schedules match, the oldest are exported.
+        /// If more schedules match, namespaces get equal shares, each for its oldest.
         schedules_max: usize = 1000,
     }
 }

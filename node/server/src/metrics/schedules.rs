@@ -1,15 +1,17 @@
 //! The metrics of single schedules. The sweep of `liveness` reads their values, and a scrape only writes them.
 //!
-//! - METRIC-3: at most `metrics.schedules_max` schedules have lines. They are the oldest that the selector fits, so
-//!   all nodes choose alike, and a new schedule takes no other one's place.
+//! - METRIC-3: at most `metrics.schedules_max` schedules have lines. Namespaces share these places equally, and each
+//!   fills its part with the oldest that the selector fits. So all nodes choose alike, and a namespace within its share
+//!   loses no line to another.
 //! - METRIC-4: the values come from the schedule, its account, and the rows that retention keeps. A node counts nothing
 //!   itself, so they are equal on all nodes and after a restart.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use arcstr::ArcStr;
 use belfry_core::run::RunState;
-use belfry_core::{Schedule, ScheduleKey, State, UnixMillis, liveness};
+use belfry_core::{Schedule, ScheduleId, ScheduleKey, State, UnixMillis, liveness};
 use belfry_schedule::selector::Selector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::gauge::ConstGauge;
@@ -64,6 +66,10 @@ pub struct Selected {
     max: usize,
     /// By name, because a round can meet a schedule and later the one that has replaced it.
     values: BTreeMap<ScheduleKey, [Option<f64>; GAUGES.len()]>,
+    /// The number of schedules that the selector has fitted so far, by namespace.
+    counts: BTreeMap<ArcStr, usize>,
+    /// The schedules in `values`, by their rank within their namespace. The last one gives way first.
+    places: BTreeSet<(usize, ScheduleId, ScheduleKey)>,
     /// Schedules that the selector fits beyond the limit.
     omitted: u64,
 }
@@ -81,11 +87,24 @@ impl Selected {
         if self.selector.is_empty() || !self.selector.fits(&schedule.definition.labels) {
             return;
         }
-        if self.values.len() < self.max {
+        if self.values.contains_key(&schedule.key) || self.take_place(schedule) {
             self.values.insert(schedule.key.clone(), GAUGES.map(|(_, _, read)| read(state, schedule, now)));
-        } else {
-            self.omitted += 1;
         }
+    }
+
+    /// Gives a schedule a place, if need be that of the newest one in the largest namespace. False if it gets none.
+    fn take_place(&mut self, schedule: &Schedule) -> bool {
+        let rank = self.counts.entry(schedule.key.namespace.clone()).or_default();
+        *rank += 1;
+        self.places.insert((*rank, schedule.id, schedule.key.clone()));
+        if self.places.len() > self.max
+            && let Some((_, id, key)) = self.places.pop_last()
+        {
+            self.values.remove(&key);
+            self.omitted += 1;
+            return id != schedule.id;
+        }
+        true
     }
 
     pub(super) fn encode(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {

@@ -153,3 +153,22 @@ async fn without_a_selector_no_schedule_is_named() {
     assert!(!text.contains("invoices") && text.contains("\nbelfry_schedules_omitted 0\n"), "{text}");
     alone.stop().await;
 }
+
+/// METRIC-3.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_older_schedules_of_one_namespace_leave_the_others_their_metrics() {
+    let metrics = crate::config::Metrics { schedule_selector: "!hidden".to_owned(), schedules_max: 5 };
+    let alone = Alone::start_by(still_clock(), |config| config.metrics = metrics).await;
+    for (namespace, count) in [("red", 6), ("green", 3), ("blue", 1)] {
+        for number in 0..count {
+            alone.create(namespace, &format!("{namespace}-{number}")).await;
+        }
+    }
+    // The first round after a start begins at once.
+    let alone = alone.be_away_for(0).await;
+    let text = scrape(&alone, |text| text.contains("\nbelfry_schedules_omitted 5\n")).await;
+    let lines = text.lines().filter(|line| line.starts_with("belfry_schedule_paused"));
+    let names: Vec<_> = lines.filter_map(|line| line.split('"').nth(3)).collect();
+    assert_eq!(names, ["blue-0", "green-0", "green-1", "red-0", "red-1"]);
+    alone.stop().await;
+}
