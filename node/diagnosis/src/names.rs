@@ -201,7 +201,7 @@ pub fn short(name: &str) -> String {
 }
 
 /// The namespace in a resource name.
-pub(crate) fn namespace_of(name: &str) -> &str {
+pub fn namespace_of(name: &str) -> &str {
     name.split('/').nth(1).unwrap_or_default()
 }
 

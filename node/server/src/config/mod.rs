@@ -389,7 +389,8 @@ section! {
         timeout: Period = Period::from_secs(10),
         /// Time to keep retrying an event.
         retry_for: Period = Period::from_secs(3600),
-        /// Queued events per endpoint. Further ones are dropped, counted and logged.
+        /// Queued events per endpoint, plus as many for namespaces within an equal share of it.
+        /// Further ones are dropped, counted and logged.
         queue_max: usize = 1000,
     }
 }

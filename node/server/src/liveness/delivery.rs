@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ring::hmac;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
@@ -31,7 +31,7 @@ const BACKOFF_CAP: Duration = Duration::from_secs(300);
 pub(super) struct Parcel {
     pub(super) event: Arc<Event>,
     /// A place in the queue of the endpoint. It is free again once the parcel is dropped.
-    pub(super) _place: OwnedSemaphorePermit,
+    pub(super) _place: Arc<()>,
 }
 
 /// An endpoint, and the means to reach it.
@@ -173,14 +173,12 @@ impl Line {
 #[cfg(test)]
 mod tests {
     use belfry_core::UnixMillis;
-    use tokio::sync::Semaphore;
 
     use super::*;
 
     fn parcel(id: &str) -> Parcel {
         let event = Event { id: id.into(), kind: "x", at: UnixMillis(0), body: serde_json::Value::Null };
-        let _place = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
-        Parcel { event: Arc::new(event), _place }
+        Parcel { event: Arc::new(event), _place: Arc::default() }
     }
 
     /// DELIVERY-1, DELIVERY-2, DELIVERY-3.

@@ -6,14 +6,14 @@
 //! problems, because the former leader may not have sent them. An event has the same id each time, so that a
 //! receiver can detect a repetition.
 
-use std::collections::{HashSet, VecDeque};
-use std::sync::Arc;
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use belfry_core::command::ScheduleChange;
 use belfry_core::{ScheduleId, State, UnixMillis};
 use ring::hmac;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::Parts;
@@ -124,7 +124,7 @@ impl Webhooks {
                 metrics: parts.metrics.clone(),
             };
             deliveries.spawn(owner.task("webhook delivery", delivery.run(arriving)));
-            let places = Arc::new(Semaphore::new(self.config.queue_max));
+            let places = Places::new(self.config.queue_max);
             queues.push(Queue { endpoint, places, queue });
         }
         let since = parts.clock.now().minus(LOOK_BACK);
@@ -159,15 +159,44 @@ impl Webhooks {
 struct Queue<'a> {
     endpoint: &'a Endpoint,
     /// Places for events that wait or are being sent.
-    places: Arc<Semaphore>,
+    places: Places,
     queue: mpsc::UnboundedSender<Parcel>,
 }
 
 impl Queue<'_> {
-    /// Puts an event into the queue; false if all places are taken.
-    fn take(&self, event: &Arc<Event>) -> bool {
-        let Ok(_place) = self.places.clone().try_acquire_owned() else { return false };
+    /// Puts an event into the queue; false if there is no place for it.
+    fn take(&mut self, event: &Arc<Event>) -> bool {
+        let namespace = event.names().1.map_or("", names::namespace_of);
+        let Some(_place) = self.places.take(namespace) else { return false };
         self.queue.send(Parcel { event: event.clone(), _place }).is_ok()
+    }
+}
+
+/// The places of a queue. One namespace may fill it. A reserve of the same size then takes the events of namespaces that
+/// hold less than an equal share.
+struct Places {
+    max: usize,
+    /// Each event holds a reference to the entry of its namespace.
+    held: HashMap<String, Weak<()>>,
+}
+
+impl Places {
+    fn new(max: usize) -> Self {
+        Self { max, held: HashMap::new() }
+    }
+
+    /// Takes a place, which is free again once it is dropped.
+    fn take(&mut self, namespace: &str) -> Option<Arc<()>> {
+        self.held.retain(|_, held| held.strong_count() > 0);
+        let all: usize = self.held.values().map(Weak::strong_count).sum();
+        let own = self.held.get(namespace);
+        let is_within_share = own.map_or(0, Weak::strong_count) * self.held.len() < self.max;
+        if all >= self.max.saturating_mul(if is_within_share { 2 } else { 1 }) {
+            return None;
+        }
+        let place = own.and_then(Weak::upgrade).unwrap_or_default();
+        self.held.insert(namespace.to_owned(), Arc::downgrade(&place));
+        Some(place)
     }
 }
 
@@ -251,7 +280,7 @@ impl Teller<'_> {
             event.body["url"] = url.into();
         }
         let event = Arc::new(event);
-        for queue in &self.queues {
+        for queue in &mut self.queues {
             let kinds = &queue.endpoint.kinds;
             // A receiver that names no events may fail on one that it was not written for.
             let wanted = kinds.contains(event.kind) || (kinds.is_empty() && event.kind != names::WORK_OWED);
@@ -322,5 +351,15 @@ mod tests {
         }
         assert_eq!(told.ids.len(), TOLD_MAX);
         assert!(told.is_new("a"), "it was forgotten");
+    }
+
+    #[test]
+    fn a_queue_and_its_reserve_are_bounded() {
+        let mut places = Places::new(12);
+        let mut fill = |namespace| std::iter::from_fn(|| places.take(namespace)).collect::<Vec<_>>();
+        let held = ["a", "b", "c", "d", "e"].map(&mut fill);
+        assert_eq!(held.each_ref().map(Vec::len), [12, 6, 4, 2, 0]);
+        drop(held);
+        assert_eq!(fill("e").len(), 12);
     }
 }

@@ -126,6 +126,23 @@ async fn an_event_that_is_refused_holds_up_no_other() {
     alone.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_namespace_that_fills_the_queue_leaves_room_for_the_events_of_another() {
+    let (hook, url) = listener().await;
+    let endpoint = Webhook { url, events: vec!["schedule.paused".into()], secret_file: String::new() };
+    let tune =
+        |config: &mut Config| (config.webhooks.endpoints, config.webhooks.queue_max) = (vec![endpoint], 1);
+    let alone = Alone::start_by(Arc::new(SystemClock), tune).await;
+    for namespace in ["red", "blue"] {
+        let name = alone.create(namespace, "x").await.name;
+        let pause = pb::PauseScheduleRequest { name: name.clone(), reason: "x".into(), ..Default::default() };
+        alone.schedules().pause_schedule(pause).await.unwrap();
+        let told = tokio::time::timeout(PATIENCE, take(&hook, "503 Busy\r\nretry-after: 600")).await;
+        assert_eq!(told.expect("it has a place").event()["schedule"]["name"], name);
+    }
+    alone.stop().await;
+}
+
 /// Waits for metrics: the node counts an event only after it has read the answer.
 async fn until_metrics_say(alone: &Alone, lines: &[&str]) {
     let counted = async {
