@@ -10,7 +10,6 @@ use std::time::Duration;
 use belfry_core::change::Change;
 use belfry_core::coverage::{Kind, Window};
 use belfry_core::liveness::slow_at;
-use belfry_core::run::StateSet;
 use belfry_core::{Run, RunState, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::run::State as Row;
@@ -37,14 +36,10 @@ const SCHEDULES_MAX: usize = 5;
 const ELECTIONS_MAX: usize = 64;
 
 /// The states of runs that may need a person. A ledger has few of them.
-pub fn troubled_states() -> StateSet {
-    StateSet::named(["FAILED", "TIMED_OUT", "EXPIRED", "UNKNOWN", "DUE", "RUNNING"])
-}
+pub const TROUBLED_STATES: &[&str] = &["FAILED", "TIMED_OUT", "EXPIRED", "UNKNOWN", "DUE", "RUNNING"];
 
 /// The other states that a timeline shows.
-pub fn usual_states() -> StateSet {
-    StateSet::named(["SUCCEEDED", "MERGED", "SKIPPED", "CANCELLED"])
-}
+pub const USUAL_STATES: &[&str] = &["SUCCEEDED", "MERGED", "SKIPPED", "CANCELLED"];
 
 /// A timeline in progress. Add debts and troubled runs first: only they give a schedule a lane of its own.
 #[derive(Debug, Default)]
@@ -117,6 +112,11 @@ impl Timeline {
     /// The start of the first cell.
     pub fn start(&self) -> UnixMillis {
         self.from
+    }
+
+    /// The end of the last cell.
+    pub fn end(&self) -> UnixMillis {
+        self.to
     }
 
     /// Adds the owed periods of a schedule (LINE-1), and its pause after failures, which the audit does not have.

@@ -3,6 +3,9 @@
 //! It looks only at schedules that may have a fault: those that the last round of [`liveness`](crate::liveness)
 //! noted, those with debts, and those with runs that wait. It reads them anew, so that a mended one is gone at once.
 //! Its cost does not depend on the number of schedules that sleep.
+//!
+//! All namespaces share the indexes that it reads. Where one is too long, a question about some namespaces reads their
+//! schedules instead, so that the troubles of one team hide none of another.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -39,6 +42,9 @@ const WAITING_PER_SLICE: usize = 64;
 /// Rows and schedules looked at under one lock: some milliseconds.
 pub(crate) const STEPS_PER_SLICE: usize = 2_000;
 
+/// Schedules up to which their namespaces are read apart from the others. Listing them takes about a millisecond.
+pub(crate) const OWN_SCHEDULES_MAX: usize = 100_000;
+
 /// The sources of the facts.
 #[derive(Clone)]
 pub struct Inquiry {
@@ -51,19 +57,37 @@ pub struct Inquiry {
 
 /// The schedules that a question is about.
 pub(crate) struct Question<'a> {
-    /// Their namespace, if they have the same.
-    pub(crate) namespace: Option<&'a str>,
+    /// Their namespaces, unless they may be in any.
+    pub(crate) namespaces: Option<BTreeSet<String>>,
     pub(crate) is_about: &'a (dyn Fn(&Schedule) -> bool + Sync),
     pub(crate) now: UnixMillis,
+}
+
+impl Question<'_> {
+    /// The schedules in question, if their namespaces have so few that one lock is enough to look at each.
+    pub(crate) fn few<'a>(&self, state: &'a State) -> Option<Vec<&'a Schedule>> {
+        let ids = own_schedules(state, self.namespaces.as_ref(), STEPS_PER_SLICE)?;
+        Some(ids.into_iter().filter_map(|id| state.schedule(id)).filter(|it| (self.is_about)(it)).collect())
+    }
+}
+
+/// The schedules of some namespaces, with the deleted ones. `None` for all namespaces, and for more than `max`.
+pub(crate) fn own_schedules(
+    state: &State,
+    namespaces: Option<&BTreeSet<String>>,
+    max: usize,
+) -> Option<Vec<ScheduleId>> {
+    let ids: Vec<_> = namespaces?.iter().flat_map(|name| state.schedule_ids_in(name)).take(max + 1).collect();
+    (ids.len() <= max).then_some(ids)
 }
 
 impl Inquiry {
     /// The schedules that may have a fault. In a large cluster this waits for the first round of liveness.
     pub(crate) async fn candidates(&self, question: &Question<'_>) -> BTreeSet<ScheduleId> {
-        if let Some(all) = self.few_schedules() {
+        if let Some(all) = self.few_schedules(question) {
             return all;
         }
-        let mut suspects = self.board.suspects(question.namespace, LOOKED_AT_MAX).await;
+        let mut suspects = self.board.suspects(question.namespaces.as_ref(), LOOKED_AT_MAX).await;
         suspects.extend(self.waiting(question));
         suspects.extend(self.replica.read(|state| owing(state, question)));
         suspects
@@ -146,11 +170,17 @@ impl Inquiry {
         .collect()
     }
 
-    /// All schedules, if there are few. They need no round of liveness.
-    fn few_schedules(&self) -> Option<BTreeSet<ScheduleId>> {
+    /// All schedules if there are few, or the few in question if the shared indexes are too long. They
+    /// need no round of liveness.
+    fn few_schedules(&self, question: &Question<'_>) -> Option<BTreeSet<ScheduleId>> {
         self.replica.read(|state| {
-            let are_few = state.schedule_count() <= STEPS_PER_SLICE;
-            are_few.then(|| state.schedule_ids_from(ScheduleId::default()).collect())
+            if state.schedule_count() <= STEPS_PER_SLICE {
+                return Some(state.schedule_ids_from(ScheduleId::default()).collect());
+            }
+            if state.ready().len() <= WAITING_MAX && state.unwell().nth(LOOKED_AT_MAX).is_none() {
+                return None;
+            }
+            Some(question.few(state)?.iter().map(|schedule| schedule.id).collect())
         })
     }
 
@@ -233,20 +263,34 @@ impl Inquiry {
 
     /// The newest runs with an unknown outcome, and whether these are all.
     fn unsettled(&self, question: &Question<'_>) -> (Vec<Unsettled>, bool) {
-        let (mut found, mut before, mut left) = (Vec::new(), RunId(u64::MAX), LOOKED_AT_MAX);
-        while left > 0 {
-            let slice = self.replica.read(|state| {
-                let ids: Vec<_> = state.unknown().range(..before).rev().take(STEPS_PER_SLICE).collect();
-                let rows = ids.iter().filter_map(|id| state.run(*id));
+        let (ids, mut found) = (self.unknown_runs(question), Vec::new());
+        for slice in ids.chunks(STEPS_PER_SLICE) {
+            self.replica.read(|state| {
+                let rows = slice.iter().filter_map(|id| state.run(*id)).filter(|run| run.state.is_unknown());
                 let rows = rows.filter_map(|run| Some((state.schedule(run.schedule)?, run)));
                 let rows = rows.filter(|(schedule, _)| (question.is_about)(schedule));
                 found.extend(rows.filter_map(|(schedule, run)| Unsettled::of(state, schedule, run)));
-                ids
             });
-            let Some(last) = slice.last() else { break };
-            (before, left) = (*last, left.saturating_sub(slice.len()));
         }
-        (found, left > 0)
+        (found, ids.len() < LOOKED_AT_MAX)
+    }
+
+    /// The newest runs with an unknown outcome that may be in question, up to the limit.
+    fn unknown_runs(&self, question: &Question<'_>) -> Vec<RunId> {
+        let mut ids: Vec<_> =
+            self.replica.read(|state| state.unknown().iter().rev().take(LOOKED_AT_MAX).collect());
+        let own = |state: &State| own_schedules(state, question.namespaces.as_ref(), OWN_SCHEDULES_MAX);
+        if ids.len() == LOOKED_AT_MAX
+            && let Some(own) = self.replica.read(own)
+        {
+            ids.clear();
+            for slice in own.chunks(STEPS_PER_SLICE) {
+                self.replica.read(|state| ids.extend(slice.iter().flat_map(|id| state.unknown_run_ids(*id))));
+            }
+            ids.sort_unstable_by_key(|id| std::cmp::Reverse(*id));
+            ids.truncate(LOOKED_AT_MAX);
+        }
+        ids
     }
 
     /// The members, as this node sees them.
@@ -287,11 +331,14 @@ fn owing(state: &State, question: &Question<'_>) -> Vec<ScheduleId> {
     schedules.filter(counts).map(|schedule| schedule.id).collect()
 }
 
-/// Reports whether an instant in question has been without its row for too long. Behind a long backlog any may be.
+/// Reports whether an instant in question has been without its row for too long. Behind a long backlog any of
+/// many may be.
 fn is_behind(state: &State, question: &Question<'_>) -> bool {
-    let late = state.due().all().take_while(|(at, _)| at.plus(ROW_GRACE) <= question.now);
-    late.enumerate().any(|(seen, (_, id))| {
-        let schedule = state.schedule(id);
-        seen == STEPS_PER_SLICE || schedule.is_some_and(|schedule| (question.is_about)(schedule))
-    })
+    let is_late = |at: UnixMillis| at.plus(ROW_GRACE) <= question.now;
+    let mut late = state.due().all().take_while(|(at, _)| is_late(*at));
+    if late.by_ref().take(STEPS_PER_SLICE).any(|(_, id)| state.schedule(id).is_some_and(question.is_about)) {
+        return true;
+    }
+    late.next().is_some()
+        && question.few(state).is_none_or(|few| few.iter().any(|it| it.next_fire_at.is_some_and(is_late)))
 }

@@ -234,6 +234,14 @@ impl State {
         self.slots.range(from..).map(|(id, _)| id)
     }
 
+    /// The handles of a namespace's schedules, deleted ones with rows included.
+    pub fn schedule_ids_in<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = ScheduleId> + 'a {
+        let first = ScheduleKey::new(namespace, "");
+        let named = self.names.from(&first).take(self.names.len_in(namespace));
+        let deleted = self.deleted.range((first, ScheduleId(0))..);
+        named.chain(deleted.take_while(move |(key, _)| key.namespace == namespace).map(|(_, id)| *id))
+    }
+
     /// Schedules of a name that were deleted but still have rows or answers: newest first.
     pub fn deleted_named(&self, key: &ScheduleKey) -> impl Iterator<Item = &Schedule> {
         let (first, last) = ((key.clone(), ScheduleId(0)), (key.clone(), ScheduleId(u64::MAX)));
@@ -313,6 +321,17 @@ impl State {
     /// rows stay packed.
     pub fn states_back(&self, schedule: ScheduleId) -> impl Iterator<Item = &'static str> {
         self.by_identity.range(schedule, ..).rev().filter_map(|id| self.runs.state_name(&id))
+    }
+
+    /// The handles of a schedule's rows in a range of instants, with the names of their states. Packed rows stay packed.
+    pub fn states_within(
+        &self,
+        schedule: ScheduleId,
+        range: Range<UnixMillis>,
+    ) -> impl Iterator<Item = (RunId, &'static str)> {
+        let ids =
+            self.by_identity.range(schedule, (range.start, Series::Timing)..(range.end, Series::Timing));
+        ids.filter_map(|id| Some((id, self.runs.state_name(&id)?)))
     }
 
     /// Rows of a schedule, oldest instant first.

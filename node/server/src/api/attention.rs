@@ -10,7 +10,7 @@ use belfry_schedule::Violations;
 use belfry_schedule::selector::Selector;
 
 use super::runs::Scope;
-use super::{Api, Freshness, encode};
+use super::{Api, Freshness, encode, report};
 use crate::access::{Caller, Permit};
 use crate::errors::ApiError;
 use crate::inquiry::{Question, STEPS_PER_SLICE};
@@ -35,8 +35,9 @@ impl Api {
         let is_about = |schedule: &Schedule| {
             is_about(caller, &scope, schedule) && selector.fits(&schedule.definition.labels)
         };
-        let (inquiry, question) =
-            (&self.0.inquiry, Question { namespace, is_about: &is_about, now: self.0.clock.now() });
+        let inquiry = &self.0.inquiry;
+        let question =
+            Question { namespaces: namespaces(caller, &scope), is_about: &is_about, now: self.0.clock.now() };
 
         let facts = if let Scope::Schedule(key) = &scope {
             let ids = self.0.replica.read(|state| with_items(state, key));
@@ -77,7 +78,8 @@ impl Api {
         let scope = Scope::Schedule(key.clone());
         let ids = self.0.replica.read(|state| with_items(state, key));
         let is_about = |schedule: &Schedule| is_about(caller, &scope, schedule);
-        let question = Question { namespace: None, is_about: &is_about, now: self.0.clock.now() };
+        let question =
+            Question { namespaces: namespaces(caller, &scope), is_about: &is_about, now: self.0.clock.now() };
         Facts { nodes: Vec::new(), ..self.facts(&question, ids.unwrap_or_default(), freshness) }
     }
 
@@ -103,6 +105,15 @@ fn is_about(caller: &Caller, scope: &Scope, schedule: &Schedule) -> bool {
         Scope::Everything => true,
     };
     is_inside && caller.sees(&schedule.key.namespace)
+}
+
+/// The namespaces of a scope that the caller may view. `None` stands for all.
+fn namespaces(caller: &Caller, scope: &Scope) -> Option<BTreeSet<String>> {
+    match scope {
+        Scope::Schedule(key) => Some([key.namespace.to_string()].into()),
+        Scope::Namespace(namespace) => Some([namespace.to_string()].into()),
+        Scope::Everything => report::permit(caller, None).map_or(Some(BTreeSet::new()), |(_, own)| own),
+    }
 }
 
 /// Reads a scope: a namespace, all of them, or one schedule.
@@ -139,12 +150,15 @@ fn count(state: &State, caller: &Caller, scope: &Scope) -> u64 {
     }
 }
 
-/// The next instant that starts a run, if it is among the next ones of the cluster.
+/// The next instant that starts a run, if it is among the next ones of the cluster or the question is about few.
 fn next_instant(state: &State, question: &Question<'_>) -> Option<(UnixMillis, String)> {
-    let mut due = state.due().all().take(STEPS_PER_SLICE);
-    due.find_map(|(at, id)| {
-        let schedule = state.schedule(id).filter(|schedule| (question.is_about)(schedule))?;
+    let start = |schedule: &Schedule| {
+        let at = schedule.next_fire_at?;
         let is_paused = schedule.pause.as_ref().is_some_and(|pause| pause.covers(at));
-        (!is_paused).then(|| (at, names::schedule_name(&schedule.key)))
-    })
+        (!is_paused).then_some((at, schedule.id))
+    };
+    let due = state.due().all().take(STEPS_PER_SLICE).filter_map(|(_, id)| state.schedule(id));
+    let near = due.filter(|schedule| (question.is_about)(schedule)).find_map(start);
+    let (at, id) = near.or_else(|| question.few(state)?.into_iter().filter_map(start).min())?;
+    Some((at, names::schedule_name(&state.schedule(id)?.key)))
 }

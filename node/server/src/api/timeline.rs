@@ -1,11 +1,14 @@
 //! `GetTimeline`: reads a range of time for [`belfry_diagnosis::timeline`], in slices and within limits.
 //!
-//! The cost does not depend on the number of schedules. Troubles have limits of their own, so successes cannot crowd
-//! them out.
+//! Troubles have limits of their own, so successes cannot crowd them out. A question about some namespaces reads their
+//! rows alone, so other namespaces cannot either. A question about all of them reads the ledger from its end, and its
+//! cost does not depend on the number of schedules.
+
+use std::collections::BTreeSet;
 
 use belfry_core::run::StateSet;
-use belfry_core::{Run, RunId, Schedule, State, UnixMillis};
-use belfry_diagnosis::timeline::{Timeline, troubled_states, usual_states};
+use belfry_core::{Run, RunId, Schedule, ScheduleId, State, UnixMillis};
+use belfry_diagnosis::timeline::{TROUBLED_STATES, Timeline, USUAL_STATES};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 use belfry_schedule::filter::Filter;
@@ -15,12 +18,13 @@ use super::{Api, Freshness, encode, lists, report};
 use crate::access::Caller;
 use crate::codec::normal::instant;
 use crate::errors::ApiError;
+use crate::inquiry::{OWN_SCHEDULES_MAX, own_schedules};
 use crate::names;
 use crate::shares::pace::breathe;
 
 /// Slices for each of: debts, troubled runs, other runs. A slice takes some milliseconds.
 const SLICES_MAX: usize = 50;
-/// Changes that are read, the newest first, as for one page of the audit.
+/// Changes of the namespaces in question that are read, the newest first, as for one page of the audit.
 const CHANGES_MAX: usize = 10_000;
 
 /// Says whether the question is about a schedule.
@@ -47,31 +51,42 @@ impl Api {
         let (permit, own) = report::permit(caller, namespace)?;
         self.barrier(&permit, freshness).await?;
         self.needs_accounts("a timeline")?;
-        let is_inside = |name: &str| {
-            namespace.is_none_or(|only| only == name) && own.as_ref().is_none_or(|own| own.contains(name))
-        };
+        let namespaces = namespace.map(|only| BTreeSet::from([only.to_owned()])).or(own);
+        let is_inside = |name: &str| namespaces.as_ref().is_none_or(|all| all.contains(name));
         let is_about = |state: &State, schedule: &Schedule| {
             is_inside(&schedule.key.namespace) && lists::fits(&filter, state, schedule)
         };
-        let has_all_debts = self.add_debts(&mut timeline, &is_about).await;
-        let troubles_from = self.add_runs(&mut timeline, &is_about, troubled_states()).await;
-        let usual_from = self.add_runs(&mut timeline, &is_about, usual_states()).await;
+        let own = self.0.replica.read(|state| own_schedules(state, namespaces.as_ref(), OWN_SCHEDULES_MAX));
+        let own = own.as_deref();
+        let has_all_debts = self.add_debts(&mut timeline, &is_about, own).await;
+        let troubles_from = self.add_runs(&mut timeline, &is_about, own, TROUBLED_STATES).await;
+        let usual_from = self.add_runs(&mut timeline, &is_about, own, USUAL_STATES).await;
         self.0.leader.with_elections(|elections| timeline.add_elections(elections));
         let (earliest, is_admin) = (timeline.start().minus(CLOCKS_APART_MAX), caller.administers().is_ok());
-        let changes_from = self.0.replica.read(|state| {
-            let changes = state.changes_before(u64::MAX).map(|(_, change)| change);
-            let mut changes = changes.take_while(|change| change.at >= earliest);
-            for change in changes.by_ref().take(CHANGES_MAX) {
-                let fits = || {
-                    let key = names::parse_schedule(&change.note.resource, usize::MAX).ok();
-                    key.and_then(|key| state.schedule_named(&key)).is_some_and(|it| is_about(state, it))
-                };
-                if change.namespace().map_or(is_admin, |it| is_inside(it) && (filter.is_empty() || fits())) {
-                    timeline.add_change(change);
+        let (mut next, mut count, mut changes_from) = (Some(u64::MAX), 0, None);
+        while let Some(before) = next {
+            next = self.0.replica.read(|state| {
+                let mut changes =
+                    state.changes_before(before).take_while(|(_, change)| change.at >= earliest);
+                let slice = changes.by_ref().take(CHANGES_MAX).map(|(_, change)| change);
+                for change in slice.filter(|change| change.namespace().map_or(is_admin, is_inside)) {
+                    count += 1;
+                    if count > CHANGES_MAX {
+                        changes_from = Some(change.at);
+                        return None;
+                    }
+                    let fits = || {
+                        let key = names::parse_schedule(&change.note.resource, usize::MAX).ok();
+                        key.and_then(|key| state.schedule_named(&key)).is_some_and(|it| is_about(state, it))
+                    };
+                    if change.namespace().is_none() || filter.is_empty() || fits() {
+                        timeline.add_change(change);
+                    }
                 }
-            }
-            changes.next().map(|change| change.at)
-        });
+                changes.next().map(|(sequence, _)| sequence + 1)
+            });
+            breathe().await;
+        }
         Ok(pb::Timeline {
             whole_from_time: usual_from.max(changes_from).map(encode::timestamp),
             ..timeline.answer(has_all_debts && troubles_from.is_none())
@@ -79,29 +94,79 @@ impl Api {
     }
 
     /// Returns false if the limit left some schedules out.
-    async fn add_debts(&self, timeline: &mut Timeline, is_about: IsAbout<'_>) -> bool {
-        let most = SLICES_MAX * ROWS_PER_SLICE;
-        let mut ids: Vec<_> = self.0.replica.read(|state| state.unwell().take(most + 1).collect());
-        for _ in 0..SLICES_MAX {
+    async fn add_debts(
+        &self,
+        timeline: &mut Timeline,
+        is_about: IsAbout<'_>,
+        own: Option<&[ScheduleId]>,
+    ) -> bool {
+        let ids = self.0.replica.read(|state| match own {
+            Some(own) => own.iter().copied().filter(|id| state.has_debts(*id)).collect(),
+            None => state.unwell().take(SLICES_MAX * ROWS_PER_SLICE + 1).collect(),
+        });
+        let add = |state: &State, id| {
+            let schedule = state.schedule(id).filter(|it| !it.is_deleted() && is_about(state, it));
+            schedule.map_or(0, |schedule| timeline.add_debts(state, schedule))
+        };
+        self.in_slices(ids, SLICES_MAX, add).await.is_empty()
+    }
+
+    /// Adds the rows in some states, the newest first. Returns the time up to which the limit left rows out.
+    async fn add_runs(
+        &self,
+        timeline: &mut Timeline,
+        is_about: IsAbout<'_>,
+        own: Option<&[ScheduleId]>,
+        states: &[&str],
+    ) -> Option<UnixMillis> {
+        let Some(own) = own else {
+            return self.add_from_ledger(timeline, is_about, StateSet::named(states.iter().copied())).await;
+        };
+        let (mut ids, range) = (Vec::new(), timeline.start()..timeline.end());
+        let find = |state: &State, schedule| {
+            let mut cost = 0;
+            let rows = state.states_within(schedule, range.clone()).inspect(|_| cost += 1);
+            ids.extend(rows.filter(|(_, name)| states.contains(name)).map(|(id, _)| id));
+            cost
+        };
+        // Retention bounds this step, and it unpacks no row.
+        self.in_slices(own.to_vec(), usize::MAX, find).await;
+        ids.sort_unstable();
+        let add = |state: &State, id| {
+            let Some(run) = state.run(id) else { return 0 };
+            let schedule = state.schedule(run.schedule).filter(|it| is_about(state, it));
+            schedule.map_or(0, |schedule| timeline.add_run(state, schedule, run))
+        };
+        let left = self.in_slices(ids, SLICES_MAX, add).await;
+        self.0.replica.read(|state| left.iter().rev().find_map(|id| state.run(*id)).map(|run| run.created_at))
+    }
+
+    /// Reads handles from the last one on, and returns those that the limit left out. `read` returns its cost in rows.
+    async fn in_slices<T>(
+        &self,
+        mut ids: Vec<T>,
+        slices_max: usize,
+        mut read: impl FnMut(&State, T) -> usize,
+    ) -> Vec<T> {
+        for _ in 0..slices_max {
             self.0.replica.read(|state| {
                 let mut cost = 0;
                 while cost < ROWS_PER_SLICE
                     && let Some(id) = ids.pop()
                 {
-                    let schedule = state.schedule(id).filter(|it| !it.is_deleted() && is_about(state, it));
-                    cost += 1 + schedule.map_or(0, |schedule| timeline.add_debts(state, schedule));
+                    cost += 1 + read(state, id);
                 }
             });
             if ids.is_empty() {
-                return true;
+                break;
             }
             breathe().await;
         }
-        false
+        ids
     }
 
-    /// Adds the rows in some states, the newest first. Returns the time up to which the limit left rows out.
-    async fn add_runs(
+    /// Does [`Self::add_runs`] with the rows of all namespaces.
+    async fn add_from_ledger(
         &self,
         timeline: &mut Timeline,
         is_about: IsAbout<'_>,

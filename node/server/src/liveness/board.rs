@@ -239,13 +239,13 @@ impl Board {
         transitions
     }
 
-    /// The schedules of a namespace, or of all, that may need a person: at most `max`, those with a fault first. They are
+    /// The schedules of some namespaces, or of all, that may need a person: at most `max`, those with a fault first. They are
     /// as of the last round: judge them again. After a start this waits for the end of the first round.
-    pub async fn suspects(&self, namespace: Option<&str>, max: usize) -> BTreeSet<ScheduleId> {
+    pub async fn suspects(&self, namespaces: Option<&BTreeSet<String>>, max: usize) -> BTreeSet<ScheduleId> {
         let first_round = self.is_whole.subscribe().wait_for(|is_whole| *is_whole).await.map(drop);
         first_round.expect("the board holds the sender");
         let known = self.known();
-        let is_inside = |of: &ArcStr| namespace.is_none_or(|wanted| of == wanted);
+        let is_inside = |of: &ArcStr| namespaces.is_none_or(|wanted| wanted.contains(of.as_str()));
         let unwell = known.unwell.iter().filter(|(_, condition)| is_inside(&condition.key.namespace));
         let noted = known.noted.iter().filter(|(id, of)| is_inside(of) && !known.unwell.contains_key(id));
         unwell.map(|(id, _)| *id).chain(noted.map(|(id, _)| *id)).take(max).collect()
@@ -528,7 +528,9 @@ pub(crate) mod tests {
     async fn suspects_are_told_once_all_schedules_were_judged() {
         let board = Board::default();
         board.take(&slice(0, Some(5), &[(1, overdue(1))]), UnixMillis(9));
-        let suspects = |namespace, max| board.suspects(namespace, max).now_or_never();
+        let suspects = |namespace: Option<&str>, max| {
+            board.suspects(namespace.map(|it| BTreeSet::from([it.to_owned()])).as_ref(), max).now_or_never()
+        };
         assert_eq!(suspects(None, 9), None, "the schedules from 5 on may be unwell, too");
         let noted = vec![(ScheduleId(6), "n6".into()), (ScheduleId(7), "n7".into())];
         board.take(&Slice { noted, ..slice(5, None, &[(7, overdue(2))]) }, UnixMillis(9));

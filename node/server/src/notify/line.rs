@@ -148,8 +148,11 @@ impl Line {
             schedule.key.namespace == namespace && selector.fits(&schedule.definition.labels)
         };
         let _turn = (self.turn.lock().await, notifier.judging.lock().await);
-        let question =
-            Question { namespace: Some(namespace), is_about: &is_about, now: notifier.clock.now() };
+        let question = Question {
+            namespaces: Some([namespace.to_owned()].into()),
+            is_about: &is_about,
+            now: notifier.clock.now(),
+        };
         let mut suspects = inquiry.candidates(&question).await;
         let begun_at = Instant::now();
         // The members are judged whatever the last sweep has noted, so that none is well by being overlooked.

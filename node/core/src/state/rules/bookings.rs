@@ -264,11 +264,19 @@ impl State {
         troubled.map(|(id, _)| id).chain(self.owing.iter().copied())
     }
 
+    /// Reports whether the stored account of a schedule has a debt. A run may hold that time.
+    pub fn has_debts(&self, id: ScheduleId) -> bool {
+        self.owing.contains(&id)
+    }
+
     /// Unsettled UNKNOWN runs of a schedule, in order of creation.
     pub fn unknown_runs(&self, id: ScheduleId) -> impl DoubleEndedIterator<Item = &Run> {
-        self.unknown_of
-            .range((id, RunId(0))..=(id, RunId(u64::MAX)))
-            .filter_map(|(_, run)| self.runs.get(run))
+        self.unknown_run_ids(id).filter_map(|run| self.runs.get(&run))
+    }
+
+    /// The handles of [`State::unknown_runs`]. Packed rows stay packed.
+    pub fn unknown_run_ids(&self, id: ScheduleId) -> impl DoubleEndedIterator<Item = RunId> {
+        self.unknown_of.range((id, RunId(0))..=(id, RunId(u64::MAX))).map(|(_, run)| *run)
     }
 
     /// Reports whether a row must stay for a verdict: it is one of the newest UNKNOWN ones of a schedule that exists.

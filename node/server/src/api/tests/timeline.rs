@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use belfry_core::command::{Action, Begin, BeginGroup, Command, LeaseLoss};
+use belfry_core::run::Reason;
 use belfry_proto::v1::account::Right;
 use pb::period::State as Period;
 use pb::timeline::{Outcome, mark};
@@ -160,4 +162,61 @@ async fn an_account_reads_its_namespaces_together_and_no_others() {
     let refused = RunServiceClient::new(guarded.by(&none)).get_timeline(request).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied, "an empty timeline would read as a calm night");
     guarded.alone.stop().await;
+}
+
+/// Begins all runs that wait, and makes them UNKNOWN.
+async fn lose_runs(alone: &Alone, count: usize) {
+    let propose = async |action| {
+        let command = Command { now: alone.clock.now(), request: None, note: None, action };
+        alone.replica().propose(&command).await.unwrap().1.outcome.unwrap();
+    };
+    alone.until(|state| state.ready().len() == count).await;
+    let runs: Vec<_> = alone.replica().read(|state| state.ready().iter().collect());
+    let begins = runs.iter().map(|run| Begin { run: *run, attempt: belfry_core::AttemptNo(1) }).collect();
+    propose(Action::Begin(vec![BeginGroup { executor: "e".into(), executor_name: "".into(), begins }])).await;
+    let losses = alone.replica().read(|state| {
+        let loss = |run| {
+            Some(LeaseLoss { run, token: state.run_state(run)?.lease()?.token, reason: Reason::LeaseLost })
+        };
+        runs.into_iter().filter_map(loss).collect()
+    });
+    propose(Action::ExpireLeases(losses)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_troubles_of_one_namespace_hide_none_of_another() {
+    const ITEMS: usize = 5000;
+    let alone = Alone::start_by(Arc::new(StillClock(UnixMillis(1_800_000_001_000))), |_| {}).await;
+    let each = pb::Each { items: (0..ITEMS).map(|it| format!("t{it}")).collect(), ..Default::default() };
+    let schedule = Some(pb::Schedule { each: Some(each.into()), ..schedule() });
+    let request = pb::CreateScheduleRequest { schedule, ..creation("red", "tenants") };
+    let red = alone.schedules().create_schedule(request).await.unwrap().into_inner().name;
+    let [blue, gone] = [alone.create("blue", "payout").await.name, alone.create("blue", "gone").await.name];
+    alone.trigger(&blue).await;
+    alone.trigger(&gone).await;
+    lose_runs(&alone, 2).await;
+    alone.delete(&gone).await;
+    let look = async |parent: &str| {
+        let request = pb::GetTimelineRequest { parent: parent.into(), ..Default::default() };
+        let timeline = alone.runs().get_timeline(request).await.unwrap().into_inner();
+        let request = pb::GetAttentionRequest { parent: parent.into(), ..Default::default() };
+        let attention = alone.runs().get_attention(request).await.unwrap().into_inner();
+        (timeline, attention.concerns, attention.next_schedule)
+    };
+    let before = look("namespaces/blue").await;
+    assert_eq!(before.0.summary, "Did not go as planned: 1 unknown, 1 dismissed.");
+    assert_eq!((before.1[0].cause(), &before.2), (pb::concern::Cause::UnknownOutcome, &blue));
+
+    // 20 000 UNKNOWN runs fill an inquiry, and 100 000 troubled ones a timeline.
+    for round in 0..20 {
+        alone.trigger(&red).await;
+        if round < 4 {
+            lose_runs(&alone, ITEMS).await;
+        }
+    }
+    alone.until(|state| state.run_count() > 20 * ITEMS).await;
+    assert_eq!(look("namespaces/blue").await, before);
+    let request = pb::GetTimelineRequest { parent: "namespaces/red".into(), ..Default::default() };
+    assert!(alone.runs().get_timeline(request).await.unwrap().into_inner().partial);
+    alone.stop().await;
 }
