@@ -34,8 +34,9 @@ export function account(name, { periods: all = [], owed_count: owed = 0 }, runs,
   const states = /** @type {Period["state"][]} */ (Object.keys(FORMS)).filter((state) => periods.some((period) => period.state === state));
   const urgency = (/** @type {Period} */ { owing, state }) => Number(Boolean(owing) || state === "UNKNOWN");
   const notable = periods.filter(({ state }) => state !== "SERVED" && state !== "OPEN").reverse().sort((one, other) => urgency(other) - urgency(one));
+  const least = all.some(({ owing, state }) => owing && state === "BLURRED") ? " at least" : "";
   return h("section.account", {},
-    h("h2", {}, "Is the work done?", h("span.soft", {}, owed ? ` ${count(owed, "period is", "periods are")} owed` : "")),
+    h("h2", {}, "Is the work done?", h("span.soft", {}, owed ? `${least} ${count(owed, "period is", "periods are")} owed` : "")),
     isRare ? calendar(periods, runs, fires) : [h("svg.strip", {
       viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", height: HEIGHT, role: "img",
       "aria-label": `The time from ${dayAndClock(from)} to ${dayAndClock(to)} is ${states.map(plain).join(", ")}`,

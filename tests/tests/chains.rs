@@ -71,6 +71,7 @@ async fn each_link_runs_once_after_a_repair_although_the_leader_dies_between_the
     }
     until(&cluster, "run list archive", "SUCCEEDED").await;
     until(&cluster, "run list undo", "SKIPPED").await;
+    until(&cluster, "schedule coverage undo", "its run was not needed").await;
     assert_eq!(
         std::fs::read_to_string(cluster.folder().join("witness")).unwrap(),
         "extract:failed rates extract load check publish tell archive "

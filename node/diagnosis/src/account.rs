@@ -55,6 +55,8 @@ pub(crate) struct Unserved {
     pub(crate) last: UnixMillis,
     /// The number of periods. 0 for a failed trigger, which has none.
     pub(crate) count: u64,
+    /// True if some of the time is blurred. It counts as one period, and may have more.
+    pub(crate) may_be_more: bool,
     pub(crate) since: UnixMillis,
 }
 
@@ -86,6 +88,7 @@ impl Unserved {
             first: at,
             last: at,
             count: 1,
+            may_be_more: owing == Owing::Blurred,
             since: at,
         }
     }
@@ -107,6 +110,7 @@ impl Unserved {
             first: instants(oldest).0,
             last: newest.end,
             count: debts.iter().map(|debt| u64::from(debt.count)).sum(),
+            may_be_more: debts.iter().any(|debt| debt.kind.is_blurred()),
             since: first_end.unwrap_or(oldest.booked_at),
             ..one
         })

@@ -77,7 +77,9 @@ fn row(kind: Kind) -> (Wire, Cause, &'static str) {
         Kind::Missed => (Wire::Owed, Cause::Missed, "owed: no run began"),
         Kind::Paused => (Wire::Excused, Cause::Paused, "excused by a pause"),
         Kind::Frozen => (Wire::Excused, Cause::Frozen, "excused by a freeze"),
-        Kind::Cancelled => (Wire::Excused, Cause::Cancelled, "excused: its run was cancelled"),
+        Kind::Cancelled => {
+            (Wire::Excused, Cause::Cancelled, "excused: its run was not needed, or was cancelled")
+        }
         Kind::Dismissed => (Wire::Excused, Cause::Dismissed, "excused: its debt was dismissed"),
         Kind::Upstream => (Wire::Excused, Cause::Upstream, "excused, like the work that it runs after"),
         Kind::Before => (Wire::Excused, Cause::Before, "excused: before Belfry tracked this schedule"),

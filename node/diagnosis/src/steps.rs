@@ -212,7 +212,7 @@ pub(crate) fn serve(unserved: &Unserved) -> Vec<Step> {
     if !unserved.has_account {
         return steps;
     }
-    let all = counted(*count, "period", "periods");
+    let all = if unserved.may_be_more { "periods".to_owned() } else { counted(*count, "period", "periods") };
     if *count > 1 && unserved.stretch != (*first, *last) {
         steps.push(inspect(schedule, format!("List all {all} that are not served"), "schedule coverage"));
     } else if *count > 1 && *owing != Owing::Blurred {
@@ -220,7 +220,7 @@ pub(crate) fn serve(unserved: &Unserved) -> Vec<Step> {
     }
     let text = match count {
         0 => "If the work is no longer needed, dismiss the failure".to_owned(),
-        1 => "If the work is no longer needed, dismiss the period".to_owned(),
+        1 if !unserved.may_be_more => "If the work is no longer needed, dismiss the period".to_owned(),
         _ => format!("If the work is no longer needed, dismiss all {all}"),
     };
     let command = format!("belfry schedule dismiss {} {} --reason …", short(schedule), range(*first, *last));

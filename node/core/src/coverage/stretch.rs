@@ -54,7 +54,7 @@ pub enum Kind {
     Paused = 3,
     /// Excused by a freeze.
     Frozen = 4,
-    /// Excused, because its run was cancelled.
+    /// Excused, because its run was cancelled, or not needed under `:failed` or `max_runs`.
     Cancelled = 5,
     /// Excused by the word of a person.
     Dismissed = 6,

@@ -62,8 +62,9 @@ pub fn attention(facts: &Facts) -> pb::Attention {
     } else if unserved_schedule_count > 0 {
         let (periods, verb) =
             (counted(unserved_count, "period", "periods"), if unserved_count == 1 { "is" } else { "are" });
+        let least = if reported().any(|(_, unserved)| unserved.may_be_more) { "At least " } else { "" };
         format!(
-            "{periods} of {} {verb} not served.",
+            "{least}{periods} of {} {verb} not served.",
             counted(unserved_schedule_count, "schedule", "schedules")
         )
     } else if is_late {

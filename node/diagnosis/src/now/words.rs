@@ -194,7 +194,8 @@ pub(super) fn unserved(unserved: &Unserved, failures_in_a_row: u32) -> String {
         (None, Owing::Missed) => format!("no run began for {at}"),
         (None, Owing::Blurred) => format!("it is not known which work up to {at} was done"),
     };
-    format!("{schedule} has {periods}: {what}")
+    let least = if unserved.may_be_more { "at least " } else { "" };
+    format!("{schedule} has {least}{periods}: {what}")
 }
 
 /// The state of the run of an unserved period, with its reason.

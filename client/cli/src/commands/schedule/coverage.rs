@@ -67,13 +67,26 @@ impl RangeArgs {
 pub(super) async fn show(context: &Context, args: &CoverageArgs) -> Result<(), Failure> {
     let (name, [from_time, to_time]) = (context.schedule(&args.name)?, args.range.read()?);
     let request = pb::GetCoverageRequest { name: name.clone(), from_time, to_time };
-    let coverage = context.client()?.get_coverage(request).await?;
+    let client = context.client()?;
+    let mut coverage = client.get_coverage(request).await?;
     context.printer.one(&written(&coverage), &name, |printer| {
         let rows: Vec<_> = coverage.periods.iter().map(cells).collect();
         printer.lay_out(&mut Table::new(vec!["AFTER", "UNTIL", "STATE", "PERIODS", "NOTE"]), &rows)
     })?;
+    if coverage.owed_count > 0 && from_time.or(to_time).is_some() {
+        // The count is that of the whole account.
+        coverage =
+            client.get_coverage(pb::GetCoverageRequest { name: name.clone(), ..Default::default() }).await?;
+    }
     if coverage.owed_count > 0 {
         let (name, periods) = (names::shown(&name), counted(coverage.owed_count, "period", "periods"));
+        let is_blurred =
+            coverage.periods.iter().any(|it| it.owing && it.state() == pb::period::State::Blurred);
+        let periods = if is_blurred {
+            format!("at least {periods}: BLURRED time counts as one, and may have more")
+        } else {
+            periods
+        };
         prose(&format!("{name} owes {periods}. `belfry report {name}` says what to do."));
     }
     Ok(())
