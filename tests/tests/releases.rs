@@ -31,6 +31,20 @@ async fn unpack(release: &str) -> Cluster {
     cluster
 }
 
+/// Restores the snapshot, and returns the warnings.
+async fn restore(cluster: &Cluster, flags: &str) -> String {
+    let restore = format!(
+        "cluster snapshot restore {}/snapshot {flags} --node-id 1 --data {} --api {} --peer {}",
+        cluster.folder().display(),
+        cluster.data(1).display(),
+        cluster.endpoint(1).trim_start_matches("https://"),
+        cluster.peer(1),
+    );
+    let ended = cluster.cli(&[1], &restore.split_whitespace().collect::<Vec<_>>()).await.unwrap();
+    assert_eq!(ended.code, Some(0), "{ended:?}");
+    ended.stderr
+}
+
 async fn check_that_the_work_goes_on(mut cluster: Cluster) {
     cluster.start_node(1).unwrap();
     cluster.wait_until_ready(1).await.unwrap();
@@ -88,14 +102,19 @@ async fn a_node_goes_on_with_the_folder_of_a_release() {
 async fn a_node_goes_on_with_the_snapshot_of_a_release() {
     for release in RELEASES {
         let cluster = unpack(release).await;
-        let restore = format!(
-            "cluster snapshot restore {}/snapshot --catch-up --node-id 1 --data {} --api {} --peer {}",
-            cluster.folder().display(),
-            cluster.data(1).display(),
-            cluster.endpoint(1).trim_start_matches("https://"),
-            cluster.peer(1),
-        );
-        cli(&cluster, &restore).await;
+        restore(&cluster, "--catch-up").await;
         check_that_the_work_goes_on(cluster).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_names_the_key_of_channels_and_gives_no_exact_count_of_blurred_periods() {
+    let mut cluster = unpack(RELEASES[0]).await;
+    let key = cli(&cluster, &format!("key show {}/cluster.key", cluster.folder().display())).await;
+    let warnings = restore(&cluster, "").await;
+    assert!(warnings.contains(&format!("cluster key {}: default/team.", key.trim())), "{warnings}");
+    cluster.start_node(1).unwrap();
+    until_at(&cluster, &[1], "report publish", "has at least 1 unserved period").await;
+    let coverage = cluster.cli(&[1], &["schedule", "coverage", "publish", "--since", "1h"]).await.unwrap();
+    assert!(coverage.stderr.contains("owes at least 1 period: BLURRED"), "{coverage:?}");
 }

@@ -9,6 +9,7 @@
 //! - OFFLINE-1 a restored cluster has an id of its own, so that nodes and folders of
 //!   the former one never mix with it.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -179,6 +180,27 @@ pub struct Restored {
     pub tally: RestoreTally,
     /// The accounts of the new cluster. The former cluster may have deleted or narrowed them after the snapshot.
     pub accounts: Vec<RestoredAccount>,
+    /// The channels that need a cluster key. The former cluster may have changed its key after the snapshot.
+    pub sealed_channels: Vec<SealedChannels>,
+}
+
+/// Channels whose secrets are sealed with the same cluster keys.
+#[derive(Clone, PartialEq, Eq, Debug, serde::Serialize)]
+pub struct SealedChannels {
+    /// The fingerprints of the keys. Any of them opens the secrets.
+    pub keys: Vec<String>,
+    /// The channels, as `NAMESPACE/NAME`.
+    pub channels: Vec<String>,
+}
+
+fn sealed_channels(state: &State) -> Vec<SealedChannels> {
+    let mut by_keys = BTreeMap::<Vec<_>, Vec<_>>::new();
+    for (_, channel) in state.channels() {
+        let keys = belfry_trust::sealing_keys(&channel.secrets.sealed).map(|key| key.to_string());
+        by_keys.entry(keys.collect()).or_default().push(channel.key.to_string());
+    }
+    let sealed = by_keys.into_iter().filter(|(keys, _)| !keys.is_empty());
+    sealed.map(|(keys, channels)| SealedChannels { keys, channels }).collect()
 }
 
 /// An account that is valid after a restore.
@@ -239,7 +261,14 @@ pub fn restore(file: &Path, options: &RestoreOptions) -> Result<Restored, Offlin
         .found(&cluster, &log, &checkpoint)
         .map_err(|source| OfflineError::Data { path: options.data.clone(), source })?;
     folder.restored()?;
-    Ok(Restored { cluster_id, summary, skip_until, tally, accounts: accounts(&backup.state, now) })
+    Ok(Restored {
+        cluster_id,
+        summary,
+        skip_until,
+        tally,
+        accounts: accounts(&backup.state, now),
+        sealed_channels: sealed_channels(&backup.state),
+    })
 }
 
 fn stores(folder: DataFolder) -> Result<Stores, OfflineError> {

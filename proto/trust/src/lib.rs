@@ -32,7 +32,7 @@ pub use keys::{ClusterKeys, KEYS_MAX, KeyError};
 #[cfg(feature = "node")]
 pub use node::{Accepted, Authority, CertificateError, NodeTls, OwnCertificate};
 #[cfg(feature = "node")]
-pub use seal::{is_sealed_by, seal, unseal};
+pub use seal::{is_sealed_by, seal, sealing_keys, unseal};
 pub use statement::{STATEMENT_LASTS, StatementError};
 pub use text::text_of;
 pub use tls::{BadAuthority, HandshakeError, TrustedNodes, trusted_keys};

@@ -43,7 +43,12 @@ pub fn unseal(keys: Option<&ClusterKeys>, owner: &str, sealed: &[u8]) -> Option<
 
 /// Returns true if exactly these keys have sealed a secret.
 pub fn is_sealed_by(keys: &ClusterKeys, sealed: &[u8]) -> bool {
-    copies(sealed).map(|(fingerprint, _)| fingerprint).eq(keys.fingerprints())
+    sealing_keys(sealed).eq(keys.fingerprints())
+}
+
+/// The keys that can open a secret. A cluster without a key leaves none.
+pub fn sealing_keys(sealed: &[u8]) -> impl Iterator<Item = Fingerprint> {
+    copies(sealed).map(|(fingerprint, _)| fingerprint)
 }
 
 fn copies(sealed: &[u8]) -> impl Iterator<Item = (Fingerprint, &[u8])> {

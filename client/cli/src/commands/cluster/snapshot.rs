@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use belfry_sdk::pb;
 use belfry_server::offline::{
-    self, Missed, OfflineError, RestoreOptions, Restored, RestoredAccount, Summary,
+    self, Missed, OfflineError, RestoreOptions, Restored, RestoredAccount, SealedChannels, Summary,
 };
 use belfry_timing::{TimeZone, format_time, parse_time};
 use clap::{Args, Subcommand};
@@ -265,7 +265,7 @@ fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
         missed,
         drop_tokens: args.drop_tokens,
     };
-    let Restored { cluster_id, summary, skip_until, tally, accounts } =
+    let Restored { cluster_id, summary, skip_until, tally, accounts, sealed_channels } =
         offline::restore(&series::resolve(&args.file)?, &options)?;
     let document = serde_json::json!({
         "cluster_id": cluster_id,
@@ -277,6 +277,7 @@ fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
         "running": tally.running,
         "paused_backfills": tally.paused_backfills,
         "accounts": accounts,
+        "sealed_channels": sealed_channels,
         "dropped_tokens": tally.dropped_tokens,
     });
     context.printer.one(&document, &cluster_id, |printer| {
@@ -315,6 +316,14 @@ fn restore(context: &Context, args: &RestoreArgs) -> Result<(), Failure> {
         prose(&format!(
             "warning: these accounts have the permissions that they had in the snapshot, even if they were deleted or \
              changed later: check `belfry account list`. {tokens}"
+        ));
+    }
+    for SealedChannels { keys, channels } in &sealed_channels {
+        prose(&format!(
+            "warning: these channels send nothing unless security.key_file has the cluster key {}: {}. Check with \
+             `belfry key show FILE`. If that key is gone, give their secrets again with `belfry channel set`",
+            keys.join(" or "),
+            channels.join(", ")
         ));
     }
     prose(&format!(
