@@ -104,7 +104,7 @@ pub enum ClientError {
         cause: Option<Box<ClientError>>,
     },
     /// Any other status that a node answered.
-    #[error("{}: {}", code_words(.0.code()), .0.message())]
+    #[error("{}", status_words(.0))]
     Other(Box<Status>),
 }
 
@@ -309,11 +309,17 @@ fn advice(request_id: Option<&str>) -> String {
     }
 }
 
+fn status_words(status: &Status) -> String {
+    let words = code_words(status.code());
+    if status.message().is_empty() { words.to_owned() } else { format!("{words}: {}", status.message()) }
+}
+
 /// Descriptions of the codes that have no variant of their own.
 fn code_words(code: Code) -> &'static str {
     match code {
         Code::Unimplemented => {
-            "the node does not know this call, its release may be older or this is not its API port"
+            "the node does not know this call, which may need a higher feature level: upgrade every node (`belfry cluster \
+             members` shows their levels), or check that this is an API port"
         }
         Code::Internal | Code::DataLoss => "the node failed, see its log",
         Code::Cancelled => "the call was cancelled",
@@ -382,5 +388,11 @@ mod tests {
         let error = ClientError::refused(status);
         assert!(matches!(&error, ClientError::NotFound(refusal) if refusal.message == "no such schedule"));
         assert!(error.fields().is_empty());
+    }
+
+    #[test]
+    fn an_unknown_call_points_to_the_feature_level() {
+        let text = ClientError::refused(Status::unimplemented("")).to_string();
+        assert!(text.contains("feature level: upgrade every node") && text.ends_with("API port"), "{text}");
     }
 }
