@@ -12,6 +12,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
+use belfry_core::State;
 use belfry_core::digest::Digest;
 use belfry_core::state::{BlockId, Record, digest_of};
 use belfry_internal as pb;
@@ -185,6 +186,9 @@ impl Checkpoints {
                 if let Some(head) = this.head().filter(|head| head.applied == shared.applied()) {
                     return Ok(head);
                 }
+                if shared.read(State::knows_level_8) {
+                    this.port.allow_steps();
+                }
                 this.commit(shared.cut(|records| written(&records))?, &mut digests)
             })
             .await
@@ -214,11 +218,13 @@ impl Checkpoints {
         let (this, shared) = (self.clone(), shared.clone());
         self.offload
             .run(move || {
-                let (state, fresh) = read_state(file.blocks()?)?;
                 let head = &file.head;
-                head.must_have(fresh.total)?;
+                // The disk comes first, as the file is verified (SNAP-2). A node without memory for two states then
+                // starts again with the new one, instead of failing at each snapshot.
                 let replaced = this.port.replace(head.encode(), &mut file.blocks()?);
                 replaced.map_err(failed("replace the checkpoint by a snapshot"))?;
+                let (state, fresh) = read_state(file.blocks()?)?;
+                head.must_have(fresh.total)?;
                 *digests = fresh;
                 tracing::info!(
                     index = head.index(),

@@ -69,6 +69,17 @@ pub enum StoreError {
         /// The request, and the contradiction.
         what: String,
     },
+    /// The storage engine panicked in a write. The next start finds a whole checkpoint (STORE-4).
+    #[error(
+        "the storage engine gave up writing to {}: {said}; keep the data folder, and start the node again",
+        path.display()
+    )]
+    Interrupted {
+        /// The folder of the store.
+        path: PathBuf,
+        /// The message of the panic.
+        said: String,
+    },
     /// An earlier failure was final (STORE-3).
     #[error("the store stopped at an earlier failure: {0}")]
     Failed(Arc<StoreError>),
@@ -98,6 +109,7 @@ impl StoreError {
             StoreError::Damaged { .. } | StoreError::Foreign { .. } => io::ErrorKind::InvalidData,
             StoreError::NewerFormat { .. } => io::ErrorKind::Unsupported,
             StoreError::Misuse { .. } => io::ErrorKind::InvalidInput,
+            StoreError::Interrupted { .. } => io::ErrorKind::Other,
             StoreError::Failed(first) => first.kind(),
             StoreError::Closed(_) => io::ErrorKind::BrokenPipe,
         }
@@ -122,6 +134,7 @@ fn io_advice(source: &io::Error) -> &'static str {
         io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => {
             "make the data folder writable for this user, then start the node again"
         }
+        io::ErrorKind::OutOfMemory => "give the node more memory, then start it again",
         // Some kernels refuse to read the place of a failed write for as long as the file system stays mounted.
         _ if source.raw_os_error() == Some(nix::libc::EIO) => {
             "check the disk, remount its file system, then start the node again"

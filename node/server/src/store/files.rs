@@ -2,7 +2,7 @@
 //! from the disk itself.
 
 use std::fs::{self, DirBuilder, File};
-use std::io::{self, Write};
+use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
@@ -69,11 +69,19 @@ pub(super) fn read_from_disk(path: &Path) -> Result<(), StoreError> {
 
 /// Creates or replaces `path`. After a crash it holds the old content or the new one, never a part.
 pub(super) fn write_whole(path: &Path, content: &[u8]) -> Result<(), StoreError> {
+    write_whole_by(path, |out| out.write_all(content))
+}
+
+/// Does what [`write_whole`] does, for content that comes in pieces.
+pub(super) fn write_whole_by(
+    path: &Path,
+    write: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>,
+) -> Result<(), StoreError> {
     let fresh = fresh_name(path);
     let written = || -> io::Result<()> {
-        let mut file = File::create(&fresh)?;
-        file.write_all(content)?;
-        file.sync_all()
+        let mut out = BufWriter::new(File::create(&fresh)?);
+        write(&mut out)?;
+        out.into_inner().map_err(io::IntoInnerError::into_error)?.sync_all()
     };
     written().map_err(StoreError::io("write", &fresh))?;
     fs::rename(&fresh, path).map_err(StoreError::io("put in place", path))?;

@@ -17,7 +17,7 @@
 //!   failed sync the content of the disk is unknown, and the system may go on showing data that never reached
 //!   it. Only a new process recovers. It opens the data folder, which makes it read the disk (FOLDER-7). Data
 //!   that is missing there was never acknowledged.
-//! - STORE-4 a checkpoint is stored completely or not at all.
+//! - STORE-4 a checkpoint is stored completely or not at all, whatever ends its write.
 //! - STORE-5 no content of a file makes a store panic.
 
 mod checkpoint;
@@ -157,6 +157,10 @@ pub trait CheckpointPort: Send + Sync + 'static {
     /// Sets the head and changes the named blocks; `None` removes one. Either all of it happens or nothing,
     /// and it is durable on return (STORE-4).
     fn commit(&self, head: Bytes, changed: Vec<(BlockKey, Option<Bytes>)>) -> io::Result<()>;
+
+    /// Allows later commits to be written in steps, which needs less memory. Releases below feature level 8 cannot
+    /// open a store that was left between two steps.
+    fn allow_steps(&self) {}
 
     /// Replaces everything, for a snapshot that was installed. After a crash either the old or the new
     /// checkpoint is there.

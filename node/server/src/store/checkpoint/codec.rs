@@ -61,12 +61,12 @@ pub(super) fn parse_pointer_value(value: &[u8]) -> Option<(u32, Option<u64>)> {
     Some((u32::from_le_bytes(*format), generation.try_into().ok().map(u64::from_le_bytes)))
 }
 
-fn seal(key: &[u8], start: &[u8], rest: &[u8]) -> Vec<u8> {
+pub(super) fn seal(key: &[u8], start: &[u8], rest: &[u8]) -> Vec<u8> {
     let crc = crc32c::crc32c_append(crc32c::crc32c_append(crc32c::crc32c(key), start), rest);
     [&crc.to_le_bytes(), start, rest].concat()
 }
 
-fn unseal<'a>(key: &[u8], sealed: &'a [u8]) -> Option<&'a [u8]> {
+pub(super) fn unseal<'a>(key: &[u8], sealed: &'a [u8]) -> Option<&'a [u8]> {
     let (crc, value) = sealed.split_first_chunk()?;
     let expected = crc32c::crc32c_append(crc32c::crc32c(key), value);
     (u32::from_le_bytes(*crc) == expected).then_some(value)

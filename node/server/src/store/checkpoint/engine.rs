@@ -2,6 +2,8 @@
 //! (CHECK-4), freeing (CHECK-6), and the translation of its errors.
 
 use std::fs::File;
+use std::io;
+use std::mem::ManuallyDrop;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
-use super::codec;
+use super::{codec, journal};
 use crate::store::{BlockKey, StoreError, files};
 
 /// Small, because everything is read once at start, and later only values that are written anew. A large
@@ -21,8 +23,9 @@ const SEGMENT_BYTES: usize = 4 << 20;
 /// Most values of a leaf. sled splits one at more than 16, and a few more may arrive before that.
 const LEAF_VALUES_MAX: usize = 20;
 /// The largest value that we store. A leaf full of them, with keys and headers, still fits into a
-/// quarter of a segment.
-pub(super) const CHUNK_BYTES: usize = 48 << 10;
+/// quarter of a segment. Small values also bound sled's cache, which evicts only after some 16 000 accesses, whatever
+/// their size. Readers take values of any size.
+pub(super) const CHUNK_BYTES: usize = 8 << 10;
 const _: () = assert!((CHUNK_BYTES + 64) * LEAF_VALUES_MAX < SEGMENT_BYTES / 4);
 /// Longest wait for sled's own threads to release its file. They take milliseconds.
 const LET_GO_MAX: Duration = Duration::from_secs(5);
@@ -30,15 +33,31 @@ const LET_GO_MAX: Duration = Duration::from_secs(5);
 /// schedules takes fewer.
 const FREE_STEPS_MAX: u32 = 10_000;
 const TREE_PREFIX: &str = "blocks-";
+/// The beginning of the message of sled's panic when it gets no memory.
+const NO_MEMORY: &str = "failed to allocate";
 
+/// Keys with their new values. `None` removes one.
+pub(super) type Writes = Vec<(sled::IVec, Option<sled::IVec>)>;
+
+/// The open database. Clones share it.
+#[derive(Clone)]
 pub(super) struct Engine {
-    folder: PathBuf,
+    pub(super) folder: PathBuf,
     db: sled::Db,
 }
 
 impl std::fmt::Debug for Engine {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Engine").field("folder", &self.folder).finish_non_exhaustive()
+    }
+}
+
+impl Drop for Engine {
+    fn drop(&mut self) {
+        // The last handle of a tree flushes it. After a panic that would wait for ever (CHECK-4).
+        if std::thread::panicking() {
+            std::mem::forget(self.db.clone());
+        }
     }
 }
 
@@ -68,7 +87,7 @@ impl Engine {
     }
 
     /// Durably makes the tree of `generation` the one that counts (CHECK-3).
-    pub(super) fn point_at(&mut self, generation: u64) -> Result<(), StoreError> {
+    pub(super) fn point_at(&self, generation: u64) -> Result<(), StoreError> {
         let written = self.db.insert(codec::POINTER_KEY, codec::pointer_value(generation));
         written.map_err(|error| self.error("write to", error))?;
         self.make_durable()
@@ -95,7 +114,11 @@ impl Engine {
     pub(super) fn drop_trees_but(&self, generation: u64) -> Result<(), StoreError> {
         let kept = tree_name(generation);
         for name in self.trees().iter().filter(|name| name.as_ref() != kept.as_bytes()) {
-            self.db.drop_tree(name).map_err(|error| self.error("tidy up", error))?;
+            // The database lets go of the tree, and a panic must not drop its last handle (CHECK-4).
+            let handle = ManuallyDrop::new(self.db.open_tree(name));
+            let dropped = self.db.drop_tree(name);
+            drop(ManuallyDrop::into_inner(handle));
+            dropped.map_err(|error| self.error("tidy up", error))?;
         }
         Ok(())
     }
@@ -116,22 +139,38 @@ impl Engine {
         names.filter(|name| name.starts_with(TREE_PREFIX.as_bytes())).collect()
     }
 
-    /// The number of chunks in a block, or 0 if there is no such block.
-    pub(super) fn read_chunk_count(&self, tree: &sled::Tree, block: BlockKey) -> Result<u32, StoreError> {
-        let key = codec::chunk_key(block, 0);
-        let Some(value) = tree.get(key).map_err(|error| self.error("read", error))? else { return Ok(0) };
-        match codec::parse_chunk_value(&key, &value) {
-            Some((chunks, _)) => Ok(chunks),
-            None => Err(self.damaged(format!("the value at key {key:02x?} is not what was written"))),
-        }
+    /// The keys of a block's chunks, from number `first` on. After a torn batch they may have gaps.
+    pub(super) fn read_chunk_keys(
+        &self,
+        tree: &sled::Tree,
+        block: BlockKey,
+        first: u32,
+    ) -> Result<Vec<sled::IVec>, StoreError> {
+        let chunks = tree.range(codec::chunk_key(block, first)..=codec::chunk_key(block, u32::MAX));
+        chunks.keys().collect::<Result<_, _>>().map_err(|error| self.error("read", error))
     }
 
-    pub(super) fn apply(&self, tree: &sled::Tree, batch: sled::Batch) -> Result<(), StoreError> {
-        tree.apply_batch(batch).map_err(|error| self.error("write to", error))
+    /// Writes one batch durably. After a failure the tree may have any part of it.
+    ///
+    /// Each batch needs its own sync, because the next one may reuse the room that this one has freed.
+    pub(super) fn apply(&self, tree: &sled::Tree, writes: Writes) -> Result<(), StoreError> {
+        #[cfg(test)]
+        super::tests::tear_if_due(tree, &writes);
+        let mut batch = sled::Batch::default();
+        for (key, value) in writes {
+            match value {
+                Some(value) => batch.insert(key, value),
+                None => batch.remove(key),
+            }
+        }
+        tree.apply_batch(batch).map_err(|error| self.error("write to", error))?;
+        self.make_durable()?;
+        free_replaced();
+        Ok(())
     }
 
     /// Makes everything written so far survive a power cut (CHECK-1).
-    pub(super) fn make_durable(&mut self) -> Result<(), StoreError> {
+    pub(super) fn make_durable(&self) -> Result<(), StoreError> {
         self.db.flush().map_err(|error| self.error("flush", error))?;
         let file = self.folder.join("db");
         File::open(&file).and_then(|file| file.sync_all()).map_err(StoreError::io("sync", &file))?;
@@ -147,12 +186,13 @@ impl Engine {
     }
 }
 
-/// Removes the index that a former start did not finish (CHECK-7). sled keeps the one before it until the new one is
-/// complete and renamed.
-fn remove_unfinished(folder: &Path) -> std::io::Result<()> {
+/// Removes a journal that was not finished, and the index that a former start did not finish (CHECK-7). sled keeps the
+/// index before it until the new one is complete and renamed.
+fn remove_unfinished(folder: &Path) -> io::Result<()> {
+    let journal = files::fresh_name(&folder.join(journal::NAME));
     for entry in std::fs::read_dir(folder)? {
         let path = entry?.path();
-        if path.extension().is_some_and(|extension| extension == "generating") {
+        if path == journal || path.extension().is_some_and(|extension| extension == "generating") {
             std::fs::remove_file(path)?;
         }
     }
@@ -262,11 +302,24 @@ impl Iterator for StoredBlocks {
 
 /// Runs `call`, and reports a panic of the engine as the damage that caused it (CHECK-4).
 pub(super) fn fenced<T>(path: &Path, call: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
+    let damaged = |said| StoreError::damaged(path, None, format!("the storage engine gave up: {said}"));
+    fenced_as(path, call, damaged)
+}
+
+/// Runs `call`, and reports a panic of the engine as `error` does, unless the engine lacked memory.
+pub(super) fn fenced_as<T>(
+    path: &Path,
+    call: impl FnOnce() -> Result<T, StoreError>,
+    error: impl FnOnce(String) -> StoreError,
+) -> Result<T, StoreError> {
     // Unwind safety: after a panic the store is not opened at all, has failed for good, or is only read.
     catch_unwind(AssertUnwindSafe(call)).unwrap_or_else(|panic| {
         let said = panic.downcast_ref::<String>().map(String::as_str);
         let said = said.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("it did not say why");
-        Err(StoreError::damaged(path, None, format!("the storage engine gave up: {said}")))
+        if said.starts_with(NO_MEMORY) {
+            return Err(StoreError::io("write to", path)(io::ErrorKind::OutOfMemory.into()));
+        }
+        Err(error(said.to_owned()))
     })
 }
 

@@ -4,22 +4,27 @@
 //!  default tree   "generation" ─► n                          the pointer: which tree counts
 //!  tree "blocks-n" "head"      ─► the caller's head
 //!                  kind, number, chunk ─► part of a block    each value with a checksum over key and value
+//!  file "journal"                                            the commit that is under way
 //! ```
-//! - CHECK-1 a commit is one atomic batch with its head. We flush it and then sync it ourselves, because
-//!   `sled` syncs ranges of its file without the file's size.
+//! - CHECK-1 a commit is durable in the journal before `sled` gets any of it, and the next start finishes it from
+//!   there. A batch of `sled` is atomic only if the process is killed: after a panic or an error, half of it stays. We
+//!   flush each batch and then sync it ourselves, because `sled` syncs ranges of its file without the file's size.
 //! - CHECK-2 no node of `sled` grows into a blob file. So blocks are cut into chunks, and segments are
 //!   large (`engine`). `sled` never syncs blob files, and they break it when the power is cut. Without a
 //!   sync of our own none of 6 cuts left a store that opens. With one, 6 of 40 cuts still left blocks of
 //!   two checkpoints.
 //! - CHECK-3 a replacement is written as a new tree. It counts once the pointer has moved to it, in
 //!   one durable write.
-//! - CHECK-4 `sled` panics on some damage. Every call to it is fenced, and a panic is reported as damage.
+//! - CHECK-4 `sled` panics on some damage, and when it gets no memory. Every call to it is fenced. After a panic in a
+//!   write it stays open until the process ends, because closing it would wait for the buffer that the panic has lost.
 //! - CHECK-5 a closed folder can be opened again at once. `sled`'s own threads hold its file for a moment
 //!   longer, and `close` waits for them.
 //! - CHECK-6 a commit frees the memory that it has replaced, unless a reader still needs it. `sled` frees
 //!   memory by epochs, which pass only while it is called.
 //! - CHECK-7 a start that is killed, or finds the disk full, leaves a store that opens. `sled` writes an index at each
 //!   start, and would take its own half-written file for damage at every later one.
+//! - CHECK-8 releases below feature level 8 ignore the journal. While one of them may open the store, a commit is one
+//!   batch. A journal counts only for the checkpoint that it names, because such a release may have written others since.
 //!
 //! `sled` may silently go back to an older checkpoint when its file is damaged. This module cannot notice
 //! that. Its caller compares the head with the log ([`DataFolder::verify`](super::DataFolder::verify)), and
@@ -27,6 +32,7 @@
 
 mod codec;
 mod engine;
+mod journal;
 
 #[cfg(test)]
 mod tests;
@@ -38,10 +44,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 
 use super::{BlockKey, Blocks, CheckpointPort, StoreError};
-use engine::{CHUNK_BYTES, Engine, StoredBlocks, fenced};
+use engine::{CHUNK_BYTES, Engine, StoredBlocks, Writes, fenced, fenced_as};
+use journal::{Change, Journal};
 
-/// Bytes of a replacement that go into one batch of `sled`.
-const REPLACE_BATCH_BYTES: usize = 4 << 20;
+/// Bytes of blocks in one batch of `sled`, which holds several times as much in memory until the batch ends.
+const STEP_BYTES: usize = 4 << 20;
 
 /// [`CheckpointPort`] on `sled`.
 #[derive(Debug)]
@@ -82,7 +89,14 @@ impl SledCheckpoint {
     fn write(&self, write: impl FnOnce(&mut Opened) -> Result<(), StoreError>) -> Result<(), StoreError> {
         let mut state = self.lock();
         let outcome = match &mut *state {
-            State::Open(opened) => fenced(&self.path, || write(opened)),
+            State::Open(opened) => {
+                let write = || {
+                    // A panic drops this clone, which then keeps the database open (CHECK-4).
+                    let _engine = opened.engine.clone();
+                    write(opened)
+                };
+                fenced_as(&self.path, write, |said| StoreError::Interrupted { path: self.path.clone(), said })
+            }
             State::Failed(_, cause) => return Err(StoreError::Failed(cause.clone())),
             State::Closed => return Err(StoreError::Closed(self.path.clone())),
         };
@@ -110,6 +124,12 @@ impl CheckpointPort for SledCheckpoint {
         Ok(self.write(|opened| opened.commit(&head, changed))?)
     }
 
+    fn allow_steps(&self) {
+        if let State::Open(opened) = &mut *self.lock() {
+            opened.commit_step_bytes = STEP_BYTES;
+        }
+    }
+
     fn replace(
         &self,
         head: Bytes,
@@ -126,7 +146,7 @@ impl CheckpointPort for SledCheckpoint {
     fn close(&self) -> io::Result<()> {
         let state = std::mem::replace(&mut *self.lock(), State::Closed);
         match state {
-            State::Open(mut opened) => {
+            State::Open(opened) => {
                 let durable = fenced(&self.path, || opened.engine.make_durable());
                 drop(opened);
                 engine::wait_until_let_go(&self.path);
@@ -143,11 +163,13 @@ struct Opened {
     engine: Engine,
     generation: u64,
     blocks: sled::Tree,
+    /// Bytes of a commit that go into one batch (CHECK-8).
+    commit_step_bytes: usize,
 }
 
 impl Opened {
     fn open(folder: &Path) -> Result<Opened, StoreError> {
-        let mut engine = Engine::open(folder)?;
+        let engine = Engine::open(folder)?;
         let generation = match engine.read_pointer()? {
             Some(generation) if engine.has_tree(generation) => generation,
             Some(_) => return Err(engine.damaged("the tree of its checkpoint is missing")),
@@ -159,20 +181,34 @@ impl Opened {
         let blocks = engine.open_tree(generation)?;
         engine.drop_trees_but(generation)?;
         engine.point_at(generation)?;
-        Ok(Opened { engine, generation, blocks })
+        let opened = Opened { engine, generation, blocks, commit_step_bytes: usize::MAX };
+        if Journal::exists(folder)? {
+            tracing::info!("the last checkpoint was interrupted: finishing it");
+            // Always in steps: a lack of memory may have ended the commit.
+            opened.finish(STEP_BYTES)?;
+        }
+        Ok(opened)
     }
 
-    fn commit(&mut self, head: &[u8], changed: Vec<(BlockKey, Option<Bytes>)>) -> Result<(), StoreError> {
-        let mut batch = sled::Batch::default();
-        for (key, block) in changed {
-            let former = self.engine.read_chunk_count(&self.blocks, key)?;
-            put(&mut batch, key, block.as_deref(), former);
+    fn commit(&self, head: &[u8], changed: Vec<Change>) -> Result<(), StoreError> {
+        let former = self.engine.read_head(&self.blocks)?;
+        Journal::write(&self.engine.folder, former.as_deref(), head, changed)?;
+        self.finish(self.commit_step_bytes)
+    }
+
+    /// Moves the commit of the journal into the tree, which may have any part of it already (CHECK-1).
+    fn finish(&self, step_bytes: usize) -> Result<(), StoreError> {
+        let mut journal = Journal::open(&self.engine.folder)?;
+        let head = self.engine.read_head(&self.blocks)?;
+        // CHECK-8.
+        if head == journal.former || head.as_ref() == Some(&journal.head) {
+            let mut steps = Steps::new(&self.engine, &self.blocks, step_bytes);
+            while let Some((key, block)) = journal.read_change()? {
+                steps.put(key, block.as_deref())?;
+            }
+            steps.end(&journal.head)?;
         }
-        batch.insert(codec::HEAD_KEY, codec::head_value(head));
-        self.engine.apply(&self.blocks, batch)?;
-        self.engine.make_durable()?;
-        engine::free_replaced();
-        Ok(())
+        journal.remove()
     }
 
     /// The inner error comes from the source of the blocks. Nothing has changed then.
@@ -188,7 +224,6 @@ impl Opened {
             engine::free_replaced();
             return Ok(Err(error));
         }
-        self.engine.make_durable()?;
         self.engine.point_at(generation)?;
         (self.generation, self.blocks) = (generation, tree);
         self.engine.drop_trees_but(generation)?;
@@ -202,38 +237,63 @@ impl Opened {
         head: &[u8],
         blocks: &mut dyn Iterator<Item = io::Result<(BlockKey, Bytes)>>,
     ) -> Result<io::Result<()>, StoreError> {
-        let (mut batch, mut batch_bytes) = (sled::Batch::default(), 0);
+        let mut steps = Steps::new(&self.engine, tree, STEP_BYTES);
         for block in blocks {
-            let (key, block) = match block {
-                Ok(block) => block,
+            match block {
+                Ok((key, block)) => steps.put(key, Some(&block))?,
                 Err(error) => return Ok(Err(error)),
-            };
-            put(&mut batch, key, Some(&block), 0);
-            batch_bytes += block.len();
-            if batch_bytes >= REPLACE_BATCH_BYTES {
-                self.engine.apply(tree, std::mem::take(&mut batch))?;
-                batch_bytes = 0;
             }
         }
-        batch.insert(codec::HEAD_KEY, codec::head_value(head));
-        self.engine.apply(tree, batch)?;
-        Ok(Ok(()))
+        steps.end(head).map(Ok)
     }
 }
 
-/// Adds a block in chunks, or removes it. Removes those of its `former` chunks that are left over.
-fn put(batch: &mut sled::Batch, key: BlockKey, block: Option<&[u8]>, former: u32) {
-    let parts: Vec<&[u8]> = match block {
-        Some([]) => vec![&[]],
-        Some(block) => block.chunks(CHUNK_BYTES).collect(),
-        None => Vec::new(),
-    };
-    let count = u32::try_from(parts.len()).expect("a block is smaller than 2^32 chunks");
-    for (part, number) in parts.into_iter().zip(0..) {
-        let key = codec::chunk_key(key, number);
-        batch.insert(&key, codec::chunk_value(&key, count, part));
+/// Writes blocks into a tree, in batches of a limited size.
+struct Steps<'a> {
+    engine: &'a Engine,
+    tree: &'a sled::Tree,
+    writes: Writes,
+    bytes: usize,
+    bytes_max: usize,
+}
+
+impl<'a> Steps<'a> {
+    fn new(engine: &'a Engine, tree: &'a sled::Tree, bytes_max: usize) -> Self {
+        Self { engine, tree, writes: Writes::new(), bytes: 0, bytes_max }
     }
-    for number in count..former {
-        batch.remove(&codec::chunk_key(key, number));
+
+    /// Adds a block in chunks, or removes it. Removes the former chunks that are left over.
+    fn put(&mut self, key: BlockKey, block: Option<&[u8]>) -> Result<(), StoreError> {
+        let parts: Vec<&[u8]> = match block {
+            Some([]) => vec![&[]],
+            Some(block) => block.chunks(CHUNK_BYTES).collect(),
+            None => Vec::new(),
+        };
+        let count = u32::try_from(parts.len()).expect("a block is smaller than 2^32 chunks");
+        for left_over in self.engine.read_chunk_keys(self.tree, key, count)? {
+            // sled reads and rewrites the neighbours of a removed chunk, so it counts like a written one.
+            self.push(&left_over, None, CHUNK_BYTES)?;
+        }
+        for (part, number) in parts.into_iter().zip(0..) {
+            let key = codec::chunk_key(key, number);
+            self.push(&key, Some(codec::chunk_value(&key, count, part)), part.len())?;
+        }
+        Ok(())
+    }
+
+    /// Writes the rest with the head.
+    fn end(mut self, head: &[u8]) -> Result<(), StoreError> {
+        self.push(codec::HEAD_KEY, Some(codec::head_value(head)), head.len())?;
+        self.engine.apply(self.tree, self.writes)
+    }
+
+    fn push(&mut self, key: &[u8], value: Option<Vec<u8>>, bytes: usize) -> Result<(), StoreError> {
+        if self.bytes >= self.bytes_max {
+            self.engine.apply(self.tree, std::mem::take(&mut self.writes))?;
+            self.bytes = 0;
+        }
+        self.writes.push((key.into(), value.map(Into::into)));
+        self.bytes += bytes;
+        Ok(())
     }
 }

@@ -1,10 +1,38 @@
 //! The store on real files: commits and replacements cut off, flipped bits, lost values.
 
+use std::cell::Cell;
 use std::fs;
 
 use super::*;
 use crate::store::conformance::{content, key};
 use crate::store::wal::tests::copy_of;
+
+thread_local! {
+    /// Writes that still reach the disk before the engine panics.
+    static TEAR_AFTER: Cell<Option<usize>> = const { Cell::new(None) };
+}
+
+/// Leaves a part of a batch on the disk and panics, as sled does without memory. sled keeps no order within a batch, so
+/// the part is its end, with the head.
+pub(super) fn tear_if_due(tree: &sled::Tree, writes: &Writes) {
+    let Some(left) = TEAR_AFTER.get() else { return };
+    TEAR_AFTER.set(left.checked_sub(writes.len()));
+    if left < writes.len() {
+        for (key, value) in writes.iter().rev().take(left) {
+            tree.fetch_and_update(key, |_| value.clone()).unwrap();
+        }
+        tree.flush().unwrap();
+        panic!("torn");
+    }
+}
+
+/// Runs `write` with a panic after so many writes. Returns its error, or `None` if it needs no more writes.
+fn torn<T, E: ToString>(after: usize, write: impl FnOnce() -> Result<T, E>) -> Option<String> {
+    TEAR_AFTER.set(Some(after));
+    let error = write().err();
+    TEAR_AFTER.set(None);
+    error.map(|error| error.to_string())
+}
 
 fn store() -> (tempfile::TempDir, SledCheckpoint) {
     let folder = tempfile::tempdir().unwrap();
@@ -184,4 +212,87 @@ fn the_first_failed_write_is_final() {
     let later = store.commit(Bytes::from_static(b"head"), vec![]).unwrap_err();
     assert_eq!(first.to_string(), later.to_string());
     assert!(store.head().is_err());
+}
+
+/// Blocks of so many chunks, filled with one byte. A block of none is removed.
+fn blocks_of(byte: u8, chunks: &[usize]) -> Vec<Change> {
+    let block = |chunks: usize| Some(vec![byte; chunks.checked_sub(1)? * CHUNK_BYTES + 1].into());
+    (0..).zip(chunks).map(|(number, chunks)| (key(1, number), block(*chunks))).collect()
+}
+
+fn present(changed: Vec<Change>) -> Vec<(BlockKey, Bytes)> {
+    changed.into_iter().filter_map(|(key, block)| Some((key, block?))).collect()
+}
+
+#[test]
+fn check_1_a_commit_that_is_torn_at_any_write_is_finished_by_the_next_start() {
+    // One block shrinks, one grows, one goes and one comes.
+    let (former, changed) = (blocks_of(1, &[3, 1, 2]), blocks_of(2, &[1, 2, 0, 1]));
+    for step_bytes in [usize::MAX, 2 * CHUNK_BYTES] {
+        let is_torn = |after: &usize| {
+            let (folder, store) = store();
+            store.commit("1".into(), former.clone()).unwrap();
+            with_opened(&store, |opened| opened.commit_step_bytes = step_bytes);
+            let Some(error) = torn(*after, || store.commit("2".into(), changed.clone())) else {
+                return false;
+            };
+            assert!(error.contains("keep the data folder"), "{error}");
+            // The first start is torn, too.
+            let folder = copy_of(folder.path());
+            torn(after % 4, || SledCheckpoint::open(folder.path())).unwrap();
+            let folder = copy_of(folder.path());
+            let found = content(&SledCheckpoint::open(folder.path()).unwrap());
+            assert!(found == (Some("2".into()), present(changed.clone())), "after {after} writes");
+            assert!(!Journal::exists(folder.path()).unwrap());
+            true
+        };
+        assert_eq!((0..).take_while(is_torn).count(), 9);
+    }
+}
+
+#[test]
+fn check_3_a_replacement_that_is_torn_at_any_write_never_happened() {
+    for after in 0..4 {
+        let (folder, store) = store();
+        commit(&store, 1, 100);
+        let expected = content(&store);
+        let mut blocks = present(blocks_of(2, &[2, 1])).into_iter().map(Ok);
+        torn(after, || store.replace("2".into(), &mut blocks)).unwrap();
+        let folder = copy_of(folder.path());
+        assert_eq!(content(&SledCheckpoint::open(folder.path()).unwrap()), expected);
+    }
+}
+
+#[test]
+fn check_8_an_unfinished_journal_and_that_of_an_older_checkpoint_are_dropped() {
+    let (folder, store) = store();
+    commit(&store, 3, 100);
+    let expected = content(&store);
+    store.close().unwrap();
+    Journal::write(folder.path(), Some(b"1"), b"2", blocks_of(2, &[1])).unwrap();
+    let unfinished = folder.path().join("journal.new");
+    fs::write(&unfinished, "half").unwrap();
+    assert_eq!(content(&SledCheckpoint::open(folder.path()).unwrap()), expected);
+    assert!(!Journal::exists(folder.path()).unwrap() && !unfinished.exists());
+}
+
+#[test]
+fn a_journal_that_is_cut_or_has_a_flipped_bit_is_damage() {
+    let folder = tempfile::tempdir().unwrap();
+    Journal::write(folder.path(), None, b"1", blocks_of(1, &[1, 0])).unwrap();
+    let path = folder.path().join(journal::NAME);
+    let whole = fs::read(&path).unwrap();
+    let read = |bytes: &[u8]| {
+        fs::write(&path, bytes).unwrap();
+        let mut journal = Journal::open(folder.path())?;
+        std::iter::from_fn(|| journal.read_change().transpose()).collect::<Result<Vec<_>, _>>()
+    };
+    assert_eq!(read(&whole).unwrap(), blocks_of(1, &[1, 0]));
+    for at in 0..whole.len() {
+        let mut flipped = whole.clone();
+        flipped[at] ^= 8;
+        assert!(matches!(read(&flipped), Err(StoreError::Damaged { .. })), "byte {at}");
+        assert!(matches!(read(&whole[..at]), Err(StoreError::Damaged { .. })), "cut at {at}");
+    }
+    assert!(matches!(SledCheckpoint::open(folder.path()), Err(StoreError::Damaged { .. })));
 }
