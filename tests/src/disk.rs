@@ -66,6 +66,13 @@ impl SmallDisk {
         Ok(())
     }
 
+    /// Fills the disk, and leaves room for so many bytes.
+    pub fn fill_but(&self, bytes: u64) -> anyhow::Result<()> {
+        self.fill()?;
+        let file = OpenOptions::new().write(true).open(self.folder.join(FILLER))?;
+        Ok(file.set_len(file.metadata()?.len().saturating_sub(bytes))?)
+    }
+
     /// Frees the space again.
     pub fn free(&self) -> anyhow::Result<()> {
         Ok(std::fs::remove_file(self.folder.join(FILLER))?)

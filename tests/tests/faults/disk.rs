@@ -285,7 +285,7 @@ async fn a_node_with_a_damaged_file_refuses_and_the_others_go_on() {
     scenario.finish("damaged files").await.unwrap();
 }
 
-fn copy(from: &Path, to: &Path) {
+pub(super) fn copy(from: &Path, to: &Path) {
     let status = std::process::Command::new("cp").arg("-a").args([from, to]).status().unwrap();
     assert!(status.success());
 }

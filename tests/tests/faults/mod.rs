@@ -7,6 +7,7 @@
 
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
+mod checkpoint;
 mod clock;
 mod disk;
 mod kill;
