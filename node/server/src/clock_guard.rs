@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::{Comparison, GuardedClock, Jump, Reading};
-use crate::raft::{Leadership, MemberStatus, NodeId, RaftStatus, Replica};
+use crate::raft::{Leadership, MemberStatus, NodeId, RaftStatus, Reach, Replica};
 
 /// Time between two rounds. A jump of a clock is noticed this fast, and a round costs each
 /// member one small call.
@@ -220,6 +220,8 @@ fn successor(status: &RaftStatus, comparison: &Comparison, bound: Duration) -> O
         .iter()
         .filter(|member| member.voter && member.id != status.node_id && good.contains(&member.id.0))
         .filter(answers)
+        // Such a voter would hand leadership back (REACH-2).
+        .filter(|member| member.api_port.reach() != Reach::Unreachable)
         .max_by_key(|member| member.matched_index)
         .map(|member| member.id)
 }
@@ -252,6 +254,7 @@ mod tests {
             silent_for: Some(Duration::from_millis(*silent)),
             answers: None,
             round_trip: None,
+            api_port: Default::default(),
         };
         let status = RaftStatus {
             node_id: NodeId(1),

@@ -264,8 +264,12 @@ fn say_who_is_back(changes: &Changes) {
 }
 
 /// The voter to hand leadership to: the most caught-up one among those that answered just now. A dead
-/// successor would leave the cluster without a leader for an election timeout.
-pub(super) fn best_successor(raft: &Raft, fresh: Duration) -> Option<NodeId> {
+/// successor would leave the cluster without a leader for an election timeout. Preferred voters come before all others.
+pub(super) fn best_successor(
+    raft: &Raft,
+    fresh: Duration,
+    is_preferred: impl Fn(u64) -> bool,
+) -> Option<NodeId> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let acked = metrics.heartbeat.as_ref()?;
@@ -276,7 +280,7 @@ pub(super) fn best_successor(raft: &Raft, fresh: Duration) -> Option<NodeId> {
     replication
         .iter()
         .filter(|(id, _)| **id != metrics.id && voters.contains(id) && answered(id))
-        .max_by_key(|(_, matched)| matched.as_ref().map(|id| id.index))
+        .max_by_key(|(id, matched)| (is_preferred(**id), matched.as_ref().map(|id| id.index)))
         .map(|(id, _)| NodeId(*id))
 }
 

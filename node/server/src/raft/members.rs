@@ -649,6 +649,7 @@ mod tests {
             }),
             answers: None,
             round_trip: None,
+            api_port: Default::default(),
         };
         let voters = voters.iter().map(|id| member(id, true));
         RaftStatus {

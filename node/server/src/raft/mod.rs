@@ -13,7 +13,7 @@
 //! (`network`), BOOT (`bootstrap`), LEAD (`leadership`), MEMBER (`members`), JOIN (`joining`), REMOVAL
 //! (`removal`), PACK (`packer`), PROPOSE and GROUP (`proposer`), PULSE (`pulse`), SILENCE (`silence`), FAULT (`fault`),
 //! CHANGES (`changes`), CONFIRM (`confirmations`), SUCCEED (`succession`), REVERT (`reversion`), PROGRESS
-//! (`progress`). Together with those of the store they give API-1: an acknowledged proposal survives
+//! (`progress`), REACH (`reach`). Together with those of the store they give API-1: an acknowledged proposal survives
 //! any minority failure, `kill -9` and power loss.
 
 mod backup;
@@ -40,6 +40,7 @@ mod packer;
 mod progress;
 mod proposer;
 mod pulse;
+mod reach;
 mod removal;
 mod replica;
 mod reversion;
@@ -70,6 +71,7 @@ pub use members::{Candidate, Intent, MemberReport, MembershipError, Step};
 pub use node::{RaftNode, StartError, Stores, start};
 pub use progress::Stuck;
 pub use proposer::Haste;
+pub use reach::{ApiPort, Reach};
 pub use replica::{Prepared, ProposeError, Replica, TOGETHER_MAX, TransferError};
 pub use rivals::Lineage;
 pub use saving::{SavedSnapshot, SavingError};

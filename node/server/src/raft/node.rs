@@ -23,6 +23,7 @@ use super::machine::{Machine, Shared};
 use super::network::Network;
 use super::progress::Progress;
 use super::pulse::Pulse;
+use super::reach::{self, Ports};
 use super::removal::RemovalWatch;
 use super::replica::{BARRIERS_WAITING_MAX, Inner, Replica};
 use super::rivals::Rivals;
@@ -132,6 +133,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
     })?;
 
     let heard = Heard::default();
+    let ports = Ports::default();
     let (asking, asked_to_join) = mpsc::channel(joining::ASKING_MAX);
     let stopping = CancellationToken::new();
     let service = Peer::service(PeerParts {
@@ -143,6 +145,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
         identity: identity.clone(),
         heard: heard.clone(),
         faults: faults.clone(),
+        ports: ports.clone(),
         asking,
         stopping: stopping.clone(),
     });
@@ -164,6 +167,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
         network: network.clone(),
         leadership,
         answers: answers.clone(),
+        ports,
         progress: progress.clone(),
         faults: faults.clone(),
         belongs: belongs.clone(),
@@ -232,6 +236,8 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
         ("barriers", inner.clone().serve_barriers(asked).boxed()),
         ("pulse", pulse.run().boxed()),
         ("succession", succession.run().boxed()),
+        ("API dials", reach::dial(replica.clone()).boxed()),
+        ("API guard", reach::guard(replica.clone()).boxed()),
         ("progress", progress.run().boxed()),
     ];
     let mut running = JoinSet::new();

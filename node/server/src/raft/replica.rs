@@ -27,6 +27,7 @@ use super::machine::Shared;
 use super::network::Network;
 use super::progress::{Progress, Stuck};
 use super::proposer::{Haste, WAITING_MAX, Waiting};
+use super::reach::{Ports, Reach};
 use super::rivals::{Lineage, Rivals};
 use super::silence::{self, Answers};
 use super::status::{self, RaftStatus};
@@ -62,6 +63,7 @@ pub(super) struct Inner {
     pub(super) leadership: watch::Receiver<Leadership>,
     /// Answers of the other members to this node's questions.
     pub(super) answers: Answers,
+    pub(super) ports: Ports,
     pub(super) progress: Progress,
     pub(super) faults: Faults,
     pub(super) belongs: Belongs,
@@ -338,7 +340,13 @@ impl Replica {
     /// The current status of this replica.
     pub fn status(&self) -> RaftStatus {
         let inner = &self.inner;
-        let read = status::read(&inner.raft, &inner.config, &inner.answers, inner.log.sync_latency().clone());
+        let read = status::read(
+            &inner.raft,
+            &inner.config,
+            &inner.answers,
+            &inner.ports,
+            inner.log.sync_latency().clone(),
+        );
         RaftStatus {
             cluster_id: inner.identity.cluster(),
             log_retained_bytes: inner.log.port().state().retained_bytes,
@@ -355,7 +363,7 @@ impl Replica {
     pub fn successor(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
         let inner = &self.inner;
         inner.may_transfer(to)?;
-        let best = || best_successor(&inner.raft, inner.config.election_timeout_max);
+        let best = || inner.best_successor();
         to.or_else(best).ok_or(TransferError::NoSuccessor)
     }
 
@@ -370,8 +378,7 @@ impl Replica {
         }
         let mut last = None;
         for _ in 0..TRANSFER_TRIES {
-            let Some(target) = to.or_else(|| best_successor(&inner.raft, inner.config.election_timeout_max))
-            else {
+            let Some(target) = to.or_else(|| inner.best_successor()) else {
                 continue;
             };
             last = Some(target);
@@ -423,6 +430,7 @@ impl Replica {
                      trip, and raft.election_max_ms above twice the round trip"
                 );
             }
+            inner.ports.note(node, answer.as_ref().map(|it| it.api_reached.clone()).unwrap_or_default());
             let answer = answer?;
             inner.answers.note_disk(node, answer.low_disk_bytes);
             let uncertainty = round_trip / 2;
@@ -526,6 +534,12 @@ impl Inner {
             .filter(|(id, _)| **id != self.config.node_id.0)
             .map(|(id, member)| (*id, self.config.peer_address(*id, member).to_owned()))
             .collect()
+    }
+
+    /// The best voter to hand over to. A voter with an unreachable API port comes last.
+    fn best_successor(&self) -> Option<NodeId> {
+        let may_be_reached = |node| self.ports.of(node).reach() != Reach::Unreachable;
+        best_successor(&self.raft, self.config.election_timeout_max, may_be_reached)
     }
 
     fn has_stopped(&self) -> bool {

@@ -23,6 +23,7 @@ use super::joining::{self, Asking};
 use super::log::RaftLog;
 use super::machine::Shared;
 use super::network::MESSAGE_BYTES_MAX;
+use super::reach::Ports;
 use super::reversion::Acknowledged;
 use super::rivals::Lineage;
 use super::silence::Heard;
@@ -45,6 +46,7 @@ pub(super) struct PeerParts {
     pub(super) identity: Arc<Identity>,
     pub(super) heard: Heard,
     pub(super) faults: Faults,
+    pub(super) ports: Ports,
     pub(super) asking: mpsc::Sender<Asking>,
     pub(super) stopping: CancellationToken,
 }
@@ -252,6 +254,7 @@ impl RaftService for Peer {
             applied_membership: Some(convert::stored_membership_to_wire(&self.parts.shared.membership())),
             clock_unix_ms: self.parts.config.clock.now().0,
             low_disk_bytes: self.parts.config.low_disk_bytes(),
+            api_reached: self.parts.ports.results_of(self.parts.identity.node),
             cluster_keys: self
                 .parts
                 .config

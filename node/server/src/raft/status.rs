@@ -10,6 +10,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use super::config::RaftConfig;
 use super::latency::LatencyHistogram;
 use super::leadership::silent_for;
+use super::reach::{ApiPort, Ports};
 use super::silence::Answers;
 use super::types::{LogId, Raft};
 use super::{Member, NodeId};
@@ -92,6 +93,8 @@ pub struct MemberStatus {
     pub answers: Option<bool>,
     /// The time from this node's last question to the answer. `None` if there was none.
     pub round_trip: Option<Duration>,
+    /// The members that reach its API port, and those that do not.
+    pub api_port: ApiPort,
 }
 
 fn index(id: Option<&LogId>) -> u64 {
@@ -103,6 +106,7 @@ pub(super) fn read(
     raft: &Raft,
     config: &RaftConfig,
     answers: &Answers,
+    ports: &Ports,
     log_sync_latency: Arc<LatencyHistogram>,
 ) -> RaftStatus {
     let metrics = raft.metrics();
@@ -122,6 +126,7 @@ pub(super) fn read(
             silent_for: silent_for(acked).filter(|_| *id != metrics.id),
             answers: answers.answers(*id),
             round_trip: answers.round_trip(*id),
+            api_port: ports.of(*id),
         }
     });
     let role = match metrics.state {

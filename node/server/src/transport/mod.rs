@@ -21,7 +21,7 @@ use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tonic::transport::{Channel, Endpoint};
 
@@ -40,6 +40,9 @@ const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
 /// megabytes of a backup would keep a probe from being answered in time.
 #[cfg(target_os = "linux")]
 pub(crate) const UNSENT_BYTES: u32 = 256 * 1024;
+
+/// The first bytes of a client of HTTP/2, with empty settings (RFC 9113, 3.4).
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 
 /// A connection that is not TCP.
 pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
@@ -78,6 +81,25 @@ impl Dialer {
             Some(_) => None,
             None => KeyMismatch::with(address, self.keyring()).await,
         }
+    }
+
+    /// Opens a new connection, and waits for the first byte of its server. A firewall may spare old connections, and a
+    /// relay may accept new ones that lead nowhere. No call is made, so shares and metrics count none.
+    pub(crate) async fn probe(&self, address: &str) -> io::Result<()> {
+        let mut connection: Box<dyn Connection> = match (&self.keyring, &self.dial) {
+            (None, Some(dial)) => dial(address.to_owned()).await?,
+            (keyring, _) => {
+                let uri = format!("http://{address}").parse().map_err(io::Error::other)?;
+                let connected = match keyring {
+                    Some(keyring) => Box::pin(secured::connect(uri, keyring.clone())).await,
+                    None => secured::dial(uri).await.map(Secured::Plain),
+                };
+                Box::new(connected.map_err(io::Error::other)?)
+            }
+        };
+        connection.write_all(PREFACE).await?;
+        connection.flush().await?;
+        connection.read_u8().await.map(drop)
     }
 
     /// A channel that connects at its first use.

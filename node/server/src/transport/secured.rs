@@ -211,7 +211,7 @@ fn say_mismatch(uri: &http::Uri, mismatch: KeyMismatch) {
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-async fn dial(uri: http::Uri) -> Result<TcpStream, BoxError> {
+pub(super) async fn dial(uri: http::Uri) -> Result<TcpStream, BoxError> {
     let mut connector = HttpConnector::new();
     connector.set_nodelay(true);
     Ok(connector.call(uri).await.map(TokioIo::into_inner)?)

@@ -87,7 +87,9 @@ async fn mixed(feature_level: Arc<AtomicU32>) -> (Vec<Node>, Channel, Vec<TempDi
 
     let any = || "127.0.0.1:0".to_owned();
     let listen = || Listen { api: any(), peer: any(), admin: any(), web: String::new() };
-    let mut members = vec![Member { id: 3, api: "127.0.0.1:9".into(), peer }];
+    let api = TcpListener::bind(any()).await.unwrap();
+    let mut members = vec![Member { id: 3, api: api.local_addr().unwrap().to_string(), peer }];
+    tokio::spawn(async move { while api.accept().await.is_ok() {} });
     let mut sites = Vec::new();
     for id in [1, 2] {
         let data = tempfile::tempdir().unwrap();
