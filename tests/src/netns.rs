@@ -136,6 +136,11 @@ impl Network {
         self.block(those, these)
     }
 
+    /// Drops all packets to one port of a place.
+    pub fn close_port(&self, place: &str, port: u16) -> anyhow::Result<()> {
+        self.filter(place, &["-A", "INPUT", "-p", "tcp", "--dport", &port.to_string(), "-j", "DROP"])
+    }
+
     /// Drops this share of the packets to a place, at random.
     pub fn lose(&self, to: &str, share: f64) -> anyhow::Result<()> {
         let share = format!("{share:.3}");

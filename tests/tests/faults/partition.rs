@@ -4,13 +4,15 @@
 use std::time::{Duration, Instant};
 
 use belfry_sdk::Client;
-use belfry_tests::cluster::{Setup, place};
+use belfry_tests::cluster::{PATIENCE, Setup, place};
 use belfry_tests::history;
 use belfry_tests::needs::or_not_run;
 use belfry_tests::netns::Network;
 use belfry_tests::scenario::{Carrier, Scenario};
 use belfry_tests::writes::{Manner, Writes, read_all};
 
+const API_PORT: u16 = 7400;
+const HANDED_OVER: &str = "handed leadership over, because this node's API port cannot be reached";
 const EXECUTORS: [&str; 2] = ["executor-one", "executor-two"];
 
 /// Three nodes and two executors, each in its own namespace, or `None` if this machine cannot make them.
@@ -187,4 +189,51 @@ async fn a_network_that_loses_packets_loses_no_runs() {
     }
     scenario.wait_for_runs(2).await.unwrap();
     scenario.finish(what).await.unwrap();
+}
+
+/// REACH-2.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_api_port_is_closed_hands_over_to_the_node_with_an_open_one() {
+    let what = "closed API ports";
+    let Some(scenario) = on_a_network(what).await else { return };
+    let cluster = &scenario.cluster;
+    let (leader, others) = sides(&scenario).await;
+    let (open, closed) = (others[0], [others[1], leader]);
+    let start = Instant::now();
+    for node in closed {
+        cluster.network().close_port(&place(node), API_PORT).unwrap();
+    }
+    cluster.wait_for_leader_of(&[open]).await.unwrap();
+    println!("{what}: handed over after {:?}", start.elapsed());
+    scenario.wait_for_runs(1).await.unwrap();
+    println!("{what}: runs start after {:?}", start.elapsed());
+    loop {
+        let screen = cluster.cli(&[open], &["cluster", "status"]).await.unwrap().stdout;
+        let names = |node: u64| screen.contains(&format!("The API port of node {node} "));
+        if closed.into_iter().all(names) && !names(open) {
+            break;
+        }
+        assert!(start.elapsed() < PATIENCE, "{screen}");
+    }
+    heal(&scenario, what);
+    scenario.finish(what).await.unwrap();
+}
+
+/// REACH-2, REACH-3.
+#[tokio::test]
+async fn a_leader_stays_if_all_api_ports_are_closed() {
+    let Some(network) = or_not_run("all API ports are closed", Network::create()) else { return };
+    // A busy moment must not elect the node whose port is closed first.
+    let config = "[raft]\nelection_min_ms = 20000\nelection_max_ms = 30000";
+    let cluster = Setup::new(3).config(config).network(network).start().await.unwrap();
+    let leader = cluster.wait_for_leader().await.unwrap();
+    for node in (1..=3).filter(|id| *id != leader).chain([leader]) {
+        cluster.network().close_port(&place(node), API_PORT).unwrap();
+    }
+    for node in 1..=3 {
+        cluster.wait_for_log(node, "a member runs, but its API port cannot be reached").await.unwrap();
+    }
+    // Leave the leader time for a wrong decision.
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert!(!cluster.log(leader).unwrap().contains(HANDED_OVER), "{}", cluster.logs());
 }

@@ -300,6 +300,7 @@ fn node_status(status: &MemberStatus, leader: Option<NodeId>) -> pb::NodeStatus 
         silent_ms: status.silent_for.map(|silent| u64::try_from(silent.as_millis()).unwrap_or(u64::MAX)),
         clock_ahead_ms: None,
         answers: status.answers,
+        api_unreachable_from: status.api_port.unreachable_from.iter().map(|from| from.0).collect(),
     }
 }
 

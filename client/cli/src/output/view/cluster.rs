@@ -104,6 +104,7 @@ impl ClusterView {
         }
         text.push('\n');
         text.push_str(&self.node_table(printer));
+        text.extend(self.nodes.iter().filter_map(unreachable_api));
         text.push('\n');
         text.push_str(&self.executor_table(printer));
         text
@@ -214,6 +215,19 @@ impl ClusterView {
         let table = printer.lay_out(&mut Table::new(ExecutorView::headers(is_wide)), &rows);
         table + "CREDITS: the runs that an executor would take now.\n"
     }
+}
+
+/// A line about a node's API port, if other nodes cannot reach it.
+fn unreachable_api(node: &pb::NodeStatus) -> Option<String> {
+    let pb::NodeStatus { node_id, api_address, api_unreachable_from: from, .. } = node;
+    if from.is_empty() {
+        return None;
+    }
+    let nodes = if from.len() == 1 { "node" } else { "nodes" };
+    let from = from.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
+    Some(format!(
+        "The API port of node {node_id} ({api_address}) cannot be reached from {nodes} {from}: check the address and the firewalls.\n"
+    ))
 }
 
 /// The schedules that newer time-zone data moved.
