@@ -216,3 +216,24 @@ async fn a_node_that_was_alone_becomes_one_of_three() {
     assert_eq!(known, expected);
     assert!(members.iter().all(|member| member.role() != pb::member::Role::Learner), "{members:?}");
 }
+
+#[tokio::test]
+async fn the_status_has_the_version_and_the_commit_of_each_member() {
+    let cluster = Cluster::start(2, "").await.unwrap();
+    let said = cluster.cli(&[1], &["version"]).await.unwrap().ok().unwrap();
+    // Scripts take the second word.
+    assert_eq!(said.split_whitespace().nth(1), Some(env!("CARGO_PKG_VERSION")));
+    if std::path::Path::new("../.git").exists() {
+        assert!(said.ends_with(")\n"), "a checkout has a commit: {said}");
+    }
+    let release = said.strip_prefix("belfry ").unwrap().trim_end();
+    let start = std::time::Instant::now();
+    loop {
+        let screen = cluster.cli(&[1], &["cluster", "status"]).await.unwrap().stdout;
+        // The line of the node that answers, and a row for each member.
+        if screen.lines().filter(|line| line.trim_end().ends_with(release)).count() == 3 {
+            break;
+        }
+        assert!(start.elapsed() < belfry_tests::cluster::PATIENCE, "{screen}");
+    }
+}

@@ -145,7 +145,7 @@ pub(crate) enum Command {
     /// Run a step of the Helm chart, in a pod.
     #[command(subcommand, hide = true)]
     Kubernetes(kubernetes::KubernetesCommand),
-    /// Print the version.
+    /// Print the version and the commit.
     Version,
 }
 

@@ -29,7 +29,11 @@ use crate::exit::{Exit, Failure};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+/// The commit that this program was built from. Empty if it is not known.
+const COMMIT: &str = env!("BELFRY_BUILT_FROM");
+
 fn main() -> ExitCode {
+    belfry_server::release::set_commit(COMMIT);
     let parsed = args::command().try_get_matches().and_then(|matches| args::Cli::read(&matches));
     let cli = match parsed {
         Ok(cli) => cli,

@@ -134,6 +134,11 @@ pub(crate) fn content(argument: &str) -> Result<Vec<u8>, String> {
     }
 }
 
+/// A version with its commit, if that is known: `0.2.0 (1a2b3c4d)`.
+pub(crate) fn release(version: &str, commit: &str) -> String {
+    if commit.is_empty() { version.to_owned() } else { format!("{version} ({commit})") }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

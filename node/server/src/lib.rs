@@ -33,6 +33,7 @@ mod outbound;
 pub mod process;
 pub mod raft;
 pub mod random;
+pub mod release;
 pub mod shares;
 pub mod store;
 pub mod tasks;

@@ -164,7 +164,10 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
         Command::Dev(args) => dev::run(&context, args),
         Command::Completion(args) => completion::run(&context, &args),
         Command::Manual(args) => manual::run(&context, &args),
-        Command::Version => context.printer.text(concat!("belfry ", env!("CARGO_PKG_VERSION"), "\n")),
+        Command::Version => {
+            let release = crate::text::release(env!("CARGO_PKG_VERSION"), crate::COMMIT);
+            context.printer.text(&format!("belfry {release}\n"))
+        }
     }
 }
 

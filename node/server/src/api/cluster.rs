@@ -21,6 +21,7 @@ use crate::clock::Comparison;
 use crate::errors::{ApiError, not_leader};
 use crate::names;
 use crate::raft::{Leadership, MemberStatus, NodeId, SavingError};
+use crate::release::Release;
 
 /// The header that asks for the digest however long it takes. Its only value is `full`.
 const DIGEST: &str = "belfry-digest";
@@ -180,7 +181,7 @@ impl Api {
                         // answer.
                         .filter(|_| member.answers != Some(false))
                         .and_then(|clocks| clock_ahead(clocks, member.id, raft.node_id)),
-                    ..node_status(member, leader)
+                    ..node_status(member, replica.release(member.id), leader)
                 })
                 .collect(),
             executors,
@@ -289,7 +290,7 @@ fn zone_change(change: &ZoneChange, caller: &Caller) -> pb::ZoneChange {
     }
 }
 
-fn node_status(status: &MemberStatus, leader: Option<NodeId>) -> pb::NodeStatus {
+fn node_status(status: &MemberStatus, release: Release, leader: Option<NodeId>) -> pb::NodeStatus {
     pb::NodeStatus {
         node_id: status.id.0,
         api_address: status.member.api_address.clone(),
@@ -300,6 +301,8 @@ fn node_status(status: &MemberStatus, leader: Option<NodeId>) -> pb::NodeStatus 
         silent_ms: status.silent_for.map(|silent| u64::try_from(silent.as_millis()).unwrap_or(u64::MAX)),
         clock_ahead_ms: None,
         answers: status.answers,
+        version: release.version,
+        commit: release.commit,
         api_unreachable_from: status.api_port.unreachable_from.iter().map(|from| from.0).collect(),
     }
 }

@@ -35,6 +35,7 @@ use super::types::{LogId, Raft, TypeConfig};
 use super::{Member, NodeId};
 use crate::clock::Reading;
 use crate::codec::{CommandEncoder, encode_command};
+use crate::release::Release;
 
 /// Longest wait for a member to identify itself.
 pub(super) const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -337,6 +338,11 @@ impl Replica {
         if node == self.node_id() { config.low_disk_bytes() } else { answers.low_disk_bytes(node.0) }
     }
 
+    /// The release of a member, as far as this node knows it.
+    pub(crate) fn release(&self, node: NodeId) -> Release {
+        if node == self.node_id() { Release::own() } else { self.inner.answers.release(node.0) }
+    }
+
     /// The current status of this replica.
     pub fn status(&self) -> RaftStatus {
         let inner = &self.inner;
@@ -433,6 +439,7 @@ impl Replica {
             inner.ports.note(node, answer.as_ref().map(|it| it.api_reached.clone()).unwrap_or_default());
             let answer = answer?;
             inner.answers.note_disk(node, answer.low_disk_bytes);
+            inner.answers.note_release(node, Release { version: answer.version, commit: answer.commit });
             let uncertainty = round_trip / 2;
             let wall = UnixMillis(answer.clock_unix_ms);
             (answer.clock_unix_ms != 0).then_some(Reading {

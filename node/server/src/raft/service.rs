@@ -29,6 +29,7 @@ use super::rivals::Lineage;
 use super::silence::Heard;
 use super::snapshot::{SnapshotData, SnapshotFile, TemporaryPath};
 use super::types::{Membership, Raft, Snapshot, SnapshotMeta};
+use crate::release::Release;
 
 const STOPPING: &str = "this node is stopping";
 
@@ -240,7 +241,10 @@ impl RaftService for Peer {
         let own = self.parts.config.initial_members.get(&self.parts.config.node_id).cloned();
         let (api_address, peer_address) = own.map(|own| (own.api, own.peer)).unwrap_or_default();
         let lineage = Lineage::own(&self.parts.identity, &self.parts.shared);
+        let Release { version, commit } = Release::own();
         Ok(Response::new(pb::IdentifyResponse {
+            version,
+            commit,
             origin_cluster_id: lineage.origin,
             restored_unix_ms: lineage.restored_at.map(|at| at.0),
             initialized: has_log || cluster.is_some(),

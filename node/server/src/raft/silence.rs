@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::config::RaftConfig;
+use crate::release::Release;
 
 /// Election timeouts without a message after which a node counts as silent. The others elect a leader after
 /// one or two, and a machine that is only busy has recovered by then.
@@ -123,7 +124,7 @@ impl Heard {
 #[derive(Clone, Default, Debug)]
 pub(super) struct Answers(Arc<Mutex<BTreeMap<u64, Answer>>>);
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 struct Answer {
     asked_since: Instant,
     last: Option<Instant>,
@@ -133,6 +134,7 @@ struct Answer {
     slow: u32,
     /// The free bytes of its disk, if that was nearly full at its last answer.
     low_disk_bytes: Option<u64>,
+    release: Release,
 }
 
 /// Slow answers in a row that show a long way rather than a busy moment.
@@ -159,6 +161,7 @@ impl Answers {
             round_trip,
             slow: 0,
             low_disk_bytes: None,
+            release: Release::default(),
         });
         answer.round_trip = round_trip;
         if round_trip.is_some() {
@@ -174,6 +177,16 @@ impl Answers {
     /// The free bytes of the member's disk, if that is nearly full.
     pub(super) fn low_disk_bytes(&self, node: u64) -> Option<u64> {
         self.lock().get(&node)?.low_disk_bytes
+    }
+
+    /// Records the release that the member's last answer names.
+    pub(super) fn note_release(&self, node: u64, release: Release) {
+        self.lock().entry(node).and_modify(|answer| answer.release = release);
+    }
+
+    /// The release of the member at its last answer.
+    pub(super) fn release(&self, node: u64) -> Release {
+        self.lock().get(&node).map(|answer| answer.release.clone()).unwrap_or_default()
     }
 
     /// Counts the member's last answer if it took longer than `bound`. Returns true once for each series of such answers.
@@ -197,7 +210,8 @@ impl Answers {
 
     /// True if the member answers. `None` until it was asked for long enough to tell.
     pub(super) fn answers(&self, node: u64) -> Option<bool> {
-        let answer = *self.lock().get(&node)?;
+        let all = self.lock();
+        let answer = all.get(&node)?;
         match answer.last {
             Some(last) => Some(last.elapsed() <= Self::AWAY_AFTER),
             None => (answer.asked_since.elapsed() > Self::AWAY_AFTER).then_some(false),

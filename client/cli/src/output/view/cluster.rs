@@ -77,10 +77,12 @@ impl ClusterView {
             "" => "not computed, as the state is large",
             digest => digest,
         };
+        let own = self.nodes.iter().find(|node| node.node_id == self.node_id);
+        let release = text::release(&self.version, own.map_or("", |node| &node.commit));
         let rows = [
             ("Cluster", self.cluster_id.as_str().into()),
             ("Leader", leader),
-            ("Answered by", format!("node {}, version {}", self.node_id, self.version).into()),
+            ("Answered by", format!("node {}, version {release}", self.node_id).into()),
             ("Its clock", now.into()),
             ("Time zones", self.zones()),
             ("Feature level", self.feature_level.to_string().into()),
@@ -153,7 +155,8 @@ impl ClusterView {
     }
 
     fn node_table(&self, printer: &Printer) -> String {
-        let mut table = Table::new(vec!["NODE", "ROLE", "API", "PEERS", "LAG", "LAST ACK", "CLOCK"]);
+        let mut table =
+            Table::new(vec!["NODE", "ROLE", "API", "PEERS", "LAG", "LAST ACK", "CLOCK", "VERSION"]);
         let row = |node: &pb::NodeStatus| -> Vec<Cell> {
             vec![
                 node.node_id.to_string().into(),
@@ -163,6 +166,11 @@ impl ClusterView {
                 self.lag(node).map_or("-".to_owned(), |lag| lag.to_string()).into(),
                 last_ack(node.silent_ms, node.answers),
                 self.clock(node),
+                if node.version.is_empty() {
+                    "-".into()
+                } else {
+                    text::release(&node.version, &node.commit).into()
+                },
             ]
         };
         printer.lay_out(&mut table, &self.nodes.iter().map(row).collect::<Vec<_>>())
