@@ -19,6 +19,9 @@ use tracing_subscriber::fmt::format::{DefaultFields, Writer};
 use crate::exit::Failure;
 use crate::outlet::Outlet;
 
+/// Memory that must be available for a backtrace, which reads the symbols of the whole program.
+const BACKTRACE_BYTES: usize = 256 << 20;
+
 /// The queue in front of stderr, in a process that stays.
 static DETACHED: OnceLock<Outlet> = OnceLock::new();
 
@@ -154,9 +157,20 @@ fn lost(format: LogFormat, now: jiff::Timestamp, lines: u64) -> String {
 
 /// The report of a panic, as Rust itself prints it.
 fn panicked(panic: &PanicHookInfo<'_>) -> String {
-    let (thread, backtrace) = (std::thread::current(), Backtrace::capture());
+    let thread = std::thread::current();
+    // A lack of memory may have caused the panic. An allocation that fails within a backtrace then hangs the thread
+    // instead of ending the process, because its report waits for the lock of backtraces.
+    let backtrace = if has_memory(BACKTRACE_BYTES) { Backtrace::capture() } else { Backtrace::disabled() };
     let report = format!("thread '{}' {panic}\n", thread.name().unwrap_or("<unnamed>"));
     if backtrace.status() == BacktraceStatus::Captured { format!("{report}{backtrace}") } else { report }
+}
+
+fn has_memory(bytes: usize) -> bool {
+    let mut room = Vec::<u8>::new();
+    let is_reserved = room.try_reserve_exact(bytes).is_ok();
+    // The compiler may leave out an allocation that is not used.
+    std::hint::black_box(room);
+    is_reserved
 }
 
 fn level(usually: Usually, verbosity: u8) -> &'static str {

@@ -75,7 +75,7 @@ impl Alone {
     async fn prepare() -> Self {
         // The allocator otherwise reserves a gigabyte at once, and meets no limit within it.
         let setup = Setup::new(1).config(OFTEN).environment(1, "MIMALLOC_ARENA_RESERVE", "0");
-        let mut cluster = setup.start().await.unwrap();
+        let mut cluster = setup.environment(1, "RUST_BACKTRACE", "1").start().await.unwrap();
         cluster.wait_for_level().await.unwrap();
         create_all(&cluster, 0..FORMER).await;
         wait_until_purged_beyond(&cluster, 1, 0).await;
