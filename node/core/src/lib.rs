@@ -81,4 +81,5 @@ pub const OLDEST_FEATURE_LEVEL: u32 = 5;
 ///   work that could not begin, and work whose result they do not know; changes keep the rights before and after,
 ///   and retention drops single changes and former definitions; channels.
 /// - 8: not released, so its rules may still change.
+///   A checkpoint is written in steps, which only a release that reads its journal can finish.
 pub const FEATURE_LEVEL: u32 = 8;
