@@ -39,6 +39,9 @@ pub struct Run {
     pub actor: ArcStr,
     /// Instant at which the row was made.
     pub created_at: UnixMillis,
+    /// Its place in the leader's queues: since then it could have begun, or a run that it replaced. A run that has ended
+    /// has none. Feature level 8.
+    pub queued_at: Option<UnixMillis>,
     /// Begin of its window: it stands for the instants in (window_start_at, nominal_at].
     pub window_start_at: UnixMillis,
     /// Number of older instants merged into it.
@@ -78,6 +81,7 @@ impl Run {
             trigger,
             actor: ArcStr::new(),
             created_at: now,
+            queued_at: None,
             window_start_at: nominal_at,
             merged_count: 0,
             attempt: AttemptNo(0),

@@ -61,6 +61,8 @@ pub struct Rare {
     pub took_ms: Vec<u32>,
     /// Below feature level 7: the newest instant of the timing whose row was dropped.
     pub pruned_until: Option<UnixMillis>,
+    /// The [place](crate::Run::queued_at) of a run that never got its turn, until the next run takes it. Feature level 8.
+    pub kept_place: Option<UnixMillis>,
     /// Instant of its deletion. It stays for the rows and answers that name it.
     pub deleted_at: Option<UnixMillis>,
     /// Below feature level 7: the end of the time that successful runs stand for, under
@@ -108,6 +110,7 @@ impl Schedule {
             coverage: None,
             took_ms: Vec::new(),
             pruned_until: None,
+            kept_place: None,
             deleted_at: None,
             covered_until: None,
         };

@@ -449,7 +449,9 @@ struct Seen {
 
 impl Seen {
     fn of(state: &State) -> Self {
-        let runs = state.runs_from(RunId(0)).map(|run| (run.id, run.clone())).collect();
+        // Watchers are not shown the place of a run.
+        let runs =
+            state.runs_from(RunId(0)).map(|run| (run.id, Run { queued_at: None, ..run.clone() })).collect();
         let schedules = state.schedule_ids_from(ScheduleId(0)).filter_map(|id| {
             let schedule = state.schedule(id).filter(|schedule| !schedule.is_deleted())?;
             let pause = schedule.pause.as_ref().map(|pause| pause.reason.clone());

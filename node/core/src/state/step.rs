@@ -95,6 +95,9 @@ impl<'a> Step<'a> {
             self.state.unknown_of.remove(&(run.schedule, id));
         }
         self.state.usage.row(Sign::Minus, run, &self.state.slots);
+        if state.ended_at().is_some() {
+            run.queued_at = None;
+        }
         run.state = state;
         self.state.usage.row(Sign::Plus, run, &self.state.slots);
         self.state.dirty.insert(BlockId::of_run(id));

@@ -197,6 +197,7 @@ impl BlockDecoder {
             occurrences: schedule.occurrences.to_vec(),
             coverage: schedule.coverage.map(coverage::decode).transpose()?,
             took_ms: schedule.took_ms,
+            kept_place: schedule.kept_place_unix_ms.map(UnixMillis),
             pruned_until: schedule.pruned_until_unix_ms.map(UnixMillis),
             deleted_at: schedule.deleted_unix_ms.map(UnixMillis),
             covered_until: schedule.covered_until_unix_ms.map(UnixMillis),
@@ -342,6 +343,7 @@ fn encode_schedule(schedule: &Schedule, definitions: &mut DefinitionEncoder) -> 
         covered_until_unix_ms: rare.covered_until.map(|at| at.0),
         occurrences: Bytes::copy_from_slice(&rare.occurrences),
         took_ms: rare.took_ms.clone(),
+        kept_place_unix_ms: rare.kept_place.map(|at| at.0),
         handed_after_ms: schedule.handed_until.0.wrapping_sub(schedule.watermark.0),
         coverage: schedule.coverage().map(coverage::encode),
     }
@@ -372,6 +374,7 @@ struct StoredSchedule<'a> {
     covered_until_unix_ms: Option<i64>,
     occurrences: &'a [u8],
     took_ms: Vec<u32>,
+    kept_place_unix_ms: Option<i64>,
     handed_after_ms: i64,
     coverage: Option<pb::Coverage>,
 }
@@ -408,6 +411,7 @@ impl<'a> StoredSchedule<'a> {
                 45 if !std::mem::replace(&mut has_took, true) => {
                     read.took_ms = pb::Schedule::decode(message)?.took_ms
                 }
+                85 => read.kept_place_unix_ms = Some(field.signed()?),
                 22 => read.handed_after_ms = field.signed()?,
                 23 => read.coverage = Some(field.message()?),
                 _ => {}
@@ -510,6 +514,7 @@ fn encode_run(run: &Run) -> pb::Run {
             Trigger::Repeat => 6,
         },
         created_unix_ms: run.created_at.0,
+        queued_after_ms: run.queued_at.map(|at| at.0.wrapping_sub(run.created_at.0)),
         window_start_unix_ms: run.window_start_at.0,
         merged_count: run.merged_count,
         attempt: run.attempt.0,
@@ -616,6 +621,12 @@ fn decode_run(run: pb::Run) -> Result<Run, CodecError> {
         },
         actor: run.actor.into(),
         created_at: UnixMillis(run.created_unix_ms),
+        queued_at: match run.state {
+            DUE | RUNNING => {
+                run.queued_after_ms.map(|after| UnixMillis(run.created_unix_ms.wrapping_add(after)))
+            }
+            _ended => None,
+        },
         window_start_at: UnixMillis(run.window_start_unix_ms),
         merged_count: run.merged_count,
         attempt: AttemptNo(run.attempt),

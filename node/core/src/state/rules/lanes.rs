@@ -41,7 +41,7 @@ impl Step<'_> {
         if self.state.slots[&schedule].schedule.definition.chain.is_some() {
             self.tend_chain(schedule);
         }
-        self.offer_ready(schedule);
+        self.enqueue_ready(schedule);
         let declared = &self.state.slots[&schedule].schedule;
         let may_widen = declared.definition.policies.window == WindowPolicy::SinceSuccess
             || !declared.rare().retired.is_empty();

@@ -19,6 +19,7 @@ mod level_6;
 mod merges;
 mod objects;
 mod pauses;
+mod places;
 mod pruning;
 mod repeats;
 mod requests;

@@ -57,7 +57,7 @@ impl Step<'_> {
         }
         let key = schedule.key.clone();
         self.move_next(id, rezoned.next_fire_at);
-        self.offer_ready(id);
+        self.enqueue_ready(id);
         Some(ZoneMove { key, former: rezoned.former, next: rezoned.next_fire_at })
     }
 }

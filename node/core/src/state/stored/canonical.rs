@@ -107,7 +107,7 @@ impl Record {
     }
 }
 
-/// Adds the fields of feature level 7. It adds nothing to a record of a lower level.
+/// Adds the fields of feature level 7 and later. It adds nothing to a record of a lower level.
 fn write_level_7(out: Canonical, record: &Record) -> Canonical {
     let instant = |out: Canonical, at: Option<UnixMillis>| out.option(at, |out, at| out.signed(at.0));
     match record {
@@ -128,6 +128,7 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
             .unless_default(45, &schedule.rare().took_ms[..], |out, all| {
                 out.each(all.iter(), |out, took| out.number((*took).into()))
             })
+            .unless_default(85, schedule.rare().kept_place, instant)
             .unless_default(72, holds, |out, holds| {
                 out.each(holds.iter(), |out, hold| {
                     instant(out.text(&hold.reason).text(&hold.actor).signed(hold.since.0), hold.until)
@@ -182,6 +183,7 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
             out.unless_default(40, newer(run.state.reason()), Canonical::number)
                 .unless_default(41, newer(late), Canonical::number)
                 .unless_default(60, run.params.0.as_str(), Canonical::text)
+                .unless_default(85, run.queued_at, instant)
         }
         Record::Answer(..) => out,
     }

@@ -243,6 +243,7 @@ impl PackedRun {
             cancel: self.cancel,
             resolution: self.resolution,
             repeats: self.repeats,
+            queued_at: None,
             state: RunState::Ended { ending: self.ending, at: at(self.ended), lease },
         }
     }

@@ -281,6 +281,7 @@ mod tests {
                 params: crate::params::Values(
                     resolution.as_ref().map(|it| it.actor.clone()).unwrap_or_default(),
                 ),
+                queued_at: None,
                 repeats: resolution.as_ref().map(|verdict| {
                     Box::new(Repeated { series: Series::Repeat(RunId(7)), reason: verdict.reason.clone() })
                 }),
@@ -368,6 +369,7 @@ mod tests {
             cancel: None,
             resolution: None,
             params: Default::default(),
+            queued_at: None,
             repeats: None,
             state: RunState::Ended {
                 ending: Ending::Succeeded,

@@ -1,0 +1,70 @@
+//! The places of runs in the leader's queues. They are stored from feature level 8 on, so each leader finds the same order.
+//!
+//! - PLACE-1: a run joins the queue when it may begin for the first time. The time that it waited for its own schedule or
+//!   for its chain does not count.
+//! - PLACE-2: a place lasts until a run has used it. A run that is handed back keeps it. A run that is merged, expires or
+//!   is pushed out by newer ones leaves it to its successor.
+
+use crate::command::Effect;
+use crate::ids::{RunId, ScheduleId, UnixMillis};
+use crate::run::Run;
+use crate::state::step::Step;
+use crate::state::{BlockId, State};
+
+impl Step<'_> {
+    /// Offers the runs of a schedule that may begin now, each with a place (PLACE-1).
+    pub(super) fn enqueue_ready(&mut self, schedule: ScheduleId) {
+        let known = self.effects.len();
+        self.offer_ready(schedule);
+        if !self.state.knows_level_8() {
+            return;
+        }
+        for effect in &self.effects[known..] {
+            if let Effect::Offer(id) = effect {
+                let kept = self.state.take_kept_place(schedule);
+                let own = self.now.max(self.state.runs[id].not_before());
+                self.state.move_up(*id, earlier(kept, own));
+            }
+        }
+    }
+}
+
+impl State {
+    /// The instant by which a ready run is sorted among the others. A further attempt or try queues anew.
+    pub fn queued_at(&self, run: &Run) -> UnixMillis {
+        let first = run.queued_at.unwrap_or_else(|| run.created_at.max(run.not_before()));
+        let retry_at = run.state.lease().map(|_| run.not_before());
+        let next_try_at = self.blocked(run.id).map(|blocked| blocked.next_try_at);
+        retry_at.into_iter().chain(next_try_at).fold(first, UnixMillis::max)
+    }
+
+    /// Gives a run a place, unless it has an earlier one.
+    pub(super) fn move_up(&mut self, id: RunId, place: UnixMillis) {
+        let run = self.runs.get_mut(&id).expect("callers name rows that exist");
+        run.queued_at = Some(earlier(run.queued_at, place));
+        self.touch(BlockId::of_run(id));
+    }
+
+    /// Keeps the place of a run that will not begin for the next run of its schedule (PLACE-2).
+    pub(super) fn keep_place(&mut self, id: RunId) {
+        let run = &self.runs[&id];
+        if run.queued_at.is_none() {
+            return;
+        }
+        let (id, place) = (run.schedule, self.queued_at(run));
+        let schedule = &mut self.slot_mut(id).schedule;
+        schedule.change_rare(|rare| rare.kept_place = Some(earlier(rare.kept_place, place)));
+        self.touch(BlockId::of_schedule(id));
+    }
+
+    fn take_kept_place(&mut self, id: ScheduleId) -> Option<UnixMillis> {
+        let place = self.slots[&id].schedule.rare().kept_place?;
+        self.slot_mut(id).schedule.change_rare(|rare| rare.kept_place = None);
+        self.touch(BlockId::of_schedule(id));
+        Some(place)
+    }
+}
+
+fn earlier(one: Option<UnixMillis>, other: UnixMillis) -> UnixMillis {
+    one.map_or(other, |one| one.min(other))
+}
