@@ -300,8 +300,8 @@ impl DispatchLoop {
 
     /// Queues the runs that may begin and ignores the others.
     fn offer(&mut self, runs: &[RunId]) {
-        let now = Instant::now();
-        self.ready_runs(runs).into_iter().for_each(|run| self.dispatch.offer(run, now));
+        let (now, runs) = (Instant::now(), self.ready_runs(runs));
+        self.dispatch.offer_all(runs, now);
     }
 
     fn ready_runs(&mut self, runs: &[RunId]) -> Vec<ReadyRun> {

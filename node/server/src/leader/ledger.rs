@@ -126,7 +126,7 @@ impl Ledger for Ledgered<'_> {
             return None;
         }
         if let Some(room) = self.state.room_in_group(schedule)
-            && !self.rolling.borrow_mut().admits(schedule, id, room)
+            && !self.rolling.borrow_mut().admits(self.state, schedule, run, room)
         {
             return None;
         }
@@ -228,6 +228,7 @@ pub(super) fn ready_run(state: &State, now: UnixMillis, id: RunId, needs: &mut N
         namespace: schedule.key.namespace.clone(),
         class,
         priority: Priority::new(definition.priority.get()).unwrap_or_default(),
+        since: state.queued_at(run),
         // Add a millisecond: the ledger refuses a begin that comes too early.
         not_before: (!wait.is_zero()).then(|| Instant::now() + wait + Duration::from_millis(1)),
     })

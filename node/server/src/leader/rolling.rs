@@ -5,61 +5,79 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belfry_core::{RunId, Schedule, ScheduleKey, State};
+use belfry_core::{Run, RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
 
-/// The groups that have runs on offer or set aside.
 #[derive(Debug, Default)]
-pub(super) struct Rolling(BTreeMap<ScheduleKey, Group>);
+pub(super) struct Rolling {
+    /// The groups that have runs on offer or set aside.
+    groups: BTreeMap<ScheduleKey, Group>,
+    /// The runs in the queues of all groups.
+    parked: BTreeSet<RunId>,
+}
 
 #[derive(Debug, Default)]
 struct Group {
     /// Runs that were offered and have not begun.
     offered: BTreeSet<RunId>,
-    /// Runs that found no place, oldest first.
-    parked: BTreeSet<RunId>,
+    /// Runs that found no place, longest wait first.
+    queue: BTreeSet<(UnixMillis, ScheduleId, RunId)>,
 }
 
 impl Rolling {
     /// Gives a run of an item a place, or sets it aside. `room` is the number of runs that its group may begin.
-    pub(super) fn admits(&mut self, item: &Schedule, run: RunId, room: u64) -> bool {
-        let group = self.0.entry(item.key.declared()).or_default();
-        let has_place = group.offered.contains(&run) || (group.offered.len() as u64) < room;
-        group.parked.remove(&run);
-        if has_place { &mut group.offered } else { &mut group.parked }.insert(run);
+    pub(super) fn admits(&mut self, state: &State, item: &Schedule, run: &Run, room: u64) -> bool {
+        let group = self.groups.entry(item.key.declared()).or_default();
+        let since = state.queued_at(run);
+        // Take out this run and those that it has replaced. They would pile up during a long round.
+        let alike = group.queue.range((since, item.id, RunId::default())..=(since, item.id, run.id));
+        let outdated = alike.filter(|(.., id)| *id == run.id || !state.ready().contains(id));
+        for entry @ (.., id) in outdated.copied().collect::<Vec<_>>() {
+            group.queue.remove(&entry);
+            self.parked.remove(&id);
+        }
+        let has_place = group.offered.contains(&run.id) || (group.offered.len() as u64) < room;
+        if has_place {
+            group.offered.insert(run.id);
+        } else {
+            group.queue.insert((since, item.id, run.id));
+            self.parked.insert(run.id);
+        }
         has_place
     }
 
     /// Frees the places of runs that have begun or `came_back`. Takes out as many parked runs as there are free places.
     pub(super) fn release(&mut self, state: &State, came_back: impl Fn(RunId) -> bool) -> Vec<RunId> {
         let mut released = Vec::new();
-        self.0.retain(|_, Group { offered, parked }| {
+        self.groups.retain(|_, Group { offered, queue }| {
             offered.retain(|run| state.ready().contains(run) && !came_back(*run));
             let mut taken = offered.len() as u64;
-            while let Some(run) = parked.first().copied() {
-                let item = state.run(run).filter(|_| state.ready().contains(&run));
-                if let Some(item) = item.and_then(|run| state.schedule(run.schedule)) {
+            while let Some((_, item, run)) = queue.first().copied() {
+                if state.ready().contains(&run)
+                    && let Some(item) = state.schedule(item)
+                {
                     if state.room_in_group(item).is_some_and(|room| taken >= room) {
                         break;
                     }
                     released.push(run);
                     taken += 1;
                 }
-                parked.remove(&run);
+                queue.pop_first();
+                self.parked.remove(&run);
             }
-            !(offered.is_empty() && parked.is_empty())
+            !(offered.is_empty() && queue.is_empty())
         });
         released
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.groups.is_empty()
     }
 
     pub(super) fn is_parked(&self, run: RunId) -> bool {
-        self.0.values().any(|group| group.parked.contains(&run))
+        self.parked.contains(&run)
     }
 
     pub(super) fn parked_count(&self) -> usize {
-        self.0.values().map(|group| group.parked.len()).sum()
+        self.parked.len()
     }
 }

@@ -8,7 +8,7 @@
 //! Conditions that many runs share are checked first, and once. A lane without competition gives each
 //! executor an even share at once, so that a storm costs a few decisions per message, not per run.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use tokio::time::Instant;
 
@@ -16,6 +16,7 @@ use super::executor::SessionId;
 use super::lanes::{Demand, Lane, Lanes, Pool};
 use super::limits::{NamespaceGate, UnderWay};
 use super::offers::MessageNo;
+use super::queue::Rank;
 use super::ready::Class;
 use super::slab::Id;
 use super::{Dispatch, GRANT_BYTES_PER_MESSAGE, GRANTS_PER_MESSAGE, Ledger, Stage};
@@ -30,6 +31,10 @@ struct Round<'a, L: Ledger, R> {
     grants: Vec<(SessionId, Vec<L::Grant>)>,
     desks: BTreeMap<SessionId, Desk>,
     fitting: HashMap<Id<Demand>, Fitting>,
+    /// The pools that are still to go, by their positions. A pool has no rank until it has [given way](Self::gave_way).
+    rivals: BTreeSet<(Option<Rank>, usize)>,
+    /// The run at which a pool stopped, because another pool may have an earlier run of the same namespace.
+    gave_way: Option<Rank>,
 }
 
 /// The message to one executor that is being filled.
@@ -83,6 +88,8 @@ impl Dispatch {
             grants: Vec::new(),
             desks: BTreeMap::new(),
             fitting: HashMap::new(),
+            rivals: BTreeSet::new(),
+            gave_way: None,
         };
         self.token_at = None;
         for namespace in self.lanes.full.iter().copied().collect::<Vec<_>>() {
@@ -90,8 +97,7 @@ impl Dispatch {
                 self.lanes.unpark(namespace);
             }
         }
-        // Begin with another pool each time, because pools compete for the budget and
-        // for the limits of namespaces.
+        // Begin with another pool each time, because pools compete for the budget.
         let mut pools: Vec<_> = self.lanes.busy.iter().copied().collect();
         if !pools.is_empty() {
             self.turn = (self.turn + 1) % pools.len();
@@ -117,9 +123,12 @@ impl Dispatch {
         let waits = |pool: &Id<Pool>| !self.lanes.pools[*pool].demands[class as usize].is_empty();
         let pools: Vec<_> = pools.iter().copied().filter(waits).collect();
         if !class.is_recovery() {
-            pools.iter().for_each(|pool| {
-                self.assign_pool(*pool, class, usize::MAX, round);
-            });
+            round.rivals.extend((0..pools.len()).map(|at| (None, at)));
+            // A pool comes back only with a later rank, so the loop ends.
+            while let Some((_, at)) = round.rivals.pop_first() {
+                self.assign_pool(pools[at], class, usize::MAX, round);
+                round.rivals.extend(round.gave_way.take().map(|rank| (Some(rank), at)));
+            }
             return;
         }
         let mut is_first = true;
@@ -183,7 +192,19 @@ impl Dispatch {
             let Some((at, lane)) = self.next_lane(&demands, class) else { break };
             let demand = demands[at];
             let namespace = self.lanes.lanes[lane].namespace;
-            let free = self.namespace_free(namespace, round.ledger) as usize;
+            let mut free = self.namespace_free(namespace, round.ledger) as usize;
+            if let Some((rival, _)) = round.rivals.first()
+                && (1..self.waiting).contains(&free)
+                && self.lanes.namespaces[namespace].pools > 1
+            {
+                // Pools compete for the last slots of the namespace, which go one by one (DISPATCH-4).
+                let rank = self.lanes.lanes[lane].queue.first();
+                if rank > *rival {
+                    round.gave_way = rank;
+                    break;
+                }
+                free = 1;
+            }
             if free == 0 {
                 self.lanes.park(lane);
             } else {
@@ -296,12 +317,16 @@ impl Dispatch {
         let message = self.offers.begun(number);
         let (mut given, mut dropped) = (0, 0);
         while given < max
-            && let Some((_, id)) = lane.queue.first()
+            && let Some((rank, id)) = lane.queue.first()
         {
             let Some((grant, weight)) = round.ledger.grant(id) else {
                 lane.queue.pop();
                 self.runs.remove(&id);
                 dropped += 1;
+                // Where lanes take turns, a later run must not go by the rank of this one.
+                if max == 1 && lane.queue.first().is_some_and(|(next, _)| next > rank) {
+                    break;
+                }
                 continue;
             };
             if grants.len() >= GRANTS_PER_MESSAGE

@@ -26,8 +26,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use arcstr::ArcStr;
-use belfry_core::RunId;
-use tokio::time::Instant;
+use belfry_core::{RunId, UnixMillis};
 
 use super::executor::{Executor, SessionId};
 use super::limits::{NamespaceGate, NamespaceLimits, PoolGate};
@@ -224,7 +223,7 @@ impl Lanes {
     }
 
     /// Adds a run to the queue of a lane.
-    pub(super) fn push(&mut self, lane: Id<Lane>, id: RunId, priority: Priority, since: Instant) {
+    pub(super) fn push(&mut self, lane: Id<Lane>, id: RunId, priority: Priority, since: UnixMillis) {
         let entry = &mut self.lanes[lane];
         entry.queue.push(id, priority, since);
         self.demands[entry.demand].queued += 1;

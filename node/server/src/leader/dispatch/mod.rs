@@ -7,8 +7,9 @@
 //! - DISPATCH-2: an executor never has more offers and runs than it gave credit for, nor more of a
 //!   handler than that handler has slots.
 //! - DISPATCH-3: within a pool, on-time runs go before catch-up runs, and catch-up runs before backfill runs.
-//! - DISPATCH-4: among runs of equal class, need and namespace, the greater priority goes first, then the
-//!   older run. Waiting makes up for priority ([`AGING_STEP`](ready::AGING_STEP)), so that no run starves.
+//! - DISPATCH-4: among runs of equal class and namespace, the greater priority goes first, then the
+//!   longer wait. Waiting makes up for priority ([`AGING_STEP`](ready::AGING_STEP)), so that no run starves.
+//!   The wait comes from the ledger (PLACE-1). On-time runs of different pools take the slots of their namespace in this order.
 //! - DISPATCH-5: namespaces that wait for the same executors get starts in proportion to their weights,
 //!   however many runs each has waiting.
 //! - DISPATCH-6: offered, beginning and running runs together never exceed the slots of a pool or the limit
@@ -48,7 +49,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use arcstr::ArcStr;
-use belfry_core::RunId;
+use belfry_core::{RunId, UnixMillis};
 use tokio::time::Instant;
 
 use allowance::Allowance;
@@ -109,7 +110,7 @@ struct Known {
     /// The number of times that the run came back without having begun.
     returns: u8,
     /// The age of the run counts from here, even after it came back.
-    since: Instant,
+    since: UnixMillis,
     stage: Stage,
 }
 
@@ -190,31 +191,36 @@ impl Dispatch {
         self.lanes.set_namespace(name, limits);
     }
 
+    /// Adds runs, longest wait first. So under a new leader, the namespace that has waited longest has the first turn.
+    pub(crate) fn offer_all(&mut self, mut runs: Vec<ReadyRun>, now: Instant) {
+        runs.sort_unstable_by_key(|run| (run.since, run.id));
+        runs.into_iter().for_each(|run| self.offer(run, now));
+    }
+
     /// Adds a run that may begin now, or at its `not_before`.
-    pub(crate) fn offer(&mut self, run: ReadyRun, now: Instant) {
-        let since = run.not_before.map_or(now, |at| at.max(now));
+    fn offer(&mut self, run: ReadyRun, now: Instant) {
         let until = run.not_before.filter(|at| *at > now);
-        self.learn(run, since, 0, until);
+        self.learn(run, 0, until);
     }
 
     /// Adds a run whose last begin failed. It may begin after a back-off.
     pub(crate) fn put_off(&mut self, run: ReadyRun, now: Instant) {
         let until = now + back_off_after(0);
         let until = run.not_before.map_or(until, |earliest| earliest.max(until));
-        self.learn(run, now, 1, Some(until));
+        self.learn(run, 1, Some(until));
     }
 
     /// Adds a run, unless it is known. It enters the queue of its lane at once, or at `until`.
-    fn learn(&mut self, run: ReadyRun, since: Instant, returns: u8, until: Option<Instant>) {
-        let ReadyRun { id, need, namespace, class, priority, not_before } = run;
+    fn learn(&mut self, run: ReadyRun, returns: u8, until: Option<Instant>) {
+        let ReadyRun { id, need, namespace, class, priority, since, not_before } = run;
         let entry = match self.runs.entry(id) {
             Entry::Vacant(entry) => entry,
             // The ledger has answered the begin: it was refused, or its attempt is
             // over and another may begin.
             Entry::Occupied(known) if matches!(known.get().stage, Stage::Beginning) => {
                 self.end_begin(id);
-                let run = ReadyRun { id, need, namespace, class, priority, not_before };
-                return self.learn(run, since, returns, until);
+                let run = ReadyRun { id, need, namespace, class, priority, since, not_before };
+                return self.learn(run, returns, until);
             }
             Entry::Occupied(_) => return,
         };

@@ -234,6 +234,8 @@ impl Book {
                     namespace: NAMESPACES[namespace].into(),
                     class: Class::ALL[class],
                     priority: Priority::new(priority).unwrap(),
+                    // Some runs take the places of older ones.
+                    since: UnixMillis((id.0 % 7).cast_signed()),
                     not_before: later.then(|| now + Duration::from_millis(400)),
                 };
                 self.runs.insert(id, (run.clone(), Place::Ready));

@@ -7,13 +7,18 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use belfry_core::RunId;
-use tokio::time::Instant;
+use belfry_core::{RunId, UnixMillis};
 
 use super::ready::Priority;
 
 /// Capacity that an empty queue keeps. A larger one is freed after a storm.
 const KEPT_CAPACITY: usize = 1024;
+
+/// Runs out of order that are counted one by one, under the ledger's lock. A run behind them counts as the last.
+const COUNTED_MAX: usize = 4096;
+
+/// The order of runs: the least goes first.
+pub(super) type Rank = (UnixMillis, RunId);
 
 #[derive(Default, Debug)]
 pub(super) struct Queue {
@@ -27,13 +32,13 @@ pub(super) struct Queue {
 struct Level {
     priority: Priority,
     /// Runs that came in order.
-    in_order: VecDeque<(Instant, RunId)>,
-    /// Runs that came back. They are older than the last one in order.
-    returned: BTreeSet<(Instant, RunId)>,
+    in_order: VecDeque<(UnixMillis, RunId)>,
+    /// Runs that came back, or took the place of another. They are older than the last one in order.
+    returned: BTreeSet<(UnixMillis, RunId)>,
 }
 
 impl Level {
-    fn first(&self) -> Option<(Instant, RunId)> {
+    fn first(&self) -> Option<(UnixMillis, RunId)> {
         match (self.in_order.front(), self.returned.first()) {
             (Some(one), Some(other)) => Some(*one.min(other)),
             (one, other) => one.or(other).copied(),
@@ -41,11 +46,11 @@ impl Level {
     }
 
     /// The rank of the first run, and its id.
-    fn rank(&self) -> Option<(Instant, RunId)> {
-        self.first().map(|(since, id)| (since + self.priority.handicap(), id))
+    fn rank(&self) -> Option<Rank> {
+        self.first().map(|(since, id)| (since.plus(self.priority.handicap()), id))
     }
 
-    fn pop(&mut self) -> Option<(Instant, RunId)> {
+    fn pop(&mut self) -> Option<(UnixMillis, RunId)> {
         let first = self.first()?;
         if self.in_order.front() == Some(&first) {
             self.in_order.pop_front();
@@ -66,7 +71,7 @@ impl Queue {
     }
 
     /// Adds a run that has waited since `since`.
-    pub(super) fn push(&mut self, id: RunId, priority: Priority, since: Instant) {
+    pub(super) fn push(&mut self, id: RunId, priority: Priority, since: UnixMillis) {
         let at = match self.levels.iter().position(|level| level.priority == priority) {
             Some(at) => at,
             None => {
@@ -85,7 +90,7 @@ impl Queue {
     }
 
     /// The rank of the run that goes next, and its id. Earlier ranks go first.
-    pub(super) fn first(&self) -> Option<(Instant, RunId)> {
+    pub(super) fn first(&self) -> Option<Rank> {
         self.levels[self.first_level()?].rank()
     }
 
@@ -112,16 +117,16 @@ impl Queue {
         ranks.min().map(|(_, at)| at)
     }
 
-    /// The approximate number of runs that go before one in this queue. All runs that
-    /// came back count as older.
-    pub(super) fn ahead_of(&self, id: RunId, priority: Priority, since: Instant) -> usize {
-        let mine = (since + priority.handicap(), id);
+    /// The approximate number of runs that go before one in this queue.
+    pub(super) fn ahead_of(&self, id: RunId, priority: Priority, since: UnixMillis) -> usize {
+        let mine = (since.plus(priority.handicap()), id);
         self.levels
             .iter()
             .map(|level| {
                 let handicap = level.priority.handicap();
-                let before = level.in_order.partition_point(|(since, id)| (*since + handicap, *id) < mine);
-                before + level.returned.len()
+                let is_ahead = |(since, id): &(UnixMillis, RunId)| (since.plus(handicap), *id) < mine;
+                let returned = level.returned.iter().take(COUNTED_MAX).position(|run| !is_ahead(run));
+                level.in_order.partition_point(is_ahead) + returned.unwrap_or(level.returned.len())
             })
             .sum::<usize>()
             .min(self.len.saturating_sub(1))
@@ -157,34 +162,34 @@ mod tests {
 
     #[test]
     fn the_greater_priority_goes_first_then_the_older() {
-        let start = Instant::now();
+        let start = UnixMillis(0);
         let mut queue = Queue::default();
         for (id, level, millis) in [(1, 5, 0), (2, 9, 1), (3, 1, 0), (4, 9, 2), (5, 5, 3)] {
-            queue.push(RunId(id), priority(level), start + Duration::from_millis(millis));
+            queue.push(RunId(id), priority(level), start.plus(Duration::from_millis(millis)));
         }
-        assert_eq!(queue.ahead_of(RunId(5), priority(5), start + Duration::from_millis(3)), 3);
+        assert_eq!(queue.ahead_of(RunId(5), priority(5), start.plus(Duration::from_millis(3))), 3);
         assert_eq!(drain(&mut queue), [2, 4, 1, 5, 3]);
     }
 
     #[test]
     fn a_level_is_gained_with_every_step() {
-        let start = Instant::now();
+        let start = UnixMillis(0);
         let mut queue = Queue::default();
         queue.push(RunId(1), priority(4), start);
-        queue.push(RunId(2), priority(5), start + AGING_STEP - Duration::from_millis(1));
-        queue.push(RunId(3), priority(5), start + AGING_STEP + Duration::from_millis(1));
+        queue.push(RunId(2), priority(5), start.plus(AGING_STEP - Duration::from_millis(1)));
+        queue.push(RunId(3), priority(5), start.plus(AGING_STEP + Duration::from_millis(1)));
         assert_eq!(drain(&mut queue), [2, 1, 3]);
     }
 
     #[test]
     fn a_run_that_comes_back_keeps_its_age() {
-        let start = Instant::now();
+        let start = UnixMillis(0);
         let mut queue = Queue::default();
         for id in 1..=4 {
-            queue.push(RunId(id), Priority::default(), start + Duration::from_secs(id));
+            queue.push(RunId(id), Priority::default(), start.plus(Duration::from_secs(id)));
         }
         assert_eq!((queue.pop(), queue.pop()), (Some(RunId(1)), Some(RunId(2))));
-        queue.push(RunId(2), Priority::default(), start + Duration::from_secs(2));
+        queue.push(RunId(2), Priority::default(), start.plus(Duration::from_secs(2)));
         assert_eq!(queue.forget(&BTreeSet::from([RunId(3), RunId(9)])), 1);
         assert_eq!(drain(&mut queue), [2, 4]);
         assert_eq!(queue.len(), 0);

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arcstr::ArcStr;
-use belfry_core::RunId;
 use belfry_core::each::Taker;
+use belfry_core::{RunId, UnixMillis};
 use tokio::time::Instant;
 
 /// A waiting run gains one level of priority after each step. The lowest priority thus overtakes
@@ -95,6 +95,8 @@ pub(crate) struct ReadyRun {
     pub(crate) namespace: ArcStr,
     pub(crate) class: Class,
     pub(crate) priority: Priority,
+    /// The start of its wait, by the ledger.
+    pub(crate) since: UnixMillis,
     /// The earliest start: the end of a retry's back-off, or the run's place in its spread.
     pub(crate) not_before: Option<Instant>,
 }

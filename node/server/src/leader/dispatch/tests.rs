@@ -47,6 +47,7 @@ fn run(id: u64) -> ReadyRun {
         namespace: "default".into(),
         class: Class::OnTime,
         priority: Priority::default(),
+        since: UnixMillis(0),
         not_before: None,
     }
 }
@@ -353,7 +354,8 @@ fn aging_lets_the_least_priority_through() {
     // Offer a run of the highest priority each second, so that there is always one more than credit.
     let went_at = (2..).find(|id| {
         let now = start + *id as u32 * SECOND;
-        dispatch.offer(with_priority(*id, 9), now);
+        let since = UnixMillis(0).plus(now - start);
+        dispatch.offer(ReadyRun { since, ..with_priority(*id, 9) }, now);
         let went = given(&mut dispatch, now);
         dispatch.credit(SessionId(0), 1);
         went == [1]
