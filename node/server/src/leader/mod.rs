@@ -22,6 +22,8 @@ mod dispatch;
 mod dispatch_loop;
 mod endings;
 mod expiry;
+#[cfg(test)]
+mod fairness;
 mod frozen;
 mod hello;
 mod housekeeping;
