@@ -2,6 +2,7 @@
 # A rolling upgrade under load: three nodes of a former release become nodes of this one while schedules fire and clients
 # write. The feature level rises on the way. Executors and clients are of this release from the beginning. The script ends
 # with an error at the first run that is lost or doubled, and at the first call that fails.
+# The load has chains and items: from the start if the former release knows them, and otherwise after the first round.
 # Usage: tests/upgrade.sh COMMIT [options of the program `rolling`]
 set -euo pipefail
 

@@ -10,6 +10,8 @@ use belfry_sdk::executor::{Executor, Outcome, RunContext};
 use clap::Args;
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::chain;
+
 /// Options of the executor.
 #[derive(Args, Debug)]
 pub struct ExecutorOptions {
@@ -28,8 +30,10 @@ pub struct ExecutorOptions {
 }
 
 /// Carries out runs of the handler `journal` until SIGTERM: each appends its line (see [`crate::journal`]).
+/// Runs of the [`chain`] write to a file of their own.
 pub async fn run(options: ExecutorOptions) -> anyhow::Result<()> {
     let journal = Arc::new(OpenOptions::new().create(true).append(true).open(&options.journal)?);
+    let witness = OpenOptions::new().create(true).append(true).open(chain::witness(&options.journal))?;
     let builder = match Credentials::from_env()? {
         Some(credentials) => Executor::builder().credentials(credentials),
         None => Executor::builder(),
@@ -51,6 +55,12 @@ pub async fn run(options: ExecutorOptions) -> anyhow::Result<()> {
                     Err(error) => Outcome::failed(error.to_string()),
                 }
             }
+        })
+        .handler(chain::HANDLER, move |run: RunContext| {
+            std::future::ready(match (&witness).write_all(chain::line(&run).as_bytes()) {
+                Ok(()) => Outcome::Succeeded,
+                Err(error) => Outcome::failed(error.to_string()),
+            })
         })
         .build()?;
     until_terminated(executor).await

@@ -6,7 +6,7 @@
 //! - [`netns`] is a network of namespaces that can be cut and made to lose packets, [`proxy`] one that
 //!   delays.
 //! - [`disk`] is a disk that gets full, and files that are damaged.
-//! - [`rolling`] is a rolling deploy under load, with an [`executor`] of its own.
+//! - [`rolling`] is a rolling deploy under load, with an [`executor`] of its own. [`chain`] adds chains and items to it.
 //! - [`journal`] is a file to which every run appends a line. It shows the real runs, independently of the
 //!   ledger.
 //! - [`ledger`] reads the rows of a cluster through the SDK, [`judge`] compares them with the journal.
@@ -21,6 +21,7 @@
 pub mod binary;
 pub mod browser;
 pub mod by_hand;
+pub mod chain;
 pub mod cluster;
 pub mod creation;
 pub mod disk;

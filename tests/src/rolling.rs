@@ -1,5 +1,6 @@
 //! A rolling deploy under load: every node is stopped and started again, one after the other, while schedules
-//! fire every second, clients write, and executors are restarted too.
+//! fire every second, clients write, and executors are restarted too. Chains and items join the load as soon as the
+//! cluster knows them.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -8,6 +9,7 @@ use anyhow::ensure;
 use belfry_sdk::pb;
 
 use crate::binary;
+use crate::chain::{self, Chain};
 use crate::cluster::{Cluster, Setup};
 use crate::history;
 use crate::scenario::{Carrier, Scenario, now_ms};
@@ -35,6 +37,8 @@ pub struct Report {
     pub hand_overs: Vec<(i64, i64)>,
     /// Runs that began.
     pub runs: usize,
+    /// Further runs, of chains and items.
+    pub chained: usize,
     /// Instants without their run.
     pub lost: usize,
     /// Runs that began twice.
@@ -50,11 +54,12 @@ impl std::fmt::Display for Report {
         let worst = |of: fn(&(i64, i64)) -> i64| self.hand_overs.iter().map(of).max().unwrap_or(0);
         write!(
             f,
-            "feature level {} to {}; {} runs, {} lost, {} doubled; {} operations of clients, {} failed; {} hand-overs, first \
-             instant after them: rows at most {} ms late, begins at most {} ms",
+            "feature level {} to {}; {} runs and {} of chains and items, {} lost, {} doubled; {} operations of clients, \
+             {} failed; {} hand-overs, first instant after them: rows at most {} ms late, begins at most {} ms",
             self.levels.0,
             self.levels.1,
             self.runs,
+            self.chained,
             self.lost,
             self.doubled,
             self.operations,
@@ -96,7 +101,12 @@ pub async fn deploy(program: &Path, deploy: Deploy) -> anyhow::Result<Report> {
     let writes = Writes::start(clients, manner, clock);
     writes.wait_for_acknowledged(20).await?;
 
+    scenario.cluster.wait_for_level().await?;
     let level = level_in_force(&scenario.cluster).await?;
+    let mut chain = None;
+    if level >= chain::LEVEL {
+        chain = Some(Chain::begin(&scenario.cluster, journal.path()).await?);
+    }
     let mut stops = Vec::new();
     for round in 0..deploy.rounds {
         // Restart the leader last, as the docs say.
@@ -110,9 +120,15 @@ pub async fn deploy(program: &Path, deploy: Deploy) -> anyhow::Result<Report> {
             if leads {
                 stops.push(stopped_at);
             }
-            scenario.wait_for_runs(1).await?;
+            match &chain {
+                Some(chain) => _ = tokio::try_join!(scenario.wait_for_runs(1), chain.wait_for_runs())?,
+                None => scenario.wait_for_runs(1).await?,
+            }
         }
         scenario.cluster.wait_for_level().await?;
+        if chain.is_none() {
+            chain = Some(Chain::begin(&scenario.cluster, journal.path()).await?);
+        }
         let name = executors[round % executors.len()];
         scenario.cluster.stop_executor(name).await?;
         scenario.cluster.start_executor_of(name, program, &arguments(name))?;
@@ -137,6 +153,10 @@ pub async fn deploy(program: &Path, deploy: Deploy) -> anyhow::Result<Report> {
             save.args(["--endpoint", &endpoints, "cluster", "snapshot", "save"]).arg(file).output().await?;
         ensure!(saved.status.success(), "the former CLI saves no snapshot: {saved:?}");
     }
+    let chained = match chain {
+        Some(chain) => chain.finish().await?,
+        None => 0,
+    };
     let (_, verdict) = scenario.finish("a rolling deploy").await?;
     let first_after = |stopped_at: &i64| {
         // The first instant after the stop is the first one that the next leader fires.
@@ -149,6 +169,7 @@ pub async fn deploy(program: &Path, deploy: Deploy) -> anyhow::Result<Report> {
         levels,
         hand_overs: stops.iter().map(first_after).collect(),
         runs: verdict.begun,
+        chained,
         lost: verdict.lost,
         doubled: verdict.doubled,
         operations: record.history.len(),
