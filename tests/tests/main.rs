@@ -13,6 +13,7 @@ mod docs;
 mod endings;
 mod executor_access;
 mod failover;
+mod fairness;
 mod faults;
 mod items;
 mod jobs;
