@@ -82,5 +82,5 @@ pub const OLDEST_FEATURE_LEVEL: u32 = 5;
 ///   and retention drops single changes and former definitions; channels.
 /// - 8: not released, so its rules may still change.
 ///   A checkpoint is written in steps, which only a release that reads its journal can finish.
-///   Runs store their places in the queues.
+///   Runs store their places in the queues, and no merge sets the oldest row of a chain back.
 pub const FEATURE_LEVEL: u32 = 8;

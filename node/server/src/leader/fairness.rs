@@ -363,6 +363,28 @@ fn place_2_a_run_that_is_handed_back_goes_next() {
 }
 
 #[test]
+fn place_3_a_follower_of_runs_that_take_turns_starts_in_each_round() {
+    for limit in [Limit::Items, Limit::Pool] {
+        let overlap = pb::OverlapPolicy::HoldOne;
+        let overload =
+            Overload { limit, slots: 1, count: 4, every: 1, overlap, deadline: None, are_followers: false };
+        let (mut world, names) = overload.set_up();
+        let named = if limit == Limit::Items { vec!["all".to_owned()] } else { names };
+        world.create("default", "follower", |it| {
+            follow(it);
+            it.after =
+                named.into_iter().map(|schedule| pb::After { schedule, when: it.after[0].when }).collect();
+            it.pool = "second".into();
+        });
+        world.pass(60, 2);
+        assert!(world.starts.len() >= 30);
+        for rounds in world.starts.windows(8) {
+            assert!(rounds.iter().any(|name| name == "follower"), "{:?}", world.starts);
+        }
+    }
+}
+
+#[test]
 fn a_retry_and_a_blocked_run_queue_anew() {
     for result in [AttemptResult::Failed, AttemptResult::BlockedHere] {
         let mut world = World::new(100, 1);

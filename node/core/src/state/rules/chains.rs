@@ -133,6 +133,7 @@ impl Step<'_> {
                 && !self.state.has_decided_window(&self.state.runs[newer])
                 && self.state.adjoins(*older, *newer)
                 && may_merge(&waits[older], &waits[newer])
+                && !self.state.would_fall_behind(*older, &waits[older], &waits[newer])
             {
                 self.merge(*older, *newer);
                 count -= 1;

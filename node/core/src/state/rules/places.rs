@@ -4,7 +4,9 @@
 //!   for its chain does not count.
 //! - PLACE-2: a place lasts until a run has used it. A run that is handed back keeps it. A run that is merged, expires or
 //!   is pushed out by newer ones leaves it to its successor.
+//! - PLACE-3: while the oldest row of a chain waits only for unfinished runs, no merge adds to those runs.
 
+use crate::chain::{Obstacle, Wait};
 use crate::command::Effect;
 use crate::ids::{RunId, ScheduleId, UnixMillis};
 use crate::run::Run;
@@ -36,6 +38,18 @@ impl State {
         let retry_at = run.state.lease().map(|_| run.not_before());
         let next_try_at = self.blocked(run.id).map(|blocked| blocked.next_try_at);
         retry_at.into_iter().chain(next_try_at).fold(first, UnixMillis::max)
+    }
+
+    /// Reports whether a row of a chain may have to wait for more runs if it is merged into a newer one (PLACE-3).
+    ///
+    /// Items or schedules that take turns are never all done with the newest instant. A row that moved on to each new
+    /// instant would wait for ever. A wait for an item says nothing of the other items.
+    pub(super) fn would_fall_behind(&self, id: RunId, waits: &[Wait], newer: &[Wait]) -> bool {
+        let is_for_item = |wait: &Wait| self.slots[&wait.schedule].schedule.item().is_some();
+        self.knows_level_8()
+            && waits.iter().all(|wait| matches!(wait.obstacle, Obstacle::Open(_)))
+            && (newer.len() > waits.len() || waits.iter().any(is_for_item))
+            && self.slots[&self.runs[&id].schedule].lanes().waiting.first() == Some(&id)
     }
 
     /// Gives a run a place, unless it has an earlier one.
