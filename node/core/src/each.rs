@@ -8,6 +8,8 @@
 //! - EACH-3: no run begins while `running_max` runs of its group are running.
 //! - EACH-5: chains link groups, never items. A run that waits for a group waits for all of its items, and each item of a
 //!   group waits for the schedules that the group names.
+//! - EACH-6: from feature level 8 on, only the oldest item that uses a definition stores it. The records of the others have
+//!   a *stand-in*. That is a valid definition, because older command lines read and verify each snapshot that they save.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,6 +39,9 @@ pub struct Each {
     pub running_max: Option<u32>,
     /// The definition of the items. `None` in that definition itself.
     pub of_items: Option<Arc<Definition>>,
+    /// In the definition of an item: the small definition that stored records have in its place (EACH-6). Different
+    /// declarations have different ones.
+    pub stand_in: Option<Arc<Definition>>,
 }
 
 /// A change of a roster by the leader. It is void unless the group still has this revision.
@@ -104,6 +109,17 @@ impl Definition {
     #[inline]
     pub fn of_items(&self) -> Option<&Arc<Definition>> {
         self.each.as_ref()?.of_items.as_ref()
+    }
+
+    /// The definition that stored records have in its place, if it is that of an item.
+    #[inline]
+    pub fn stand_in(&self) -> Option<&Arc<Definition>> {
+        self.each.as_ref()?.stand_in.as_ref()
+    }
+
+    /// Reports whether it only stands in for the definition of an item. Every other definition names a handler.
+    pub fn is_stand_in(&self) -> bool {
+        self.target.handler.is_empty()
     }
 
     /// Reports whether it is that of a group with a roster, or of an item of one.

@@ -168,6 +168,19 @@ impl Schedule {
         retired.unwrap_or(&self.definition)
     }
 
+    /// Its present definition, and the older ones that its runs use.
+    pub(crate) fn definitions(&self) -> impl Iterator<Item = &Arc<Definition>> {
+        [&self.definition].into_iter().chain(self.rare().retired.values())
+    }
+
+    /// Replaces each of its [definitions](Self::definitions).
+    pub(crate) fn map_definitions(&mut self, mut map: impl FnMut(&Arc<Definition>) -> Arc<Definition>) {
+        self.definition = map(&self.definition);
+        for retired in self.rare.iter_mut().flat_map(|rare| rare.retired.values_mut()) {
+            *retired = map(retired);
+        }
+    }
+
     /// Reports whether the last run that `max_runs` allows has begun.
     pub fn is_exhausted(&self) -> bool {
         self.definition.max_runs.is_some_and(|max| self.counters.begun >= max)

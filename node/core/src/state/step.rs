@@ -5,9 +5,11 @@
 //! and watchers hear of it.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use crate::change::Change;
 use crate::command::{Changes, DeletedSchedule, Effect, ScheduleChange};
+use crate::definition::Definition;
 use crate::ids::{LogPosition, Revision, RunId, ScheduleId, UnixMillis};
 use crate::run::{IllegalTransition, Run, RunEvent};
 use crate::state::usage::Sign;
@@ -33,6 +35,17 @@ pub(super) struct Step<'a> {
     /// Schedules that deleted themselves. They are forgotten at the end, because the rules may still read
     /// them.
     pub(super) leaving: Vec<ScheduleId>,
+    /// The two definitions that were compared last. All items of a schedule have the same two, which may be large.
+    compared: Option<([Arc<Definition>; 2], Edit)>,
+}
+
+/// The difference between the definition of a schedule and a new one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Edit {
+    Nothing,
+    /// The new one makes equal runs.
+    KeepsRuns,
+    ChangesRuns,
 }
 
 impl<'a> Step<'a> {
@@ -47,12 +60,33 @@ impl<'a> Step<'a> {
             woken: BTreeSet::new(),
             firing_at: None,
             leaving: Vec::new(),
+            compared: None,
         }
     }
 
     /// The revision of each record that a user changes by this command.
     pub(super) fn revision(&self) -> Revision {
         Revision(self.at.index)
+    }
+
+    /// Compares the definition of a schedule with a new one.
+    pub(super) fn edit_of(&mut self, id: ScheduleId, new: &Arc<Definition>) -> Edit {
+        let former = &self.state.slots[&id].schedule.definition;
+        if let Some(([one, other], edit)) = &self.compared
+            && Arc::ptr_eq(one, former)
+            && Arc::ptr_eq(other, new)
+        {
+            return *edit;
+        }
+        let edit = if former == new {
+            Edit::Nothing
+        } else if former.runs_like(new) {
+            Edit::KeepsRuns
+        } else {
+            Edit::ChangesRuns
+        };
+        self.compared = Some(([former.clone(), new.clone()], edit));
+        edit
     }
 
     /// Forgets the schedules that deleted themselves.

@@ -15,7 +15,7 @@ use crate::object::{Declared, ObjectKind};
 use crate::run::{Run, Trigger};
 use crate::schedule::Schedule;
 use crate::state::State;
-use crate::state::tables::{Counts, Slot, Table};
+use crate::state::tables::{Counts, ItemDefinitions, Slot, Table};
 
 /// Bytes of a schedule besides its definition, with its place in the indexes.
 const SCHEDULE_BYTES: u64 = 400;
@@ -34,6 +34,8 @@ pub(super) struct Usage {
     in_own_pool: Counts,
     /// Number of namespaces that name a pool, by pool.
     given: Counts,
+    /// The items that use each definition, which counts once.
+    pub(super) items: ItemDefinitions,
 }
 
 /// The direction in which a record changes the counts.
@@ -56,8 +58,15 @@ impl Usage {
     /// Counts a schedule. A deleted one counts for as long as it is kept.
     fn schedule(&mut self, sign: Sign, schedule: &Schedule) {
         let namespace = &schedule.key.namespace;
-        let retired: u64 = schedule.rare().retired.values().map(|it| weight_of(it)).sum();
-        sign.count(&mut self.bytes, namespace, SCHEDULE_BYTES + weight_of(&schedule.definition) + retired);
+        let mut bytes = SCHEDULE_BYTES;
+        for definition in schedule.definitions() {
+            let is_its_own = definition.stand_in().is_none_or(|stand_in| match sign {
+                Sign::Plus => self.items.insert(namespace, stand_in, schedule.id),
+                Sign::Minus => self.items.remove(namespace, stand_in, schedule.id),
+            });
+            bytes += if is_its_own { weight_of(definition) } else { rows_weight_of(definition) };
+        }
+        sign.count(&mut self.bytes, namespace, bytes);
         if *schedule.definition.pool == **namespace {
             sign.count(&mut self.in_own_pool, namespace, 1);
         }
@@ -94,15 +103,20 @@ impl Usage {
     }
 }
 
-/// The bytes of a definition, with room for all rows that its policies let wait. No call makes those rows, so they
-/// cannot be refused later.
+/// The bytes of a definition, with room for its rows.
 fn weight_of(definition: &Definition) -> u64 {
+    definition.declaration.bytes.len() as u64 + rows_weight_of(definition)
+}
+
+/// The bytes of all rows that the policies of a definition let wait. No call makes those rows, so they cannot be refused
+/// later.
+fn rows_weight_of(definition: &Definition) -> u64 {
     let backlog = match definition.policies.misfire {
         MisfirePolicy::FireAll { count_max, .. } => count_max.into(),
         _one_row_at_most => 0,
     };
     let waiting = definition.policies.overlap.waiting_max() as u64 + backlog;
-    definition.declaration.bytes.len() as u64 + waiting * ROW_BYTES
+    waiting * ROW_BYTES
 }
 
 /// The account of a request id, if it has one: its name stands before a slash.
@@ -114,6 +128,7 @@ impl State {
     /// Puts a schedule into the counts, or takes it out (USAGE-1).
     pub(super) fn weigh(&mut self, sign: Sign, id: ScheduleId) {
         self.usage.schedule(sign, &self.slots[&id].schedule);
+        self.touch_next_keepers(id);
     }
 
     /// Puts a backfill into the counts, or takes it out (USAGE-1).

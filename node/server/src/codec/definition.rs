@@ -120,7 +120,7 @@ const READ: &str = "it was read when the definition was made";
 /// Finds the rules of a schedule by which the cluster decides.
 fn rules(mut schedule: pb::Schedule, declaration: Declaration) -> Result<Definition, CodecError> {
     let chain = chain_of(&schedule)?;
-    let each = each_of(&mut schedule)?;
+    let each = each_of(&mut schedule, &declaration)?;
     let timing = required(schedule.timing, "Schedule", "timing")?;
     let timing = timing_of(timing, part(&declaration.bytes, TIMING));
     let target = required(schedule.target.and_then(|target| target.target), "Schedule", "target")?;
@@ -175,7 +175,7 @@ fn chain_of(schedule: &pb::Schedule) -> Result<Option<Box<Chain>>, CodecError> {
 }
 
 /// Takes the items out of a schedule. Their definition is the schedule's own without the list.
-fn each_of(schedule: &mut pb::Schedule) -> Result<Option<Box<Each>>, CodecError> {
+fn each_of(schedule: &mut pb::Schedule, declaration: &Declaration) -> Result<Option<Box<Each>>, CodecError> {
     let Some(mut each) = schedule.each.take() else { return Ok(None) };
     let mut rule = Each {
         items: std::mem::take(&mut each.items).into_iter().map(Into::into).collect(),
@@ -183,13 +183,37 @@ fn each_of(schedule: &mut pb::Schedule) -> Result<Option<Box<Each>>, CodecError>
         forget_after: each.forget_after.map(span),
         running_max: (each.max_running > 0).then_some(each.max_running),
         of_items: None,
+        stand_in: None,
     };
     if !std::mem::replace(&mut each.is_item, true) {
         let item = pb::Schedule { each: Some(each), ..schedule.clone() };
         let declaration = Declaration { bytes: item.encode_to_vec().into(), former: None };
         rule.of_items = Some(Arc::new(rules(item, declaration)?));
+    } else if !is_stand_in(schedule) {
+        rule.stand_in = Some(Arc::new(stand_in_for(declaration)?));
     }
     Ok(Some(Box::new(rule)))
+}
+
+/// The stand-in for the declaration of an item (EACH-6): its handler has no name, and its payload is a hash of the
+/// declaration. Records are stored with these bytes, so they must never change.
+fn stand_in_for(declaration: &Declaration) -> Result<Definition, CodecError> {
+    let hash = xxhash_rust::xxh3::xxh3_128(&declaration.bytes).to_le_bytes();
+    let handler = pb::HandlerTarget { handler: String::new(), payload: Bytes::copy_from_slice(&hash) };
+    let schedule = pb::Schedule {
+        timing: Some(pb::Timing::default()),
+        target: Some(pb::Target { target: Some(TargetKind::Handler(handler)) }),
+        priority: 1,
+        each: Some(Box::new(pb::Each { is_item: true, ..Default::default() })),
+        ..Default::default()
+    };
+    let declaration = Declaration { bytes: schedule.encode_to_vec().into(), former: None };
+    rules(schedule, declaration)
+}
+
+fn is_stand_in(schedule: &pb::Schedule) -> bool {
+    let target = schedule.target.as_ref().and_then(|target| target.target.as_ref());
+    matches!(target, Some(TargetKind::Handler(own)) if own.handler.is_empty())
 }
 
 /// The bytes of a field that is a message, within those of a message.

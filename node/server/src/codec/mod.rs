@@ -602,6 +602,68 @@ mod tests {
     }
 
     #[test]
+    fn each_6_items_store_their_definition_once_from_level_8_on() {
+        const PAYLOAD_BYTES: usize = 20_000;
+        let key = ScheduleKey::new("default", "s");
+        let group = |first: usize, letter: u8| {
+            let handler =
+                v1::HandlerTarget { handler: "h".into(), payload: vec![letter; PAYLOAD_BYTES].into() };
+            let items = (first..130).map(|item| format!("t{item:03}")).collect();
+            defined(v1::Schedule {
+                target: Some(v1::Target { target: Some(v1::target::Target::Handler(handler)) }),
+                each: Some(Box::new(v1::Each { items, ..Default::default() })),
+                ..schedule(vec![nightly()])
+            })
+        };
+        let calendars = Revision::default();
+        let edit = |definition| Action::UpdateSchedule {
+            key: key.clone(),
+            expected: None,
+            definition,
+            retime: Retime::Keep,
+            calendars,
+        };
+        let (uid, definition, next_fire_at) = ("u".into(), group(0, b'a'), Some(UnixMillis(10_000)));
+        let (actor, params, overlap) = ("ops".into(), Default::default(), TriggerOverlap::Wait);
+        let (mut state, mut stored) = (State::default(), std::collections::BTreeMap::new());
+        for (index, (action, copies)) in (1..).zip([
+            (Action::RaiseFeatureLevel(7), 0),
+            (
+                Action::CreateSchedule {
+                    key: key.clone(),
+                    uid,
+                    definition,
+                    next_fire_at,
+                    calendars,
+                    pause: None,
+                },
+                131,
+            ),
+            (Action::RaiseFeatureLevel(8), 2),
+            // The item that keeps the definition goes, with its whole block.
+            (edit(group(70, b'a')), 2),
+            (Action::TriggerSchedule { key: key.clone(), actor, params, overlap }, 2),
+            // Waiting runs and removed items keep the former one.
+            (edit(group(80, b'b')), 3),
+            (Action::DoChores { batch: 7 }, 3),
+        ]) {
+            let command = Command { now: UnixMillis(5), request: None, note: None, action };
+            assert_eq!(decode_command(&encode_command(&command)).unwrap(), command);
+            state.apply(LogPosition { term: 1, index }, command).outcome.unwrap();
+            stored.extend(state.take_dirty().into_iter().map(|id| (id, encode_block(&state.block(id)))));
+            let letters = stored.values().flatten().filter(|byte| matches!(byte, b'a' | b'b')).count();
+            assert_eq!(letters / PAYLOAD_BYTES, copies, "after entry {index}");
+            let restored =
+                State::restore(stored.values().rev().flat_map(|block| decode_block(block).unwrap())).unwrap();
+            assert!(
+                state.schedule_ids_from(ScheduleId(0)).all(|id| restored.schedule(id) == state.schedule(id))
+            );
+            assert_eq!((restored.digest(), restored.violations()), (state.digest(), vec![]));
+        }
+        assert!(state.stored_bytes("default") < 7 * PAYLOAD_BYTES as u64);
+    }
+
+    #[test]
     fn codec_1_a_channel_survives_and_is_a_calendar_to_the_cli_of_level_6() {
         use belfry_core::channel::{Amendment, Channel, Secrets};
         use prost::Message as _;

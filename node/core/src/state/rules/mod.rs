@@ -116,6 +116,7 @@ impl Step<'_> {
     fn raise_feature_level(&mut self, level: u32) -> Outcome {
         let known = |state: &State| (state.knows_level_2(), state.knows_level_6(), state.knows_level_7());
         let before = known(self.state);
+        let knew_level_8 = self.state.knows_level_8();
         self.state.totals_mut().feature_level = self.state.totals.feature_level.max(level);
         if self.state.knows_level_2() && !before.0 {
             self.state.note_what_was_pruned();
@@ -131,6 +132,9 @@ impl Step<'_> {
                     self.widen_ready(id);
                 }
             }
+        }
+        if self.state.knows_level_8() && !knew_level_8 {
+            self.state.touch_items();
         }
         Outcome::FeatureLevel(self.state.totals.feature_level)
     }

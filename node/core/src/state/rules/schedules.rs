@@ -9,7 +9,7 @@ use crate::ids::{DrawnId, Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::params::have_defaults;
 use crate::run::{Ending, Reason, Run, RunEvent, RunState, Series};
 use crate::schedule::{Pause, Schedule};
-use crate::state::step::Step;
+use crate::state::step::{Edit, Step};
 use crate::state::tables::Slot;
 use crate::state::usage::Sign;
 use crate::state::{BlockId, State};
@@ -83,7 +83,8 @@ impl Step<'_> {
         calendars: Revision,
     ) -> Result<Outcome, Rejection> {
         let id = self.state.find_at(&key, expected)?;
-        if self.state.slots[&id].schedule.definition == definition {
+        let edit = self.edit_of(id, &definition);
+        if edit == Edit::Nothing {
             self.renew_form(id, definition);
             return Ok(self.state.schedule_outcome(id));
         }
@@ -113,7 +114,7 @@ impl Step<'_> {
         let definition = self.state.definitions.share(definition);
         self.state.weigh(Sign::Minus, id);
         let schedule = self.schedule_mut(id);
-        if !schedule.definition.runs_like(&definition) {
+        if edit == Edit::ChangesRuns {
             if in_use {
                 // Runs that are due already keep the definition that they were made from.
                 let former = (schedule.generation, schedule.definition.clone());

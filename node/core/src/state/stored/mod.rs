@@ -3,6 +3,7 @@
 mod canonical;
 mod records;
 mod restore;
+mod stand_ins;
 
 pub(super) use records::DirtyBlocks;
 

@@ -259,7 +259,7 @@ impl State {
             BlockKind::Schedules => self
                 .slots
                 .range(schedules)
-                .map(|(_, slot)| Record::Schedule(Box::new(slot.schedule.clone())))
+                .map(|(_, slot)| Record::Schedule(Box::new(self.as_stored(&slot.schedule))))
                 .collect(),
             BlockKind::Runs => {
                 self.runs.copies(runs).into_iter().map(|run| Record::Run(Box::new(run))).collect()

@@ -8,6 +8,7 @@ use crate::object::{Object, ObjectKind};
 use crate::run::{Run, RunState};
 use crate::schedule::Schedule;
 use crate::state::step::Step;
+use crate::state::stored::stand_ins::KeptDefinitions;
 use crate::state::stored::{DirtyBlocks, Record};
 use crate::state::tables::{AnswerList, NameList, Slot, identity_of};
 use crate::state::usage::Sign;
@@ -19,10 +20,14 @@ impl State {
         let mut state = State::default();
         let (mut names, mut answers) = (NameList::default(), AnswerList::default());
         let (mut runs, mut timed) = (Vec::new(), Vec::new());
+        let (mut kept, mut before_their_keepers) = (KeptDefinitions::default(), Vec::new());
         for record in records {
             match record {
                 Record::Totals(totals) => state.totals = *totals,
-                Record::Schedule(schedule) => state.restore_schedule(*schedule, &mut names, &mut timed)?,
+                Record::Schedule(mut schedule) => match kept.complete(&mut schedule) {
+                    Ok(()) => state.restore_schedule(*schedule, &mut names, &mut timed)?,
+                    Err(_) => before_their_keepers.push(schedule),
+                },
                 Record::Run(run) => runs.push(run),
                 Record::Report(id, report) => {
                     state.reports_weight_bytes += report.weight_bytes();
@@ -36,6 +41,10 @@ impl State {
                     }
                 }
             }
+        }
+        for mut schedule in before_their_keepers {
+            kept.complete(&mut schedule)?;
+            state.restore_schedule(*schedule, &mut names, &mut timed)?;
         }
         let twice = |id: ScheduleId| RestoreError::Twice { what: "schedule", id: id.0 };
         state.names = names.into_index().map_err(twice)?;
@@ -85,14 +94,7 @@ impl State {
     ) -> Result<(), RestoreError> {
         let id = schedule.id;
         schedule.key = names.sharing(schedule.key);
-        schedule.definition = self.definitions.share(schedule.definition);
-        if !schedule.rare().retired.is_empty() {
-            schedule.change_rare(|rare| {
-                for retired in rare.retired.values_mut() {
-                    *retired = self.definitions.share(retired.clone());
-                }
-            });
-        }
+        schedule.map_definitions(|definition| self.definitions.share(definition.clone()));
         if schedule.is_deleted() {
             self.deleted.insert((schedule.key.clone(), id));
         } else {

@@ -5,7 +5,7 @@
 //!   records by handle     table ◄── runs ◄── ended (packed)     answers · definitions · noted
 //!   schedules             slot (with its lanes) · names · due
 //!   sets of handles       words ◄── run_id_set · handle_set     run_set (a few)
-//!   other indexes         rows · leases · outputs · counts
+//!   other indexes         rows · leases · outputs · counts · item_definitions
 //! ```
 
 mod answers;
@@ -14,6 +14,7 @@ mod definitions;
 mod due;
 mod ended;
 mod handle_set;
+mod item_definitions;
 mod leases;
 mod names;
 mod noted;
@@ -29,6 +30,7 @@ mod words;
 pub(super) use answers::{AnswerList, Answers};
 pub(super) use counts::Counts;
 pub(super) use definitions::{ByDefinition, Definitions};
+pub(super) use item_definitions::ItemDefinitions;
 pub(super) use names::{NameIndex, NameList};
 pub(crate) use noted::{Noted, Part};
 pub(crate) use outputs::{Outputs, Reports};
