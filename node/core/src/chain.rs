@@ -128,7 +128,7 @@ pub enum ChainProblem {
     #[error("`after` names {0}, which does not exist in its namespace: create {0} first")]
     Missing(String),
     /// The path from the schedule back to itself.
-    #[error("`after` forms a cycle ({}): remove one of these links", .0.join(" after "))]
+    #[error("`after` forms a cycle ({}): remove one of these links", path_in_words(.0))]
     Circle(Vec<String>),
     /// The leader has no instant left.
     #[error("it cannot follow {0}, which is COMPLETED: give one of them a timing with future instants")]
@@ -142,4 +142,17 @@ pub enum ChainProblem {
     /// Another schedule names the one that is to be deleted.
     #[error("{0} runs after it: delete {0} first, or change its `after`")]
     Named(String),
+}
+
+/// Number of names that an error shows from each end of a path. Clients accept some kilobytes of an error.
+const PATH_END_MAX: usize = 5;
+
+fn path_in_words(path: &[String]) -> String {
+    let hidden = path.len().saturating_sub(2 * PATH_END_MAX);
+    if hidden < 2 {
+        return path.join(" after ");
+    }
+    [&path[..PATH_END_MAX], &[format!("{hidden} more")], &path[PATH_END_MAX + hidden..]]
+        .concat()
+        .join(" after ")
 }

@@ -78,6 +78,8 @@ pub struct State {
     calendar_users: BTreeMap<ScheduleKey, BTreeSet<ScheduleId>>,
     /// Schedules that others name in their chains, each with one of those.
     dependents: BTreeSet<(ScheduleId, ScheduleId)>,
+    /// The facts that each follower takes from its leaders.
+    lineages: BTreeMap<ScheduleId, rules::Lineage>,
     /// Schedules whose calendars changed since their next instant was computed.
     stale: BTreeSet<ScheduleId>,
     backfills: BTreeSet<(ScheduleId, BackfillId)>,

@@ -1,5 +1,6 @@
 //! Chains: their links, the rows of followers, and the runs that wait. The invariants are those of [`crate::chain`].
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::chain::{ChainProblem, DEPENDENTS_MAX, Obstacle, Wait, When};
@@ -250,6 +251,7 @@ impl Step<'_> {
 
     /// Takes back [`State::watch_links`]. A named schedule may have waited for that to delete itself.
     pub(super) fn unwatch_links(&mut self, id: ScheduleId) {
+        self.state.lineages.remove(&id);
         let named = self.state.named_by(&self.state.slots[&id].schedule);
         for other in named.map(|(other, _)| other.id).collect::<Vec<_>>() {
             self.state.dependents.remove(&(other, id));
@@ -306,7 +308,9 @@ impl State {
             if leads(definition) && !own.is_some_and(|own| leads(&own.definition)) && !self.goes_on(other) {
                 return Err(refusal(ChainProblem::Completed(name.clone())));
             }
-            if self.dependents(other.id).filter(|it| it.key != *key).count() >= DEPENDENTS_MAX {
+            if self.dependent_ids(other.id).filter(|id| own.is_none_or(|own| own.id != *id)).count()
+                >= DEPENDENTS_MAX
+            {
                 return Err(refusal(ChainProblem::Crowded(name.clone())));
             }
         }
@@ -314,24 +318,33 @@ impl State {
     }
 
     /// The path by which a schedule with this definition would wait for itself.
+    ///
+    /// Only a new link can close a circle, and only through schedules that wait for this one. So a creation searches nothing.
     fn circle(&self, key: &ScheduleKey, definition: &Definition, assumed: &[String]) -> Option<Vec<String>> {
-        let own: &str = &key.name;
-        // Each schedule that was reached, with the one that names it.
-        let mut reached = BTreeMap::<&str, &str>::new();
-        let mut next = vec![(own, definition)];
-        while let Some((name, definition)) = next.pop() {
-            for link in definition.links() {
-                if link.schedule == own {
-                    let back = std::iter::successors(Some(name), |name| reached.get(name).copied());
-                    let mut path: Vec<_> = [own].into_iter().chain(back).map(str::to_owned).collect();
-                    path.reverse();
-                    return Some(path);
-                }
-                if !assumed.contains(&link.schedule) && !reached.contains_key(&*link.schedule) {
-                    reached.insert(&link.schedule, name);
-                    next.extend(
-                        self.beside(key, &link.schedule).map(|it| (&*link.schedule, &*it.definition)),
-                    );
+        let names = || definition.links().iter().map(|link| &link.schedule);
+        if names().any(|name| **name == *key.name) {
+            return Some(vec![key.name.to_string(); 2]);
+        }
+        let own = self.schedule_named(key)?;
+        let is_new = |name: &&String| own.definition.links().iter().all(|link| link.schedule != **name);
+        let id_of = |name: &String| Some(self.beside(key, name)?.id);
+        let added: BTreeSet<_> = names().filter(is_new).filter_map(id_of).collect();
+        if added.is_empty() {
+            return None;
+        }
+        let assumed: BTreeSet<_> = assumed.iter().filter_map(id_of).collect();
+        // Each schedule that was reached, with the one that it names.
+        let (mut reached, mut next) = (BTreeMap::new(), vec![own.id]);
+        while let Some(named) = next.pop() {
+            if added.contains(&named) {
+                let back = std::iter::successors(Some(named), |id| reached.get(id).copied());
+                let path = [own.id].into_iter().chain(back);
+                return Some(path.map(|id| self.slots[&id].schedule.key.name.to_string()).collect());
+            }
+            for id in self.dependent_ids(named).filter(|id| !assumed.contains(id)) {
+                if let Entry::Vacant(place) = reached.entry(id) {
+                    place.insert(named);
+                    next.push(id);
                 }
             }
         }

@@ -127,6 +127,7 @@ impl Step<'_> {
         }
         schedule.counters.begun =
             schedule.counters.begun.saturating_add(u64::try_from(runs).unwrap_or(u64::MAX));
+        self.state.pass_lineage_on(id);
         self.book(id, Window::new(window.start, until), Kind::BlurredOwing);
         until
     }

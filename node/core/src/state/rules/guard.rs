@@ -219,51 +219,12 @@ impl State {
 
     /// The schedules that name a schedule, in order of creation.
     pub fn dependents(&self, id: ScheduleId) -> impl Iterator<Item = &Schedule> {
+        self.dependent_ids(id).map(|dependent| &self.slots[&dependent].schedule)
+    }
+
+    pub(in crate::state) fn dependent_ids(&self, id: ScheduleId) -> impl Iterator<Item = ScheduleId> {
         let named = self.dependents.range((id, ScheduleId(0))..=(id, ScheduleId(u64::MAX)));
-        named.map(|(_, dependent)| &self.slots[dependent].schedule)
-    }
-
-    /// The schedules whose leader a schedule is.
-    pub(super) fn followers(&self, id: ScheduleId) -> impl Iterator<Item = ScheduleId> {
-        let follows = move |it: &&Schedule| self.leader_of(it).is_some_and(|leader| leader.id == id);
-        self.dependents(id).filter(follows).map(|follower| follower.id)
-    }
-
-    fn leader_of(&self, schedule: &Schedule) -> Option<&Schedule> {
-        self.beside(&schedule.key, schedule.definition.leader().filter(|_| !schedule.is_deleted())?)
-    }
-
-    /// A schedule, its leader, and so on.
-    fn leaders<'a>(&'a self, schedule: &'a Schedule) -> impl Iterator<Item = &'a Schedule> {
-        // A schedule that is only validated may close a circle.
-        std::iter::successors(Some(schedule), |it| self.leader_of(it)).take(self.dependents.len() + 2)
-    }
-
-    /// The schedule whose timing gives a schedule its instants: itself, unless it is a follower.
-    pub fn timed_by<'a>(&'a self, schedule: &'a Schedule) -> &'a Schedule {
-        self.leaders(schedule).last().unwrap_or(schedule)
-    }
-
-    /// The zone in which the times of a schedule are read and shown. A follower in UTC, the default, has its leader's.
-    pub fn zone_of<'a>(&'a self, schedule: &'a Schedule) -> &'a str {
-        let mut zones = self.leaders(schedule).map(|it| &*it.definition.timing.time_zone);
-        zones.find(|zone| !matches!(*zone, "" | "UTC")).unwrap_or("UTC")
-    }
-
-    /// The first instant of a schedule that has no row yet. A follower has that of its leader.
-    pub fn next_instant(&self, schedule: &Schedule) -> Option<UnixMillis> {
-        if schedule.definition.leader().is_none() {
-            return schedule.next_fire_at;
-        }
-        self.leaders(schedule).take_while(|it| !it.is_exhausted()).last()?.next_fire_at
-    }
-
-    /// Reports whether a schedule may get further instants, also by a fixed delay or a changed calendar.
-    pub(super) fn goes_on(&self, schedule: &Schedule) -> bool {
-        let head = self.timed_by(schedule);
-        let counts = head.definition.timing.fixed_delay.is_some() && self.slots[&head.id].is_active();
-        let has_more = head.next_fire_at.is_some() || counts || self.stale.contains(&head.id);
-        has_more && !self.leaders(schedule).any(Schedule::is_exhausted)
+        named.map(|(_, dependent)| *dependent)
     }
 
     /// The schedules without a timing of their own that run after a schedule, directly or not, in order of creation.

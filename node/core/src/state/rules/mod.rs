@@ -16,6 +16,7 @@ mod guard;
 mod items;
 mod lanes;
 mod level_6;
+mod lineage;
 mod merges;
 mod objects;
 mod pauses;
@@ -40,6 +41,7 @@ use crate::state::State;
 use crate::state::step::Step;
 
 pub use bookings::UNKNOWN_KEPT_MAX;
+pub(super) use lineage::Lineage;
 pub use merges::{Merges, Standing};
 pub use repeats::Repeats;
 pub use restoration::{COUNTER_GAP, Restoration, Restore, RestoreTally, counter_after_restore};

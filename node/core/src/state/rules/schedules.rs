@@ -54,6 +54,7 @@ impl Step<'_> {
         self.state.index_items(Sign::Plus, id);
         self.state.watch_calendars(id);
         self.state.watch_links(id);
+        self.state.pass_lineage_on(id);
         self.tell_of(id, ScheduleChange::Created);
         if let Some(at) = passed {
             self.state.go_back_before(id, at);
@@ -136,6 +137,7 @@ impl Step<'_> {
         self.state.weigh(Sign::Plus, id);
         self.state.watch_calendars(id);
         self.state.watch_links(id);
+        self.state.pass_lineage_on(id);
         self.settle(id);
         Ok(self.state.schedule_outcome(id))
     }

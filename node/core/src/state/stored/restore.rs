@@ -52,6 +52,12 @@ impl State {
         for id in chained.map(|(id, _)| id).collect::<Vec<_>>() {
             state.watch_links(id);
         }
+        let named: BTreeSet<_> = state.dependents.iter().map(|(named, _)| *named).collect();
+        for id in named {
+            if state.slots[&id].schedule.definition.leader().is_none() {
+                state.pass_lineage_on(id);
+            }
+        }
         // Runs enter their lanes in order of creation.
         runs.sort_by_key(|run| run.id);
         let mut active = BTreeSet::new();
