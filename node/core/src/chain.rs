@@ -4,8 +4,9 @@
 //! and a repair releases the runs that wait.
 //!
 //! - AFTER-1: no run begins before what it waits for is served. Only a trigger passes the guard.
-//! - AFTER-2: no waiting run is forgotten. A command that changes a schedule also judges the runs that wait for it.
-//! - AFTER-3: a follower has a row for each row of its leader's timing, made by the same command.
+//! - AFTER-2: no waiting run is forgotten. A command that changes a schedule also judges the runs that wait for it,
+//!   or leaves that as a [chore](crate::chores).
+//! - AFTER-3: a follower has a row for each row of its leader's timing, made by the same command or by its chores.
 //! - AFTER-4: every named schedule exists, and no schedule waits for itself.
 
 use thiserror::Error;
@@ -13,7 +14,7 @@ use thiserror::Error;
 use crate::coverage::{Kind, Periods, Stretch, Window};
 use crate::ids::{RunId, ScheduleId, UnixMillis};
 
-/// Number of schedules that may name one schedule. One command makes the rows of all of them.
+/// Number of schedules that may name one schedule. One chore visits all of them.
 pub const DEPENDENTS_MAX: usize = 1000;
 
 /// The part of a definition that names other schedules.
@@ -54,6 +55,16 @@ pub struct Wait {
     pub at: UnixMillis,
     /// The state of that time.
     pub obstacle: Obstacle,
+}
+
+/// The last decision of the guard about a row that has not begun. Feature level 8 stores it, because the next one may be
+/// a [chore](crate::chores) that still waits.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Judgement {
+    /// The row may begin, since this time.
+    Released(UnixMillis),
+    /// This item is in its way. A row has one for each schedule with items that it waits for.
+    Behind(ScheduleId),
 }
 
 /// The state of time that a run waits for.

@@ -199,6 +199,11 @@ pub enum Action {
     AmendChannels(Vec<Amendment>),
     /// Lets executors join and leave the roster of a schedule. Feature level 7.
     ChangeRoster(RosterChange),
+    /// Does a batch of the [chores](crate::chores) that wait. Feature level 8.
+    DoChores {
+        /// The size of this batch and of later ones.
+        batch: u32,
+    },
     /// Moves the next instants of schedules whose calendars changed.
     Retime(Vec<Retimed>),
     /// Moves next instants to where newer time-zone data puts them.
@@ -277,6 +282,7 @@ impl Action {
             | Action::DeleteObject { .. }
             | Action::AmendChannels(_)
             | Action::ChangeRoster(_)
+            | Action::DoChores { .. }
             | Action::Retime(_)
             | Action::Rezone { .. }
             | Action::CreateBackfill { .. }

@@ -26,6 +26,7 @@ pub mod backfill;
 pub mod chain;
 pub mod change;
 pub mod channel;
+pub mod chores;
 pub mod command;
 pub mod coverage;
 pub mod definition;

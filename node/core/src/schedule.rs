@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::chain::Judgement;
 use crate::coverage::Coverage;
 use crate::definition::Definition;
 use crate::ids::{DrawnId, Generation, Revision, RunId, ScheduleId, ScheduleKey, UnixMillis};
@@ -57,6 +58,8 @@ pub struct Rare {
     pub occurrences: Vec<u8>,
     /// The account, if it has anything stored.
     pub coverage: Option<Arc<Coverage>>,
+    /// The decisions about the rows of a chain, in order of row.
+    pub judgements: Vec<(RunId, Judgement)>,
     /// The durations of the last successes in milliseconds, oldest first. See [`State::usual_duration`](crate::State::usual_duration).
     pub took_ms: Vec<u32>,
     /// Below feature level 7: the newest instant of the timing whose row was dropped.
@@ -108,6 +111,7 @@ impl Schedule {
             retired: BTreeMap::new(),
             occurrences: Vec::new(),
             coverage: None,
+            judgements: Vec::new(),
             took_ms: Vec::new(),
             pruned_until: None,
             kept_place: None,
@@ -145,6 +149,21 @@ impl Schedule {
     /// The instant of another schedule that one of its runs waits for, if that is noted.
     pub(crate) fn awaited(&self, run: RunId, other: ScheduleId) -> Option<UnixMillis> {
         self.coverage()?.awaited.get(&(run, other)).copied()
+    }
+
+    /// The stored decisions about one of its rows.
+    pub(crate) fn judgements_of(&self, run: RunId) -> impl Iterator<Item = Judgement> {
+        let all = &self.rare().judgements;
+        let from = all.partition_point(|(of, _)| *of < run);
+        all[from..].iter().take_while(move |(of, _)| *of == run).map(|(_, judgement)| *judgement)
+    }
+
+    /// The time since which its guard lets a row begin.
+    pub(crate) fn released_since(&self, run: RunId) -> Option<UnixMillis> {
+        self.judgements_of(run).find_map(|judgement| match judgement {
+            Judgement::Released(at) => Some(at),
+            Judgement::Behind(_) => None,
+        })
     }
 
     pub(crate) fn change_coverage(&mut self, change: impl FnOnce(&mut Coverage)) {

@@ -118,6 +118,31 @@ fn golden_scripts() {
     assert!(failed.is_empty(), "{} scripts differ:\n{}", failed.len(), failed.join("\n"));
 }
 
+/// Batches change the time at which the work of a chain is done, and not its result.
+#[test]
+fn chains_of_level_7_give_the_same_rows_in_batches() {
+    // A released row counts its lateness from the command that released it.
+    let rows = |script: &str| {
+        let played = play(script);
+        let lines = played.lines().filter(|line| !line.contains("feature level") && !line.starts_with('>'));
+        let mut lines: Vec<_> = lines.map(|line| line.split(" late=").next().unwrap().to_owned()).collect();
+        lines.chunk_by_mut(|one, next| one.contains('!') && next.contains('!')).for_each(<[_]>::sort);
+        lines.join("\n")
+    };
+    let paths = std::fs::read_dir(FOLDER).unwrap().map(|entry| entry.unwrap().path());
+    let scripts = paths.map(|path| std::fs::read_to_string(path).unwrap());
+    // PLACE-3 lets one more row of that join wait.
+    let scripts = scripts.filter(|it| !it.contains("one command fires a join"));
+    let scripts: Vec<_> = scripts.filter(|it| it.contains(" raise 7") && it.contains(" after=")).collect();
+    assert!(scripts.len() > 20);
+    for script in scripts {
+        // Level 7 refuses the command, so it repeats its raise to keep the revisions equal.
+        let former = rows(&script.replace(" raise 7", " raise 7\n> 0 raise 7"));
+        let batched = rows(&script.replace(" raise 7", " raise 8\n> 0 chores 65536"));
+        assert_eq!(former, batched.replacen("  created=0\n", "", 1));
+    }
+}
+
 /// Plays the commands of a script and writes the script anew.
 fn play(script: &str) -> String {
     let mut world = World::default();
@@ -491,6 +516,7 @@ impl World {
                 answers: words.options.get("answer").iter().map(|answer| answer.parse().unwrap()).collect(),
                 ..Prune::default()
             }),
+            "chores" => Action::DoChores { batch: name.parse().unwrap() },
             "raise" => Action::RaiseFeatureLevel(name.parse().unwrap()),
             other => panic!("unknown command {other}"),
         }

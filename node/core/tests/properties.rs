@@ -284,6 +284,7 @@ fn action() -> impl Strategy<Value = Action> {
             Action::Prune(Prune { runs: vec![run], reports: vec![run], outputs: vec![next], answers, changes_before, changes: vec![run.0 + 1], formers: vec![run.0 + 2] })
         }),
         1 => Just(Action::RaiseFeatureLevel(FEATURE_LEVEL)),
+        6 => prop::sample::select(vec![1, 2, 5, 4096]).prop_map(|batch| Action::DoChores { batch }),
     ]
 }
 
@@ -487,7 +488,7 @@ fn state_at(level: u32) -> State {
 
 /// The levels at which a cluster may begin.
 fn level() -> impl Strategy<Value = u32> {
-    prop::sample::select(vec![2, 6, FEATURE_LEVEL, FEATURE_LEVEL])
+    prop::sample::select(vec![2, 6, 7, FEATURE_LEVEL, FEATURE_LEVEL])
 }
 
 fn has_chains(state: &State) -> bool {

@@ -217,6 +217,10 @@ fn populate(sim: &mut Sim<'_>, seed: u64, record: &Record) -> World {
             if workload == Workload::Requests {
                 config.dispatch.catch_up_starts_per_second = catch_1::BUDGET;
             }
+            // With small batches, the chores of chains wait through faults and edits.
+            if workload == Workload::Requests && Chance::new(seed, "batch").one_in(2) {
+                config.dispatch.fire_batch_max = 2 + id as usize;
+            }
             // Some clusters keep no log behind their checkpoints: followers that were away need a snapshot.
             if Chance::new(seed, "log").one_in(2) {
                 config.raft.log_keep_mib = 0;

@@ -3,7 +3,7 @@
 use crate::ids::UnixMillis;
 
 /// The time (start, end]. The end of a run's window is its nominal time.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Window {
     /// The moment before its first one.
     pub start: UnixMillis,

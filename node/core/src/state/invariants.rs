@@ -110,7 +110,10 @@ impl State {
         }
         let lanes = slot.lanes();
         let idle = lanes.open.is_empty() && lanes.manual.is_empty();
-        let may_start = schedule.pause.is_none() && !schedule.catching_up && idle;
+        let may_start = schedule.pause.is_none() && !schedule.catching_up && idle && !self.may_lag(slot);
+        if !self.may_lag(slot) && !self.is_judged(schedule) {
+            say("AFTER-2", format!("schedule {id} has a row whose judgement is outdated"));
+        }
         let is_released = |run: RunId| self.waits_of(&self.runs[&run]).is_empty();
         if lanes.ready.iter().any(|run| !is_released(*run)) {
             say("AFTER-1", format!("schedule {id} offers a run that waits for another schedule"));
@@ -132,6 +135,11 @@ impl State {
         if self.rows(id).count() as u64 != slot.rows.into() {
             say("RUN-1", format!("schedule {id} counts {} rows", slot.rows));
         }
+    }
+
+    /// Reports whether a chore may still have to judge the rows of a schedule.
+    fn may_lag(&self, slot: &Slot) -> bool {
+        slot.schedule.definition.chain.is_some() && self.chores().count_in(&slot.schedule.key.namespace) > 0
     }
 
     /// Checks the counts of running runs and answers, and the sets of schedules and backfills that wait for
@@ -218,7 +226,9 @@ impl State {
         // Neither do rows that have waited for different runs of another schedule.
         let has_waited = |id: &&RunId| self.runs[id].state.reason() == Some(Reason::After);
         let waiting_max = waiting_max + 2 * lanes.waiting.iter().filter(has_waited).count();
-        if !edited && (open > overlap.running_max() || lanes.waiting.len() > waiting_max) {
+        if !edited
+            && (open > overlap.running_max() || (lanes.waiting.len() > waiting_max && !self.may_lag(slot)))
+        {
             let waiting = lanes.waiting.len();
             say("RUN-2", format!("schedule {id}: {open} open and {waiting} waiting under {overlap:?}"));
         }

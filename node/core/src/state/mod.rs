@@ -30,7 +30,7 @@ use arcstr::ArcStr;
 
 use crate::account::TokenHash;
 use crate::change::Change;
-use crate::command::{Applied, Command};
+use crate::command::{Applied, Command, FireTally, Outcome};
 use crate::ids::{
     BackfillId, FencingToken, LogPosition, ObjectId, RunId, ScheduleId, ScheduleKey, UnixMillis,
 };
@@ -134,8 +134,12 @@ impl State {
     /// of a client can make it panic.
     pub fn apply(&mut self, at: LogPosition, command: Command) -> Applied {
         let mut step = Step::new(self, at, command.now);
-        let outcome = step.answer_once(command.request, command.note, command.action);
-        step.follow_chains();
+        step.budget = step.state.batch_of(&command.action);
+        let mut outcome = step.answer_once(command.request, command.note, command.action);
+        match &mut outcome {
+            Ok(Outcome::Fired(tally)) => step.follow_chains(tally),
+            _makes_no_rows => step.follow_chains(&mut FireTally::default()),
+        }
         step.forget_leaving();
         let has_changed = !(step.changes.runs.is_empty() && step.changes.schedules.is_empty());
         if has_changed && step.state.knows_level_7() {

@@ -7,7 +7,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use arcstr::ArcStr;
+
 use crate::change::Change;
+use crate::chores::Chore;
 use crate::command::{Changes, DeletedSchedule, Effect, ScheduleChange};
 use crate::definition::Definition;
 use crate::ids::{LogPosition, Revision, RunId, ScheduleId, UnixMillis};
@@ -28,9 +31,13 @@ pub(super) struct Step<'a> {
     pub(super) changes: Changes,
     /// The entry for the audit.
     pub(super) noted: Option<Box<Change>>,
-    /// Schedules to settle at the end, because a schedule of their chain has changed.
-    pub(super) woken: BTreeSet<ScheduleId>,
-    /// The instant for which followers are getting their rows. Some of them may still lack it.
+    /// Chores that this command has caused and not queued yet.
+    pub(super) caused: BTreeSet<Chore>,
+    /// The namespaces whose chores this command works on. In the others, older chores wait for the leader.
+    pub(super) tended: BTreeSet<ArcStr>,
+    /// Number of rows of chains that it may still make or judge (CHORE-1).
+    pub(super) budget: usize,
+    /// Below feature level 8: the instant for which followers are getting their rows. Some of them may still lack it.
     pub(super) firing_at: Option<UnixMillis>,
     /// Schedules that deleted themselves. They are forgotten at the end, because the rules may still read
     /// them.
@@ -57,7 +64,9 @@ impl<'a> Step<'a> {
             effects: Vec::new(),
             changes: Changes::default(),
             noted: None,
-            woken: BTreeSet::new(),
+            caused: BTreeSet::new(),
+            tended: BTreeSet::new(),
+            budget: usize::MAX,
             firing_at: None,
             leaving: Vec::new(),
             compared: None,

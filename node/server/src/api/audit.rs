@@ -173,6 +173,7 @@ impl Api {
             Action::EndPauses(_)
             | Action::AmendChannels(_)
             | Action::ChangeRoster(_)
+            | Action::DoChores { .. }
             | Action::Retime(_)
             | Action::Rezone { .. }
             | Action::AdvanceBackfill { .. }

@@ -200,6 +200,7 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
         Action::AmendChannels(amendments) => Wire::AmendChannels(pb::AmendChannels {
             items: amendments.iter().map(objects::encode_amendment).collect(),
         }),
+        Action::DoChores { batch } => Wire::DoChores(*batch),
         Action::ChangeRoster(change) => Wire::ChangeRoster(pb::ChangeRoster {
             schedule: change.group.0,
             revision: change.revision.0,
@@ -407,6 +408,7 @@ fn decode_alone(action: Wire, definitions: &mut DefinitionDecoder) -> Result<Act
         Wire::AmendChannels(amend) => {
             Action::AmendChannels(amend.items.iter().map(objects::decode_amendment).collect())
         }
+        Wire::DoChores(batch) => Action::DoChores { batch },
         Wire::ChangeRoster(change) => Action::ChangeRoster(belfry_core::each::RosterChange {
             group: ScheduleId(change.schedule),
             revision: Revision(change.revision),

@@ -5,6 +5,7 @@
 //! - CODEC-2: decoding never panics, and checks every length in the input before it allocates memory.
 //! - CODEC-3: the output of an old build keeps its meaning for ever. An unknown kind is an error.
 
+mod chains;
 mod changes;
 mod command;
 #[cfg(test)]

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use arcstr::ArcStr;
 use belfry_core::answer::{Answer, Subject};
+use belfry_core::chain::Judgement;
 use belfry_core::params::Values;
 use belfry_core::run::{
     Blocked, Cancellation, Ending, Lease, OutputFile, Reason, Repeated, Report, Retrying, Run, RunState,
@@ -24,7 +25,7 @@ use prost::Message as _;
 use super::changes::{NoteDecoder, StoredChange, encode_change};
 use super::definition::{DefinitionDecoder, DefinitionEncoder, Stored};
 use super::fields::Fields;
-use super::{CodecError, coverage, objects, required};
+use super::{CodecError, chains, coverage, objects, required};
 
 /// The most bytes that one byte of a compressed block can stand for: LZ4 block format, "matchlength".
 const LZ4_RATIO_MAX: usize = 255;
@@ -156,7 +157,7 @@ impl BlockDecoder {
                     let (sequence, answer) = decode_answer(field.bytes()?)?;
                     Record::Answer(sequence, answer)
                 }
-                5 => Record::Totals(Box::new(decode_totals(&field.message()?))),
+                5 => Record::Totals(Box::new(decode_totals(&field.message()?)?)),
                 6 => Record::Object(Box::new(objects::decode(field.message()?)?)),
                 8 => {
                     let change = StoredChange::read(field.bytes()?)?;
@@ -198,6 +199,7 @@ impl BlockDecoder {
             coverage: schedule.coverage.map(coverage::decode).transpose()?,
             took_ms: schedule.took_ms,
             kept_place: schedule.kept_place_unix_ms.map(UnixMillis),
+            judgements: schedule.judgements,
             pruned_until: schedule.pruned_until_unix_ms.map(UnixMillis),
             deleted_at: schedule.deleted_unix_ms.map(UnixMillis),
             covered_until: schedule.covered_until_unix_ms.map(UnixMillis),
@@ -263,6 +265,7 @@ fn encode_totals(totals: &Totals) -> pb::Totals {
             .map(|restore| restore.origin.to_string())
             .unwrap_or_default(),
         dated_unix_ms: totals.dated_at.map(|at| at.0),
+        chores: chains::encode_chores(&totals.chores),
     }
 }
 
@@ -282,8 +285,8 @@ fn decode_zones(version: &str, change: Option<&pb::ZoneChange>) -> ZoneData {
     ZoneData { version: version.to_owned(), change }
 }
 
-fn decode_totals(totals: &pb::Totals) -> Totals {
-    Totals {
+fn decode_totals(totals: &pb::Totals) -> Result<Totals, CodecError> {
+    Ok(Totals {
         feature_level: totals.feature_level,
         next_schedule: totals.next_schedule,
         next_run: totals.next_run,
@@ -297,7 +300,8 @@ fn decode_totals(totals: &pb::Totals) -> Totals {
             .restored_unix_ms
             .map(|at| Restore { origin: totals.origin_cluster_id.as_str().into(), at: UnixMillis(at) }),
         dated_at: totals.dated_unix_ms.map(UnixMillis),
-    }
+        chores: chains::decode_chores(totals.chores.as_ref())?,
+    })
 }
 
 fn encode_schedule(schedule: &Schedule, definitions: &mut DefinitionEncoder) -> pb::Schedule {
@@ -344,6 +348,7 @@ fn encode_schedule(schedule: &Schedule, definitions: &mut DefinitionEncoder) -> 
         occurrences: Bytes::copy_from_slice(&rare.occurrences),
         took_ms: rare.took_ms.clone(),
         kept_place_unix_ms: rare.kept_place.map(|at| at.0),
+        judgements: rare.judgements.iter().map(chains::encode_judgement).collect(),
         handed_after_ms: schedule.handed_until.0.wrapping_sub(schedule.watermark.0),
         coverage: schedule.coverage().map(coverage::encode),
     }
@@ -377,6 +382,7 @@ struct StoredSchedule<'a> {
     kept_place_unix_ms: Option<i64>,
     handed_after_ms: i64,
     coverage: Option<pb::Coverage>,
+    judgements: Vec<(RunId, Judgement)>,
 }
 
 impl<'a> StoredSchedule<'a> {
@@ -414,6 +420,7 @@ impl<'a> StoredSchedule<'a> {
                 85 => read.kept_place_unix_ms = Some(field.signed()?),
                 22 => read.handed_after_ms = field.signed()?,
                 23 => read.coverage = Some(field.message()?),
+                80 => read.judgements.push(chains::decode_judgement(field.message()?)?),
                 _ => {}
             }
         }

@@ -329,8 +329,8 @@ section! {
         catch_up_starts_per_second: u32 = 50,
         /// Interval between executors' keep-alives.
         keep_alive: Period = Period::from_secs(1),
-        /// Fires per log entry.
-        fire_batch_max: usize = 4096,
+        /// Fires per log entry, and as many steps in chains.
+        fire_batch_max: usize = belfry_core::chores::BATCH_DEFAULT as usize,
         /// Run starts per log entry.
         begin_batch_max: usize = 4096,
         /// Completions per log entry.

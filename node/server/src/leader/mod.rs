@@ -17,6 +17,7 @@
 //!   which breaks a task on every leader can still be changed.
 
 mod backfill;
+mod chores;
 mod commit;
 mod dispatch;
 mod dispatch_loop;
@@ -290,6 +291,7 @@ impl Leader {
         let (handover, searcher) = ticker::searches::open();
         tasks.spawn(owner.task("ticker", ticker::run(shared.clone(), self.watchdog.clone(), handover)));
         tasks.spawn(owner.task("searches", searcher.run(shared.clone())));
+        tasks.spawn(owner.task("chores", chores::run(shared.clone())));
         tasks.spawn(owner.task("expiry", expiry::run(shared.clone())));
         tasks.spawn(owner.task("housekeeping", housekeeping::run(shared.clone())));
         tasks.spawn(owner.task("upgrade", upgrade::run(shared.clone())));

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use belfry_core::command::{Action, Command, Fire, FireGroup, Freeze, Outcome, Retimed};
+use belfry_core::command::{Action, Command, Fire, FireGroup, FireTally, Freeze, Outcome, Retimed};
 use belfry_core::definition::Timing;
 use belfry_core::{Definition, DrawnId, Generation, Revision, Schedule, ScheduleId, State, UnixMillis};
 use bytes::Bytes;
@@ -239,13 +239,15 @@ fn collect(
         due.extend(rest.take(batch_max - due.len()));
     }
     let is_left_out = |id: ScheduleId| {
-        state.schedule(id).is_some_and(|schedule| left_out.contains_key(&(id, schedule.generation)))
+        state.schedule(id).is_some_and(|schedule| {
+            left_out.contains_key(&(id, schedule.generation)) || state.awaits_chores(schedule)
+        })
     };
-    let mut rest = state.due().all().filter(|(_, id)| left_out.is_empty() || !is_left_out(*id));
+    let mut rest = state.due().all().filter(|(_, id)| !is_left_out(*id));
     (due, rest.next().map(|(at, _)| at))
 }
 
-/// Gathers the data that firing a schedule needs. Returns `None` if it is left out, or must be retimed first.
+/// Gathers the data that firing a schedule needs. Returns `None` if it is left out, or has to wait for a retiming or for chores.
 fn look_at(
     state: &State,
     timings: &Timings,
@@ -253,7 +255,7 @@ fn look_at(
     left_out: &mut LeftOut,
 ) -> Option<DueSchedule> {
     let schedule = state.schedule(id).filter(|schedule| !left_out.contains_key(&(id, schedule.generation)));
-    let schedule = schedule.filter(|_| !state.is_stale(id))?;
+    let schedule = schedule.filter(|schedule| !state.is_stale(id) && !state.awaits_chores(schedule))?;
     let (generation, definition) = (schedule.generation, schedule.definition.clone());
     let calendars = match timings.calendars(state, &schedule.key.namespace, &definition.timing) {
         Ok(calendars) => calendars,
@@ -464,11 +466,17 @@ async fn propose(shared: &Shared, now: UnixMillis, groups: Vec<FireGroup>) -> bo
     metrics.fire_batch_size.observe(size as f64);
     let command = Command { now, request: None, note: None, action: Action::Fire(groups) };
     let Some(Outcome::Fired(tally)) = shared.propose("fire", &command).await else { return false };
+    count_rows(shared, &tally);
+    true
+}
+
+/// Counts the rows that a command has made.
+pub(super) fn count_rows(shared: &Shared, tally: &FireTally) {
+    let metrics = &shared.metrics;
     metrics.count_rows_created("timer", u64::from(tally.created - tally.late));
     metrics.count_rows_created("catch_up", u64::from(tally.late));
     metrics.count_runs_ended("SKIPPED", u64::from(tally.skipped));
     metrics.count_runs_ended("MERGED", u64::from(tally.merged));
-    true
 }
 
 #[cfg(test)]

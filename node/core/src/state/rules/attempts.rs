@@ -121,7 +121,7 @@ impl Step<'_> {
             self.state.due.remove(next, schedule);
             self.tell_of(schedule, ScheduleChange::Changed);
         }
-        self.state.pass_lineage_on(schedule);
+        self.renew_lineage(schedule);
         for id in rest {
             self.end_waiting(id, &RunEvent::Skip(Reason::MaxRuns));
         }
@@ -142,7 +142,7 @@ impl Step<'_> {
             schedule.timed_with = Schedule::UNTIMED;
             self.state.stale.insert(id);
         }
-        self.state.pass_lineage_on(id);
+        self.renew_lineage(id);
     }
 
     // ---- completions

@@ -1,85 +1,44 @@
-//! Chains: their links, the rows of followers, and the runs that wait. The invariants are those of [`crate::chain`].
+//! Chains: their links, the rows of followers, and actions that go downstream. The invariants are those of [`crate::chain`].
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::chain::{ChainProblem, DEPENDENTS_MAX, Obstacle, Wait, When};
+use crate::chain::{ChainProblem, DEPENDENTS_MAX, Link, When};
+use crate::chores::Duty;
 use crate::command::{Action, Fire, FireTally, Outcome, Prune, Rejection, TriggerOverlap};
 use crate::coverage::{Kind, Window};
 use crate::definition::{Definition, OverlapPolicy};
-use crate::ids::{RunId, ScheduleId, ScheduleKey, UnixMillis};
+use crate::ids::{ScheduleId, ScheduleKey};
 use crate::params::Values;
-use crate::run::{Reason, Report, Run, RunEvent, Series, Trigger};
+use crate::run::{Reason, Run, RunEvent, Trigger};
 use crate::schedule::Schedule;
 use crate::state::State;
-use crate::state::rules::fire::APART_MAX;
-use crate::state::rules::guard::{Decision, NEAR_MAX};
 use crate::state::step::Step;
+use crate::state::tables::Slot;
 
 impl Step<'_> {
-    /// Makes the rows of the followers of a schedule that has fired, and of theirs (AFTER-3).
-    pub(super) fn fire_followers(&mut self, leader: ScheduleId, window: Window, tally: &mut FireTally) {
-        let mut next: Vec<_> = self.state.followers(leader).collect();
-        self.firing_at = Some(window.end);
-        while let Some(id) = next.pop() {
-            let is_backfilled = self.state.open_backfill(id).is_some();
-            let schedule = &mut self.state.slot_mut(id).schedule;
-            if window.end <= schedule.watermark || schedule.is_exhausted() {
-                continue;
-            }
-            // The first window is that of the leader, too.
-            if schedule.handed_until == schedule.created_at && schedule.coverage().is_none() && !is_backfilled
-            {
-                schedule.handed_until = window.start;
-            }
-            let fire = Fire::new(id, schedule.generation, None);
-            self.fire_one(window.end, fire, tally);
-            next.extend(self.state.followers(id));
-            next.extend(self.state.items_under(&self.state.slots[&id].schedule).rev().map(|item| item.id));
+    /// Makes the row of a follower for a row of its leader (AFTER-3). Returns false if it takes no such row.
+    pub(super) fn fire_follower(&mut self, id: ScheduleId, window: Window, tally: &mut FireTally) -> bool {
+        let is_backfilled = self.state.open_backfill(id).is_some();
+        let Some(Slot { schedule, .. }) = self.state.slots.get_mut(&id) else { return false };
+        if window.end <= schedule.watermark || schedule.is_exhausted() || schedule.is_deleted() {
+            return false;
         }
-        self.firing_at = None;
+        // The first window is that of the leader, too.
+        if schedule.handed_until == schedule.created_at && schedule.coverage().is_none() && !is_backfilled {
+            schedule.handed_until = window.start;
+        }
+        let fire = Fire::new(id, schedule.generation, None);
+        self.fire_one(window.end, fire, tally);
+        true
     }
 
-    /// Judges the runs that wait for what this command has changed, until nothing changes any more (AFTER-2).
-    pub(in crate::state) fn follow_chains(&mut self) {
-        if self.state.dependents.is_empty() && self.woken.is_empty() {
-            return;
-        }
-        let (mut runs, mut schedules) = (Vec::new(), Vec::new());
-        loop {
-            let state = &*self.state;
-            let of_runs =
-                self.changes.runs.iter().filter_map(|id| state.runs.get(id)).map(|run| run.schedule);
-            let of_runs = of_runs.map(|id| state.declared(id));
-            self.woken.extend(of_runs.flat_map(|id| state.dependents(id)).map(|dependent| dependent.id));
-            let changed: BTreeSet<_> =
-                self.changes.schedules.iter().map(|(id, _)| state.declared(*id)).collect();
-            for id in &changed {
-                // The next instant of a leader is that of its followers.
-                let followers = state.reach(*id, |_, dependent| dependent.definition.leader().is_some());
-                let named = followers.into_iter().chain([*id]);
-                self.woken.extend(named.flat_map(|id| state.dependents(id)).map(|dependent| dependent.id));
-            }
-            runs.append(&mut self.changes.runs);
-            schedules.append(&mut self.changes.schedules);
-            if self.woken.is_empty() {
-                break;
-            }
-            for id in std::mem::take(&mut self.woken) {
-                if let Some(schedule) = self.state.schedule(id) {
-                    let waiting =
-                        schedule.definition.chain.iter().flat_map(|_| self.state.items_under(schedule));
-                    let items: Vec<_> = waiting.map(|item| item.id).collect();
-                    items.into_iter().chain([id]).for_each(|id| self.settle(id));
-                }
-            }
-        }
-        (self.changes.runs, self.changes.schedules) = (runs, schedules);
-    }
-
-    /// Has the dependents of a schedule judged at the end of the command, after a change that watchers do not hear of.
+    /// Has the dependents of a schedule judged, after a change that watchers do not hear of.
     pub(super) fn wake_dependents(&mut self, id: ScheduleId) {
-        self.woken.extend(self.state.dependents(self.state.declared(id)).map(|dependent| dependent.id));
+        let id = self.state.declared(id);
+        if self.state.is_named(id) {
+            self.cause(id, Duty::Wake);
+        }
     }
 
     /// Prunes. The time of an UNKNOWN run changes its state when the row goes.
@@ -92,95 +51,6 @@ impl Step<'_> {
         self.state.prune(prune)
     }
 
-    /// Draws the consequences of the guard for the rows of a schedule that have not begun: they wait, merge or are
-    /// skipped.
-    pub(super) fn tend_chain(&mut self, id: ScheduleId) {
-        let rows: Vec<_> = self.state.slots[&id].lanes().not_begun().collect();
-        if rows.is_empty() {
-            return;
-        }
-        self.note_awaited(id, &rows);
-        let Some(guard) = self.state.guard(&self.state.slots[&id].schedule) else { return };
-        let decisions: Vec<_> =
-            rows.into_iter().map(|run| (run, guard.decide(&self.state.runs[&run]))).collect();
-        let mut waits = BTreeMap::new();
-        for (run, decision) in decisions {
-            match decision {
-                Decision::Skip(reason, other) => self.skip_because_of(run, reason, other),
-                Decision::Waits(found) => {
-                    if !found.is_empty() && self.state.runs[&run].state.reason() != Some(Reason::After) {
-                        self.transition(run, &RunEvent::Hold(Reason::After)).expect("a waiting row is DUE");
-                    }
-                    // A trigger forgets the runs that have released it, because retention may drop them.
-                    if !self.state.runs[&run].is_guarded()
-                        && self.state.slots[&id].schedule.coverage().is_some()
-                    {
-                        let stays = |other: &ScheduleId| found.iter().any(|wait| wait.schedule == *other);
-                        self.state.change_coverage(id, |it| {
-                            it.awaited.retain(|(of, other), _| *of != run || stays(other))
-                        });
-                    }
-                    waits.insert(run, found);
-                }
-            }
-        }
-        let slot = &self.state.slots[&id];
-        let waiting_max = slot.schedule.definition.policies.overlap.waiting_max();
-        let waiting: Vec<_> = slot.lanes().waiting.iter().copied().collect();
-        waiting.iter().skip(1).for_each(|run| self.keep_offered_window(*run));
-        let mut count = waiting.len();
-        for (older, newer) in waiting.iter().zip(waiting.iter().skip(1)) {
-            if count > waiting_max
-                && !self.state.has_decided_window(&self.state.runs[newer])
-                && self.state.adjoins(*older, *newer)
-                && may_merge(&waits[older], &waits[newer])
-                && !self.state.would_fall_behind(*older, &waits[older], &waits[newer])
-            {
-                self.merge(*older, *newer);
-                count -= 1;
-            }
-        }
-        let lanes = self.state.slots[&id].lanes();
-        let surplus = lanes.waiting.iter().take(count.saturating_sub(waiting_max + APART_MAX));
-        let surplus: Vec<_> = surplus.copied().collect();
-        drop(lanes);
-        surplus.into_iter().for_each(|run| self.end_waiting(run, &RunEvent::Skip(Reason::BufferFull)));
-    }
-
-    /// Notes for each row the newest instant of each named schedule up to its own, once that schedule has got so far.
-    fn note_awaited(&mut self, id: ScheduleId, rows: &[RunId]) {
-        let state = &*self.state;
-        let schedule = &state.slots[&id].schedule;
-        let mut notes = Vec::new();
-        for (other, _) in state.named_by(schedule).skip(usize::from(schedule.definition.leader().is_some())) {
-            let to_come =
-                self.firing_at.filter(|at| other.definition.leader().is_some() && other.watermark < *at);
-            let next = to_come.into_iter().chain(state.next_instant(other)).min();
-            for run in rows.iter().map(|run| &state.runs[run]).filter(|run| run.is_guarded()) {
-                if schedule.awaited(run.id, other.id).is_none()
-                    && next.is_none_or(|next| next > run.nominal_at)
-                {
-                    notes.push(((run.id, other.id), state.newest_instant(other, run.nominal_at)));
-                }
-            }
-        }
-        if !notes.is_empty() {
-            self.state.change_coverage(id, |coverage| coverage.awaited.extend(notes));
-        }
-    }
-
-    fn skip_because_of(&mut self, run: RunId, reason: Reason, other: ScheduleId) {
-        let other = &self.state.slots[&other].schedule.key.name;
-        let message = match (reason, self.state.runs[&run].is_guarded()) {
-            (Reason::NotNeeded, _) => format!("{other} has not failed"),
-            (_, true) => format!("{other} is excused for this period"),
-            (_, false) => format!("the triggered run of {other} did not succeed"),
-        };
-        self.end_waiting(run, &RunEvent::Skip(reason));
-        self.state.drop_report(run);
-        self.state.keep_report(run, Report { message, ..Report::default() });
-    }
-
     /// Turns periods that were skipped because of a schedule into debts, when that schedule serves their time after all.
     /// It is called before the window is booked.
     pub(super) fn owe_skipped(&mut self, id: ScheduleId, served: Window) {
@@ -188,22 +58,25 @@ impl Step<'_> {
         let made_up = coverage.stretches.iter().map(|stretch| stretch.window().within(served));
         let made_up: Vec<_> = made_up.filter(|window| !window.is_empty()).collect();
         let id = self.state.declared(id);
-        let needs_it = |dependent: &&Schedule| {
-            self.state.named_by(dependent).any(|(other, when)| other.id == id && when != When::Failed)
-        };
-        let dependents = self.state.dependents(id).filter(needs_it).flat_map(|it| self.state.with_items(it));
-        let dependents: Vec<_> = dependents.map(|it| it.id).collect();
-        for dependent in dependents {
-            let periods = self.state.periods(dependent);
-            let touched = made_up.iter().flat_map(|window| {
-                let end = periods.period_at(window.end).map_or(window.end, |(period, _)| period.end);
-                periods.ending_in(Window::new(window.start, end))
-            });
-            let skipped = touched.filter(|span| span.kind == Kind::Upstream);
-            let skipped: Vec<_> = skipped.map(|span| span.window()).collect();
-            if !skipped.is_empty() {
-                self.rename(dependent, &skipped, |_| Some(Kind::Missed));
-            }
+        if !self.state.has_batches() {
+            return self.owe_at_once(id, &made_up);
+        }
+        if self.state.is_named(id) {
+            made_up.into_iter().for_each(|window| self.cause(id, Duty::Served(window)));
+        }
+    }
+
+    /// Makes debts of the periods that a schedule has skipped because another one was excused for these windows.
+    pub(super) fn owe(&mut self, id: ScheduleId, made_up: &[Window]) {
+        let periods = self.state.periods(id);
+        let touched = made_up.iter().flat_map(|window| {
+            let end = periods.period_at(window.end).map_or(window.end, |(period, _)| period.end);
+            periods.ending_in(Window::new(window.start, end))
+        });
+        let skipped = touched.filter(|span| span.kind == Kind::Upstream);
+        let skipped: Vec<_> = skipped.map(|span| span.window()).collect();
+        if !skipped.is_empty() {
+            self.rename(id, &skipped, |_| Some(Kind::Missed));
         }
     }
 
@@ -255,23 +128,30 @@ impl Step<'_> {
         let named = self.state.named_by(&self.state.slots[&id].schedule);
         for other in named.map(|(other, _)| other.id).collect::<Vec<_>>() {
             self.state.dependents.remove(&(other, id));
-            self.woken.insert(other);
+            self.cause(other, Duty::JUDGE);
         }
     }
 }
 
-/// Reports whether one run may stand for two rows. Both may begin, or the older one would not begin before the newer one
-/// anyway. So a leader that takes longer than its period does not starve its follower.
-fn may_merge(older: &[Wait], newer: &[Wait]) -> bool {
-    let is_shared = |wait: &Wait| match wait.obstacle {
-        Obstacle::Debt { is_lenient, .. } => is_lenient,
-        Obstacle::Open(_) => newer.iter().any(|other| other.obstacle == wait.obstacle),
-        Obstacle::NoRow | Obstacle::Backfill | Obstacle::Unknown => false,
-    };
-    if older.is_empty() { newer.is_empty() } else { older.iter().all(is_shared) }
-}
-
 impl State {
+    /// The schedules that get an instant from a follower, the first one last.
+    pub(super) fn fired_after(&self, id: ScheduleId) -> impl Iterator<Item = ScheduleId> {
+        self.followers(id).chain(self.items_under(&self.slots[&id].schedule).rev().map(|item| item.id))
+    }
+
+    /// The dependents of a schedule that do not wait for its failure.
+    pub(super) fn needing_work_of(&self, id: ScheduleId) -> impl Iterator<Item = &Schedule> {
+        let needs_it = move |link: &Link| {
+            link.when != When::Failed && *link.schedule == *self.slots[&id].schedule.key.name
+        };
+        self.dependents(id).filter(move |dependent| dependent.definition.links().iter().any(needs_it))
+    }
+
+    /// Reports whether another schedule names this one.
+    pub(in crate::state) fn is_named(&self, id: ScheduleId) -> bool {
+        self.dependent_ids(id).next().is_some()
+    }
+
     /// Notes the schedules that a schedule names.
     pub(in crate::state) fn watch_links(&mut self, id: ScheduleId) {
         if self.slots[&id].schedule.item().is_some() {
@@ -385,19 +265,5 @@ impl State {
             followers.insert(id, values.map_err(|error| Rejection::Params { key: key.clone(), error })?);
         }
         Ok(followers)
-    }
-
-    /// The newest instant of a schedule up to a moment. Where the ledger has dropped it, the moment itself stands for it.
-    fn newest_instant(&self, schedule: &Schedule, until: UnixMillis) -> UnixMillis {
-        if schedule.handed_until <= until {
-            return schedule.handed_until;
-        }
-        let schedule = self.items_under(schedule).min_by_key(|item| item.id).unwrap_or(schedule);
-        let has_window = |run: &&Run| !run.window().is_empty();
-        let older =
-            self.rows_before(schedule.id, (until.next(), Series::Timing)).take(NEAR_MAX).find(has_window);
-        let newer = self.rows_from(schedule.id, until.next()).take(NEAR_MAX).find(has_window);
-        let adjoins = |older: &&Run| newer.is_some_and(|newer| newer.window_start_at <= older.nominal_at);
-        older.filter(adjoins).map_or(until, |older| older.nominal_at)
     }
 }

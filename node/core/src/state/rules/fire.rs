@@ -127,7 +127,7 @@ impl Step<'_> {
         }
         schedule.counters.begun =
             schedule.counters.begun.saturating_add(u64::try_from(runs).unwrap_or(u64::MAX));
-        self.state.pass_lineage_on(id);
+        self.renew_lineage(id);
         self.book(id, Window::new(window.start, until), Kind::BlurredOwing);
         until
     }
@@ -324,6 +324,7 @@ impl State {
             slot.schedule.next_fire_at == Some(nominal_at)
                 && slot.schedule.generation == fire.generation
                 && !self.stale.contains(&fire.schedule)
+                && !self.is_firing(fire.schedule)
                 && fire.next_fire_at.is_none_or(|next| next > nominal_at)
         })
     }

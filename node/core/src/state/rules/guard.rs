@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
-use crate::chain::{Obstacle, Ruling, Wait, When};
+use crate::chain::{Judgement, Obstacle, Ruling, Wait, When};
 use crate::coverage::{Kind, Periods, Window};
 use crate::definition::Owes;
 use crate::ids::{ScheduleId, ScheduleKey, UnixMillis};
@@ -21,6 +21,10 @@ pub(super) struct Guard<'a> {
     named: Vec<Named<'a>>,
     /// The item that the last run waited for. It is often in the way of the next run, too.
     last_item: Cell<Option<ScheduleId>>,
+    /// Number of items that it has looked at.
+    items_read: Cell<usize>,
+    /// It looks only at the items that the stored judgements name. Readers ask often, and under a lock.
+    is_reader: bool,
 }
 
 struct Named<'a> {
@@ -47,6 +51,10 @@ impl Guard<'_> {
         self.decide(run) == Decision::Waits(Vec::new())
     }
 
+    pub(super) fn items_read(&self) -> usize {
+        self.items_read.get()
+    }
+
     pub(super) fn decide(&self, run: &Run) -> Decision {
         let mut waits = Vec::new();
         for named in &self.named {
@@ -66,6 +74,7 @@ impl Guard<'_> {
         let noted = self.schedule.awaited(run.id, group.id).or(named.is_leader.then_some(run.nominal_at));
         let Some(newest) = noted.filter(|_| group.is_group() && run.is_guarded()) else { return own };
         let by_item = |item: &Schedule| {
+            self.items_read.update(|count| count + 1);
             if item.watermark < newest.min(group.watermark) && !item.is_deleted() {
                 return Ok(Some(Wait { schedule: item.id, at: newest, obstacle: Obstacle::NoRow }));
             }
@@ -75,7 +84,15 @@ impl Guard<'_> {
                 run,
             )
         };
-        let last = self.last_item.get().and_then(|id| self.state.schedule(id));
+        let behind = self.schedule.judgements_of(run.id).find_map(|judgement| match judgement {
+            Judgement::Behind(id) => self.state.schedule(id).filter(|item| item.key.is_within(&group.key)),
+            Judgement::Released(_) => None,
+        });
+        if self.is_reader {
+            return Ok(behind.and_then(|item| by_item(item).ok().flatten()));
+        }
+        let last =
+            behind.filter(|item| !item.is_deleted()).or_else(|| self.state.schedule(self.last_item.get()?));
         let mut decided = None;
         for item in last
             .filter(|item| item.key.is_within(&group.key))
@@ -189,7 +206,14 @@ impl State {
             is_leader: follows && place == 0,
             periods: self.periods(other.id),
         });
-        Some(Guard { state: self, schedule, named: named.collect(), last_item: Cell::default() })
+        Some(Guard {
+            state: self,
+            schedule,
+            named: named.collect(),
+            last_item: Cell::default(),
+            items_read: Cell::default(),
+            is_reader: false,
+        })
     }
 
     /// The schedules that a schedule names, in its order.
@@ -263,9 +287,19 @@ impl State {
         if !matches!(run.state, RunState::Due { held: Some(Reason::After), .. }) {
             return Vec::new();
         }
-        match self.guard(&self.slots[&run.schedule].schedule).map(|guard| guard.decide(run)) {
-            Some(Decision::Waits(waits)) => waits,
-            Some(Decision::Skip(..)) | None => Vec::new(),
+        let schedule = &self.slots[&run.schedule].schedule;
+        if schedule.released_since(run.id).is_some() || (self.has_batches() && run.attempt.0 > 0) {
+            return Vec::new();
+        }
+        let Some(guard) = self.guard(schedule) else { return Vec::new() };
+        let guard = Guard { is_reader: self.has_batches(), ..guard };
+        match (guard.decide(run), guard.named.first()) {
+            (Decision::Waits(waits), _) if !waits.is_empty() => waits,
+            // A chore will judge it.
+            (_, Some(named)) if self.chores().count_in(&schedule.key.namespace) > 0 => {
+                vec![Wait { schedule: named.id, at: run.nominal_at, obstacle: Obstacle::NoRow }]
+            }
+            _released_or_skipped => Vec::new(),
         }
     }
 
@@ -295,6 +329,9 @@ impl State {
             return wanted_at;
         }
         let schedule = &self.slots[&run.schedule].schedule;
+        if self.has_batches() {
+            return schedule.released_since(run.id).map_or(wanted_at, |since| since.max(wanted_at));
+        }
         let named = self.named_by(schedule);
         let all =
             named.flat_map(|(named, when)| self.with_items(named).map(move |other| (named.id, other, when)));

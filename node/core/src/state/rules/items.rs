@@ -425,6 +425,15 @@ impl State {
         has_items.then(|| self.items_of(&schedule.key)).into_iter().flatten()
     }
 
+    /// Number of the items of a schedule.
+    pub(in crate::state) fn item_count_of(&self, schedule: &Schedule) -> usize {
+        match &schedule.definition.each {
+            Some(each) if each.is_roster => self.names.items(&schedule.key).count(),
+            Some(each) => each.items.len(),
+            None => 0,
+        }
+    }
+
     /// The items of a schedule, and then the schedule itself.
     pub(super) fn with_items<'a>(&'a self, schedule: &'a Schedule) -> impl Iterator<Item = &'a Schedule> {
         self.items_under(schedule).chain([schedule])

@@ -38,9 +38,15 @@ impl Step<'_> {
 
     /// Draws the consequences of an attempt that ended at `ended_at`. A fixed delay counts from then on.
     pub(super) fn settle_after(&mut self, schedule: ScheduleId, ended_at: UnixMillis) {
-        if self.state.slots[&schedule].schedule.definition.chain.is_some() {
-            self.tend_chain(schedule);
+        let declared = &self.state.slots[&schedule].schedule;
+        if declared.definition.chain.is_some() || !declared.rare().judgements.is_empty() {
+            self.judge_anew(schedule);
         }
+        self.settle_judged(schedule, ended_at);
+    }
+
+    /// Settles a schedule whose guard has decided.
+    pub(super) fn settle_judged(&mut self, schedule: ScheduleId, ended_at: UnixMillis) {
         self.enqueue_ready(schedule);
         let declared = &self.state.slots[&schedule].schedule;
         let may_widen = declared.definition.policies.window == WindowPolicy::SinceSuccess
@@ -142,8 +148,11 @@ fn held_back(slot: &Slot, free: usize) -> Option<Reason> {
 impl State {
     fn turn_of(&self, slot: &Slot) -> Turn {
         let lanes = slot.lanes();
-        let released =
-            self.guard(&slot.schedule).map(|guard| lanes.only(|id| guard.releases(&self.runs[id])));
+        let released = if slot.schedule.definition.chain.is_some() && self.has_batches() {
+            Some(lanes.only(|id| slot.schedule.released_since(*id).is_some()))
+        } else {
+            self.guard(&slot.schedule).map(|guard| lanes.only(|id| guard.releases(&self.runs[id])))
+        };
         let lanes = released.as_ref().unwrap_or(&lanes);
         let running_max = slot.schedule.definition.policies.overlap.running_max();
         let (mut ready, held_retries) = self.ready_retries(slot, &lanes.open, running_max);

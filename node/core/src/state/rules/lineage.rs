@@ -3,11 +3,13 @@
 //! Each follower has them in an index, so a question costs the same at any depth of a chain.
 //!
 //! - LINEAGE-1: the index follows from the records. A rule that changes a leader, a zone or the end of `max_runs` calls
-//!   [`State::pass_lineage_on`].
+//!   [`Step::renew_lineage`].
 
+use crate::chores::Duty;
 use crate::ids::{ScheduleId, UnixMillis};
 use crate::schedule::Schedule;
 use crate::state::State;
+use crate::state::step::Step;
 
 /// The facts about a schedule and its leaders.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -37,6 +39,15 @@ impl Lineage {
     }
 }
 
+impl Step<'_> {
+    /// Keeps LINEAGE-1 after a change of a schedule.
+    pub(super) fn renew_lineage(&mut self, id: ScheduleId) {
+        if self.state.pass_lineage_on(id) && self.state.has_batches() {
+            self.cause(id, Duty::WakeAll);
+        }
+    }
+}
+
 impl State {
     /// The schedule whose timing gives a schedule its instants: itself, unless it is a follower.
     pub fn timed_by<'a>(&'a self, schedule: &'a Schedule) -> &'a Schedule {
@@ -56,6 +67,9 @@ impl State {
             return schedule.next_fire_at;
         }
         let lineage = self.lineage(schedule);
+        if let Some(at) = self.lacked_instant(schedule, lineage) {
+            return Some(at);
+        }
         if lineage.is_exhausted { None } else { self.in_lineage(schedule, lineage.head).next_fire_at }
     }
 
@@ -65,7 +79,12 @@ impl State {
         let head = self.in_lineage(schedule, lineage.head);
         let counts = head.definition.timing.fixed_delay.is_some() && self.slots[&head.id].is_active();
         let has_more = head.next_fire_at.is_some() || counts || self.stale.contains(&head.id);
-        has_more && !lineage.is_exhausted
+        (has_more && !lineage.is_exhausted) || self.lacked_instant(schedule, lineage).is_some()
+    }
+
+    /// The instant that its head has fired, if the row of a follower is still a chore (CHORE-3).
+    fn lacked_instant(&self, schedule: &Schedule, lineage: Lineage) -> Option<UnixMillis> {
+        self.chores().firing_at(lineage.head).filter(|at| schedule.watermark < *at)
     }
 
     /// The schedules whose leader a schedule is.

@@ -8,14 +8,17 @@ mod backfills;
 mod bookings;
 mod chains;
 mod channels;
+mod chores;
 mod durations;
 mod endings;
 mod fire;
 mod first_account;
 mod guard;
 mod items;
+mod judgements;
 mod lanes;
 mod level_6;
+mod level_7;
 mod lineage;
 mod merges;
 mod objects;
@@ -33,6 +36,7 @@ mod verdicts;
 mod windows;
 mod zones;
 
+use crate::chores::BATCH_DEFAULT;
 use crate::command::{Action, Outcome, Rejection};
 use crate::coverage::Window;
 use crate::run::Verdict;
@@ -96,6 +100,7 @@ impl Step<'_> {
             Action::DeleteObject { name, expected } => self.delete_object(name, expected),
             Action::AmendChannels(amendments) => self.state.amend_channels(amendments),
             Action::ChangeRoster(change) => Ok(self.change_roster(change)),
+            Action::DoChores { batch } => self.do_chores(batch),
             Action::Retime(retimed) => Ok(self.retime_stale(retimed)),
             Action::Rezone { version, rezoned, last } => Ok(self.rezone(version, rezoned, last)),
             Action::CreateBackfill { key, request } => self.create_backfill(key, request),
@@ -137,6 +142,7 @@ impl Step<'_> {
         }
         if self.state.knows_level_8() && !knew_level_8 {
             self.state.touch_items();
+            self.set_batch(BATCH_DEFAULT);
         }
         Outcome::FeatureLevel(self.state.totals.feature_level)
     }

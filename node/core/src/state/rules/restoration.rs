@@ -19,6 +19,7 @@
 use arcstr::ArcStr;
 
 use crate::backfill::{BackfillState, BackfillVerb};
+use crate::command::FireTally;
 use crate::coverage::{Kind, Window};
 use crate::ids::{BackfillId, LogPosition, UnixMillis};
 use crate::object::ObjectName;
@@ -104,6 +105,9 @@ impl State {
         let mut tally = RestoreTally { running: running as u64, ..RestoreTally::default() };
         let mut step = Step::new(self, at, now);
         step.raise_feature_level(LEVEL);
+        // The former cluster has done them since, so their rows and debts fall under the rules below.
+        step.take_all_chores();
+        step.follow_chains(&mut FireTally::default());
         step.drop_all_sessions();
         if drop_tokens {
             tally.dropped_tokens = step.drop_tokens();
@@ -113,7 +117,7 @@ impl State {
             step.blur_accounts();
             tally.not_run = step.end_waiting_runs();
         }
-        step.follow_chains();
+        step.follow_chains(&mut FireTally::default());
         step.forget_leaving();
         tally
     }

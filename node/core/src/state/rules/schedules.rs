@@ -54,7 +54,7 @@ impl Step<'_> {
         self.state.index_items(Sign::Plus, id);
         self.state.watch_calendars(id);
         self.state.watch_links(id);
-        self.state.pass_lineage_on(id);
+        self.renew_lineage(id);
         self.tell_of(id, ScheduleChange::Created);
         if let Some(at) = passed {
             self.state.go_back_before(id, at);
@@ -95,6 +95,10 @@ impl Step<'_> {
         }
         self.state.check_links(&key, &definition, &[])?;
         let is_led_anew = definition.leader() != self.state.slots[&id].schedule.definition.leader();
+        if is_led_anew && self.state.is_firing(self.state.timed_by(&self.state.slots[&id].schedule).id) {
+            // CHORE-3.
+            return Err(Rejection::NotCaughtUp { key });
+        }
         let retime = match definition.leader() {
             Some(_) if is_led_anew => Retime::From(None),
             Some(_) => Retime::Keep,
@@ -137,7 +141,7 @@ impl Step<'_> {
         self.state.weigh(Sign::Plus, id);
         self.state.watch_calendars(id);
         self.state.watch_links(id);
-        self.state.pass_lineage_on(id);
+        self.renew_lineage(id);
         self.settle(id);
         Ok(self.state.schedule_outcome(id))
     }
@@ -222,6 +226,7 @@ impl Step<'_> {
             }
         }
         self.state.forget_retired(id);
+        self.keep_judgements(id, Vec::new());
         self.rename(id, &[Window::ALL], Kind::dismissed);
         let schedule = Box::new(self.schedule_mut(id).clone());
         self.state.deleted.insert((key, id));

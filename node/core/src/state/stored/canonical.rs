@@ -1,7 +1,7 @@
 //! Records as canonical bytes, and the digests of those.
 //!
 //! The CLI of feature level 6 computes the digest of each snapshot that it saves. So the digest that is stored with
-//! records leaves out the fields of level 7. Replicas compare those, too ([`Digester::of_replicas`]).
+//! records leaves out the fields of later levels. Replicas compare those, too ([`Digester::of_replicas`]).
 
 use std::net::IpAddr;
 
@@ -9,8 +9,10 @@ use super::records::Record;
 use crate::account::Session;
 use crate::answer::Subject;
 use crate::backfill::{Backfill, BackfillScope, BackfillState};
+use crate::chain::Judgement;
 use crate::change::{Change, Note};
-use crate::coverage::{Coverage, Stretch};
+use crate::chores::{Chore, Duty};
+use crate::coverage::{Coverage, Stretch, Window};
 use crate::digest::{Canonical, Digest};
 use crate::ids::{RunId, UnixMillis};
 use crate::object::{Calendar, Object, ObjectKind};
@@ -49,7 +51,8 @@ impl Digester {
         records.iter().map(|record| {
             let empty = std::mem::take(&mut self.written).anew(record.block().kind as u8);
             let written = record.write(empty, &mut self.definitions);
-            self.written = if self.has_level_7 { write_level_7(written, record) } else { written };
+            self.written =
+                if self.has_level_7 { write_chains(write_level_7(written, record), record) } else { written };
             (self.written.digest(), self.written.as_bytes().len())
         })
     }
@@ -186,6 +189,37 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                 .unless_default(85, run.queued_at, instant)
         }
         Record::Answer(..) => out,
+    }
+}
+
+/// Adds the chores and the judgements of feature level 8.
+fn write_chains(out: Canonical, record: &Record) -> Canonical {
+    match record {
+        Record::Totals(totals) => out.unless_default(80, totals.chores.batch, |out, batch| {
+            out.number(batch.into()).each(totals.chores.queues(), |out, (namespace, queue)| {
+                out.text(namespace).each(queue.iter(), write_chore)
+            })
+        }),
+        Record::Schedule(schedule) => out.unless_default(80, &schedule.rare().judgements[..], |out, all| {
+            out.each(all.iter(), |out, (run, judgement)| match judgement {
+                Judgement::Released(at) => out.number(run.0).number(1).signed(at.0),
+                Judgement::Behind(item) => out.number(run.0).number(2).number(item.0),
+            })
+        }),
+        _other => out,
+    }
+}
+
+fn write_chore(out: Canonical, chore: &Chore) -> Canonical {
+    let with = |out: Canonical, window: Window| out.signed(window.start.0).signed(window.end.0);
+    let out = out.number(chore.schedule.0);
+    match chore.duty {
+        Duty::Fire { head, window } => with(out.number(1).number(head.0), window),
+        Duty::Judge(from) => out.number(2).number(from.0),
+        Duty::Wake => out.number(3),
+        Duty::WakeAll => out.number(4),
+        Duty::Served(window) => with(out.number(5), window),
+        Duty::Owe(window) => with(out.number(6), window),
     }
 }
 

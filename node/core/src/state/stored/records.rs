@@ -9,6 +9,7 @@ use std::ops::Range;
 use super::canonical::Digester;
 use crate::answer::Answer;
 use crate::change::Change;
+use crate::chores::Chores;
 use crate::digest::Digest;
 use crate::ids::{ObjectId, RunId, ScheduleId, UnixMillis};
 use crate::object::Object;
@@ -166,6 +167,8 @@ pub struct Totals {
     /// The date of the last command that changed a schedule or a row. It is not the greatest date, so that it
     /// comes back from a time at which the clocks were ahead.
     pub dated_at: Option<UnixMillis>,
+    /// The work that chains have left.
+    pub chores: Chores,
 }
 
 impl Default for Totals {
@@ -182,6 +185,7 @@ impl Default for Totals {
             restored_until: None,
             restore: None,
             dated_at: None,
+            chores: Chores::default(),
         }
     }
 }

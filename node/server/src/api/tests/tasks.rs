@@ -13,9 +13,10 @@ use crate::raft::Fault;
 use crate::tasks::saboteur::Saboteur;
 
 /// The tasks that are started again. The end of any other one ends the node.
-const RESTARTED: [&str; 14] = [
+const RESTARTED: [&str; 15] = [
     "backfills",
     "begins",
+    "chores",
     "completions",
     "dispatch",
     "expiry",

@@ -1,0 +1,74 @@
+//! Chains at feature level 7, where a command does all the work that it causes.
+
+use std::collections::BTreeSet;
+
+use crate::chores::{Chore, Duty};
+use crate::command::FireTally;
+use crate::coverage::Window;
+use crate::ids::ScheduleId;
+use crate::state::step::Step;
+
+impl Step<'_> {
+    /// Makes the rows of the followers of a schedule that has fired, and of theirs (AFTER-3).
+    pub(super) fn fire_followers_at_once(
+        &mut self,
+        leader: ScheduleId,
+        window: Window,
+        tally: &mut FireTally,
+    ) {
+        let mut next: Vec<_> = self.state.followers(leader).collect();
+        self.firing_at = Some(window.end);
+        while let Some(id) = next.pop() {
+            if self.fire_follower(id, window, tally) {
+                next.extend(self.state.fired_after(id));
+            }
+        }
+        self.firing_at = None;
+    }
+
+    /// Judges the runs that wait for what this command has changed, until nothing changes any more (AFTER-2).
+    pub(super) fn follow_chains_at_once(&mut self) {
+        let (mut runs, mut schedules) = (Vec::new(), Vec::new());
+        loop {
+            let (state, mut named, mut woken) = (&*self.state, BTreeSet::new(), BTreeSet::new());
+            for Chore { schedule, duty } in std::mem::take(&mut self.caused) {
+                if duty == Duty::Wake {
+                    named.insert(schedule);
+                } else {
+                    woken.insert(schedule);
+                }
+            }
+            let of_runs = self.changes.runs.iter().filter_map(|id| state.runs.get(id));
+            named.extend(of_runs.map(|run| state.declared(run.schedule)));
+            let changed: BTreeSet<_> =
+                self.changes.schedules.iter().map(|(id, _)| state.declared(*id)).collect();
+            for id in changed {
+                // The next instant of a leader is that of its followers.
+                named.extend(state.downstream(id).into_iter().chain([id]));
+            }
+            woken.extend(named.into_iter().flat_map(|id| state.dependent_ids(id)));
+            runs.append(&mut self.changes.runs);
+            schedules.append(&mut self.changes.schedules);
+            if woken.is_empty() {
+                break;
+            }
+            for id in woken {
+                if let Some(schedule) = self.state.schedule(id) {
+                    let waiting =
+                        schedule.definition.chain.iter().flat_map(|_| self.state.items_under(schedule));
+                    let items: Vec<_> = waiting.map(|item| item.id).collect();
+                    items.into_iter().chain([id]).for_each(|id| self.settle(id));
+                }
+            }
+        }
+        (self.changes.runs, self.changes.schedules) = (runs, schedules);
+    }
+
+    /// Makes debts of the periods that were skipped because a schedule was excused for these windows.
+    pub(super) fn owe_at_once(&mut self, id: ScheduleId, made_up: &[Window]) {
+        let dependents = self.state.needing_work_of(id).flat_map(|it| self.state.with_items(it));
+        for dependent in dependents.map(|it| it.id).collect::<Vec<_>>() {
+            self.owe(dependent, made_up);
+        }
+    }
+}
