@@ -44,6 +44,8 @@ spec:
             - {name: BELFRY_NODE__HOST, value: $(POD).belfry-peers.$(NAMESPACE).svc}
             # The network policy guards the nodes. The component `secured` has a cluster key do it.
             - {name: BELFRY_SECURITY__INSECURE, value: "true"}
+            # Quotas follow from the memory.
+            - {name: BELFRY_MEMORY_BYTES, valueFrom: {resourceFieldRef: {resource: requests.memory, divisor: "1"}}}
           ports:
             - {name: api, containerPort: 7400}
             - {name: peer, containerPort: 7401}
@@ -64,7 +66,7 @@ spec:
             timeoutSeconds: 5
           # No limit of memory: all nodes hold the same state and would reach it together. docs/performance.md has the size of the state.
           resources:
-            requests: {cpu: 250m, memory: 512Mi}
+            requests: {cpu: 250m, memory: 1Gi}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

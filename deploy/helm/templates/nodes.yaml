@@ -71,6 +71,10 @@ spec:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
             - {name: BELFRY_NODE__HOST, value: $(POD).{{ $name }}-peers.$(NAMESPACE).svc}
+            {{- if not (((.Values.resources | default dict).limits | default dict).memory) }}
+            # Quotas follow from the memory. A node finds a limit by itself.
+            - {name: BELFRY_MEMORY_BYTES, valueFrom: {resourceFieldRef: {resource: requests.memory, divisor: "1"}}}
+            {{- end }}
             {{- if $key }}
             - {name: BELFRY_SECURITY__KEY_FILE, value: /etc/belfry-key/cluster.key}
             # For commands that are given by `kubectl exec`.

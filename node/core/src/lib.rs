@@ -37,10 +37,12 @@ pub mod ledger;
 pub mod liveness;
 pub mod object;
 pub mod params;
+pub mod quota;
 pub mod retention;
 pub mod run;
 pub mod schedule;
 pub mod state;
+mod weight;
 pub mod zones;
 
 pub use command::{Action, Applied, Changes, Command, Effect, Outcome, Rejection};

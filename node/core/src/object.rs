@@ -215,7 +215,7 @@ impl From<Declared> for ObjectKind {
 }
 
 /// Bytes of an object besides its texts, and bytes that each text takes besides its characters.
-const OBJECT_BYTES: usize = 300;
+pub(crate) const OBJECT_BYTES: usize = 300;
 const TEXT_BYTES: usize = 32;
 
 impl ObjectKind {

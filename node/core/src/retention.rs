@@ -10,9 +10,11 @@ use std::time::Duration;
 use crate::answer::Subject;
 use crate::command::Prune;
 use crate::ids::{RunId, ScheduleId, UnixMillis};
+use crate::quota::Quota;
 use crate::run::Run;
 use crate::schedule::LastRun;
 use crate::state::{Outputs, Part, Reports, State};
+use crate::weight;
 
 /// Limits of the ledger, for schedules whose `history` sets none. The first limit that is reached lets the
 /// oldest records go. Rows that have not ended stay, and so do UNKNOWN ones, and the last success and the last
@@ -36,8 +38,9 @@ pub struct Retention {
     /// Greatest size of the changes in namespaces, with the definitions that they replaced. Changes of the cluster
     /// may have this size again.
     pub changes_bytes_max: u64,
-    /// Size of a namespace from which on its deleted schedules lose their rows, so that they make room.
-    pub crowded_from_bytes: u64,
+    /// A namespace that nears its quota makes room: it loses the rows of deleted schedules, and rows with long texts once
+    /// they are as old as `answers_for`.
+    pub quota: Quota,
 }
 
 /// Number of schedules that one selection looks at, so that it holds the lock for a short time.
@@ -85,8 +88,8 @@ pub fn select(state: &State, keep: &Retention, now: UnixMillis, cursor: Cursor) 
         }
         let Some(schedule) = state.schedule(id) else { continue };
         let history = schedule.definition.history;
-        let makes_room =
-            schedule.is_deleted() && state.stored_bytes(&schedule.key.namespace) >= keep.crowded_from_bytes;
+        let namespace = &schedule.key.namespace;
+        let makes_room = schedule.is_deleted() && keep.quota.is_crowded(state, namespace);
         let count_max =
             if makes_room { 0 } else { history.keep_count.map_or(keep.rows_per_schedule_max, u64::from) };
         let surplus = usize::try_from(state.row_count(id).saturating_sub(count_max)).unwrap_or(usize::MAX);
@@ -268,8 +271,11 @@ fn select_rows(state: &State, keep: &Retention, now: UnixMillis, from: RunId, pr
         _ => share(counts.iter().map(|(_, rows)| rows), keep.rows_max as u64),
     };
     let mut selected = BTreeMap::<&str, u64>::new();
+    let crowded: Vec<_> =
+        state.with_heavy_rows().filter(|namespace| keep.quota.is_crowded(state, namespace)).collect();
+    let heavy_before = if crowded.is_empty() { old } else { now.minus(keep.answers_for) };
     for (seen, run) in state.runs_from(from).enumerate() {
-        if prune.runs.len() >= surplus && run.created_at >= old {
+        if prune.runs.len() >= surplus && run.created_at >= old.max(heavy_before) {
             break;
         }
         if seen == ROWS_PER_PASS || prune.runs.len() >= PRUNED_PER_COMMAND {
@@ -281,7 +287,9 @@ fn select_rows(state: &State, keep: &Retention, now: UnixMillis, from: RunId, pr
         let wanted = schedule.definition.history.keep_for;
         let is_old = run.created_at < wanted.map_or(old, |keep_for| now.minus(keep_for));
         let is_above_share = || counts.get(namespace) - selected.get(namespace).unwrap_or(&0) > share;
-        if (is_old || (prune.runs.len() < surplus && is_above_share())) && may_go(state, run) {
+        let is_heavy =
+            run.created_at < heavy_before && weight::of_row(run) > 0 && crowded.contains(&namespace);
+        if (is_old || is_heavy || (prune.runs.len() < surplus && is_above_share())) && may_go(state, run) {
             *selected.entry(namespace).or_default() += 1;
             prune.runs.push(run.id);
         }

@@ -10,6 +10,7 @@ use belfry_core::change::{Change, Former, Note};
 use belfry_core::command::{RequestKey, Retime};
 use belfry_core::definition::{Declaration, Definition, Target, Timing};
 use belfry_core::object::{Declared, Object, ObjectKind, ObjectName};
+use belfry_core::quota::Quota;
 use belfry_core::retention::{Retention, select};
 use belfry_core::{
     Action, Command, FEATURE_LEVEL, Generation, LogPosition, Rejection, ScheduleId, ScheduleKey, State,
@@ -103,7 +104,7 @@ fn keep(changes_bytes_max: u64) -> Retention {
         answers_for: Duration::from_secs(3600),
         changes_for: Duration::from_secs(3600),
         changes_bytes_max,
-        crowded_from_bytes: u64::MAX,
+        quota: Quota::NONE,
     }
 }
 

@@ -24,6 +24,7 @@ use belfry_core::definition::{
     Declaration, Definition, MisfirePolicy, OverlapPolicy, Policies, Retry, Target, Timing,
     UnknownOutcomePolicy,
 };
+use belfry_core::quota::Quota;
 use belfry_core::retention::{Cursor, Retention, select};
 use belfry_core::run::{AttemptResult, Reason, Report, Resolution, Run, RunState, Series, Trigger};
 use belfry_core::{
@@ -503,7 +504,7 @@ impl World {
             answers_for: Duration::ZERO,
             changes_for: Duration::ZERO,
             changes_bytes_max: 0,
-            crowded_from_bytes: u64::MAX,
+            quota: Quota::NONE,
         };
         let (prune, cursor) = select(self.view(view), &keep, UnixMillis(self.now), self.cursor);
         let active = |state: &State| {

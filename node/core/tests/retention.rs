@@ -11,6 +11,7 @@ use belfry_core::command::{
     Action, Begin, BeginGroup, Command, Completion, Fire, FireGroup, Prune, RequestKey,
 };
 use belfry_core::definition::{Declaration, Definition, History, Target, Timing};
+use belfry_core::quota::Quota;
 use belfry_core::retention::{Cursor, Retention, select};
 use belfry_core::run::{AttemptResult, Report};
 use belfry_core::state::{Record, RestoreError};
@@ -121,7 +122,7 @@ fn keep() -> Retention {
         answers_for: Duration::from_secs(3600),
         changes_for: Duration::from_secs(3600),
         changes_bytes_max: u64::MAX,
-        crowded_from_bytes: u64::MAX,
+        quota: Quota::NONE,
     }
 }
 
@@ -242,8 +243,9 @@ fn deleted_schedules_make_room_in_a_crowded_namespace() {
         world.apply(35, None, Action::DeleteSchedule { dismiss: false, key, expected: None });
     }
     let stored = world.state.stored_bytes("busy");
-    assert_eq!(world.round(60, &Retention { crowded_from_bytes: stored + 1, ..keep() }), []);
-    assert_eq!(world.round(60, &Retention { crowded_from_bytes: stored, ..keep() }), [6, 9, 12]);
+    let quota = |namespace_bytes_max| Quota { namespace_bytes_max, ..Quota::NONE };
+    assert_eq!(world.round(60, &Retention { quota: quota(stored / 3 * 4 + 8), ..keep() }), []);
+    assert_eq!(world.round(60, &Retention { quota: quota(stored / 3 * 4), ..keep() }), [6, 9, 12]);
     assert_eq!(world.state.stored_bytes("busy"), stored / 3 * 2);
 }
 

@@ -1,6 +1,7 @@
 //! The items of a schedule, by their present state.
 
 use belfry_core::coverage::Kind;
+use belfry_core::quota::Quota;
 use belfry_core::{Schedule, ScheduleKey, State};
 use belfry_proto::v1 as pb;
 use belfry_schedule::each::declared;
@@ -113,8 +114,13 @@ pub fn serves(group: &Schedule, with_labels: bool) -> impl Fn(&pb::ExecutorStatu
 }
 
 /// A warning about the connected executors that fit a group and cannot join its roster.
-pub fn left_out(state: &State, group: &Schedule, executors: &[pb::ExecutorStatus]) -> Option<String> {
-    let (serves, is_full) = (serves(group, true), state.room_on_roster(&group.key) == 0);
+pub fn left_out(
+    state: &State,
+    group: &Schedule,
+    executors: &[pb::ExecutorStatus],
+    quota: Quota,
+) -> Option<String> {
+    let (serves, is_full) = (serves(group, true), state.places_on_roster(group, quota) == 0);
     let is_out = |executor: &&pb::ExecutorStatus| match roster_name(executor) {
         Some(name) => is_full && state.schedule_named(&group.key.with_item(name)).is_none(),
         None => true,
@@ -122,7 +128,7 @@ pub fn left_out(state: &State, group: &Schedule, executors: &[pb::ExecutorStatus
     let out = executors.iter().filter(|executor| serves(executor)).filter(is_out);
     let names = listed(out.map(|executor| &*executor.display_name));
     let why = match is_full {
-        true => "the roster or the namespace (schedules_max) is full",
+        true => "the roster or the namespace (schedules_max, or its bytes) is full",
         false => "they need this release, and a --name of letters, digits, `-`, `_` and `.`",
     };
     (!names.is_empty()).then(|| format!("these executors match, but are not on the roster: {names}; {why}"))

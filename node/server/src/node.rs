@@ -360,6 +360,7 @@ impl Node {
         };
         let notifier = Notifier::new(config, inquiry.clone(), clock.clone(), keyring.clone());
         let parts = api::ApiParts {
+            quota: config.quota(),
             replica: replica.clone(),
             clock: clock.clone(),
             guarded: clock.clone(),

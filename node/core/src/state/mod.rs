@@ -15,6 +15,7 @@
 //!   functions.
 
 mod damage;
+mod demand;
 mod indexes;
 mod invariants;
 mod rules;
@@ -45,6 +46,7 @@ use tables::{ALL_RUNS, Answers, Counts, Definitions, NameIndex, RowIndex, Runs, 
 use usage::Usage;
 
 pub use damage::RestoreError;
+pub use demand::Demand;
 pub use invariants::Violation;
 pub use rules::{
     COUNTER_GAP, MANUAL_WAITING_MAX, Merges, Repeats, Restoration, Restore, RestoreTally, Standing,

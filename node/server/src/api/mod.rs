@@ -12,6 +12,7 @@
 //! - API-2: a request id is carried out once, across changes of the leader. A repeated request is answered
 //!   with the current state of what it created or changed.
 
+mod admission;
 mod allowance;
 mod attention;
 mod audit;
@@ -129,6 +130,8 @@ pub struct ApiParts<E = ExecutorSessions> {
     pub executors: E,
     /// Limits on requests.
     pub limits: Limits,
+    /// Limits on the bytes of namespaces.
+    pub quota: belfry_core::quota::Quota,
     /// Ends forwarded streams and watches.
     pub stop: CancellationToken,
     /// Opens connections to the leader.
@@ -160,6 +163,7 @@ pub(crate) fn server<E: ExecutorService>(parts: ApiParts<E>, window_bytes: u32) 
 fn routes<E: ExecutorService>(parts: ApiParts<E>) -> Routes {
     let max = parts.limits.message_bytes_max;
     let health = NodeHealth::new(parts.replica.leadership(), parts.stop.clone());
+    let room = room::Room::new(parts.quota, parts.limits.request_ids_max);
     let ApiParts {
         replica,
         clock,
@@ -187,6 +191,8 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>) -> Routes {
         leader,
         limits,
         proposals,
+        reach: Arc::new(Semaphore::new(admission::REACH_MAX)),
+        room,
         stop,
         guard,
         forecast: Mutex::default(),
@@ -245,6 +251,9 @@ struct Shared {
     limits: Limits,
     /// Permits for commands that are being proposed.
     proposals: Arc<Semaphore>,
+    /// Permits for the schedules that those commands visit (ADMIT-1).
+    reach: Arc<Semaphore>,
+    room: room::Room,
     /// Ends watches and streamed lists.
     stop: CancellationToken,
     /// Knows callers again while their watches go on.

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Api;
-use super::room::Demand;
+use super::admission::Candidate;
 use crate::access::{Caller, Permit};
 use crate::codec::CommandEncoder;
 use crate::codec::definition::{self, TooNew};
@@ -106,39 +106,21 @@ impl Api {
                 return Err(ApiError::TimeInDoubt);
             }
             command.note = self.note(&permit, &command.action);
-            let demand = permit.is_limited().then(|| replica.read(|state| Demand::of(state, &command)));
+            let demand = replica.read(|state| state.demand(&command.action));
             let encoded = replica.prepare(&mut encoder, &command)?;
             pace::charge_command(encoded.bytes());
-            prepared.push((encoded, demand));
+            let request = command.request.map(|request| request.id);
+            prepared.push(Candidate { command: encoded, request, demand, is_limited: permit.is_limited() });
             Ok(())
         }));
         // The encoder remembers the last definition, which may have a large payload.
         drop(encoder);
-        let places = u32::try_from(prepared.len()).unwrap_or(u32::MAX);
         let api = self.clone();
-        pace::unpaced(async move {
-            let replica = &api.0.replica;
-            let _turn = api.0.proposals.acquire_many(places).await.expect("the semaphore is never closed");
-            // Check the room only now: commands that waited for their turn at the same time may have taken it.
-            let mut admitted = Vec::with_capacity(prepared.len());
-            for (result, (command, demand)) in
-                results.iter_mut().filter(|result| result.is_ok()).zip(prepared)
-            {
-                match demand.map(|demand| replica.read(|state| demand.check(state, &api.0.limits))) {
-                    Some(Err(no_room)) => *result = Err(no_room.into()),
-                    Some(Ok(())) | None => admitted.push(command),
-                }
-            }
-            let mut written = replica.propose_together(admitted).await.into_iter();
-            let written = |proposed: Result<(), ApiError>| {
-                proposed?;
-                let (_, applied) = written.next().ok_or(ApiError::WrongOutcome)??;
-                applied.noted.iter().for_each(|change| api.log_change(change));
-                Ok(applied.outcome?)
-            };
-            results.into_iter().map(written).collect()
-        })
-        .await
+        let mut written = pace::unpaced(async move { api.admit(prepared).await }).await.into_iter();
+        let written = |proposed: Result<(), ApiError>| {
+            proposed.and_then(|()| written.next().ok_or(ApiError::WrongOutcome)?)
+        };
+        results.into_iter().map(written).collect()
     }
 
     /// True if the commands that were just made may be dated too early (CLOCK-6).

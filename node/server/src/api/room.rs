@@ -2,37 +2,76 @@
 //!
 //! - ROOM-1: a full namespace can still be paused, cancelled, settled, shrunk and deleted.
 //! - ROOM-2: a repeated request adds nothing, and gets its first answer (API-2).
+//! - ROOM-3: a command holds its room from its check until it is applied. So concurrent commands cannot take the same.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
 
 use arcstr::ArcStr;
-use belfry_core::{Command, DrawnId, State};
+use belfry_core::quota::Quota;
+use belfry_core::state::Demand;
+use belfry_core::{DrawnId, State};
 
-use crate::config::Limits;
 use crate::errors::NoRoom;
 
-/// The room that a command needs.
-pub(super) struct Demand {
-    request: Option<DrawnId>,
-    /// The namespace that grows, and the bytes.
-    growth: Option<(ArcStr, u64)>,
+/// The limits, and the room of the commands that are being proposed.
+pub(super) struct Room {
+    pub(super) quota: Quota,
+    request_ids_max: u64,
+    /// Bytes by namespace. No entry is 0.
+    reserved: Mutex<BTreeMap<ArcStr, u64>>,
 }
 
-impl Demand {
-    pub(super) fn of(state: &State, command: &Command) -> Self {
-        let request = command.request.as_ref().map(|request| request.id.clone());
-        Self { request, growth: state.growth(&command.action) }
+/// The room of one command, until this is dropped.
+pub(super) struct Reservation<'a> {
+    room: &'a Room,
+    demand: Demand,
+}
+
+impl Room {
+    pub(super) fn new(quota: Quota, request_ids_max: u64) -> Self {
+        Self { quota, request_ids_max, reserved: Mutex::default() }
     }
 
-    /// Refuses a demand that exceeds a limit.
-    pub(super) fn check(self, state: &State, limits: &Limits) -> Result<(), NoRoom> {
-        match &self.request {
-            Some(id) if state.has_answered(id) => return Ok(()),
-            Some(id) if state.answers_beside(id) >= limits.request_ids_max => {
-                return Err(NoRoom::RequestIds { max: limits.request_ids_max });
+    /// Refuses a demand that exceeds a limit. Gives `None` if it needs no room.
+    pub(super) fn reserve(
+        &self,
+        state: &State,
+        request: Option<&DrawnId>,
+        demand: Demand,
+    ) -> Result<Option<Reservation<'_>>, NoRoom> {
+        match request {
+            Some(id) if state.has_answered(id) => return Ok(None),
+            Some(id) if state.answers_beside(id) >= self.request_ids_max => {
+                return Err(NoRoom::RequestIds { max: self.request_ids_max });
             }
             Some(_) | None => {}
         }
-        let Some((namespace, more)) = self.growth else { return Ok(()) };
-        let (stored, max) = (state.stored_bytes(&namespace), limits.namespace_bytes_max);
-        if stored + more > max { Err(NoRoom::Namespace { namespace, stored, more, max }) } else { Ok(()) }
+        let (namespace, more) = (demand.namespace.clone(), demand.bytes);
+        if more == 0 {
+            return Ok(None);
+        }
+        let mut reserved = self.reserved.lock().unwrap_or_else(PoisonError::into_inner);
+        let stored = state.stored_bytes(&namespace) + reserved.get(&namespace).unwrap_or(&0);
+        let max = self.quota.beside(state.stored_bytes_in_all() + reserved.values().sum::<u64>() - stored);
+        if stored + more <= max {
+            *reserved.entry(namespace).or_default() += more;
+            Ok(Some(Reservation { room: self, demand }))
+        } else if max == self.quota.namespace_bytes_max {
+            Err(NoRoom::Namespace { namespace, stored, more, max })
+        } else {
+            Err(NoRoom::Memory { namespace, stored, more, max, memory_mib: self.quota.memory_bytes >> 20 })
+        }
+    }
+}
+
+impl Drop for Reservation<'_> {
+    fn drop(&mut self) {
+        let mut reserved = self.room.reserved.lock().unwrap_or_else(PoisonError::into_inner);
+        let bytes = reserved.get_mut(&self.demand.namespace).expect("every reservation is counted");
+        *bytes -= self.demand.bytes;
+        if *bytes == 0 {
+            reserved.remove(&self.demand.namespace);
+        }
     }
 }

@@ -203,7 +203,10 @@ impl Api {
         let mut schedule = encode::schedule(&view, self.0.clock.now(), NEXT_TIMES);
         if view.schedule.is_group() && view.schedule.definition.has_roster() {
             let executors = self.executors_for(caller).executors;
-            let left_out = self.0.replica.read(|state| items::left_out(state, &view.schedule, &executors));
+            let left_out = self
+                .0
+                .replica
+                .read(|state| items::left_out(state, &view.schedule, &executors, self.0.room.quota));
             schedule.status.get_or_insert_default().warnings.extend(left_out);
         }
         Ok(schedule)

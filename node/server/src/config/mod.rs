@@ -23,6 +23,7 @@ pub use load::{ConfigError, LoadOptions, Problem, Provenance};
 pub use otel::Collector;
 pub use text::Period;
 
+use belfry_core::quota::Quota;
 use belfry_core::retention::Retention;
 use serde::{Deserialize, Serialize};
 
@@ -269,8 +270,8 @@ section! {
         label_bytes_max: usize = belfry_schedule::Limits::DEFAULT.label_bytes_max,
         /// Schedule descriptions and pause reasons.
         description_bytes_max: usize = belfry_schedule::Limits::DEFAULT.description_bytes_max,
-        /// One namespace's schedules, calendars, backfills and waiting runs, if the cluster has a key. Only
-        /// administrators can exceed it. See docs/sharing.md.
+        /// One namespace's schedules, calendars, backfills and waiting runs, if the cluster has a key. A node with
+        /// less than 8 times this memory allows less. Only administrators can exceed it. See docs/sharing.md.
         namespace_bytes_max: u64 = 1024 * 1024 * 1024,
         /// Request ids remembered per non-administrator account, for `retention.answers_for`.
         request_ids_max: u64 = 2_000_000,
@@ -543,7 +544,7 @@ impl Config {
 
     /// The limits of the ledger, as the core takes them.
     pub fn retention(&self) -> Retention {
-        let (keep, has_key) = (&self.retention, !self.security.key_file.is_empty());
+        let keep = &self.retention;
         Retention {
             rows_for: keep.rows_for.0,
             rows_per_schedule_max: keep.rows_per_schedule_max,
@@ -552,8 +553,18 @@ impl Config {
             answers_for: keep.answers_for.0,
             changes_for: keep.changes_for.0,
             changes_bytes_max: keep.changes_bytes_max,
-            // Retention takes some time, so it begins before calls are refused.
-            crowded_from_bytes: if has_key { self.limits.namespace_bytes_max / 4 * 3 } else { u64::MAX },
+            quota: self.quota(),
+        }
+    }
+
+    /// The limits on the bytes of a namespace. Without a key, every caller is an administrator.
+    pub fn quota(&self) -> Quota {
+        if self.security.key_file.is_empty() {
+            return Quota::NONE;
+        }
+        Quota {
+            namespace_bytes_max: self.limits.namespace_bytes_max,
+            memory_bytes: crate::memory::bytes_max(),
         }
     }
 

@@ -178,6 +178,22 @@ pub enum NoRoom {
         /// The limit.
         max: u64,
     },
+    /// The namespace stores as much as the memory of the nodes allows.
+    #[error(
+        "namespace {namespace} stores {stored} bytes, and {more} more would exceed {max}, its share of a node's {memory_mib} MiB of memory: delete or shrink schedules and calendars, cancel waiting runs, or give the nodes more memory"
+    )]
+    Memory {
+        /// The namespace.
+        namespace: ArcStr,
+        /// The bytes that it stores.
+        stored: u64,
+        /// The bytes that the call would add.
+        more: u64,
+        /// Its share.
+        max: u64,
+        /// The memory of this node.
+        memory_mib: u64,
+    },
     /// The account has as many remembered request ids as it may.
     #[error(
         "the cluster remembers {max} request ids of this account already (limits.request_ids_max): wait until the oldest are forgotten (retention.answers_for)"
@@ -192,7 +208,7 @@ impl NoRoom {
     /// The reason in the status.
     pub(crate) fn reason(&self) -> &'static str {
         match self {
-            Self::Namespace { .. } => "NAMESPACE_TOO_LARGE",
+            Self::Namespace { .. } | Self::Memory { .. } => "NAMESPACE_TOO_LARGE",
             Self::RequestIds { .. } => "TOO_MANY_REQUEST_IDS",
         }
     }

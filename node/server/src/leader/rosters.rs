@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use belfry_core::each::RosterChange;
+use belfry_core::quota::Quota;
 use belfry_core::{Action, Command, Schedule, ScheduleId, State, UnixMillis, liveness};
 use belfry_diagnosis::items::{roster_name, serves};
 use belfry_proto::v1 as pb;
@@ -54,7 +55,9 @@ pub(super) async fn update(
     are_all: bool,
 ) -> Duration {
     let (began_at, now) = (Instant::now(), shared.clock.now());
-    let change = shared.replica.read(|state| change(state, state.schedule(group)?, connected, are_all, now));
+    let change = shared.replica.read(|state| {
+        change(state, state.schedule(group)?, connected, are_all, now, shared.limits.retention.quota)
+    });
     let took = began_at.elapsed();
     if let Some(change) = change {
         let command = Command { now, request: None, note: None, action: Action::ChangeRoster(change) };
@@ -70,6 +73,7 @@ fn change(
     connected: &[pb::ExecutorStatus],
     are_all: bool,
     now: UnixMillis,
+    quota: Quota,
 ) -> Option<RosterChange> {
     let each = group.definition.each.as_ref().filter(|each| each.is_roster && !group.is_deleted())?;
     let [fitting, present] = [true, false].map(|with_labels| {
@@ -92,7 +96,7 @@ fn change(
         };
         left.push((name.to_owned(), reason));
     }
-    let room = if new.is_empty() { 0 } else { state.room_on_roster(&group.key) };
+    let room = if new.is_empty() { 0 } else { state.places_on_roster(group, quota) };
     let joined: Vec<_> = new.into_iter().take(room).map(str::to_owned).collect();
     (joined.len() + left.len() > 0).then_some(RosterChange {
         group: group.id,

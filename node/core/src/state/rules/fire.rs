@@ -17,7 +17,7 @@ use crate::state::{BlockId, LATE_AFTER_MS, State};
 const LATE_AFTER: Duration = Duration::from_millis(LATE_AFTER_MS.unsigned_abs());
 
 /// Number of rows that may wait beyond the limit of their policy, because skipped instants lie between them.
-pub(super) const APART_MAX: usize = 100;
+pub(in crate::state) const APART_MAX: usize = 100;
 
 impl Step<'_> {
     /// Makes the rows of instants that have come.

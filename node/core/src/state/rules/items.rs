@@ -344,8 +344,8 @@ impl State {
         Ok(added)
     }
 
-    /// Number of executors that can still join a roster.
-    pub fn room_on_roster(&self, group: &ScheduleKey) -> usize {
+    /// Number of executors that can still join a roster, by the limits on the number of schedules.
+    pub(in crate::state) fn room_on_roster(&self, group: &ScheduleKey) -> usize {
         let max = self.namespace(&group.namespace).and_then(|namespace| namespace.schedules_max);
         let free = max.map_or(u64::MAX, |max| max.saturating_sub(self.schedules_in(&group.namespace)));
         ITEMS_MAX
@@ -435,7 +435,10 @@ impl State {
     }
 
     /// The items of a schedule, and then the schedule itself.
-    pub(super) fn with_items<'a>(&'a self, schedule: &'a Schedule) -> impl Iterator<Item = &'a Schedule> {
+    pub(in crate::state) fn with_items<'a>(
+        &'a self,
+        schedule: &'a Schedule,
+    ) -> impl Iterator<Item = &'a Schedule> {
         self.items_under(schedule).chain([schedule])
     }
 

@@ -11,7 +11,6 @@ use crate::ids::{RunId, ScheduleId, UnixMillis};
 use crate::run::{Reason, Report, Run, RunEvent, Series};
 use crate::schedule::Schedule;
 use crate::state::rules::chores::READS_PER_ROW;
-use crate::state::rules::fire::APART_MAX;
 use crate::state::rules::guard::{Decision, NEAR_MAX};
 use crate::state::step::Step;
 use crate::state::{BlockId, State};
@@ -183,7 +182,8 @@ impl Step<'_> {
     /// Skips the oldest rows if too many could not merge.
     fn skip_surplus(&mut self, id: ScheduleId, waits: &mut Waits) {
         let slot = &self.state.slots[&id];
-        let kept = slot.schedule.definition.policies.overlap.waiting_max() + APART_MAX;
+        let kept =
+            slot.schedule.definition.policies.overlap.waiting_max() + self.state.apart_max(&slot.schedule);
         let surplus: Vec<_> = slot.lanes().waiting.iter().rev().skip(kept).copied().collect();
         for run in surplus.into_iter().rev() {
             self.end_waiting(run, &RunEvent::Skip(Reason::BufferFull));

@@ -45,6 +45,7 @@ use crate::state::State;
 use crate::state::step::Step;
 
 pub use bookings::UNKNOWN_KEPT_MAX;
+pub(super) use fire::APART_MAX;
 pub(super) use lineage::Lineage;
 pub use merges::{Merges, Standing};
 pub use repeats::Repeats;

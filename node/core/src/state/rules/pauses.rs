@@ -14,6 +14,7 @@ use crate::schedule::{HOLDS_MAX, Hold, Pause};
 use crate::state::rules::BELFRY;
 use crate::state::rules::triggers::MANUAL_WAITING_MAX;
 use crate::state::step::Step;
+use crate::state::usage::Sign;
 use crate::state::{BlockId, State};
 
 impl Step<'_> {
@@ -170,7 +171,9 @@ impl Step<'_> {
             // A person has looked at the failures before the pause: they count no more.
             self.state.slot_mut(id).schedule.counters.consecutive_failures = 0;
         }
+        self.state.weigh(Sign::Minus, id);
         let former = std::mem::replace(&mut self.state.slot_mut(id).schedule.pause, pause.map(Box::new));
+        self.state.weigh(Sign::Plus, id);
         if let Some(until) = former.and_then(|former| former.until) {
             self.state.pause_ends.remove(&(until, id));
         }

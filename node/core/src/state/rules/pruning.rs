@@ -62,6 +62,7 @@ impl State {
         self.drop_report(id);
         let run = self.runs.remove(&id).expect("it was just found");
         self.census.take_away(&run.state);
+        self.usage.row(Sign::Minus, &run, &self.slots);
         self.unknown.remove(&id);
         if run.state.is_unknown() && self.unknown_of.remove(&(run.schedule, id)) && has_account {
             self.blur_unknown(&run);

@@ -33,17 +33,17 @@ impl Step<'_> {
 
     /// Cancels a run. The caller settles the schedule.
     fn cancel(&mut self, id: RunId, cancellation: Cancellation) {
-        let run = self.state.runs.get_mut(&id).expect("callers cancel rows that exist");
+        let run = &self.state.runs[&id];
         let cause = cancellation.cause;
         match &run.state {
             RunState::Ended { .. } => {}
             RunState::Due { .. } => {
-                run.cancel = Some(Box::new(cancellation));
+                self.state.annotate(id, |run| run.cancel = Some(Box::new(cancellation)));
                 self.end_waiting(id, &RunEvent::Cancel(cause));
             }
             // A second request tells the executor again. The first verdict stays.
             RunState::Running(_) => {
-                run.cancel.get_or_insert_with(|| Box::new(cancellation));
+                self.state.annotate(id, |run| _ = run.cancel.get_or_insert_with(|| Box::new(cancellation)));
                 self.state.cancelling.insert(id);
                 self.touch_run(id);
                 self.effects.push(Effect::Cancel(id));
@@ -58,12 +58,12 @@ impl Step<'_> {
         resolution: Resolution,
         verdict: Verdict,
     ) -> Result<Outcome, Rejection> {
-        let run = self.state.runs.get_mut(&id).ok_or(Rejection::RunNotFound { run: id })?;
+        let run = self.state.runs.get(&id).ok_or(Rejection::RunNotFound { run: id })?;
         let schedule = run.schedule;
         let Some(since) = unknown_since(&run.state) else {
             return Err(Rejection::NotUnknown { state: run.state.name() });
         };
-        run.resolution = Some(Box::new(verdict));
+        self.state.annotate(id, |run| run.resolution = Some(Box::new(verdict)));
         // The run ended when its lease was lost, not when the operator decided.
         let ended_at = if self.state.knows_level_6() { since } else { self.now };
         self.transition_at(id, &RunEvent::Resolve(resolution), ended_at).expect("the row is UNKNOWN");
