@@ -371,8 +371,11 @@ impl WrongNow {
         if judgement.is_well() {
             return Self { slow: late, ..Self::default() };
         }
-        let concern =
-            now::greatest_concern(&Suspect::of(state, schedule, (now, freeze), looked_at), executors, now);
+        let concern = now::greatest_concern(
+            &Suspect::of(state, schedule, (now, freeze), &mut now::ChainSearch::for_one(), looked_at),
+            executors,
+            now,
+        );
         let overdue =
             judgement.get(Fault::Overdue).map(|overdue| match overdue.run.and_then(|run| state.run(run)) {
                 Some(run) => discrepancy(state, schedule, run, run, Kind::Overdue, None),

@@ -206,6 +206,7 @@ impl Inquiry {
     fn suspects(&self, question: &Question<'_>, mut ids: BTreeSet<ScheduleId>) -> Vec<Suspect> {
         let (mut suspects, obstacles) = (Vec::new(), self.obstacles());
         ids.extend(obstacles.keys());
+        let mut chains = now::ChainSearch::for_many();
         while !ids.is_empty() {
             self.replica.read(|state| {
                 let mut looked_at = 0;
@@ -219,7 +220,7 @@ impl Inquiry {
                     };
                     let moment =
                         crate::freeze::moment(state, &self.timings, schedule, question.now, &mut looked_at);
-                    let mut suspect = Suspect::of(state, schedule, moment, &mut looked_at);
+                    let mut suspect = Suspect::of(state, schedule, moment, &mut chains, &mut looked_at);
                     if let Some((run, obstacle)) = obstacles.get(&id)
                         && let Some(run) = state.run(*run)
                     {
@@ -264,12 +265,15 @@ impl Inquiry {
     /// The newest runs with an unknown outcome, and whether these are all.
     fn unsettled(&self, question: &Question<'_>) -> (Vec<Unsettled>, bool) {
         let (ids, mut found) = (self.unknown_runs(question), Vec::new());
+        let mut chains = now::ChainSearch::for_many();
         for slice in ids.chunks(STEPS_PER_SLICE) {
             self.replica.read(|state| {
                 let rows = slice.iter().filter_map(|id| state.run(*id)).filter(|run| run.state.is_unknown());
                 let rows = rows.filter_map(|run| Some((state.schedule(run.schedule)?, run)));
                 let rows = rows.filter(|(schedule, _)| (question.is_about)(schedule));
-                found.extend(rows.filter_map(|(schedule, run)| Unsettled::of(state, schedule, run)));
+                found.extend(
+                    rows.filter_map(|(schedule, run)| Unsettled::of(state, schedule, run, &mut chains)),
+                );
             });
         }
         (found, ids.len() < LOOKED_AT_MAX)

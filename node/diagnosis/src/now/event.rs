@@ -7,14 +7,18 @@ use belfry_core::{Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
 use super::facts::{Facts, Suspect, Unsettled};
+use super::held_up::ChainSearch;
 use super::judge::{self, Affected, Why};
 use crate::{Unserved, names, steps};
 
 /// The concern about a run that ended without success. `None` if its work is done or dismissed by now.
 pub fn of_ended(state: &State, schedule: &Schedule, run: &Run) -> Option<pb::Concern> {
     if run.state.is_unknown() {
-        let facts =
-            Facts { is_led: true, unsettled: vec![Unsettled::of(state, schedule, run)?], ..Facts::default() };
+        let facts = Facts {
+            is_led: true,
+            unsettled: vec![Unsettled::of(state, schedule, run, &mut ChainSearch::for_one())?],
+            ..Facts::default()
+        };
         return judge::concerns(&facts).pop();
     }
     let unserved = if run.window().is_empty() {
@@ -56,5 +60,9 @@ pub fn of_unwell(
     executors: Option<&[pb::ExecutorStatus]>,
     (now, freeze): (UnixMillis, Freeze),
 ) -> Option<pb::Concern> {
-    judge::greatest_concern(&Suspect::of(state, schedule, (now, freeze), &mut 0), executors, now)
+    judge::greatest_concern(
+        &Suspect::of(state, schedule, (now, freeze), &mut ChainSearch::for_one(), &mut 0),
+        executors,
+        now,
+    )
 }

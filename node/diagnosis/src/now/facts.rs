@@ -1,6 +1,7 @@
 //! The facts from which [`judge`](super::judge) finds what needs a person, and the way in which the ledger shows them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use belfry_core::command::Freeze;
@@ -12,6 +13,7 @@ use belfry_core::{Definition, Generation, Run, Schedule, ScheduleId, State, Unix
 use belfry_proto::v1 as pb;
 
 use super::done::Late;
+use super::held_up::{ChainSearch, HeldUp};
 use crate::range::{USUAL_RANGE, is_overdue};
 use crate::words::clipped;
 use crate::{Unserved, account, names};
@@ -142,7 +144,7 @@ pub struct Suspect {
     pub(super) ahead_until: Option<UnixMillis>,
     pub(super) doubts: Doubts,
     /// The schedules whose runs wait for it.
-    pub(super) holds_up: BTreeSet<ScheduleId>,
+    pub(super) holds_up: Arc<HeldUp>,
 }
 
 /// Signs that a former cause of a schedule is not over, although it is no cause now.
@@ -232,7 +234,7 @@ pub struct Unsettled {
     pub(super) schedule: String,
     pub(super) run: NamedRun,
     pub(super) executor: String,
-    pub(super) holds_up: BTreeSet<ScheduleId>,
+    pub(super) holds_up: Arc<HeldUp>,
     pub(super) since: UnixMillis,
 }
 
@@ -251,6 +253,7 @@ impl Suspect {
         state: &State,
         schedule: &Schedule,
         (now, freeze): (UnixMillis, Freeze),
+        chains: &mut ChainSearch,
         looked_at: &mut usize,
     ) -> Self {
         let judgement = liveness::judge(state, schedule.id, (now, freeze), looked_at);
@@ -296,7 +299,7 @@ impl Suspect {
             doubts.waits |= is_kept_waiting(run) || state.blocked(run.id).is_some();
             doubts.work |= was_troubled || run.is_remedy();
         }
-        Self {
+        let mut suspect = Self {
             id: schedule.id,
             name: names::schedule_name(&schedule.key),
             need: Need::of(schedule, generation),
@@ -322,8 +325,24 @@ impl Suspect {
             success_missed_at: judgement.get(Fault::SuccessMissed).map(|missed| missed.at),
             ahead_until: judgement.get(Fault::Ahead).map(|ahead| ahead.at),
             doubts,
-            holds_up: state.held_up_by(schedule.id),
+            holds_up: Arc::default(),
+        };
+        // A link that only waits for its chain has no cause of its own, and would use up the search.
+        if suspect.may_have_cause() || state.open_runs(schedule.id).next().is_some() {
+            suspect.holds_up = chains.behind(state, schedule.id);
         }
+        suspect
+    }
+
+    fn may_have_cause(&self) -> bool {
+        self.is_late
+            || self.failures_in_a_row > 0
+            || self.waits.is_some()
+            || self.pause.is_some()
+            || self.not_started.is_some()
+            || self.unserved.is_some()
+            || self.reported.is_some()
+            || self.late.is_some()
     }
 
     /// Its handle.
@@ -369,7 +388,7 @@ fn last_day(now: UnixMillis) -> Window {
 
 impl Unsettled {
     /// Reads the row of an UNKNOWN run.
-    pub fn of(state: &State, schedule: &Schedule, run: &Run) -> Option<Self> {
+    pub fn of(state: &State, schedule: &Schedule, run: &Run, chains: &mut ChainSearch) -> Option<Self> {
         let names = run.state.lease().map(|lease| [&lease.executor_name, &lease.executor]);
         let name = names.into_iter().flatten().find(|name| !name.is_empty());
         Some(Self {
@@ -378,7 +397,7 @@ impl Unsettled {
             run: named(schedule, run),
             executor: name.map_or_else(String::new, ToString::to_string),
             since: run.state.ended_at()?,
-            holds_up: state.held_up_by(schedule.id),
+            holds_up: chains.behind(state, schedule.id),
         })
     }
 }

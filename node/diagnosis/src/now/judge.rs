@@ -9,13 +9,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use belfry_core::each::Taker;
-use belfry_core::{ScheduleId, UnixMillis};
+use belfry_core::UnixMillis;
 use belfry_proto::v1 as pb;
 use belfry_schedule::each::declared;
 use pb::concern::Cause;
 
 use super::executors::{can_run, fits, refusal};
 use super::facts::{Facts, Limit, NamedRun, Need, Suspect, Waits};
+use super::held_up::HeldUp;
 use super::words;
 use crate::account::EXIT_CODE;
 use crate::causes::traits;
@@ -167,7 +168,7 @@ pub(super) struct Affected<'a> {
     items: Option<String>,
     pub(super) since: Option<UnixMillis>,
     /// The schedules whose runs wait for them.
-    pub(super) waiting: BTreeSet<ScheduleId>,
+    pub(super) waiting: Vec<&'a HeldUp>,
 }
 
 impl<'a> Affected<'a> {
@@ -188,7 +189,7 @@ impl<'a> Affected<'a> {
 
     fn add_found(&mut self, suspect: &'a Suspect, (why, run, since): Found, executors: Executors<'_>) {
         self.add(suspect.name.clone(), Some(suspect), run, since);
-        self.waiting.extend(&suspect.holds_up);
+        self.waiting.push(&suspect.holds_up);
         let is_missing = match &why {
             Why::Unserved { .. } => {
                 let is_missed = suspect.unserved.as_ref().is_some_and(|one| one.owing == Owing::Missed);
@@ -364,7 +365,7 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
         let why = Why::Vanished { executor: run.executor.clone() };
         let affected = all.entry(why).or_default();
         affected.add(run.schedule.clone(), None, Some(run.run.clone()), run.since);
-        affected.waiting.extend(&run.holds_up);
+        affected.waiting.push(&run.holds_up);
     }
     for affected in all.values_mut().filter(|_| !facts.groups.is_empty()) {
         let declared = affected.declared();

@@ -8,6 +8,7 @@ pub mod event;
 mod executors;
 mod facts;
 mod findings;
+mod held_up;
 mod judge;
 mod words;
 
@@ -27,6 +28,7 @@ pub use self::facts::{
     waits_since,
 };
 pub use self::findings::{Finding, Findings, findings};
+pub use self::held_up::ChainSearch;
 pub(crate) use self::judge::greatest_concern;
 pub use self::judge::{GRACE, concerns};
 use crate::words::counted;

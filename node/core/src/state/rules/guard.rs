@@ -256,19 +256,24 @@ impl State {
         self.reach(id, |_, dependent| dependent.definition.leader().is_some())
     }
 
-    /// The schedules with a run that waits for a schedule, directly or not.
-    pub fn held_up_by(&self, id: ScheduleId) -> BTreeSet<ScheduleId> {
+    /// The schedules with a run that waits for a schedule, directly or not. The search stops when no step is left.
+    pub fn held_up_by(&self, id: ScheduleId, steps_left: &mut usize) -> BTreeSet<ScheduleId> {
         self.reach(self.declared(id), |named, dependent| {
-            let mut runs = self.with_items(dependent).flat_map(|it| self.active_runs(it.id)).take(NEAR_MAX);
-            runs.any(|run| self.waits_of(run).iter().any(|wait| self.declared(wait.schedule) == named))
+            let mut step = || steps_left.checked_sub(1).map(|left| *steps_left = left).is_some();
+            let runs = self.with_items(dependent).flat_map(|it| self.active_runs(it.id));
+            step()
+                && runs
+                    .take(NEAR_MAX)
+                    .take_while(|_| step())
+                    .any(|run| self.waits_of(run).iter().any(|wait| self.declared(wait.schedule) == named))
         })
     }
 
     /// The dependents of a schedule, and theirs, as far as each link passes a test.
-    pub(super) fn reach(
+    fn reach(
         &self,
         id: ScheduleId,
-        passes: impl Fn(ScheduleId, &Schedule) -> bool,
+        mut passes: impl FnMut(ScheduleId, &Schedule) -> bool,
     ) -> BTreeSet<ScheduleId> {
         let (mut found, mut next) = (BTreeSet::new(), vec![id]);
         while let Some(named) = next.pop() {

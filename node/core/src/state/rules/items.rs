@@ -443,7 +443,7 @@ impl State {
     }
 
     /// The schedule that chains know in the place of this one: the group of an item, or else the schedule itself.
-    pub(super) fn declared(&self, id: ScheduleId) -> ScheduleId {
+    pub fn declared(&self, id: ScheduleId) -> ScheduleId {
         let item = self.schedule(id).filter(|schedule| schedule.item().is_some());
         item.and_then(|item| self.names.get(&item.key.declared())).unwrap_or(id)
     }

@@ -105,6 +105,7 @@ async fn a_channel_hears_its_own_schedules_until_their_work_is_done() {
                 state,
                 schedule,
                 (now, belfry_core::command::Freeze::Open),
+                &mut belfry_diagnosis::now::ChainSearch::for_many(),
                 &mut 0,
             );
             let executors = Some(Vec::new());

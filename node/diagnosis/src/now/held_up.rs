@@ -1,0 +1,49 @@
+//! The schedules that wait in a chain behind a suspect.
+//!
+//! Thousands of suspects may have the same thousands behind them. So the searches of one question share a limit.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use belfry_core::{ScheduleId, State};
+
+/// The schedules whose runs wait for others.
+#[derive(Clone, Debug, Default)]
+pub(super) struct HeldUp {
+    pub(super) schedules: BTreeSet<ScheduleId>,
+    /// The search was stopped, so there may be more.
+    pub(super) is_partial: bool,
+}
+
+/// The searches of one question.
+pub struct ChainSearch {
+    steps_left: usize,
+    /// The last result. The items of a schedule have the same.
+    last: Option<(ScheduleId, Arc<HeldUp>)>,
+}
+
+impl ChainSearch {
+    /// For a question about many schedules: some tens of milliseconds.
+    pub fn for_many() -> Self {
+        Self { steps_left: 20_000, last: None }
+    }
+
+    /// For a question that is asked about each of many schedules.
+    pub(crate) fn for_one() -> Self {
+        Self { steps_left: 200, last: None }
+    }
+
+    pub(super) fn behind(&mut self, state: &State, id: ScheduleId) -> Arc<HeldUp> {
+        let id = state.declared(id);
+        if let Some((last, found)) = &self.last
+            && *last == id
+        {
+            return found.clone();
+        }
+        let schedules = state.held_up_by(id, &mut self.steps_left);
+        let is_partial = self.steps_left == 0 && state.dependents(id).next().is_some();
+        let found = Arc::new(HeldUp { schedules, is_partial });
+        self.last = Some((id, found.clone()));
+        found
+    }
+}
