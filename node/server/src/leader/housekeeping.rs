@@ -24,9 +24,11 @@ const SIZE_PERIOD: Duration = Duration::from_secs(1);
 /// Proposes prunes until the reign ends.
 pub(super) async fn run(shared: Arc<Shared>) {
     let mut cursor = retention::Cursor::default();
-    let mut more = false;
+    let (mut more, mut has_dropped_rows) = (false, false);
     loop {
         match more {
+            // Fires may come without a pause, so prunes must be able to keep up.
+            true if has_dropped_rows && has_too_many_rows(&shared) => tokio::task::yield_now().await,
             true if have_outgrown(&shared) => tokio::time::sleep(URGENT_PERIOD).await,
             true => tokio::time::sleep(BUSY_PERIOD).await,
             false => rest(&shared).await,
@@ -35,19 +37,23 @@ pub(super) async fn run(shared: Arc<Shared>) {
         let (prune, next) =
             shared.replica.read(|state| retention::select(state, &shared.limits.retention, now, cursor));
         more = !next.is_at_start() || !prune.is_empty();
+        has_dropped_rows = !prune.runs.is_empty();
         cursor = next;
         if !prune.is_empty() {
             let command = Command { now, request: None, note: None, action: Action::Prune(prune) };
-            shared.propose("prune", &command).await;
+            has_dropped_rows &= shared.propose("prune", &command).await.is_some();
         }
     }
 }
 
-/// Waits for [`PERIOD`], or until the changes of callers have outgrown their limit.
+/// Waits for [`PERIOD`], or until the rows or the changes of callers have outgrown their limit.
 pub(super) async fn rest(shared: &Shared) {
     let end = Instant::now() + PERIOD;
     while Instant::now() < end && !have_outgrown(shared) {
         tokio::time::sleep(SIZE_PERIOD).await;
+        if has_too_many_rows(shared) {
+            break;
+        }
     }
 }
 
@@ -56,4 +62,10 @@ pub(super) async fn rest(shared: &Shared) {
 fn have_outgrown(shared: &Shared) -> bool {
     let max = shared.limits.retention.changes_bytes_max;
     shared.replica.read(State::changes_bytes) > max + max / 8
+}
+
+/// True if the rows exceed their limit by an eighth.
+fn has_too_many_rows(shared: &Shared) -> bool {
+    let max = shared.limits.retention.rows_max;
+    shared.replica.read(State::run_count) > max.saturating_add(max / 8)
 }
