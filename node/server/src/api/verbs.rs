@@ -21,8 +21,12 @@ use super::propose::{check_revision, request_key, revision};
 use super::{Api, Freshness};
 use crate::access::{Caller, Permit};
 use crate::codec::normal::instant;
-use crate::errors::ApiError;
+use crate::errors::{ApiError, NoRoom};
 use crate::names;
+
+/// Followers that a trigger or a backfill takes along. One log entry makes the rows of all or none, and must take less than
+/// the timeout of an election.
+const DOWNSTREAM_MAX: usize = 50_000;
 
 impl Api {
     pub(super) async fn pause(
@@ -182,6 +186,13 @@ impl Api {
             return Ok(action);
         }
         self.needs_accounts("downstream")?;
+        if let Action::TriggerSchedule { key, .. } | Action::CreateBackfill { key, .. } = &action
+            && let Some(count) =
+                self.0.replica.read(|state| Some(state.downstream(state.schedule_named(key)?.id).len()))
+            && count > DOWNSTREAM_MAX
+        {
+            return Err(NoRoom::Followers { count, max: DOWNSTREAM_MAX }.into());
+        }
         if is_check {
             self.0.replica.read(|state| state.downstream_of(&action))?;
         }

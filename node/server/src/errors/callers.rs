@@ -194,6 +194,16 @@ pub enum NoRoom {
         /// The memory of this node.
         memory_mib: u64,
     },
+    /// A trigger or a backfill would take too many followers along.
+    #[error(
+        "downstream: the schedule has {count} followers, and the limit is {max}: start further down the chain"
+    )]
+    Followers {
+        /// The followers, direct or not.
+        count: usize,
+        /// The limit.
+        max: usize,
+    },
     /// The account has as many remembered request ids as it may.
     #[error(
         "the cluster remembers {max} request ids of this account already (limits.request_ids_max): wait until the oldest are forgotten (retention.answers_for)"
@@ -209,6 +219,7 @@ impl NoRoom {
     pub(crate) fn reason(&self) -> &'static str {
         match self {
             Self::Namespace { .. } | Self::Memory { .. } => "NAMESPACE_TOO_LARGE",
+            Self::Followers { .. } => "TOO_MANY_FOLLOWERS",
             Self::RequestIds { .. } => "TOO_MANY_REQUEST_IDS",
         }
     }
