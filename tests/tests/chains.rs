@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use belfry_sdk::executor::{Executor, Outcome, RunContext};
 use belfry_sdk::{Schedule, UnixMillis};
-use belfry_tests::cluster::Cluster;
+use belfry_tests::cluster::{Cluster, Setup};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::items::{cli, until};
@@ -120,4 +120,35 @@ async fn a_chain_is_applied_triggered_and_deleted_as_a_whole() {
     cli(&cluster, &format!("backfill create c {range} --reason history --downstream")).await.ok().unwrap();
     until(&cluster, "run list a --state succeeded", "2021").await;
     assert_eq!(std::fs::read_to_string(&witness).unwrap(), "c us\nb us\na\nc eu\nb eu\na\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_item_of_a_wide_follower_runs_once_although_the_leader_dies_between_batches() {
+    let mut cluster = Setup::new(3).secured().config("[dispatch]\nfire_batch_max = 2").start().await.unwrap();
+    cluster.wait_for_level().await.unwrap();
+    cluster.start_executor("host", 8).unwrap();
+    let witness = cluster.folder().join("witness");
+    let items: Vec<_> = (100..160).map(|item| item.to_string()).collect();
+    let wide = format!("wide --after head --each {}", items.join(","));
+    for line in ["head --at 2099-01-01T00:00:00Z", &wide, "last --after head --after wide"] {
+        let command = format!("echo ${{BELFRY_ITEM:-{}}} >> {}", &line[..4], witness.display());
+        let create = format!("schedule create {line} --command");
+        cluster
+            .cli(&[2], &create.split(' ').chain([&*command]).collect::<Vec<_>>())
+            .await
+            .unwrap()
+            .ok()
+            .unwrap();
+    }
+    let soon = prost_types::Timestamp { seconds: belfry_tests::scenario::now_ms() / 1000 + 2, nanos: 0 };
+    cli(&cluster, &format!("schedule set head --at {soon} --allow-past")).await.ok().unwrap();
+    until(&cluster, "run list wide@100", "wide@100/").await;
+    kill_the_leader(&mut cluster).await;
+    until(&cluster, "run list last", "SUCCEEDED").await;
+    let written = std::fs::read_to_string(&witness).unwrap();
+    let mut lines: Vec<_> = written.lines().collect();
+    assert_eq!((lines.remove(0), lines.pop()), ("head", Some("last")));
+    lines.sort_unstable();
+    assert_eq!(lines, items);
+    cluster.settled_digests().await.unwrap();
 }

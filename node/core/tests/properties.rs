@@ -501,6 +501,91 @@ fn restarted(state: &State) -> State {
     State::restore(records).unwrap()
 }
 
+/// The creations of a head, its follower, and a third schedule that names the follower or both.
+fn linked() -> impl Strategy<Value = Vec<Action>> {
+    let when = prop::sample::select(vec![When::Succeeded, When::Succeeded, When::Ended, When::Failed]);
+    let drawn = (prop::array::uniform3((definition(), when)), 0..4usize, any::<(bool, bool)>());
+    drawn.prop_map(|(drawn, with_items, (follows, joins))| {
+        let named: [&[u8]; 3] = [&[], &[0], if joins { &[0, 1] } else { &[1] }];
+        let create = |(number, (drawn, when)): (usize, (Arc<Definition>, When))| {
+            let links = named[number].iter().map(|n| Link { schedule: format!("s{n}"), when }).collect();
+            let chain = (number > 0).then(|| Box::new(Chain { links, follows: follows || number == 1 }));
+            let mut definition =
+                Definition { chain, timing: Timing::of("every second"), ..Definition::clone(&drawn) };
+            if number == with_items {
+                let plain = Definition { max_runs: None, completion: CompletionAction::Keep, ..definition };
+                definition = super::group(
+                    plain,
+                    Each { items: ('a'..='e').map(|it| it.to_string().into()).collect(), ..Each::default() },
+                );
+            }
+            let (key, uid) = (ScheduleKey::new("default", format!("s{number}")), "uid".into());
+            Action::CreateSchedule {
+                key,
+                uid,
+                definition: definition.into(),
+                next_fire_at: None,
+                calendars: Revision::default(),
+                pause: None,
+            }
+        };
+        drawn.into_iter().enumerate().map(create).collect()
+    })
+}
+
+/// Begins all ready runs, or ends the running ones if none is ready.
+fn work(state: &State) -> Action {
+    let ready = state.runs_from(RunId(0)).filter(|run| state.ready().contains(&run.id));
+    let begins: Vec<_> = ready.map(|run| Begin { run: run.id, attempt: run.attempt.next() }).collect();
+    if !begins.is_empty() {
+        return Action::Begin(vec![BeginGroup { executor: "A".into(), executor_name: "".into(), begins }]);
+    }
+    let ended = state.runs_from(RunId(0)).filter_map(|run| {
+        let RunState::Running(lease) = &run.state else { return None };
+        let result = if run.id.0 % 11 == 0 { AttemptResult::Failed } else { AttemptResult::Succeeded };
+        let (ended_ago, retryable, report) = (Duration::ZERO, Retryable::Perhaps, Report::default());
+        Some(Completion { run: run.id, token: lease.token, result, ended_ago, retryable, report })
+    });
+    Action::Complete(ended.collect())
+}
+
+proptest! {
+    /// CHORE-1, AFTER-2, APPLY-1: any command and any restart may come between two batches.
+    #[test]
+    fn chores_come_to_an_end_whatever_happens_between_their_batches(
+        creations in linked(),
+        batch in 1..6u32,
+        steps in prop::collection::vec((action(), passed(), 0..8u8), 20..80),
+    ) {
+        let (mut state, mut now, mut index) = (state_at(FEATURE_LEVEL), UnixMillis(0), 0);
+        let mut apply = |state: &mut State, now, action| {
+            index += 1;
+            let (at, mut replica) = (LogPosition { term: 1, index }, restarted(state));
+            let command = Command { now, request: None, note: None, action };
+            assert_eq!(state.apply(at, command.clone()), replica.apply(at, command));
+            assert_eq!((state.digest(), state.ready()), (replica.digest(), replica.ready()));
+            assert_eq!(state.violations(), []);
+        };
+        for (action, passed, kind) in creations.into_iter().map(|action| (action, 0, 0)).chain(steps) {
+            now = UnixMillis((now.0 + passed).max(0));
+            let action = match kind {
+                0 | 1 => proposed(&state, action, now),
+                2 => fire_due(&state, now),
+                3 | 4 => work(&state),
+                _ => Action::DoChores { batch },
+            };
+            apply(&mut state, now, action);
+        }
+        for left in (0..2000).rev() {
+            if state.chores().is_empty() {
+                break;
+            }
+            prop_assert!(left > 0, "{:?}", state.chores());
+            apply(&mut state, now, Action::DoChores { batch });
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 800, ..ProptestConfig::default() })]
 

@@ -375,3 +375,27 @@ fn a_store_with_answers_about_what_is_lost_or_with_two_of_one_place_is_refused()
         assert_eq!(State::restore(twice).err(), Some(RestoreError::Twice { what: "schedule", id }));
     }
 }
+
+#[test]
+fn a_long_reason_counts_until_a_crowded_namespace_drops_its_row() {
+    let mut world = World::default();
+    world.create(2);
+    let stored = world.state.stored_bytes("default");
+    let fires = (1..=2).map(|id| Fire::new(ScheduleId(id), Generation(1), None)).collect();
+    world.apply(10, None, Action::Fire(vec![FireGroup { nominal_at: UnixMillis(10), fires }]));
+    for (run, bytes) in [(1, 256), (2, 1256)] {
+        world.apply(
+            10,
+            None,
+            Action::CancelRun { run: RunId(run), actor: "ops".into(), reason: "r".repeat(bytes).into() },
+        );
+    }
+    assert_eq!(world.state.stored_bytes("default"), stored + 1000);
+    let roomy = Retention { answers_for: Duration::from_millis(100), ..keep() };
+    let crowded = Retention { quota: Quota { namespace_bytes_max: stored, ..Quota::NONE }, ..roomy.clone() };
+    assert_eq!(
+        [world.round(50, &crowded), world.round(500, &roomy), world.round(500, &crowded)],
+        [vec![], vec![], vec![2]]
+    );
+    assert_eq!(world.state.stored_bytes("default"), stored);
+}

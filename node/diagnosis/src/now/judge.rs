@@ -8,8 +8,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use belfry_core::each::Taker;
 use belfry_core::UnixMillis;
+use belfry_core::each::Taker;
 use belfry_proto::v1 as pb;
 use belfry_schedule::each::declared;
 use pb::concern::Cause;

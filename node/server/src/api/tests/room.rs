@@ -78,6 +78,51 @@ async fn a_full_namespace_takes_no_more_and_can_make_room() {
 }
 
 #[tokio::test]
+async fn room_3_the_items_of_a_batch_do_not_take_the_same_room() {
+    let guarded = Guarded::start_by(|config| config.limits.namespace_bytes_max = 100_000).await;
+    let ben = guarded.account("ben", &[("a", Right::Edit)], &[]).await;
+    let requests = ["x", "y", "z"].map(|id| with_payload("a", id, 40_000)).into();
+    guarded
+        .schedules_by(&ben)
+        .batch_create_schedules(pb::BatchCreateSchedulesRequest { requests })
+        .await
+        .unwrap();
+    assert_eq!(guarded.alone.replica().read(State::schedule_count), 2);
+    guarded.alone.stop().await;
+}
+
+#[tokio::test]
+async fn the_quota_counts_pauses_and_rosters_for_each_item() {
+    let guarded = Guarded::start_by(|config| config.limits.namespace_bytes_max = 100_000).await;
+    let mut schedules = guarded.schedules_by(&guarded.account("ben", &[("a", Right::Edit)], &[]).await);
+    let list = pb::Each { items: (0..100).map(|item| format!("t{item}")).collect(), ..Default::default() };
+    for (id, each) in [("list", list), ("hosts", pb::Each { executors: true, ..Default::default() })] {
+        let mut request = with_payload("a", id, 2000);
+        request.schedule.as_mut().unwrap().each = Some(Box::new(each));
+        schedules.create_schedule(request).await.unwrap();
+    }
+    let places = || {
+        let (hosts, quota) = (belfry_core::ScheduleKey::new("a", "hosts"), guarded.alone.config.quota());
+        guarded
+            .alone
+            .replica()
+            .read(|state| state.places_on_roster(state.schedule_named(&hosts).unwrap(), quota))
+    };
+    assert!((20..50).contains(&places()), "{}", places());
+    let name = "namespaces/a/schedules/list".to_owned();
+    let pause = |bytes| pb::PauseScheduleRequest {
+        name: name.clone(),
+        reason: "r".repeat(bytes),
+        ..Default::default()
+    };
+    assert_eq!(reason(schedules.pause_schedule(pause(4000)).await), "NAMESPACE_TOO_LARGE");
+    // ROOM-1
+    schedules.pause_schedule(pause(256)).await.unwrap();
+    assert_eq!(places(), 0);
+    guarded.alone.stop().await;
+}
+
+#[tokio::test]
 async fn each_account_has_a_limit_of_remembered_request_ids() {
     let guarded = Guarded::start_by(|config| config.limits.request_ids_max = 2).await;
     let anna = guarded.account("anna", &[("a", Right::Edit)], &[]).await;
