@@ -15,6 +15,7 @@
 //! - [`kubernetes`] is a small API server that keeps Jobs, and fails on request.
 //! - [`browser`] is a browser without a screen, for the dashboard. [`prefix`] serves it below a path.
 //! - [`provider`] is an OpenID provider, for single sign-on.
+//! - [`limits`] lets one team take each limit to its maximum, beside another.
 //! - [`by_hand`] makes schedules that run only when they are triggered.
 //! - [`writes`] makes writes and reads through the SDK, [`history`] checks the answers.
 
@@ -31,6 +32,7 @@ pub mod journal;
 pub mod judge;
 pub mod kubernetes;
 pub mod ledger;
+pub mod limits;
 pub mod needs;
 pub mod netns;
 pub mod prefix;

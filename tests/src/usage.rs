@@ -29,6 +29,14 @@ pub fn of_process(pid: u32) -> anyhow::Result<Usage> {
     })
 }
 
+/// The greatest resident memory of a process so far.
+pub fn peak_bytes(pid: u32) -> anyhow::Result<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
+    let peak =
+        status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("the process has ended")?;
+    Ok(peak.trim().trim_end_matches(" kB").parse::<u64>()? * 1024)
+}
+
 /// User and system time of a process so far: fields 14 and 15 of /proc/PID/stat, in clock ticks of 10 ms
 /// (proc_pid_stat(5)).
 pub fn cpu_ms(pid: u32) -> anyhow::Result<u64> {

@@ -17,6 +17,7 @@ mod fairness;
 mod faults;
 mod items;
 mod jobs;
+mod limits;
 mod logins;
 mod membership;
 mod notify;

@@ -7,12 +7,14 @@
 //! cargo build --release && cargo run --release -p belfry-tests --bin overload -- flood
 //! cargo build --release && cargo run --release -p belfry-tests --bin overload -- backlog
 //! cargo build --release && cargo run --release -p belfry-tests --bin overload -- teams
+//! cargo build --release && cargo run --release -p belfry-tests --bin overload -- limits
 //! ```
 
 mod backlog;
 mod begins;
 mod callers;
 mod flood;
+mod limits;
 mod teams;
 mod vices;
 
@@ -34,6 +36,8 @@ enum Command {
     Backlog(backlog::BacklogOptions),
     /// One team that does its worst, beside another.
     Teams(teams::TeamsOptions),
+    /// One team at the limits of the manual, beside another.
+    Limits(limits::LimitsOptions),
     /// An executor for this program, which starts it by itself.
     Executor(begins::ExecutorOptions),
     /// The callers of a flood, which this program starts by itself.
@@ -46,6 +50,7 @@ async fn main() -> anyhow::Result<()> {
         Command::Flood(options) => Box::pin(flood::run(options)).await,
         Command::Backlog(options) => backlog::run(options).await,
         Command::Teams(options) => Box::pin(teams::run(options)).await,
+        Command::Limits(options) => Box::pin(limits::run(options)).await,
         Command::Executor(options) => begins::run(options).await,
         Command::Callers(options) => callers::run(options).await,
     }

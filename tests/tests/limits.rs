@@ -1,0 +1,29 @@
+//! The small form of `overload limits`. It judges refusals, runs and sizes. Times need an idle machine.
+
+use belfry_tests::limits::{self, Scale, Trial};
+
+async fn check(trial: Trial) {
+    let figures = Box::pin(limits::run(trial, Scale::SMALL)).await.unwrap();
+    assert!(figures.accepted > 0 && figures.refused > 0 && figures.runs > 0, "{figures:?}");
+    assert!(figures.snapshot_bytes < Scale::SMALL.memory_bytes() / 2, "{figures:?}");
+}
+
+#[tokio::test]
+async fn items_times_size() {
+    check(Trial::ItemsSize).await;
+}
+
+#[tokio::test]
+async fn items_times_links() {
+    check(Trial::ItemsLinks).await;
+}
+
+#[tokio::test]
+async fn depth_times_width() {
+    check(Trial::DepthWidth).await;
+}
+
+#[tokio::test]
+async fn parameters_times_triggers() {
+    check(Trial::ParamsTriggers).await;
+}
