@@ -377,6 +377,12 @@ fn a_store_with_answers_about_what_is_lost_or_with_two_of_one_place_is_refused()
 }
 
 #[test]
+fn a_state_of_level_8_that_an_older_release_has_rewritten_is_refused() {
+    let totals = belfry_core::state::Totals { feature_level: 8, ..Default::default() };
+    assert_eq!(State::restore([Record::Totals(totals.into())]).err(), Some(RestoreError::RestoredByOlder));
+}
+
+#[test]
 fn a_long_reason_counts_until_a_crowded_namespace_drops_its_row() {
     let mut world = World::default();
     world.create(2);

@@ -13,6 +13,11 @@ pub enum RestoreError {
         /// Its id.
         id: u64,
     },
+    /// An older release has rewritten the records, without the parts that it does not know.
+    #[error(
+        "an older `belfry` restored it from a snapshot of feature level 8, and dropped work that was waiting: restore that snapshot again with this release"
+    )]
+    RestoredByOlder,
     /// Two records have the same identity.
     #[error("{what} {id} exists twice")]
     Twice {

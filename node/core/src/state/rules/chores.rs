@@ -23,18 +23,9 @@ impl Step<'_> {
         if !self.state.knows_level_8() || batch == 0 {
             return Err(Rejection::Malformed { why: "chores need feature level 8 and a batch" });
         }
-        self.set_batch(batch);
+        self.state.totals_mut().chores.batch = batch;
         self.take_all_chores();
         Ok(Outcome::Fired(FireTally::default()))
-    }
-
-    /// Sets the size of batches. A state that has none yet has no judgements either: it comes from level 7, or was
-    /// restored by an older command line.
-    pub(super) fn set_batch(&mut self, batch: u32) {
-        if !self.state.has_batches() {
-            self.keep_first_judgements();
-        }
-        self.state.totals_mut().chores.batch = batch;
     }
 
     pub(super) fn take_all_chores(&mut self) {

@@ -143,7 +143,8 @@ impl Step<'_> {
         }
         if self.state.knows_level_8() && !knew_level_8 {
             self.state.touch_items();
-            self.set_batch(BATCH_DEFAULT);
+            self.keep_first_judgements();
+            self.state.totals_mut().chores.batch = BATCH_DEFAULT;
         }
         Outcome::FeatureLevel(self.state.totals.feature_level)
     }

@@ -42,6 +42,9 @@ impl State {
                 }
             }
         }
+        if state.knows_level_8() && !state.has_batches() {
+            return Err(RestoreError::RestoredByOlder);
+        }
         for mut schedule in before_their_keepers {
             kept.complete(&mut schedule)?;
             state.restore_schedule(*schedule, &mut names, &mut timed)?;

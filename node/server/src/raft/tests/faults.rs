@@ -144,7 +144,9 @@ async fn a_checkpoint_of_a_newer_release_is_refused_as_newer() {
     else {
         panic!("the totals come first");
     };
-    let newer = Record::Totals(Box::new(Totals { feature_level: FEATURE_LEVEL + 1, ..*totals.clone() }));
+    let mut newer = Totals { feature_level: FEATURE_LEVEL + 1, ..*totals.clone() };
+    newer.chores.batch = belfry_core::chores::BATCH_DEFAULT;
+    let newer = Record::Totals(Box::new(newer));
     let digest = head.digest.minus(Record::Totals(totals).digest()).plus(newer.digest());
     let raised = Head { digest, ..head.clone() };
     checkpoint.commit(raised.encode(), vec![(key, Some(encode_block(&[newer])))]).unwrap();
