@@ -100,7 +100,7 @@ impl State {
     }
 
     /// The items of a schedule, and those that its guard reads.
-    fn reach_of(&self, schedule: &Schedule) -> usize {
+    pub(super) fn reach_of(&self, schedule: &Schedule) -> usize {
         let named = self.named_by(schedule).map(|(other, _)| other);
         named.chain([schedule]).map(|it| self.item_count_of(it)).sum()
     }

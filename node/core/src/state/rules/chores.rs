@@ -118,6 +118,9 @@ impl Step<'_> {
                     // Runs may wait for the row of a follower that took none.
                     self.cause(head, Duty::WakeAll);
                 }
+            } else if matches!(chore.duty, Duty::Served(_) | Duty::Owe(_)) {
+                // Finish one window before the next, or the queue would hold each window for each item.
+                further.into_iter().for_each(|chore| chores.push_front(namespace, chore));
             } else {
                 further.into_iter().for_each(|chore| chores.push(namespace, chore));
             }
@@ -155,7 +158,9 @@ impl Step<'_> {
             }
             Duty::Owe(window) => {
                 self.owe(id, &[window]);
-                self.chained_items(id).map(to(duty)).collect()
+                self.spend(self.state.item_count_of(&self.state.slots[&id].schedule) / READS_PER_ROW);
+                let has_account = |item: &ScheduleId| self.state.slots[item].schedule.coverage().is_some();
+                self.chained_items(id).filter(has_account).map(to(duty)).collect()
             }
         }
     }

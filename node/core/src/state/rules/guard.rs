@@ -111,7 +111,11 @@ impl Guard<'_> {
             }
         }
         let is_running = |item: &&Schedule| self.state.slots[&item.id].is_active();
-        let removed = self.state.removed_items_of(&group.key).filter(is_running);
+        let removed = self
+            .state
+            .removed_items_of(&group.key)
+            .inspect(|_| self.items_read.update(|count| count + 1))
+            .filter(is_running);
         if let Some(wait) = removed
             .filter_map(|item| by_item(item).ok().flatten())
             .find(|wait| matches!(wait.obstacle, Obstacle::Open(_)))

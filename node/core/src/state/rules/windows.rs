@@ -11,6 +11,7 @@ use crate::definition::WindowPolicy;
 use crate::ids::{RunId, ScheduleId, UnixMillis};
 use crate::run::{Run, RunState, Series, Trigger};
 use crate::state::State;
+use crate::state::rules::chores::READS_PER_ROW;
 use crate::state::step::Step;
 
 impl Step<'_> {
@@ -100,6 +101,7 @@ impl Step<'_> {
                 return start;
             };
             let wider = held.map_or(stretch.start, |(window, _)| window.end.max(stretch.start));
+            self.spend(self.state.reach_of(&self.state.slots[&schedule].schedule) / READS_PER_ROW);
             if !is_trigger && !self.state.may_cover(schedule, Window::new(wider, start)) {
                 return start;
             }
