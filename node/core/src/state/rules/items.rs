@@ -160,7 +160,7 @@ impl Step<'_> {
         let Schedule { key, definition, pause, .. } = &self.state.slots[&id].schedule;
         let pause = pause.as_ref();
         match action {
-            Action::DeleteSchedule { .. } => self.caught_up(id),
+            Action::DeleteSchedule { .. } => self.may_end_timing(id),
             Action::PauseSchedule { reason, actor, until, .. } => {
                 if pause.is_some_and(|former| !former.holds(self.now)) {
                     self.caught_up(id)?;
@@ -254,7 +254,7 @@ impl Step<'_> {
     }
 
     fn retire_item(&mut self, id: ScheduleId) -> Outcome {
-        self.retime(id, None);
+        self.end_timing(id);
         self.leaving.push(id);
         self.retire(id)
     }

@@ -1,6 +1,7 @@
 //! Schedules: created, changed and deleted.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::command::{Outcome, Rejection, Retime, ScheduleChange};
 use crate::coverage::{Kind, Window};
@@ -16,6 +17,9 @@ use crate::state::{BlockId, State};
 
 /// Number of schedules of one name, the newest ones, that are asked whether they have had an instant.
 const NAMESAKES_MAX: usize = 64;
+
+/// Lateness of a row from which on a deletion does not expect it soon. A change of the leader takes less.
+const FAR_BEHIND: Duration = Duration::from_secs(5);
 
 impl Step<'_> {
     pub(super) fn create_schedule(
@@ -191,11 +195,37 @@ impl Step<'_> {
         dismiss: bool,
     ) -> Result<Outcome, Rejection> {
         let id = self.state.find_at(&key, expected)?;
-        self.caught_up(id)?;
+        self.may_end_timing(id)?;
         self.state.is_not_named(id, &[])?;
         self.state.may_delete(id, dismiss)?;
-        self.retime(id, None);
+        self.end_timing(id);
         Ok(self.retire(id))
+    }
+
+    /// Refuses to delete a schedule whose instants still lack their rows.
+    pub(super) fn may_end_timing(&self, id: ScheduleId) -> Result<(), Rejection> {
+        if self.is_behind_in_pause(id) { Ok(()) } else { self.caught_up(id) }
+    }
+
+    /// Ends the timing of a schedule that is being deleted. The watermark passes no instant without a row (LEDGER-1).
+    pub(super) fn end_timing(&mut self, id: ScheduleId) {
+        if self.is_behind_in_pause(id) { self.move_next(id, None) } else { self.retime(id, None) }
+    }
+
+    /// Reports whether items or a follower are far behind, but only with instants that their pause would skip.
+    ///
+    /// They can ask for more rows a second than a cluster makes, and then never catch up. A deletion is the way out.
+    fn is_behind_in_pause(&self, id: ScheduleId) -> bool {
+        let schedule = &self.state.slots[&id].schedule;
+        let fans_out = schedule.definition.each.is_some() || schedule.definition.leader().is_some();
+        let (Some(pause), Some(next)) = (&schedule.pause, self.state.next_instant(schedule)) else {
+            return false;
+        };
+        self.state.knows_level_8()
+            && fans_out
+            && pause.covers(next)
+            && pause.holds(self.now)
+            && self.now.since(next) >= FAR_BEHIND
     }
 
     /// Deletes a schedule. Runs that wait become CANCELLED, and runs that are running end as they end.
