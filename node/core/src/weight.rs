@@ -16,6 +16,9 @@ const ENTRY_BYTES: u64 = 48;
 /// Bytes of a usual reason, or of usual values. The limit on the number of rows allows for them.
 pub(crate) const SHORT_TEXT_BYTES: u64 = 256;
 
+/// Bytes of a pause with two short holds. A full namespace may add those, so they must not take the room of others.
+const FREE_PAUSE_BYTES: u64 = 1200;
+
 /// Number of rows of a chain that may always wait beyond the limit of their policy.
 pub(crate) const APART_SCARCE: usize = 2;
 
@@ -29,7 +32,7 @@ pub(crate) fn of_schedule(schedule: &Schedule) -> u64 {
 pub(crate) fn of_new_schedule(name_bytes: usize, definition: &Definition, pause: Option<&Pause>) -> u64 {
     let of_pause = |pause: &Pause| {
         let holds = pause.several.iter().flat_map(|hold| [&hold.reason, &hold.actor]);
-        of_texts(holds.chain([&pause.reason, &pause.actor]))
+        of_texts(holds.chain([&pause.reason, &pause.actor])).saturating_sub(FREE_PAUSE_BYTES)
     };
     SCHEDULE_BYTES + name_bytes as u64 + of_waiting_rows(definition) + pause.map_or(0, of_pause)
 }

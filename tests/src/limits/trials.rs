@@ -83,7 +83,7 @@ async fn items(team: &Team) -> anyhow::Result<()> {
     team.edit(&ids, "priority", pb::Schedule { priority: 9, ..Default::default() }).await?;
     for hold in 0..4 {
         team.pause(&ids, &noise(hold, TEXT_BYTES)).await?;
-        team.pause(&ids, &noise(hold, 64)).await?;
+        team.pause(&ids, &noise(hold, 256)).await?;
     }
     team.delete(&ids).await
 }

@@ -6,6 +6,7 @@ use arcstr::ArcStr;
 
 use crate::command::{Action, ResumeMissed};
 use crate::definition::Definition;
+use crate::each::ITEMS_MAX;
 use crate::ids::ScheduleKey;
 use crate::object::{Declared, OBJECT_BYTES, ObjectKind};
 use crate::quota::Quota;
@@ -38,7 +39,7 @@ impl State {
                 (bytes, self.calendar_users.get(key).map_or(0, BTreeSet::len))
             }
             (Action::CreateSchedule { definition, pause, .. }, _) => {
-                (self.creation_bytes(key, definition, pause.as_ref()), listed(definition).len())
+                (self.creation_bytes(key, definition, pause.as_ref()), reach_of_new(listed(definition).len()))
             }
             (Action::UpdateSchedule { definition, .. }, Some(former)) => {
                 let links = if self.is_named(former.id) && relinks(&former.definition, definition) {
@@ -48,7 +49,11 @@ impl State {
                 };
                 (
                     self.edit_bytes(former, definition),
-                    self.reach_of(former).max(listed(definition).len()) + links,
+                    self.reach_of(former)
+                        + reach_of_new(
+                            listed(definition).len().saturating_sub(listed(&former.definition).len()),
+                        )
+                        + links,
                 )
             }
             (Action::Downstream(action), Some(head)) => {
@@ -63,6 +68,8 @@ impl State {
                 let bytes = self.with_items(schedule).map(|schedule| verb_bytes(verb, schedule)).sum();
                 (bytes, self.reach_of(schedule))
             }
+            // Its creation may be under way. With a reach, the action waits for that and is weighed again.
+            (Action::TriggerSchedule { .. } | Action::PauseSchedule { .. }, None) => (0, 1),
             (_, None) => (0, 0),
         };
         Demand { namespace: key.namespace.clone(), bytes, reach }
@@ -158,6 +165,11 @@ impl State {
         let copy = if self.knows_level_8() { 0 } else { item.declaration.bytes.len() as u64 };
         weight::of_new_schedule(name_bytes, item, pause) + copy
     }
+}
+
+/// Many new items count as all that a schedule may have, so that no other command is weighed while they are being added.
+fn reach_of_new(items: usize) -> usize {
+    if items > ITEMS_MAX / 100 { ITEMS_MAX } else { items }
 }
 
 fn listed(definition: &Definition) -> &[ArcStr] {

@@ -6,7 +6,8 @@
 use std::time::Duration;
 
 use belfry_core::state::Demand;
-use belfry_core::{DrawnId, Outcome};
+use belfry_core::{Action, DrawnId, Outcome};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep};
 
 use super::Api;
@@ -24,6 +25,8 @@ pub(super) struct Candidate {
     pub(super) command: Prepared,
     pub(super) request: Option<DrawnId>,
     pub(super) demand: Demand,
+    /// The action, if it has a reach and may wait long.
+    pub(super) action: Option<Box<Action>>,
     /// Quotas apply to its caller.
     pub(super) is_limited: bool,
 }
@@ -34,20 +37,30 @@ impl Api {
         let mut results = Vec::with_capacity(candidates.len());
         while !candidates.is_empty() {
             let (count, reach) = first_part(candidates.iter().map(|candidate| candidate.demand.reach));
-            let rest = candidates.split_off(count);
-            let part = std::mem::replace(&mut candidates, rest);
-            results.extend(if reach == 0 {
-                self.write(part).await
-            } else {
-                self.write_far(part, reach).await
-            });
+            if reach == 0 {
+                results.extend(self.write(std::mem::take(&mut candidates)).await);
+                continue;
+            }
+            let turn = self.0.reach.clone().acquire_many_owned(reach as u32).await.expect(OPEN);
+            // The commands before them may have added items.
+            for Candidate { action, demand, .. } in &mut candidates[..count] {
+                if let Some(action) = action {
+                    *demand = self.0.replica.read(|state| state.demand(action));
+                }
+            }
+            if candidates[..count].iter().map(|it| it.demand.reach.min(REACH_MAX)).sum::<usize>() <= reach {
+                results.extend(self.write_in_turn(candidates.drain(..count).collect(), turn).await);
+            }
         }
         results
     }
 
     /// ADMIT-1. The commands keep their turn and their room if the caller gives up, because they are applied anyway.
-    async fn write_far(&self, part: Vec<Candidate>, reach: usize) -> Vec<Result<Outcome, ApiError>> {
-        let turn = self.0.reach.clone().acquire_many_owned(reach as u32).await.expect(OPEN);
+    async fn write_in_turn(
+        &self,
+        part: Vec<Candidate>,
+        turn: OwnedSemaphorePermit,
+    ) -> Vec<Result<Outcome, ApiError>> {
         let (api, (answer, answered)) = (self.clone(), tokio::sync::oneshot::channel());
         let count = part.len();
         tokio::spawn(async move {
@@ -68,7 +81,7 @@ impl Api {
         let _turn = self.0.proposals.acquire_many(part.len() as u32).await.expect(OPEN);
         // Check the room only now: commands that waited for their turn at the same time may have taken it.
         let (mut admitted, mut rooms) = (Vec::with_capacity(part.len()), Vec::with_capacity(part.len()));
-        for Candidate { command, request, demand, is_limited } in part {
+        for Candidate { command, request, demand, is_limited, .. } in part {
             let room = if is_limited {
                 replica.read(|state| self.0.room.reserve(state, request.as_ref(), demand))
             } else {

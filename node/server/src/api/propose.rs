@@ -110,7 +110,14 @@ impl Api {
             let encoded = replica.prepare(&mut encoder, &command)?;
             pace::charge_command(encoded.bytes());
             let request = command.request.map(|request| request.id);
-            prepared.push(Candidate { command: encoded, request, demand, is_limited: permit.is_limited() });
+            let action = (demand.reach > 0).then(|| Box::new(command.action));
+            prepared.push(Candidate {
+                action,
+                command: encoded,
+                request,
+                demand,
+                is_limited: permit.is_limited(),
+            });
             Ok(())
         }));
         // The encoder remembers the last definition, which may have a large payload.

@@ -118,6 +118,7 @@ async fn the_quota_counts_pauses_and_rosters_for_each_item() {
     assert_eq!(reason(schedules.pause_schedule(pause(4000)).await), "NAMESPACE_TOO_LARGE");
     // ROOM-1
     schedules.pause_schedule(pause(256)).await.unwrap();
+    guarded.schedules_by(&guarded.statement()).pause_schedule(pause(4000)).await.unwrap();
     assert_eq!(places(), 0);
     guarded.alone.stop().await;
 }
