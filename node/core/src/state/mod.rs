@@ -418,6 +418,11 @@ impl State {
         self.reports.get(&id)
     }
 
+    /// The weight of all reports in bytes.
+    pub fn reports_bytes(&self) -> u64 {
+        self.reports_weight_bytes
+    }
+
     /// The weight of all reports in bytes, and the reports of each namespace.
     pub(crate) fn reports(&self) -> (u64, impl Iterator<Item = &Reports>) {
         (self.reports_weight_bytes, self.reports_by_namespace.values())

@@ -78,6 +78,7 @@ impl Api {
 
     async fn write(&self, part: Vec<Candidate>) -> Vec<Result<Outcome, ApiError>> {
         let replica = &self.0.replica;
+        let _bulk = replica.bulk_turn(part.iter().map(|candidate| candidate.command.bytes()).sum()).await;
         let _turn = self.0.proposals.acquire_many(part.len() as u32).await.expect(OPEN);
         // Check the room only now: commands that waited for their turn at the same time may have taken it.
         let (mut admitted, mut rooms) = (Vec::with_capacity(part.len()), Vec::with_capacity(part.len()));

@@ -232,7 +232,8 @@ pub fn decode_complete(blob: &Bytes) -> Result<Vec<Completion>, CodecError> {
             report.message = input.text()?;
         }
         if word & HAS_OUTPUT != 0 {
-            report.output_tail = input.bytes()?;
+            // Copy the output. A slice would keep the whole log entry in memory.
+            report.output_tail = Bytes::copy_from_slice(&input.bytes()?);
         }
         let ended_ago = if word & ENDED_AGO == 0 { 0 } else { input.number()? };
         let ended_ago = Duration::from_millis(ended_ago);

@@ -26,7 +26,7 @@ use super::inbox::Inbox;
 use super::ledger::is_frozen;
 use super::session::Outbox;
 use super::{Shared, pace};
-use crate::raft::Haste;
+use crate::raft::{BulkTurn, Haste};
 
 /// Approximate bytes of one log entry. An entry must always fit a message between nodes.
 pub(super) const ENTRY_BYTES_MAX: usize = 1 << 20;
@@ -47,6 +47,7 @@ pub(super) struct CompletionBatch {
     pub(super) completions: Vec<Completion>,
     /// The time of arrival. The wait for the commit is added to the age of each completion.
     pub(super) received_at: UnixMillis,
+    pub(super) turn: BulkTurn,
     pub(super) outbox: Outbox,
 }
 
@@ -209,7 +210,8 @@ pub(super) async fn run_completions(
     }
 }
 
-async fn commit_completions(shared: &Shared, batch: Vec<CompletionBatch>, haste: Haste) {
+async fn commit_completions(shared: &Shared, mut batch: Vec<CompletionBatch>, haste: Haste) {
+    let _turns: Vec<_> = batch.iter_mut().filter_map(|batch| batch.turn.take()).collect();
     let now = shared.clock.now();
     let is_dated = shared.replica.read(State::knows_level_6);
     let dated = |batch: CompletionBatch| {

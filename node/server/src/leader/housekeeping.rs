@@ -15,7 +15,7 @@ const PERIOD: Duration = Duration::from_secs(10);
 /// Pause while there is more to prune. Retention keeps up with a storm without causing one.
 const BUSY_PERIOD: Duration = Duration::from_millis(200);
 
-/// Pause while the changes of callers have outgrown their limit. Batches bring 70 000 of them a second.
+/// Pause while reports or changes have outgrown their limit. Batches bring 70 000 changes a second.
 const URGENT_PERIOD: Duration = Duration::from_millis(50);
 
 /// Time between two looks at their size.
@@ -46,7 +46,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
     }
 }
 
-/// Waits for [`PERIOD`], or until the rows or the changes of callers have outgrown their limit.
+/// Waits for [`PERIOD`], or until rows, reports or changes have outgrown their limit.
 pub(super) async fn rest(shared: &Shared) {
     let end = Instant::now() + PERIOD;
     while Instant::now() < end && !have_outgrown(shared) {
@@ -57,11 +57,14 @@ pub(super) async fn rest(shared: &Shared) {
     }
 }
 
-/// True if the changes of callers exceed their limit by an eighth. Without this margin, each change would bring a prune
+/// True if the reports or the changes of callers exceed their limit by an eighth. Without this margin, each change would bring a prune
 /// once the limit is reached.
 fn have_outgrown(shared: &Shared) -> bool {
     let max = shared.limits.retention.changes_bytes_max;
-    shared.replica.read(State::changes_bytes) > max + max / 8
+    let reports_max = shared.limits.retention.reports_bytes_max;
+    shared.replica.read(|state| {
+        state.changes_bytes() > max + max / 8 || state.reports_bytes() > reports_max + reports_max / 8
+    })
 }
 
 /// True if the rows exceed their limit by an eighth.

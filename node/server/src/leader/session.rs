@@ -473,7 +473,12 @@ async fn handle(
             reign.shared.extended.forget(runs.iter().copied());
             reign.events.send(Event::Ended { session, runs }).await.ok()?;
             for completions in in_parts(completions) {
-                let batch = CompletionBatch { session, completions, received_at, outbox: outbox.clone() };
+                let texts =
+                    completions.iter().map(|it| it.report.output_tail.len() + it.report.message.len());
+                let texts = texts.sum();
+                let turn = reign.shared.replica.bulk_turn(texts).await;
+                let batch =
+                    CompletionBatch { session, completions, received_at, outbox: outbox.clone(), turn };
                 let bytes = size_of_val(&*batch.completions) + batch.weight_bytes();
                 reign.completions.send(batch, bytes).await?;
             }

@@ -89,7 +89,7 @@ async fn the_messages_of_an_executor_that_share_an_entry_get_one_answer() {
         let batch = BeginBatch { session, executor, executor_name, begins: asked, outbox: outbox.clone() };
         begins.send(batch, 0).await.unwrap();
         let (ended, received_at) = (vec![success(run, FencingToken(1))], shared.clock.now());
-        let batch = CompletionBatch { session, completions: ended, received_at, outbox };
+        let batch = CompletionBatch { session, completions: ended, received_at, outbox, turn: None };
         completions.send(batch, 0).await.unwrap();
     }
     drop((begins, completions));

@@ -57,11 +57,17 @@ impl Checkpointer {
         let mut rest = Duration::ZERO;
         for round in 0.. {
             let pause = jittered(self.config.checkpoint_every, self.config.node_id.0, round);
-            due(&self.shared, pause, rest).await;
+            tokio::select! {
+                biased;
+                () = self.shared.bulk.needs_checkpoint() => {}
+                () = due(&self.shared, pause, rest) => {}
+            }
+            let unsaved = self.shared.bulk.unsaved_bytes();
             let begun = Instant::now();
             if self.write().await.is_err() || self.purge().await.is_err() {
                 return;
             }
+            self.shared.bulk.note_saved(unsaved);
             rest = jittered(begun.elapsed() * REST, self.config.node_id.0, round);
         }
     }

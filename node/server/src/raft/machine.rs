@@ -21,6 +21,7 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use tokio::sync::{Notify, watch};
 
+use super::bulk::Bulk;
 use super::changes::{CHANGES_MAX, ChangeLog};
 use super::checkpoint::{Checkpoints, Head, corrupt};
 use super::effects::Effects;
@@ -65,6 +66,7 @@ pub(super) struct Shared {
     told: Notify,
     /// Bytes of the commands applied since the start.
     applied_bytes: AtomicU64,
+    pub(super) bulk: Bulk,
 }
 
 impl Shared {
@@ -80,6 +82,7 @@ impl Shared {
             dirty_blocks_max,
             told: Notify::new(),
             applied_bytes: AtomicU64::new(0),
+            bulk: Bulk::new(),
         })
     }
 
@@ -212,6 +215,7 @@ impl Shared {
                 let commands = proposal.commands();
                 let bytes: usize = commands.iter().map(Bytes::len).sum();
                 self.applied_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+                self.bulk.note_applied(bytes as u64);
                 let mut decoder = self.decoder.lock().unwrap_or_else(PoisonError::into_inner);
                 let decoded: Result<Vec<_>, _> =
                     commands.iter().map(|command| decoder.decode(command)).collect();

@@ -18,6 +18,7 @@
 
 mod backup;
 mod bootstrap;
+mod bulk;
 mod changes;
 mod checkpoint;
 mod checkpointer;
@@ -60,6 +61,7 @@ mod types;
 use std::fmt;
 
 pub use backup::{Backup, BackupInfo, NewCluster};
+pub use bulk::BulkTurn;
 pub use changes::{Change, ChangeCursor, ChangeLog, ChangePart, Compacted};
 pub use config::{Addresses, ConfigError, RaftConfig};
 pub use effects::Effects;

@@ -216,6 +216,11 @@ impl Replica {
         Ok(Prepared { command: self.admit(encoder.encode(command))?, edited })
     }
 
+    /// Waits until a proposal of this size may be made. Small ones never wait.
+    pub async fn bulk_turn(&self, bytes: usize) -> super::BulkTurn {
+        self.inner.shared.bulk.turn(bytes).await
+    }
+
     /// Proposes commands in one write with those of other callers. Each command costs less than with
     /// [`Replica::propose`], but may wait for the group before it. The results are in the order of the
     /// commands. At most [`TOGETHER_MAX`] commands may be given.
