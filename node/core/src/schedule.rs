@@ -64,8 +64,8 @@ pub struct Rare {
     pub took_ms: Vec<u32>,
     /// Below feature level 7: the newest instant of the timing whose row was dropped.
     pub pruned_until: Option<UnixMillis>,
-    /// The [place](crate::Run::queued_at) of a run that never got its turn, until the next run takes it. Feature level 8.
-    pub kept_place: Option<UnixMillis>,
+    /// The time that an expired or pushed-out run had waited in the queue. The next run counts it as its own.
+    pub kept_wait_ms: i64,
     /// Instant of its deletion. It stays for the rows and answers that name it.
     pub deleted_at: Option<UnixMillis>,
     /// Below feature level 7: the end of the time that successful runs stand for, under
@@ -114,7 +114,7 @@ impl Schedule {
             judgements: Vec::new(),
             took_ms: Vec::new(),
             pruned_until: None,
-            kept_place: None,
+            kept_wait_ms: 0,
             deleted_at: None,
             covered_until: None,
         };

@@ -198,7 +198,7 @@ impl BlockDecoder {
             occurrences: schedule.occurrences.to_vec(),
             coverage: schedule.coverage.map(coverage::decode).transpose()?,
             took_ms: schedule.took_ms,
-            kept_place: schedule.kept_place_unix_ms.map(UnixMillis),
+            kept_wait_ms: schedule.kept_wait_ms,
             judgements: schedule.judgements,
             pruned_until: schedule.pruned_until_unix_ms.map(UnixMillis),
             deleted_at: schedule.deleted_unix_ms.map(UnixMillis),
@@ -347,7 +347,7 @@ fn encode_schedule(schedule: &Schedule, definitions: &mut DefinitionEncoder) -> 
         covered_until_unix_ms: rare.covered_until.map(|at| at.0),
         occurrences: Bytes::copy_from_slice(&rare.occurrences),
         took_ms: rare.took_ms.clone(),
-        kept_place_unix_ms: rare.kept_place.map(|at| at.0),
+        kept_wait_ms: rare.kept_wait_ms,
         judgements: rare.judgements.iter().map(chains::encode_judgement).collect(),
         handed_after_ms: schedule.handed_until.0.wrapping_sub(schedule.watermark.0),
         coverage: schedule.coverage().map(coverage::encode),
@@ -379,7 +379,7 @@ struct StoredSchedule<'a> {
     covered_until_unix_ms: Option<i64>,
     occurrences: &'a [u8],
     took_ms: Vec<u32>,
-    kept_place_unix_ms: Option<i64>,
+    kept_wait_ms: i64,
     handed_after_ms: i64,
     coverage: Option<pb::Coverage>,
     judgements: Vec<(RunId, Judgement)>,
@@ -417,7 +417,7 @@ impl<'a> StoredSchedule<'a> {
                 45 if !std::mem::replace(&mut has_took, true) => {
                     read.took_ms = pb::Schedule::decode(message)?.took_ms
                 }
-                85 => read.kept_place_unix_ms = Some(field.signed()?),
+                85 => read.kept_wait_ms = field.signed()?,
                 22 => read.handed_after_ms = field.signed()?,
                 23 => read.coverage = Some(field.message()?),
                 80 => read.judgements.push(chains::decode_judgement(field.message()?)?),

@@ -405,3 +405,32 @@ fn a_retry_and_a_blocked_run_queue_anew() {
         assert_eq!(world.starts, ["first", "second", "first"]);
     }
 }
+
+#[test]
+fn place_2_a_kept_place_does_not_age_while_no_run_waits() {
+    let mut world = World::new(100, 1);
+    world.create("default", "high", |it| it.priority = 6);
+    world.create("default", "low", |it| {
+        it.policies.as_mut().unwrap().start_deadline = Some(duration(2 * SECOND))
+    });
+    world.pass(102, 10);
+    assert_eq!(world.starts, ["high", "high"]);
+}
+
+#[test]
+fn place_2_a_schedule_waits_out_its_spread_only_once() {
+    let mut world = World::new(10, 1);
+    world.create("default", "spread", |_| ());
+    let (mut nominal_at, id) = world.state.due().all().next().unwrap();
+    for is_held in [true, false] {
+        world.now = nominal_at;
+        let next = nominal_at.plus(world.every);
+        let fire = Fire::new(id, world.state.schedule(id).unwrap().generation, Some(next));
+        world.apply(Action::Fire(vec![FireGroup {
+            nominal_at,
+            fires: vec![Fire { spread_for: 9 * SECOND, ..fire }],
+        }]));
+        assert_eq!(world.grants().is_empty(), is_held);
+        nominal_at = next;
+    }
+}

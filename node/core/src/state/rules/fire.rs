@@ -264,16 +264,14 @@ impl Step<'_> {
             self.hold(older, reason);
         }
         self.state.pass_wait_on(older, newer);
-        if let Some(place) = self.state.runs[&older].queued_at {
-            self.state.move_up(newer, place);
-        }
+        self.state.pass_place_on(older, newer, self.now);
         self.end_waiting(older, &RunEvent::Merge(newer));
     }
 
     /// Ends a row that waits. The caller settles the schedule.
     pub(super) fn end_waiting(&mut self, id: RunId, event: &RunEvent) {
         if matches!(event, RunEvent::Expire | RunEvent::Skip(Reason::Misfire | Reason::BufferFull)) {
-            self.state.keep_place(id);
+            self.state.keep_place(id, self.now);
         }
         self.state.unwatch_deadline(id);
         self.state.leave_place(id);

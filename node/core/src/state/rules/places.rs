@@ -3,7 +3,7 @@
 //! - PLACE-1: a run joins the queue when it may begin for the first time. The time that it waited for its own schedule or
 //!   for its chain does not count.
 //! - PLACE-2: a place lasts until a run has used it. A run that is handed back keeps it. A run that is merged, expires or
-//!   is pushed out by newer ones leaves it to its successor.
+//!   is pushed out by newer ones leaves it to its successor. The time in which no run waits does not count.
 //! - PLACE-3: while the oldest row of a chain waits only for unfinished runs, no merge adds to those runs.
 
 use crate::chain::{Obstacle, Wait};
@@ -23,9 +23,9 @@ impl Step<'_> {
         }
         for effect in &self.effects[known..] {
             if let Effect::Offer(id) = effect {
-                let kept = self.state.take_kept_place(schedule);
+                let kept = self.state.take_kept_wait(schedule);
                 let own = self.now.max(self.state.runs[id].not_before());
-                self.state.move_up(*id, earlier(kept, own));
+                self.state.move_up(*id, UnixMillis(own.0.saturating_sub(kept)));
             }
         }
     }
@@ -52,6 +52,21 @@ impl State {
             && self.slots[&self.runs[&id].schedule].lanes().waiting.first() == Some(&id)
     }
 
+    /// Gives the place of a row to the newer one that it merges into (PLACE-2).
+    ///
+    /// If the older one has waited out its spread, the newer one gets none. With a spread of 58 seconds each minute, the
+    /// schedule would otherwise be in the queue for two seconds a minute.
+    pub(super) fn pass_place_on(&mut self, older: RunId, newer: RunId, now: UnixMillis) {
+        let Some(place) = self.runs[&older].queued_at else { return };
+        self.move_up(newer, place);
+        let was_queued = self.ready.contains(&older) && self.runs[&older].not_before() <= now;
+        // A start deadline counts from the scheduled time.
+        if was_queued && self.runs[&newer].scheduled_at > now && self.start_deadline(newer).is_none() {
+            let run = self.runs.get_mut(&newer).expect("callers name rows that exist");
+            run.scheduled_at = run.nominal_at;
+        }
+    }
+
     /// Gives a run a place, unless it has an earlier one.
     pub(super) fn move_up(&mut self, id: RunId, place: UnixMillis) {
         let run = self.runs.get_mut(&id).expect("callers name rows that exist");
@@ -60,22 +75,24 @@ impl State {
     }
 
     /// Keeps the place of a run that will not begin for the next run of its schedule (PLACE-2).
-    pub(super) fn keep_place(&mut self, id: RunId) {
+    pub(super) fn keep_place(&mut self, id: RunId, now: UnixMillis) {
         let run = &self.runs[&id];
         if run.queued_at.is_none() {
             return;
         }
-        let (id, place) = (run.schedule, self.queued_at(run));
+        let (id, waited_ms) = (run.schedule, now.0.saturating_sub(self.queued_at(run).0));
         let schedule = &mut self.slot_mut(id).schedule;
-        schedule.change_rare(|rare| rare.kept_place = Some(earlier(rare.kept_place, place)));
+        schedule.change_rare(|rare| rare.kept_wait_ms = rare.kept_wait_ms.max(waited_ms));
         self.touch(BlockId::of_schedule(id));
     }
 
-    fn take_kept_place(&mut self, id: ScheduleId) -> Option<UnixMillis> {
-        let place = self.slots[&id].schedule.rare().kept_place?;
-        self.slot_mut(id).schedule.change_rare(|rare| rare.kept_place = None);
-        self.touch(BlockId::of_schedule(id));
-        Some(place)
+    fn take_kept_wait(&mut self, id: ScheduleId) -> i64 {
+        let waited_ms = self.slots[&id].schedule.rare().kept_wait_ms;
+        if waited_ms != 0 {
+            self.slot_mut(id).schedule.change_rare(|rare| rare.kept_wait_ms = 0);
+            self.touch(BlockId::of_schedule(id));
+        }
+        waited_ms
     }
 }
 

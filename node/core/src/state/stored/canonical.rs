@@ -131,7 +131,7 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
             .unless_default(45, &schedule.rare().took_ms[..], |out, all| {
                 out.each(all.iter(), |out, took| out.number((*took).into()))
             })
-            .unless_default(85, schedule.rare().kept_place, instant)
+            .unless_default(85, schedule.rare().kept_wait_ms, Canonical::signed)
             .unless_default(72, holds, |out, holds| {
                 out.each(holds.iter(), |out, hold| {
                     instant(out.text(&hold.reason).text(&hold.actor).signed(hold.since.0), hold.until)
