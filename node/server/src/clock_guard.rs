@@ -215,14 +215,16 @@ fn say_jump(before: Jump, now: Jump) {
 fn successor(status: &RaftStatus, comparison: &Comparison, bound: Duration) -> Option<NodeId> {
     let good: Vec<u64> = comparison.within(bound).collect();
     let answers = |member: &&MemberStatus| member.silent_for.is_some_and(|silent| silent <= PERIOD);
+    let is_reached =
+        status.members.iter().any(|it| it.id == status.node_id && it.api_port.reach() == Reach::Reachable);
     status
         .members
         .iter()
         .filter(|member| member.voter && member.id != status.node_id && good.contains(&member.id.0))
         .filter(answers)
-        // Such a voter would hand leadership back (REACH-2).
-        .filter(|member| member.api_port.reach() != Reach::Unreachable)
-        .max_by_key(|member| member.matched_index)
+        // An unreachable voter would hand leadership back to a reachable one (REACH-2).
+        .filter(|member| !is_reached || member.api_port.reach() != Reach::Unreachable)
+        .max_by_key(|member| (member.api_port.reach() != Reach::Unreachable, member.matched_index))
         .map(|member| member.id)
 }
 
