@@ -25,6 +25,8 @@ use super::engine::{Engine, EngineError, Phase, SILENT_MAX};
 const OPEN_WITHIN: Duration = Duration::from_secs(5);
 /// Time for `stop` to follow `die`. The daemon sends both when the container ends.
 const STOP_WITHIN: Duration = Duration::from_secs(2);
+/// Streams that may break without any event before the daemon is taken to refuse them.
+const QUICK_TRIES: u64 = 5;
 
 /// The events of one container. They are followed until this is dropped.
 pub(super) struct Stops {
@@ -128,9 +130,9 @@ impl Heard {
 /// Reads events, and opens another stream when one breaks.
 async fn listen(engine: Engine, name: String, first: Child, heard: watch::Sender<Heard>) {
     read(first, &name, &heard).await;
-    loop {
+    for tries in 0_u64.. {
         let has_events = heard.borrow().has_events;
-        sleep(if has_events { TRY_AGAIN } else { SILENT_MAX }).await;
+        sleep(if has_events || tries < QUICK_TRIES { TRY_AGAIN } else { SILENT_MAX }).await;
         let Ok(stream) = engine.events(&name) else { continue };
         if engine.state(&name).await.is_ok_and(|state| state.phase == Phase::Running) {
             // The container has outlived the cause of the break.

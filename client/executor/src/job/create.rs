@@ -225,7 +225,8 @@ impl Creation<'_> {
             sent.unanswered = Some(sent_at);
             return Err(Hitch::Again(error));
         }
-        if matches!(&error, ApiError::Full { cause } if cause.contains("count/jobs.batch")) {
+        if matches!(&error, ApiError::Full { cause } if cause.contains("exceeded quota") && cause.contains("count/jobs.batch"))
+        {
             make_room(self.site, &self.manifest.metadata).await;
         }
         if error.is_already_there() {

@@ -35,6 +35,8 @@ use store::{Store, lock};
 const OBJECTS_MAX: usize = 25_000;
 /// Time for which a watch must last to count as working. By then it has replayed the changes that were missed.
 const CAUGHT_UP_AFTER: Duration = Duration::from_secs(1);
+/// Number of such times for which a replay goes on while changes still arrive.
+const REPLAYS_MAX: usize = 5;
 /// Pause between two lists without the right to watch, and between two tries without the right to list.
 const LIST_EVERY: Duration = Duration::from_secs(10);
 const ASK_AGAIN_EVERY: Duration = Duration::from_secs(30);
@@ -227,8 +229,14 @@ impl<T: Object> Shared<T> {
 
     /// Applies the changes that were missed. A list lacks the last state of a deleted object, such as a pod's eviction.
     async fn replay(&self, version: &mut String) -> Result<(), ApiError> {
-        let watch = self.api.watch(&self.namespace, version).await?;
-        timeout(CAUGHT_UP_AFTER, self.apply(watch, version)).await.unwrap_or(Ok(()))
+        for _ in 0..REPLAYS_MAX {
+            let (from, watch) = (version.clone(), self.api.watch(&self.namespace, version).await?);
+            timeout(CAUGHT_UP_AFTER, self.apply(watch, version)).await.unwrap_or(Ok(()))?;
+            if *version == from {
+                break;
+            }
+        }
+        Ok(())
     }
 
     async fn apply(&self, mut watch: Watch<T>, version: &mut String) -> Result<(), ApiError> {
