@@ -1,5 +1,7 @@
 //! The small form of `overload limits`. It judges refusals, runs and sizes. Times need an idle machine.
 
+#![allow(clippy::unwrap_used, reason = "this is a test")]
+
 use belfry_tests::limits::{self, Scale, Trial};
 
 async fn check(trial: Trial) {

@@ -77,7 +77,7 @@ fn count(alone: &Alone, states: &[&str]) -> usize {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn thirteen_hours_of_backlog_are_one_start_each() {
-    let (alone, schedules) = after_the_outage(pb::Policies::default()).await;
+    let (alone, schedules) = Box::pin(after_the_outage(pb::Policies::default())).await;
     let mut hand = Hand::dial(&alone, "bill", 1000).await;
     let grants = hand.take(SCHEDULES as u32).await;
     let newest = CREATED_AT + OUTAGE - 2 * MINUTE;
@@ -119,7 +119,7 @@ async fn fire_all_recovers_one_at_a_time_behind_what_is_on_time() {
         misfire_limit: LIMIT as u32,
         ..Default::default()
     };
-    let (alone, _) = after_the_outage(policies).await;
+    let (alone, _) = Box::pin(after_the_outage(policies)).await;
     let mut hand = Hand::dial(&alone, "bill", 1000).await;
     let mut recovery = Recovery::default();
 
