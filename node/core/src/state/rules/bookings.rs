@@ -5,7 +5,7 @@
 use crate::command::{Outcome, Rejection};
 use crate::coverage::{Coverage, Kind, Periods, STRETCHES_MAX, Window};
 use crate::ids::{RunId, ScheduleId, ScheduleKey, UnixMillis};
-use crate::run::{Ending, Reason, Run, Trigger};
+use crate::run::{Ending, Reason, Run, Series, Trigger};
 use crate::state::step::Step;
 use crate::state::{BlockId, State};
 
@@ -77,6 +77,13 @@ impl Step<'_> {
         } else {
             booking
         };
+        // The rows of a chain can be released out of order. Monday's late success must not hide Tuesday's failure.
+        let mut stretches = declared.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
+        let is_overtaken = self.state.knows_level_8()
+            && declared.definition.chain.is_some()
+            && run.series() == Series::Timing
+            && stretches.any(|stretch| stretch.kind == Kind::Failed && stretch.end > window.end);
+        let after = if is_overtaken { window.end } else { after };
         let is_remedy = run.is_remedy() && !window.is_empty();
         let own = Window::new(self.state.own_start(run), window.end);
         let (created_at, is_deleted, now) = (declared.created_at, declared.is_deleted(), self.now);
