@@ -9,6 +9,7 @@ mod liveness;
 mod properties;
 mod restoration;
 mod retention;
+mod script;
 
 use belfry_core::Definition;
 use belfry_core::definition::{Declaration, Target, Timing};

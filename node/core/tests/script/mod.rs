@@ -1,0 +1,121 @@
+//! Plays scripts of commands, and checks the invariants and a restart after each command.
+//!
+//! Times are seconds. Runs are named `#1`, `#2`, …, tokens `t1`, `t2`, …. `NAME@10..50/10` is the chain of
+//! instants with which the ticker catches up. `tally NAME` counts rows that are too many to read.
+
+#![allow(clippy::unwrap_used, reason = "this is a test")]
+
+mod actions;
+mod declarations;
+mod render;
+mod words;
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use belfry_core::change::Note;
+use belfry_core::command::{Action, Command, Outcome, RequestKey};
+use belfry_core::state::{BlockId, Record, Restoration};
+use belfry_core::{BackfillId, LogPosition, ScheduleId, State};
+
+use render::{render, render_object};
+use words::{Words, at};
+
+/// Plays the commands of a script and writes the script anew.
+pub(crate) fn play(script: &str) -> String {
+    let mut world = World::default();
+    let mut out = String::new();
+    for line in script.lines() {
+        if let Some(command) = line.strip_prefix("> ") {
+            writeln!(out, "> {command}").unwrap();
+            out.push_str(&world.step(command));
+        } else if line.starts_with('#') && !line.starts_with("#1 ") && out.lines().all(|l| l.starts_with('#'))
+        {
+            writeln!(out, "{line}").unwrap();
+        }
+    }
+    out
+}
+
+#[derive(Default)]
+struct World {
+    state: State,
+    /// The blocks on disk, as checkpoints of changed blocks after every command leave them.
+    stored: BTreeMap<BlockId, Vec<Record>>,
+    index: u64,
+    schedules: BTreeMap<String, ScheduleId>,
+}
+
+impl World {
+    fn step(&mut self, line: &str) -> String {
+        let words = Words::of(line);
+        match words.words[0] {
+            "rows" => return self.rows(words.words[1]),
+            "tally" => return self.tally(words.words[1]),
+            "windows" => return self.windows(words.words[1]),
+            "account" => return self.account(words.words[1]),
+            "restore" => {
+                let (now, at) = (at(words.words[1]), LogPosition { term: 2, index: self.index });
+                let former_cluster = "former".into();
+                self.state.begin_anew(&Restoration {
+                    former_cluster,
+                    drop_tokens: false,
+                    at,
+                    now,
+                    skip_until: Some(now),
+                });
+                self.checkpoint(line);
+                return "restored\n".into();
+            }
+            "ends" => return self.ends(words.words[1]),
+            "backfills" => {
+                let backfills = self.state.backfills_of(self.schedules[words.words[1]]);
+                let ids: Vec<_> = backfills.map(|backfill| backfill.id).collect();
+                let object = |id: BackfillId| render_object(&self.state.backfill_object(id).unwrap().clone());
+                return ids.into_iter().map(|id| format!("  {}\n", object(id))).collect();
+            }
+            "stale" => {
+                let stale: Vec<_> = self.state.stale().map(|id| id.0).collect();
+                return format!("  {stale:?}\n");
+            }
+            "schedule" => return self.schedule(words.words[1]),
+            "restart" => {
+                self.state = State::restore(self.stored.values().flatten().cloned()).unwrap();
+                return "restarted\n".into();
+            }
+            _ => {}
+        }
+        let now = at(words.words[0]);
+        let action = match self.action(&words) {
+            action if words.options.contains_key("downstream") => Action::Downstream(Box::new(action)),
+            action => action,
+        };
+        let request = words.options.get("request").map(|id| RequestKey {
+            id: (*id).into(),
+            fingerprint: words.options.get("fingerprint").map_or(1, |value| value.parse().unwrap()),
+        });
+        // A change with by=NAME is kept, with the definition that it replaced.
+        let note = words.options.get("by").map(|by| Note { caller: (*by).into(), ..Note::default() });
+        self.index += 1;
+        let position = LogPosition { term: 1, index: self.index };
+        let applied = self.state.apply(position, Command { now, request, note, action });
+        assert_eq!(self.state.violations(), [], "after {line}");
+        self.checkpoint(line);
+        if let Ok(Outcome::Schedule(schedule)) = &applied.outcome {
+            self.schedules.insert(schedule.key.name.to_string(), schedule.id);
+        }
+        let items = self.state.groups().flat_map(|group| self.state.items_under(group));
+        self.schedules.extend(items.map(|item| (item.key.name.to_string(), item.id)));
+        render(&applied)
+    }
+
+    fn checkpoint(&mut self, line: &str) {
+        for block in self.state.take_dirty() {
+            self.stored.insert(block, self.state.block(block));
+        }
+        let restored = State::restore(self.stored.values().flatten().cloned()).unwrap();
+        assert_eq!(restored.digest(), self.state.digest(), "a block that {line} changed was not marked");
+        assert_eq!(restored.ready(), self.state.ready(), "after {line}");
+        assert_eq!(restored.violations(), [], "after {line} and a restart");
+    }
+}
