@@ -5,8 +5,8 @@ use std::marker::PhantomData;
 
 use smallvec::SmallVec;
 
+use super::bitset::BitSet;
 use super::table::Handle;
-use super::words::Words;
 
 /// Number of handles up to which a list keeps them. Searching two cache lines is no slower than a step in a
 /// tree.
@@ -25,7 +25,7 @@ enum Handles {
     /// A list of [`FEW`] at most.
     Few(SmallVec<[u64; 2]>),
     /// Bits, boxed because there is a set for every instant and most sets have few handles.
-    Many(Box<Words>),
+    Many(Box<BitSet>),
 }
 
 impl<H> Default for HandleSet<H> {
@@ -44,7 +44,7 @@ impl<H: Handle> HandleSet<H> {
                 let Err(place) = few.binary_search(&number) else { return false };
                 few.insert(place, number);
                 if few.len() > FEW {
-                    let mut words = Box::<Words>::default();
+                    let mut words = Box::<BitSet>::default();
                     for number in &*few {
                         words.insert(*number);
                     }

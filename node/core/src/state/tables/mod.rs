@@ -4,11 +4,12 @@
 //! ```text
 //!   records by handle     table ◄── runs ◄── ended (packed)     answers · definitions · noted
 //!   schedules             slot (with its lanes) · names · due
-//!   sets of handles       words ◄── run_id_set · handle_set     run_set (a few)
+//!   sets of handles       bitset ◄── run_id_set · handle_set    run_set (a few)
 //!   other indexes         rows · leases · outputs · counts · item_definitions
 //! ```
 
 mod answers;
+mod bitset;
 mod counts;
 mod definitions;
 mod due;
@@ -25,7 +26,6 @@ mod run_set;
 mod runs;
 mod slot;
 mod table;
-mod words;
 
 pub(super) use answers::{AnswerList, Answers};
 pub(super) use counts::Counts;

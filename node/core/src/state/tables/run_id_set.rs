@@ -3,15 +3,15 @@
 use std::fmt;
 use std::ops::RangeBounds;
 
+use super::bitset::BitSet;
 use super::table::ends_of;
-use super::words::Words;
 use crate::ids::RunId;
 
 /// Runs in order of handle. Runs that become due together have neighbouring handles, so each run of a storm
 /// costs a bit.
 #[derive(Clone, Default)]
 pub struct RunIdSet {
-    runs: Words,
+    runs: BitSet,
     len: usize,
 }
 

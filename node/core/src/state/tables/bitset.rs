@@ -7,9 +7,9 @@ const SPAN: u64 = 64;
 
 /// Numbers in order, 64 neighbours in a word.
 #[derive(Clone, Default)]
-pub(crate) struct Words {
+pub(crate) struct BitSet {
     /// Words by index: their first number divided by [`SPAN`]. None of them is 0, and none is
-    /// [`Words::last`].
+    /// [`BitSet::last`].
     others: BTreeMap<u64, u64>,
     /// The word that was changed last. Of the changes of neighbours, one in 64 has to look for another word.
     last: Word,
@@ -22,7 +22,7 @@ struct Word {
     bits: u64,
 }
 
-impl Words {
+impl BitSet {
     /// Adds a number. Reports whether it is new.
     #[inline]
     pub(crate) fn insert(&mut self, number: u64) -> bool {
@@ -153,7 +153,7 @@ mod tests {
             steps in prop::collection::vec((prop::bool::weighted(0.7), number()), 0..120),
             ends in (number(), number()),
         ) {
-            let (mut words, mut set) = (Words::default(), BTreeSet::new());
+            let (mut words, mut set) = (BitSet::default(), BTreeSet::new());
             for (insert, number) in steps {
                 if insert {
                     prop_assert_eq!(words.insert(number), set.insert(number));
