@@ -15,6 +15,7 @@ use std::time::Duration;
 use crate::command::Freeze;
 use crate::coverage::{Kind, Owed, Window};
 use crate::definition::{Owes, WindowPolicy};
+use crate::feature::Feature;
 use crate::ids::{RunId, ScheduleId, UnixMillis};
 use crate::run::{Run, RunState, Series, Trigger};
 use crate::schedule::Schedule;
@@ -294,7 +295,7 @@ fn first_unserved(
         return Vec::new();
     }
     // Below feature level 7 the account is made from the rows.
-    *looked_at += match state.knows_level_7() {
+    *looked_at += match state.has(Feature::Coverage) {
         true => {
             schedule.coverage().map_or(0, |coverage| coverage.stretches.len().div_ceil(STRETCHES_PER_ROW))
         }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use crate::answer::Subject;
 use crate::command::Prune;
+use crate::feature::Feature;
 use crate::ids::{RunId, ScheduleId, UnixMillis};
 use crate::quota::Quota;
 use crate::run::Run;
@@ -124,7 +125,7 @@ pub fn select(state: &State, keep: &Retention, now: UnixMillis, cursor: Cursor) 
         .map(|(sequence, _)| sequence)
         .collect();
     prune.changes_before = select_oldest_changes(state, keep, now);
-    for budget in state.noted().budgets().into_iter().filter(|_| state.knows_level_7()) {
+    for budget in state.noted().budgets().into_iter().filter(|_| state.has(Feature::AuditBudgets)) {
         let parts = budget.parts.values().map(|part| (part.bytes, part));
         give_way(budget.bytes, parts, keep.changes_bytes_max, |part, share| {
             select_changes(state, part, share, &mut prune)
@@ -174,7 +175,7 @@ fn give_way<T>(
 
 /// The sequence before which changes of callers are too old, or below feature level 7 too many; 0 if all of them stay.
 fn select_oldest_changes(state: &State, keep: &Retention, now: UnixMillis) -> u64 {
-    let bytes_max = if state.knows_level_7() { u64::MAX } else { keep.changes_bytes_max };
+    let bytes_max = if state.has(Feature::AuditBudgets) { u64::MAX } else { keep.changes_bytes_max };
     let (old, mut bytes) = (now.minus(keep.changes_for), state.changes_bytes());
     let mut before = 0;
     for (sequence, change) in state.noted().all().iter().take(PRUNED_PER_COMMAND) {
@@ -216,7 +217,7 @@ fn select_changes(state: &State, part: &Part, share: u64, prune: &mut Prune) -> 
 
 /// Selects outputs and reports of a namespace until it fits into its share. Gives their bytes.
 fn select_reports(state: &State, reports: &Reports, share: u64, prune: &mut Prune) -> u64 {
-    let outputs_go_first = state.knows_level_6();
+    let outputs_go_first = state.has(Feature::OutputRetention);
     let (mut kept, mut selected) = (reports.bytes, 0);
     if outputs_go_first {
         selected = select_outputs(state, &reports.outputs, kept - share, &mut prune.outputs);

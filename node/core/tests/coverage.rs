@@ -22,7 +22,9 @@ use belfry_core::coverage::{Kind, Periods, STRETCHES_MAX, Window};
 use belfry_core::definition::{Declaration, Definition, OverlapPolicy, Target, Timing, WindowPolicy};
 use belfry_core::run::{AttemptResult, Reason, Report, Resolution, RunState};
 use belfry_core::state::{Restoration, UNKNOWN_KEPT_MAX};
-use belfry_core::{LogPosition, Revision, Run, RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
+use belfry_core::{
+    Feature, LogPosition, Revision, Run, RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis,
+};
 
 const ID: ScheduleId = ScheduleId(1);
 const CREATED: i64 = 12;
@@ -120,7 +122,7 @@ impl Life {
         let outcome = self.state.apply(LogPosition { term: 1, index: self.index }, command).outcome.ok();
         for run in self.state.ready().iter().filter_map(|id| self.state.run(id)) {
             let start = self.state.window_start_of(run);
-            let offered = self.offered.insert(run.id, start).filter(|_| self.state.knows_level_7());
+            let offered = self.offered.insert(run.id, start).filter(|_| self.state.has(Feature::Coverage));
             assert!(
                 offered.is_none_or(|offered| offered <= start),
                 "WINDOW-3: {}\n{}",
@@ -211,7 +213,7 @@ impl Life {
                     .filter(|id| !spared.iter().flatten().any(|last| last.0 == *id));
                 self.apply(Action::Prune(Prune { runs: runs.collect(), ..Prune::default() }));
             }
-            28 if self.state.knows_level_7() => {
+            28 if self.state.has(Feature::Coverage) => {
                 let from = self.now - self.roll(12) as i64;
                 self.dismiss(Window::new(at(from), at(from + 2)));
             }
@@ -285,7 +287,7 @@ impl Life {
     }
 
     fn backfill(&mut self) {
-        let is_new = self.state.knows_level_7();
+        let is_new = self.state.has(Feature::Coverage);
         let scope = BackfillScope {
             failed: is_new && self.roll(2) == 0,
             partial: is_new && self.roll(2) == 0,
@@ -324,7 +326,7 @@ impl Life {
     fn restore(&mut self) {
         let is_quiet = self.state.open_runs(ID).next().is_none() && self.state.unknown().is_empty();
         let Some(snapshot) = self.snapshot.take() else {
-            self.snapshot = (is_quiet && self.state.knows_level_7()).then(|| self.state.clone());
+            self.snapshot = (is_quiet && self.state.has(Feature::Coverage)).then(|| self.state.clone());
             return;
         };
         // The restored cluster cannot know of an edit, or of a backfill of history, since the snapshot.

@@ -3,7 +3,7 @@
 use belfry_core::coverage::{Kind, Periods, Stretch, Window};
 use belfry_core::definition::Owes;
 use belfry_core::run::{Ending, Report, Verdict};
-use belfry_core::{Rejection, Run, Schedule, State, UnixMillis};
+use belfry_core::{Feature, Rejection, Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 
@@ -128,7 +128,7 @@ impl Unserved {
         let is_failing = is_failing(schedule, debt) && !is_settled_as_not_run;
         let (first, last) = if owing == Owing::Blurred { instants(debt) } else { (at, at) };
         Self {
-            has_account: state.knows_level_7(),
+            has_account: state.has(Feature::Coverage),
             cause: if is_failing { Cause::Failing } else { Cause::NotServed },
             stretch: (first, last),
             first,
@@ -149,7 +149,7 @@ impl Unserved {
         state.held_by(run).is_none().then_some(Self {
             count: 0,
             since,
-            has_account: state.knows_level_7(),
+            has_account: state.has(Feature::Coverage),
             ..one
         })
     }
@@ -158,7 +158,7 @@ impl Unserved {
 /// Reads the account of a schedule. Adds the work that this takes to `looked_at`.
 pub(crate) fn periods(state: &State, schedule: &Schedule, looked_at: &mut usize) -> Periods {
     // Below feature level 7 the account is made from the rows.
-    let is_computed = !state.knows_level_7() && schedule.counters.has_trouble();
+    let is_computed = !state.has(Feature::Coverage) && schedule.counters.has_trouble();
     *looked_at +=
         if is_computed { usize::try_from(state.row_count(schedule.id)).unwrap_or_default() } else { 0 };
     *looked_at += schedule.coverage().map_or(0, |coverage| coverage.stretches.len());

@@ -7,6 +7,7 @@ use arcstr::ArcStr;
 use crate::command::{Action, ResumeMissed};
 use crate::definition::Definition;
 use crate::each::ITEMS_MAX;
+use crate::feature::Feature;
 use crate::ids::ScheduleKey;
 use crate::object::{Declared, OBJECT_BYTES, ObjectKind};
 use crate::quota::Quota;
@@ -162,7 +163,7 @@ impl State {
 
     /// Below feature level 8, checkpoints have the definition once for each item.
     fn item_bytes(&self, name_bytes: usize, item: &Definition, pause: Option<&Pause>) -> u64 {
-        let copy = if self.knows_level_8() { 0 } else { item.declaration.bytes.len() as u64 };
+        let copy = if self.has(Feature::SharedDefinitions) { 0 } else { item.declaration.bytes.len() as u64 };
         weight::of_new_schedule(name_bytes, item, pause) + copy
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::answer::Subject;
 use crate::backfill::BackfillState;
 use crate::coverage::STRETCHES_MAX;
+use crate::feature::Feature;
 use crate::ids::{RunId, ScheduleId};
 use crate::run::{Reason, RunState};
 use crate::state::State;
@@ -222,7 +223,7 @@ impl State {
         let windows: Vec<_> = lanes.waiting.iter().map(|id| self.runs[id].window()).collect();
         // Rows with other windows between them do not merge.
         let apart = windows.windows(2).filter(|pair| pair[0].end != pair[1].start).count();
-        let waiting_max = overlap.waiting_max() + if self.knows_level_7() { apart } else { 0 };
+        let waiting_max = overlap.waiting_max() + if self.has(Feature::Coverage) { apart } else { 0 };
         // Neither do rows that have waited for different runs of another schedule.
         let has_waited = |id: &&RunId| self.runs[id].state.reason() == Some(Reason::After);
         let waiting_max = waiting_max + 2 * lanes.waiting.iter().filter(has_waited).count();

@@ -32,6 +32,7 @@ use arcstr::ArcStr;
 use crate::account::TokenHash;
 use crate::change::Change;
 use crate::command::{Applied, Command, FireTally, Outcome};
+use crate::feature::Feature;
 use crate::ids::{
     BackfillId, FencingToken, LogPosition, ObjectId, RunId, ScheduleId, ScheduleKey, UnixMillis,
 };
@@ -144,31 +145,16 @@ impl State {
         }
         step.forget_leaving();
         let has_changed = !(step.changes.runs.is_empty() && step.changes.schedules.is_empty());
-        if has_changed && step.state.knows_level_7() {
+        if has_changed && step.state.has(Feature::RestoreOrigin) {
             step.state.totals_mut().dated_at = Some(step.now);
         }
         Applied { outcome, effects: step.effects, changes: step.changes, noted: step.noted }
     }
 
-    /// Reports whether the state counts as feature level 2 does. Every cluster begins below it, and logs of older
-    /// releases may have many entries from that time.
-    fn knows_level_2(&self) -> bool {
-        self.totals.feature_level >= 2
-    }
-
-    /// Reports whether every member decides and writes rows as feature level 6 does.
-    pub fn knows_level_6(&self) -> bool {
-        self.totals.feature_level >= 6
-    }
-
-    /// Reports whether every member decides as feature level 7 does.
-    pub fn knows_level_7(&self) -> bool {
-        self.totals.feature_level >= 7
-    }
-
-    /// Reports whether every member decides as feature level 8 does.
-    pub fn knows_level_8(&self) -> bool {
-        self.totals.feature_level >= 8
+    /// Reports whether the feature level in force has a feature.
+    #[inline]
+    pub fn has(&self, feature: Feature) -> bool {
+        self.totals.feature_level >= feature.level()
     }
 
     // ---- records to change
@@ -447,7 +433,7 @@ impl State {
     /// budgets (NOTED-1), and this is the fuller one.
     pub fn changes_bytes(&self) -> u64 {
         let [one, other] = self.noted.budgets().map(|budget| budget.bytes);
-        if self.knows_level_7() { one.max(other) } else { one + other }
+        if self.has(Feature::AuditBudgets) { one.max(other) } else { one + other }
     }
 
     /// Reports whether a record answers a request that may still be repeated. Such a record stays (API-2).

@@ -8,6 +8,7 @@
 
 use arcstr::ArcStr;
 
+use crate::feature::Feature;
 use crate::ids::{BackfillId, DrawnId, ObjectId, RunId, ScheduleId};
 use crate::object::ObjectKind;
 use crate::run::{Reason, Run, RunState};
@@ -162,7 +163,8 @@ impl State {
 
     /// Number of rows of a schedule that may wait for other schedules beyond the limit of its overlap policy.
     pub(super) fn apart_max(&self, schedule: &Schedule) -> usize {
-        let is_scarce = self.knows_level_8() && self.usage.held.get(&schedule.key.namespace) > HELD_ROWS_MAX;
+        let is_scarce =
+            self.has(Feature::HeldRowsLimit) && self.usage.held.get(&schedule.key.namespace) > HELD_ROWS_MAX;
         if is_scarce { APART_SCARCE } else { APART_MAX }
     }
 

@@ -9,7 +9,7 @@ use belfry_core::coverage::{Stretch, Window};
 use belfry_core::each::Taker;
 use belfry_core::liveness::{self, Fault};
 use belfry_core::run::{RunState, Series};
-use belfry_core::{Definition, Generation, Run, Schedule, ScheduleId, State, UnixMillis};
+use belfry_core::{Definition, Feature, Generation, Run, Schedule, ScheduleId, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
 use super::done::Late;
@@ -374,7 +374,7 @@ pub fn is_suspect(state: &State, schedule: &Schedule, now: UnixMillis) -> bool {
     };
     let mut stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches).rev();
     let may_owe = stored.any(|stretch| stretch.kind.is_debt() && counts(stretch))
-        || (!state.knows_level_7() && counters.has_trouble());
+        || (!state.has(Feature::Coverage) && counters.has_trouble());
     // A run may wait for the executors of a former definition, or without alerts.
     let may_wait = !schedule.rare().retired.is_empty()
         || (definition.liveness.disabled && state.active_counts(schedule.id).0 > 0);

@@ -19,7 +19,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use belfry_core::State;
+use belfry_core::Feature;
 use belfry_proto::v1::create_session_request::SignOn;
 use belfry_trust::Token;
 use http::HeaderMap;
@@ -143,7 +143,7 @@ impl Guard {
 
     /// Returns true if the feature level has sessions.
     pub(crate) fn has_sessions(&self) -> bool {
-        self.0.as_ref().is_some_and(|on| on.replica.read(State::knows_level_7))
+        self.0.as_ref().is_some_and(|on| on.replica.read(|state| state.has(Feature::Sessions)))
     }
 
     /// Notes a caller that shows no token, while that is allowed.

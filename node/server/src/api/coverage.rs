@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use belfry_core::account::Right;
 use belfry_core::coverage::{Kind, Window};
 use belfry_core::run::{Ending, Series};
-use belfry_core::{Action, Outcome, Rejection, Schedule, ScheduleId, State, UnixMillis};
+use belfry_core::{Action, Feature, Outcome, Rejection, Schedule, ScheduleId, State, UnixMillis};
 use belfry_diagnosis::periods;
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
@@ -21,9 +21,6 @@ use crate::access::Caller;
 use crate::codec::normal::instant;
 use crate::errors::ApiError;
 use crate::names;
-
-/// The feature level from which on schedules have accounts.
-const LEVEL: u32 = 7;
 
 /// Accounts and periods that are read for one page. It keeps the time short for which log entries wait.
 const READ_PER_PAGE_MAX: usize = 10_000;
@@ -89,7 +86,7 @@ impl Api {
         let (namespace, name) = found.or(parent)?;
         let (permit, own) = report::permit(caller, namespace)?;
         self.barrier(&permit, freshness).await?;
-        self.needs_accounts("a list of owed periods")?;
+        self.needs(Feature::Coverage, "a list of owed periods")?;
         let question = Question { scope: Scope::of(namespace, name), own, selector, filter, within, states };
         let (periods, next) = self.0.replica.read(|state| read_page(state, &question, cursor, size));
         let token = |(schedule, after)| pages::token(&list, &Place::Row(schedule, after, Series::Timing));
@@ -109,7 +106,7 @@ impl Api {
         let key = found.or(key)?;
         let permit = caller.may(Right::Run, &key.namespace)?;
         self.barrier(&permit, Freshness::Linearizable).await?;
-        self.needs_accounts("the dismissal of a debt")?;
+        self.needs(Feature::Coverage, "the dismissal of a debt")?;
         let count = |id: ScheduleId, within: Window| -> u64 {
             let read: Vec<_> = self.0.replica.read(|state| {
                 let all = state.schedule(id).into_iter().flat_map(|it| state.items_under(it).chain([it]));
@@ -133,14 +130,6 @@ impl Api {
                 _other => return Err(ApiError::WrongOutcome),
             };
         Ok(pb::DismissDebtResponse { dismissed_count, owed_count: count(id, Window::ALL) })
-    }
-
-    /// Refuses a part of a request while some member has no accounts.
-    pub(super) fn needs_accounts(&self, what: &'static str) -> Result<(), ApiError> {
-        match self.0.replica.read(State::feature_level) {
-            level if level < LEVEL => Err(ApiError::FeatureLevel { what, level, needed: LEVEL }),
-            _ => Ok(()),
-        }
     }
 }
 

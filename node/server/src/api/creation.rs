@@ -7,7 +7,9 @@ use belfry_core::command::RequestKey;
 use belfry_core::definition::{Definition, Timing};
 use belfry_core::object::ObjectName;
 use belfry_core::schedule::Pause;
-use belfry_core::{Action, Command, Rejection, Revision, Schedule, ScheduleId, ScheduleKey, UnixMillis};
+use belfry_core::{
+    Action, Command, Feature, Rejection, Revision, Schedule, ScheduleId, ScheduleKey, UnixMillis,
+};
 use belfry_proto::v1 as pb;
 use belfry_schedule::names::check_segment;
 use belfry_schedule::{INVALID_FIELD, Reader, Violations, is_one_off};
@@ -231,10 +233,8 @@ impl Api {
         now: UnixMillis,
     ) -> Result<UnixMillis, ApiError> {
         let Creation { key, definition, assumed, .. } = creation;
-        let (level, fired) = self.0.replica.read(|state| (state.feature_level(), state.fired_until(key)));
-        if level < 7 {
-            return Err(ApiError::FeatureLevel { what: "after_time", level, needed: 7 });
-        }
+        self.needs(Feature::PastInstants, "after_time")?;
+        let fired = self.0.replica.read(|state| state.fired_until(key));
         if definition.timing.fixed_delay.is_some() {
             return Err(
                 Violations::one("after_time", "cannot be given with a fixed delay", INVALID_FIELD).into()
@@ -262,12 +262,8 @@ impl Api {
             && is_one_off(&declared_timing(timing))
             && let (Some(at), _) = self.next_after(key, timing, UnixMillis(-1), assumed)?
         {
-            return match self.0.replica.read(belfry_core::State::feature_level) {
-                level @ ..7 => {
-                    Err(ApiError::FeatureLevel { what: "a one-off in the past", level, needed: 7 })
-                }
-                _ => Ok(Some(at)),
-            };
+            self.needs(Feature::PastInstants, "a one-off in the past")?;
+            return Ok(Some(at));
         }
         check_not_passed(timing)?;
         Ok(None)

@@ -4,7 +4,7 @@ use belfry_core::account::Right;
 use belfry_core::command::RequestKey;
 use belfry_core::run::Verdict;
 use belfry_core::state::Repeats;
-use belfry_core::{Action, Rejection, Schedule};
+use belfry_core::{Action, Feature, Rejection, Schedule};
 use belfry_diagnosis::periods;
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
@@ -16,9 +16,6 @@ use crate::access::{Caller, Permit};
 use crate::codec::normal::instant;
 use crate::errors::ApiError;
 use crate::names;
-
-/// The feature level from which on runs can be repeated.
-const LEVEL: u32 = 6;
 
 impl Api {
     pub(super) async fn repeat(
@@ -33,17 +30,15 @@ impl Api {
         let (key, run) = found.or(decision)?;
         let permit = caller.may(Right::Run, &key.namespace)?;
         let (run, view) = self.find_run(&permit, &key, run, name).await?;
-        let level = self.0.replica.read(belfry_core::State::feature_level);
-        if level < LEVEL {
-            return Err(ApiError::FeatureLevel { what: "the repetition of a run", level, needed: LEVEL });
-        }
+        self.needs(Feature::Repeats, "the repetition of a run")?;
         let asked = self.verdict(caller, actor, reason);
         let (planned, period) = self.0.replica.read(|state| {
             let period = state.run(run).and_then(|run| periods::of_run(state, run));
             (state.repeats_of(run, request.unless_served, &asked), period)
         });
         // Below level 7 only this node can refuse what is served.
-        let unless_served = request.unless_served && self.0.replica.read(belfry_core::State::knows_level_7);
+        let unless_served =
+            request.unless_served && self.0.replica.read(|state| state.has(Feature::Coverage));
         let action = Action::RepeatRun { run, actor: asked.actor, reason: asked.reason, unless_served };
         let action = (!request.validate_only).then_some((request_key, action));
         let repeat = self.run_again(&permit, view.into_schedule(), planned, action).await?;
@@ -64,7 +59,7 @@ impl Api {
         let (key, nominal_at) = found.or(key.zip(nominal_at))?;
         let permit = caller.may(Right::Run, &key.namespace)?;
         self.barrier(&permit, Freshness::Linearizable).await?;
-        self.needs_accounts("making up for a period")?;
+        self.needs(Feature::Coverage, "making up for a period")?;
         let asked = self.verdict(caller, &request.actor, &request.reason);
         let (planned, schedule) = self.0.replica.read(|state| {
             // A repeated request may find its schedule deleted by the run that it made.

@@ -9,7 +9,8 @@ use belfry_core::run::Trigger;
 use belfry_core::schedule::{Hold, Pause};
 use belfry_core::state::MANUAL_WAITING_MAX;
 use belfry_core::{
-    Action, Outcome, Rejection, Revision, Run, RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis,
+    Action, Feature, Outcome, Rejection, Revision, Run, RunId, Schedule, ScheduleId, ScheduleKey, State,
+    UnixMillis,
 };
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
@@ -92,7 +93,7 @@ impl Api {
         let reason = Some(request.reason).filter(|reason| !reason.is_empty());
         if reason.is_some() {
             self.barrier(&permit, Freshness::Linearizable).await?;
-            self.needs_accounts("a resume by reason")?;
+            self.needs(Feature::Holds, "a resume by reason")?;
         }
         if request.validate_only {
             let without = |state: &State, id, now| state.pause_without(id, reason.as_deref(), missed, now);
@@ -124,7 +125,7 @@ impl Api {
         let permit = caller.may(Right::Run, &key.namespace)?;
         if !request.params.is_empty() {
             self.barrier(&permit, Freshness::Linearizable).await?;
-            self.needs_accounts("a parameter")?;
+            self.needs(Feature::Params, "a parameter")?;
         }
         use pb::trigger_schedule_request::Overlap as Wire;
         let overlap = match request.overlap() {
@@ -185,7 +186,7 @@ impl Api {
         if !is_wanted {
             return Ok(action);
         }
-        self.needs_accounts("downstream")?;
+        self.needs(Feature::Chains, "downstream")?;
         if let Action::TriggerSchedule { key, .. } | Action::CreateBackfill { key, .. } = &action
             && let Some(count) =
                 self.0.replica.read(|state| Some(state.downstream(state.schedule_named(key)?.id).len()))
@@ -220,7 +221,7 @@ impl Api {
             MisfirePolicy::FireAll { window, count_max } => (window, count_max),
             MisfirePolicy::Coalesce | MisfirePolicy::Skip { .. } => FIRE_ALL,
         };
-        if self.0.replica.read(State::knows_level_7) {
+        if self.0.replica.read(|state| state.has(Feature::Coverage)) {
             return Ok(ResumeMissed::FireAll { from_at: now.minus(window), expected: count_max.into() });
         }
         let earliest = paused_at.max(now.minus(window));

@@ -7,6 +7,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use belfry_core::Feature;
 use belfry_core::chain::{Chain, Link, When};
 use belfry_core::definition::{
     CompletionAction, Declaration, Definition, History, Liveness, MisfirePolicy, OverlapPolicy, Owes,
@@ -23,9 +24,6 @@ use prost::Message as _;
 use super::fields::Fields;
 use super::normal::instant;
 use super::{CodecError, level_5, required};
-
-/// The feature level from which on declarations are stored in the contract's own form.
-pub const DECLARED_FROM: u32 = 6;
 
 /// Limit on the bytes of cached definitions: some thousands of small ones, or a few large ones.
 const REMEMBERED_BYTES_MAX: usize = 256 << 10;
@@ -46,17 +44,17 @@ pub struct TooNew {
 
 /// Defines a schedule by its normal form. Refuses a field that members at this feature level do not know.
 pub fn define(schedule: pb::Schedule, level: u32) -> Result<Arc<Definition>, TooNew> {
-    if level < 7
+    if level < Feature::ExtendedSchedules.level()
         && let Some(what) = belfry_schedule::part_of_level_7(&schedule)
     {
-        return Err(TooNew { what, needed: 7 });
+        return Err(TooNew { what, needed: Feature::ExtendedSchedules.level() });
     }
-    let former = if level >= DECLARED_FROM {
+    let former = if level >= Feature::Declarations.level() {
         None
     } else if level_5::holds(&schedule) {
         Some(level_5::FORM)
     } else {
-        return Err(TooNew { what: "a field of this schedule", needed: DECLARED_FROM });
+        return Err(TooNew { what: "a field of this schedule", needed: Feature::Declarations.level() });
     };
     let bytes = schedule.encode_to_vec();
     let is_alike = |last: &Arc<Definition>| {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use belfry_core::backfill::LastInstants;
 use belfry_core::command::{Action, Command};
 use belfry_core::definition::Timing;
-use belfry_core::{BackfillId, ScheduleKey, State, UnixMillis};
+use belfry_core::{BackfillId, Feature, ScheduleKey, State, UnixMillis};
 
 use super::Shared;
 use crate::names;
@@ -100,7 +100,7 @@ fn collect(state: &State, timings: &Timings, faulty: &mut HashSet<BackfillId>) -
                 until_at: backfill.until_at,
                 timing,
                 calendars,
-                has_windows: state.knows_level_6(),
+                has_windows: state.has(Feature::RemedyWindows),
             }),
             Err(fault) => give_up(&schedule.key, backfill.id, &fault, faulty),
         }

@@ -15,7 +15,7 @@ use arcstr::ArcStr;
 use belfry_core::command::{
     Action, Begin, BeginGroup, BeginResult, Command, Completion, CompletionResult, Outcome,
 };
-use belfry_core::{AttemptNo, State, UnixMillis};
+use belfry_core::{AttemptNo, Feature, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use tokio::sync::mpsc;
 
@@ -96,7 +96,7 @@ fn joined(batches: Vec<BeginBatch>) -> Vec<BeginBatch> {
 }
 
 async fn commit_begins(shared: &Shared, batch: Vec<BeginBatch>, events: &mpsc::Sender<Event>) {
-    let is_named = shared.replica.read(State::knows_level_6);
+    let is_named = shared.replica.read(|state| state.has(Feature::ExecutorNames));
     let mut groups: Vec<_> = batch
         .iter()
         .map(|batch| BeginGroup {
@@ -213,7 +213,7 @@ pub(super) async fn run_completions(
 async fn commit_completions(shared: &Shared, mut batch: Vec<CompletionBatch>, haste: Haste) {
     let _turns: Vec<_> = batch.iter_mut().filter_map(|batch| batch.turn.take()).collect();
     let now = shared.clock.now();
-    let is_dated = shared.replica.read(State::knows_level_6);
+    let is_dated = shared.replica.read(|state| state.has(Feature::EndTimes));
     let dated = |batch: CompletionBatch| {
         let (mut completions, waited) = (batch.completions, now.since(batch.received_at));
         for completion in &mut completions {

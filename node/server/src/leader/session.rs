@@ -14,7 +14,7 @@ use std::time::Duration;
 use arcstr::ArcStr;
 use belfry_core::command::{Begin, Completion, Retryable};
 use belfry_core::run::{AttemptResult, OutputFile, Report};
-use belfry_core::{AttemptNo, FencingToken, RunId, State, UnixMillis};
+use belfry_core::{AttemptNo, Feature, FencingToken, RunId, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::executor_service_server::ExecutorService;
 use futures_util::{FutureExt as _, Stream, StreamExt};
@@ -335,7 +335,7 @@ async fn serve(
             keep_alive_ms: u32::try_from(reign.shared.limits.keep_alive.as_millis()).unwrap_or(u32::MAX),
             term: reign.term,
             attempt_max_ms: u64::try_from(ATTEMPT_MAX.as_millis()).expect("a day fits"),
-            knows_details: reign.shared.replica.read(State::knows_level_7),
+            knows_details: reign.shared.replica.read(|state| state.has(Feature::AttemptDetails)),
             refusal: executor.refusal.clone(),
         }));
         // Questions come after the welcome, which is the first message.
@@ -462,7 +462,7 @@ async fn handle(
             let received_at = reign.shared.clock.now();
             let mut completions = completions.completions;
             let is_detailed = completions.iter().any(|completion| completion.detail != 0);
-            if is_detailed && !reign.shared.replica.read(State::knows_level_7) {
+            if is_detailed && !reign.shared.replica.read(|state| state.has(Feature::AttemptDetails)) {
                 completions.iter_mut().for_each(|completion| completion.detail = 0);
             }
             let mut completions = completions.into_iter().map(completion).collect::<Option<Vec<_>>>()?;

@@ -12,7 +12,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-use belfry_core::State;
+use belfry_core::Feature;
 use belfry_core::digest::Digest;
 use belfry_core::state::{BlockId, Record, digest_of};
 use belfry_internal as pb;
@@ -186,7 +186,7 @@ impl Checkpoints {
                 if let Some(head) = this.head().filter(|head| head.applied == shared.applied()) {
                     return Ok(head);
                 }
-                if shared.read(State::knows_level_8) {
+                if shared.read(|state| state.has(Feature::CheckpointSteps)) {
                     this.port.allow_steps();
                 }
                 this.commit(shared.cut(|records| written(&records))?, &mut digests)

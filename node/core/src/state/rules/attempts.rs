@@ -9,6 +9,7 @@ use crate::command::{
     ScheduleChange,
 };
 use crate::definition::{OverlapPolicy, UnknownOutcomePolicy};
+use crate::feature::Feature;
 use crate::ids::{Generation, RunId, ScheduleId, UnixMillis};
 use crate::run::{AttemptResult, Ending, Lease, Reason, Run, RunEvent, RunState, Series};
 use crate::schedule::Schedule;
@@ -44,8 +45,9 @@ impl Step<'_> {
         }
         if !self.state.ready.contains(&begin.run) || run.attempt.next() != begin.attempt {
             // The request alone settles nothing: it may be a late copy of one whose answer started the code.
-            let is_lost =
-                self.state.knows_level_7() && run.state.is_unknown() && run.attempt == begin.attempt;
+            let is_lost = self.state.has(Feature::AttemptDetails)
+                && run.state.is_unknown()
+                && run.attempt == begin.attempt;
             let lost = run.state.lease().filter(|lease| is_lost && lease.executor == *executor);
             return lost.map_or(BeginResult::Refused, |lease| BeginResult::Lost { token: lease.token });
         }
@@ -70,7 +72,7 @@ impl Step<'_> {
         let is_downstream = !run.is_guarded() && run.state.reason() == Some(Reason::After);
         let late = (self.is_late(run.expected_at()) || is_downstream)
             .then(|| run.state.reason().unwrap_or_else(|| self.state.why_not_begun(run)));
-        let has_account = self.state.knows_level_7();
+        let has_account = self.state.has(Feature::Coverage);
         let window_start_at = (!has_account).then(|| self.state.window_start_of(run));
         let former_begun_at = run.state.lease().map(|lease| lease.begun_at);
         let (schedule, generation) = (run.schedule, run.generation);
@@ -106,7 +108,7 @@ impl Step<'_> {
     /// Counts a run of the timing that has begun for the first time. The timing ends with the last one that
     /// may.
     pub(super) fn count_begun(&mut self, schedule: ScheduleId) {
-        if !self.state.knows_level_2() {
+        if !self.state.has(Feature::RunCounts) {
             return;
         }
         self.state.touch(BlockId::of_schedule(schedule));

@@ -8,6 +8,7 @@ use crate::backfill::{
 };
 use crate::command::{Outcome, Rejection};
 use crate::coverage::{Kind, Window};
+use crate::feature::Feature;
 use crate::ids::{BackfillId, ObjectId, RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::object::{Object, ObjectKind};
 use crate::params::have_defaults;
@@ -48,7 +49,7 @@ impl Step<'_> {
             until_at: request.until_at,
             mode: request.mode,
             scope: request.scope,
-            timing: self.state.knows_level_7().then(|| timing.clone()),
+            timing: self.state.has(Feature::Coverage).then(|| timing.clone()),
             created: Verdict { actor: request.actor, reason: request.reason, at: self.now },
             expected: request.expected,
             cursor: UnixMillis(request.from_at.0.saturating_sub(1)),
@@ -79,7 +80,7 @@ impl Step<'_> {
         if !self.state.advancing.contains(&id) {
             return Outcome::Advanced(0);
         }
-        if !self.state.knows_level_7() {
+        if !self.state.has(Feature::Coverage) {
             return self.advance_by_rows(id, previous, instants, last);
         }
         let backfill = self.state.backfill(id).expect("a backfill that advances exists");
@@ -223,7 +224,7 @@ impl State {
         self.no_backfill_is_open(schedule)?;
         let declared = &self.slots[&schedule].schedule;
         have_defaults(&declared.key, &declared.definition)?;
-        let unknown_until = match (mode, self.knows_level_7()) {
+        let unknown_until = match (mode, self.has(Feature::Coverage)) {
             (BackfillMode::Reprocess, _) => None,
             (BackfillMode::Missing, false) => declared.rare().pruned_until.filter(|until| from_at <= *until),
             (BackfillMode::Missing, true) => {

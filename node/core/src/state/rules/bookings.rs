@@ -4,6 +4,7 @@
 
 use crate::command::{Outcome, Rejection};
 use crate::coverage::{Coverage, Kind, Periods, STRETCHES_MAX, Window};
+use crate::feature::Feature;
 use crate::ids::{RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::run::{Ending, Reason, Run, Series, Trigger};
 use crate::state::step::Step;
@@ -54,7 +55,7 @@ impl Step<'_> {
     /// Books the window of a run. Its success comes after the debts up to `after`.
     fn book_run(&mut self, id: RunId, after: UnixMillis) {
         let run = &self.state.runs[&id];
-        let Some(ending) = run.state.ending().filter(|_| self.state.knows_level_7()) else { return };
+        let Some(ending) = run.state.ending().filter(|_| self.state.has(Feature::Coverage)) else { return };
         if run.has_own_values() {
             let schedule = run.schedule;
             if self.state.slots[&schedule].schedule.coverage().is_some() {
@@ -79,7 +80,7 @@ impl Step<'_> {
         };
         // The rows of a chain can be released out of order. Monday's late success must not hide Tuesday's failure.
         let mut stretches = declared.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
-        let is_overtaken = self.state.knows_level_8()
+        let is_overtaken = self.state.has(Feature::OrderedSuccesses)
             && declared.definition.chain.is_some()
             && run.series() == Series::Timing
             && stretches.any(|stretch| stretch.kind == Kind::Failed && stretch.end > window.end);
@@ -125,7 +126,7 @@ impl Step<'_> {
     /// Books the true ending of a run that was UNKNOWN. Without a success, its debt appears now.
     pub(super) fn book_settled(&mut self, id: RunId) {
         let run = &self.state.runs[&id];
-        let Some(ending) = run.state.ending().filter(|_| self.state.knows_level_7()) else { return };
+        let Some(ending) = run.state.ending().filter(|_| self.state.has(Feature::Coverage)) else { return };
         if ending == Ending::Succeeded {
             let window = run.window();
             self.narrow_waiting(run.schedule, window);
@@ -256,7 +257,7 @@ impl State {
     /// If the schedule does not exist.
     pub fn periods(&self, id: ScheduleId) -> Periods {
         let schedule = &self.slots[&id].schedule;
-        let (first, handed_until) = match self.knows_level_7() {
+        let (first, handed_until) = match self.has(Feature::Coverage) {
             true => (Coverage::default(), schedule.handed_until),
             false => self.first_coverage(schedule),
         };
@@ -266,7 +267,7 @@ impl State {
 
     /// Schedules that may have debts, in order of creation. No other schedule has any.
     pub fn unwell(&self) -> impl Iterator<Item = ScheduleId> + '_ {
-        let without_account = (!self.knows_level_7()).then(|| self.slots.iter()).into_iter().flatten();
+        let without_account = (!self.has(Feature::Coverage)).then(|| self.slots.iter()).into_iter().flatten();
         let troubled = without_account.filter(|(_, slot)| slot.schedule.counters.has_trouble());
         troubled.map(|(id, _)| id).chain(self.owing.iter().copied())
     }

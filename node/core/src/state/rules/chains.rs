@@ -8,6 +8,7 @@ use crate::chores::Duty;
 use crate::command::{Action, Fire, FireTally, Outcome, Prune, Rejection, TriggerOverlap};
 use crate::coverage::{Kind, Window};
 use crate::definition::{Definition, OverlapPolicy};
+use crate::feature::Feature;
 use crate::ids::{ScheduleId, ScheduleKey};
 use crate::params::Values;
 use crate::run::{Reason, Run, RunEvent, Trigger};
@@ -58,7 +59,7 @@ impl Step<'_> {
         let made_up = coverage.stretches.iter().map(|stretch| stretch.window().within(served));
         let made_up: Vec<_> = made_up.filter(|window| !window.is_empty()).collect();
         let id = self.state.declared(id);
-        if !self.state.has_batches() {
+        if !self.state.has(Feature::Chores) {
             return self.owe_at_once(id, &made_up);
         }
         if self.state.is_named(id) {
@@ -170,7 +171,7 @@ impl State {
         assumed: &[String],
     ) -> Result<(), Rejection> {
         let Some(chain) = definition.chain.as_ref().filter(|_| key.item().is_none()) else { return Ok(()) };
-        if !self.knows_level_7() {
+        if !self.has(Feature::Chains) {
             return Err(Rejection::Malformed { why: "schedules have no chains below feature level 7" });
         }
         let refusal = |problem| Rejection::Chain { key: key.clone(), problem };

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::channel::{Amendment, CHANNELS_MAX, Channel, MEMORY_BYTES_MAX};
 use crate::command::{Outcome, Rejection};
+use crate::feature::Feature;
 use crate::ids::ScheduleKey;
 use crate::object::{Object, ObjectKind, ObjectName};
 use crate::state::usage::Sign;
@@ -27,7 +28,7 @@ impl State {
 
     /// The channel that a put of this one would store.
     pub fn channel_after_put(&self, given: &Channel) -> Result<Arc<Channel>, Rejection> {
-        if !self.knows_level_7() {
+        if !self.has(Feature::Channels) {
             return Err(Rejection::Malformed { why: "there are no channels below feature level 7" });
         }
         let stored = self.object(&ObjectName::Channel(given.key.clone())).and_then(Object::channel);

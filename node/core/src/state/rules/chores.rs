@@ -5,6 +5,7 @@ use arcstr::ArcStr;
 use crate::chores::{Chore, Chores, Duty};
 use crate::command::{Action, Changes, FireTally, Outcome, Rejection};
 use crate::coverage::Window;
+use crate::feature::Feature;
 use crate::ids::ScheduleId;
 use crate::schedule::Schedule;
 use crate::state::State;
@@ -20,7 +21,7 @@ pub(super) const READS_PER_ROW: usize = 8;
 impl Step<'_> {
     /// Lets this command work on the chores of all namespaces, at its end.
     pub(super) fn do_chores(&mut self, batch: u32) -> Result<Outcome, Rejection> {
-        if !self.state.knows_level_8() || batch == 0 {
+        if !self.state.has(Feature::Chores) || batch == 0 {
             return Err(Rejection::Malformed { why: "chores need feature level 8 and a batch" });
         }
         self.state.totals_mut().chores.batch = batch;
@@ -40,7 +41,7 @@ impl Step<'_> {
     /// Passes an instant on to the followers of a schedule (AFTER-3). They get their rows now if the batch has room, so
     /// that this command can fire the next instant, too.
     pub(super) fn fire_followers(&mut self, head: ScheduleId, window: Window, tally: &mut FireTally) {
-        if !self.state.has_batches() {
+        if !self.state.has(Feature::Chores) {
             return self.fire_followers_at_once(head, window, tally);
         }
         if self.state.followers(head).next().is_some() {
@@ -57,7 +58,7 @@ impl Step<'_> {
         if self.state.dependents.is_empty() && self.caused.is_empty() && self.tended.is_empty() {
             return;
         }
-        if !self.state.has_batches() {
+        if !self.state.has(Feature::Chores) {
             return self.follow_chains_at_once();
         }
         let mut heard = Changes::default();
@@ -191,11 +192,6 @@ impl State {
         self.is_firing(schedule.id) || (schedule.definition.chain.is_some() && is_piling())
     }
 
-    /// Reports whether commands do the work of chains in batches.
-    pub(in crate::state) fn has_batches(&self) -> bool {
-        self.chores().batch > 0
-    }
-
     /// Reports whether followers of a schedule lack the row of its last instant (CHORE-3).
     pub(super) fn is_firing(&self, head: ScheduleId) -> bool {
         self.chores().firing_at(head).is_some()
@@ -206,7 +202,7 @@ impl State {
         let batch = self.chores().batch as usize;
         match action {
             Action::DoChores { batch } => *batch as usize,
-            _ if !self.has_batches() => usize::MAX,
+            _ if !self.has(Feature::Chores) => usize::MAX,
             Action::Fire(_) | Action::Begin(_) | Action::Complete(_) => batch,
             _may_share_an_entry => batch.div_ceil(COMMANDS_PER_BATCH),
         }

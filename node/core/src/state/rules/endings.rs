@@ -5,6 +5,7 @@
 //!   those of the reports.
 
 use crate::definition::UnknownOutcomePolicy;
+use crate::feature::Feature;
 use crate::ids::{Generation, RunId, ScheduleId, UnixMillis};
 use crate::run::{Ending, Run, RunState, Trigger};
 use crate::schedule::{Counters, Hold, LastRun, Pause};
@@ -20,7 +21,8 @@ impl Step<'_> {
         let (ending, ended_at, schedule, generation) = (*ending, *at, run.schedule, run.generation);
         // A repeat that succeeds mends the schedule. One that fails says nothing of how the timing is doing.
         let mends = run.trigger == Trigger::Repeat && ending == Ending::Succeeded;
-        let (by_end, is_past) = (self.state.knows_level_6(), self.state.is_past(run.trigger) && !mends);
+        let (by_end, is_past) =
+            (self.state.has(Feature::EndTimes), self.state.is_past(run.trigger) && !mends);
         let is_aside = self.state.is_aside(run);
         if let Trigger::Backfill(backfill) = run.trigger {
             self.count_backfilled(backfill, &ending);
@@ -36,7 +38,7 @@ impl Step<'_> {
         add(counters, (id, ended_at), ending, |last| !is_aside && (!by_end || ended_by(last, ended_at)));
         self.book_ending(id);
         match ending {
-            Ending::Succeeded if self.state.knows_level_7() => self.note_duration(schedule, id),
+            Ending::Succeeded if self.state.has(Feature::Durations) => self.note_duration(schedule, id),
             Ending::Succeeded => self.state.note_success(id),
             // The outcome policy PAUSE applies to any run that may have been left half done, also one of a
             // backfill.
@@ -66,14 +68,14 @@ impl Step<'_> {
         self.state.touch(BlockId::of_schedule(schedule));
         let counters = &mut self.state.slot_mut(schedule).schedule.counters;
         counters.unsuccessful = counters.unsuccessful.saturating_sub(1);
-        if !self.state.knows_level_2() {
+        if !self.state.has(Feature::RunCounts) {
             // Feature level 1 takes no note of the runs that ended in between.
             return self.count_ending(id);
         }
         if let Trigger::Backfill(backfill) = trigger {
             self.count_backfilled(backfill, &ending);
         }
-        let by_end = self.state.knows_level_6();
+        let by_end = self.state.has(Feature::EndTimes);
         // Before level 6, every run that ended after this one was lost counts as newer than this one.
         let was_known = |last: LastRun| last.get().is_some_and(|(run, _)| run == id) || ended_by(last, since);
         let counters = &self.state.slots[&schedule].schedule.counters;
@@ -99,7 +101,7 @@ impl Step<'_> {
             if by_end { !is_aside && ended_by(last, ended_at) } else { was_known(last) }
         });
         self.book_settled(id);
-        if ending == Ending::Succeeded && !self.state.knows_level_7() {
+        if ending == Ending::Succeeded && !self.state.has(Feature::Coverage) {
             self.state.note_success(id);
         }
     }
@@ -108,7 +110,7 @@ impl Step<'_> {
     fn pause_after(&mut self, schedule: ScheduleId, generation: Generation, ending: Ending) {
         let declared = &self.state.slots[&schedule].schedule;
         // A hold of its own outlasts a pause that others end.
-        let may_add = |pause: &Pause| self.state.knows_level_7() && !pause.is_automatic();
+        let may_add = |pause: &Pause| self.state.has(Feature::Holds) && !pause.is_automatic();
         if !declared.pause.as_deref().is_none_or(may_add) || declared.is_deleted() {
             return;
         }
@@ -143,7 +145,7 @@ impl State {
     /// Reports whether runs of this trigger make up for the past. From feature level 6 on, runs of a backfill and
     /// repeats say nothing of how the timing is doing.
     fn is_past(&self, trigger: Trigger) -> bool {
-        self.knows_level_6() && matches!(trigger, Trigger::Backfill(_) | Trigger::Repeat)
+        self.has(Feature::EndTimes) && matches!(trigger, Trigger::Backfill(_) | Trigger::Repeat)
     }
 
     /// Reports whether a run has succeeded with values of its own while the latest work of its schedule is not done. Such a
@@ -163,17 +165,19 @@ impl State {
         let counters = &self.slots[&schedule].schedule.counters;
         let failures = counters.consecutive_failures;
         match ending {
-            Ending::Succeeded if self.knows_level_6() && !ended_by(counters.last_failure, ended_at) => {
+            Ending::Succeeded
+                if self.has(Feature::EndTimes) && !ended_by(counters.last_failure, ended_at) =>
+            {
                 failures.min(self.failures_since(schedule, ended_at))
             }
             Ending::Succeeded => 0,
             Ending::Failed(_) | Ending::TimedOut | Ending::Unknown(_)
-                if self.knows_level_6() && self.has_succeeded_since(schedule, ended_at) =>
+                if self.has(Feature::EndTimes) && self.has_succeeded_since(schedule, ended_at) =>
             {
                 failures
             }
             Ending::Failed(_) | Ending::TimedOut | Ending::Unknown(_) => {
-                failures.saturating_add(u32::from(self.knows_level_2()))
+                failures.saturating_add(u32::from(self.has(Feature::RunCounts)))
             }
             Ending::Skipped(_) | Ending::Merged { .. } | Ending::Expired | Ending::Cancelled(_) => failures,
         }

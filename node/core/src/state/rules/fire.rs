@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::command::{Fire, FireGroup, FireTally, Freeze, Outcome, ScheduleChange};
 use crate::coverage::{Kind, Window};
 use crate::definition::{MisfirePolicy, OverlapPolicy};
+use crate::feature::Feature;
 use crate::ids::{RunId, ScheduleId, UnixMillis};
 use crate::run::{Ending, Reason, Run, RunEvent, RunState, Trigger};
 use crate::schedule::Schedule;
@@ -61,14 +62,14 @@ impl Step<'_> {
         tally.late += u32::from(late);
         if let Some(reason) = skipped {
             tally.skipped += 1;
-            let counted = u64::from(self.state.knows_level_2());
+            let counted = u64::from(self.state.has(Feature::RunCounts));
             let schedule = &mut self.state.slot_mut(fire.schedule).schedule;
             schedule.counters.not_started = schedule.counters.not_started.saturating_add(1);
             if let (Reason::Paused, Some(pause)) = (reason, &mut schedule.pause) {
                 pause.skipped += counted;
             }
             self.book_ending(id);
-            if reason == Reason::Restored && self.state.knows_level_7() {
+            if reason == Reason::Restored && self.state.has(Feature::RestoreOrigin) {
                 // RESTORE-1: the former cluster may have begun it.
                 self.count_begun(fire.schedule);
             }
@@ -117,7 +118,7 @@ impl Step<'_> {
     fn after_restore(&mut self, id: ScheduleId, window: Window) -> UnixMillis {
         let until =
             self.state.totals.restored_until.filter(|until| window.start < *until && *until < window.end);
-        let Some(until) = until.filter(|_| self.state.knows_level_7()) else { return window.start };
+        let Some(until) = until.filter(|_| self.state.has(Feature::Coverage)) else { return window.start };
         let timing = &self.state.timed_by(&self.state.slots[&id].schedule).definition.timing;
         let Some(delay) = timing.fixed_delay else { return window.start };
         let schedule = &mut self.state.slot_mut(id).schedule;
@@ -140,13 +141,13 @@ impl Step<'_> {
         if self.state.totals.restored_until.is_some_and(|until| nominal_at <= until) {
             return Some(Reason::Restored);
         }
-        if slot.schedule.is_exhausted() && self.state.knows_level_7() {
+        if slot.schedule.is_exhausted() && self.state.has(Feature::RestoreOrigin) {
             return Some(Reason::MaxRuns);
         }
         // A freeze goes first, so that a resume does not make up for it.
         let is_frozen = fire.freeze == Freeze::Frozen;
         if slot.schedule.pause.as_ref().is_some_and(|pause| pause.covers(nominal_at))
-            && !(is_frozen && self.state.knows_level_7())
+            && !(is_frozen && self.state.has(Feature::FreezeReasons))
         {
             return Some(Reason::Paused);
         }
@@ -168,7 +169,7 @@ impl Step<'_> {
         let late = self.is_late(scheduled_at);
         match policies.overlap {
             // The end of the open run decides about an instant that has passed (`skip_overlapped`).
-            OverlapPolicy::Skip if self.state.knows_level_6() => {
+            OverlapPolicy::Skip if self.state.has(Feature::EndTimes) => {
                 let lanes = slot.lanes();
                 let is_running = lanes.open.len() > self.state.count_beside(&lanes.open);
                 (is_running && !late).then_some(Reason::Overlap)
@@ -247,7 +248,7 @@ impl Step<'_> {
         let former = &self.state.runs[&older];
         let (window_start_at, count) = (former.window_start_at, former.merged_count.saturating_add(1));
         let (schedule, own_start) = (former.schedule, self.state.own_start(former));
-        let has_no_window = former.window().is_empty() && self.state.knows_level_7();
+        let has_no_window = former.window().is_empty() && self.state.has(Feature::Coverage);
         if own_start != window_start_at {
             self.state.change_coverage(schedule, |coverage| {
                 _ = coverage.own_starts.entry(newer).or_insert(own_start)
@@ -259,7 +260,7 @@ impl Step<'_> {
         }
         run.merged_count = run.merged_count.saturating_add(count);
         self.touch_run(newer);
-        if self.state.knows_level_6() {
+        if self.state.has(Feature::WaitReasons) {
             let reason = self.state.why_not_begun(&self.state.runs[&older]);
             self.hold(older, reason);
         }
@@ -289,7 +290,7 @@ impl Step<'_> {
         let run = &self.state.runs[&id];
         let slot = &self.state.slots[&run.schedule];
         let skips = slot.schedule.definition.policies.overlap == OverlapPolicy::Skip && !run.beside;
-        if !skips || !self.state.knows_level_6() {
+        if !skips || !self.state.has(Feature::EndTimes) {
             return;
         }
         let overlapped = |id: &RunId| {
@@ -312,7 +313,7 @@ impl State {
     /// Reports whether one run can stand for two rows: no other window lies between theirs (COVER-1).
     pub(super) fn adjoins(&self, older: RunId, newer: RunId) -> bool {
         let older = self.runs[&older].window();
-        older.end == self.runs[&newer].window_start_at || older.is_empty() || !self.knows_level_7()
+        older.end == self.runs[&newer].window_start_at || older.is_empty() || !self.has(Feature::Coverage)
     }
 
     /// The compare of a compare-and-set: the schedule still expects this instant, by the timing and the

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use crate::chain::{Judgement, Obstacle, Ruling, Wait, When};
 use crate::coverage::{Kind, Periods, Window};
 use crate::definition::Owes;
+use crate::feature::Feature;
 use crate::ids::{ScheduleId, ScheduleKey, UnixMillis};
 use crate::run::{Ending, Reason, Run, RunState, Series, Trigger};
 use crate::schedule::Schedule;
@@ -297,11 +298,11 @@ impl State {
             return Vec::new();
         }
         let schedule = &self.slots[&run.schedule].schedule;
-        if schedule.released_since(run.id).is_some() || (self.has_batches() && run.attempt.0 > 0) {
+        if schedule.released_since(run.id).is_some() || (self.has(Feature::Chores) && run.attempt.0 > 0) {
             return Vec::new();
         }
         let Some(guard) = self.guard(schedule) else { return Vec::new() };
-        let guard = Guard { is_reader: self.has_batches(), ..guard };
+        let guard = Guard { is_reader: self.has(Feature::Chores), ..guard };
         match (guard.decide(run), guard.named.first()) {
             (Decision::Waits(waits), _) if !waits.is_empty() => waits,
             // A chore will judge it.
@@ -338,7 +339,7 @@ impl State {
             return wanted_at;
         }
         let schedule = &self.slots[&run.schedule].schedule;
-        if self.has_batches() {
+        if self.has(Feature::Chores) {
             return schedule.released_since(run.id).map_or(wanted_at, |since| since.max(wanted_at));
         }
         let named = self.named_by(schedule);

@@ -12,6 +12,7 @@ use crate::command::{Action, Outcome, Rejection, ResumeMissed, Retime};
 use crate::coverage::Window;
 use crate::definition::Definition;
 use crate::each::{ITEMS_MAX, RosterChange};
+use crate::feature::Feature;
 use crate::ids::{Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::params::{Values, have_defaults};
 use crate::run::{RunState, Series, Trigger, Verdict};
@@ -45,7 +46,7 @@ impl Step<'_> {
         if !has_items && self.state.groups.is_empty() {
             return self.act_alone(action);
         }
-        if !self.state.knows_level_7() {
+        if !self.state.has(Feature::Items) {
             return Err(Rejection::Malformed { why: "schedules have no items below feature level 7" });
         }
         if let Action::CreateSchedule { key, definition, next_fire_at, .. } = &action {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::chain::{Judgement, Obstacle, Wait};
 use crate::chores::Duty;
+use crate::feature::Feature;
 use crate::ids::{RunId, ScheduleId, UnixMillis};
 use crate::run::{Reason, Report, Run, RunEvent, Series};
 use crate::schedule::Schedule;
@@ -30,7 +31,7 @@ impl Step<'_> {
             self.keep_offered_windows(id);
             self.cause(id, Duty::JUDGE);
         }
-        if self.state.has_batches() {
+        if self.state.has(Feature::Chores) {
             self.keep_judgements(id, judgements);
         }
     }
@@ -79,7 +80,7 @@ impl Step<'_> {
         if rows.is_empty() || slot.schedule.definition.chain.is_none() {
             return (Vec::new(), None);
         }
-        if self.state.has_batches() {
+        if self.state.has(Feature::Chores) {
             rows.sort_unstable();
         }
         self.note_awaited(id, &rows);
@@ -113,8 +114,11 @@ impl Step<'_> {
     fn decide(&mut self, id: ScheduleId, rows: &[RunId]) -> Vec<Decision> {
         let state = &*self.state;
         let guard = state.guard(&state.slots[&id].schedule).expect("the schedule has a chain");
-        let reads_max =
-            if state.has_batches() { state.chores().batch as usize * READS_PER_ROW } else { usize::MAX };
+        let reads_max = if state.has(Feature::Chores) {
+            state.chores().batch as usize * READS_PER_ROW
+        } else {
+            usize::MAX
+        };
         let mut decisions = Vec::new();
         for run in rows {
             if decisions.len() >= 2 && guard.items_read() >= reads_max {
@@ -170,7 +174,7 @@ impl Step<'_> {
             }
         }
         // A row is released only if its whole window is.
-        grown.retain(|run| self.state.has_batches() && waits.get(run).is_some_and(Vec::is_empty));
+        grown.retain(|run| self.state.has(Feature::Chores) && waits.get(run).is_some_and(Vec::is_empty));
         for run in grown {
             if self.decide(id, &[run]) != [Decision::Waits(Vec::new())] {
                 waits.remove(&run);
@@ -259,7 +263,7 @@ impl State {
         let Some(guard) = self.guard(schedule) else { return schedule.rare().judgements.is_empty() };
         let is_right =
             |run: RunId| guard.releases(&self.runs[&run]) == schedule.released_since(run).is_some();
-        !self.has_batches() || self.slots[&schedule.id].lanes().not_begun().all(is_right)
+        !self.has(Feature::Chores) || self.slots[&schedule.id].lanes().not_begun().all(is_right)
     }
 
     /// The newest instant of a schedule up to a moment. Where the ledger has dropped it, the moment itself stands for it.

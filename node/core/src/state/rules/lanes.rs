@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 
 use crate::command::Effect;
 use crate::definition::{Definition, WindowPolicy};
+use crate::feature::Feature;
 use crate::ids::{RunId, ScheduleId, UnixMillis};
 use crate::run::{Reason, Run, RunEvent, RunState, Series};
 use crate::state::step::Step;
@@ -51,7 +52,7 @@ impl Step<'_> {
         let declared = &self.state.slots[&schedule].schedule;
         let may_widen = declared.definition.policies.window == WindowPolicy::SinceSuccess
             || !declared.rare().retired.is_empty();
-        if may_widen && self.state.knows_level_7() {
+        if may_widen && self.state.has(Feature::Coverage) {
             self.widen_ready(schedule);
         }
         let slot = &self.state.slots[&schedule];
@@ -148,7 +149,7 @@ fn held_back(slot: &Slot, free: usize) -> Option<Reason> {
 impl State {
     fn turn_of(&self, slot: &Slot) -> Turn {
         let lanes = slot.lanes();
-        let released = if slot.schedule.definition.chain.is_some() && self.has_batches() {
+        let released = if slot.schedule.definition.chain.is_some() && self.has(Feature::Chores) {
             Some(lanes.only(|id| slot.schedule.released_since(*id).is_some()))
         } else {
             self.guard(&slot.schedule).map(|guard| lanes.only(|id| guard.releases(&self.runs[id])))
@@ -156,7 +157,7 @@ impl State {
         let lanes = released.as_ref().unwrap_or(&lanes);
         let running_max = slot.schedule.definition.policies.overlap.running_max();
         let (mut ready, held_retries) = self.ready_retries(slot, &lanes.open, running_max);
-        let beside = if self.knows_level_6() { self.count_beside(&lanes.open) } else { 0 };
+        let beside = if self.has(Feature::IndependentTriggers) { self.count_beside(&lanes.open) } else { 0 };
         let mut free = running_max.saturating_sub(lanes.open.len() - held_retries - beside);
         for id in &lanes.manual {
             let run = &self.runs[id];
@@ -195,7 +196,7 @@ impl State {
         let is_turn = |(_, ended_at): (RunId, UnixMillis)| {
             ended_at > self.runs[&backfill].created_at && ended_at >= slot.schedule.watermark
         };
-        self.knows_level_7() && ends.any(is_turn)
+        self.has(Feature::BackfillTurns) && ends.any(is_turn)
     }
 
     /// Reports whether a run needs other executors than its schedule has now.
@@ -203,7 +204,8 @@ impl State {
     /// They may be gone for ever. So such a run takes its place when it begins, and the timing may begin before it.
     pub fn waits_elsewhere(&self, run: &Run) -> bool {
         let schedule = &self.slots[&run.schedule].schedule;
-        self.knows_level_6() && !schedule.definition_of(run.generation).is_served_by(&schedule.definition)
+        self.has(Feature::IndependentTriggers)
+            && !schedule.definition_of(run.generation).is_served_by(&schedule.definition)
     }
 
     /// Reports whether a run waits for an executor. A run of the timing that is under way hides none that
@@ -236,7 +238,7 @@ impl State {
         }
         let held_by_pause =
             |id: &RunId| slot.schedule.pause.is_some() && self.runs[id].series() == Series::Timing;
-        if !self.knows_level_2() {
+        if !self.has(Feature::RetriesTakeTurns) {
             // Under feature level 1 a trigger waits.
             retries.retain(|id| !held_by_pause(id));
             return (retries, 0);
@@ -260,7 +262,7 @@ impl State {
     pub(super) fn counts_delay(&self, schedule: ScheduleId, definition: &Definition) -> bool {
         let slot = &self.slots[&schedule];
         let of_timing = |id: &RunId| self.runs[id].series() == Series::Timing;
-        self.knows_level_6()
+        self.has(Feature::IndependentTriggers)
             && definition.timing.fixed_delay.is_some()
             && !slot.lanes().active().any(|id| of_timing(&id))
     }

@@ -9,6 +9,7 @@ use crate::backfill::{BackfillMode, BackfillRequest, BackfillScope, LastInstants
 use crate::command::{Outcome, Rejection, ResumeMissed};
 use crate::coverage::Window;
 use crate::definition::WindowPolicy;
+use crate::feature::Feature;
 use crate::ids::{BackfillId, RunId, ScheduleId, UnixMillis};
 use crate::run::{Ending, Reason, Run, RunState, Series, Trigger};
 use crate::schedule::Pause;
@@ -39,7 +40,7 @@ impl Step<'_> {
     /// The window of the run that makes up for a pause. It covers the time of the instants that the pause
     /// skipped, so that nothing is left out and nothing is done twice.
     fn window_of_pause(&self, id: ScheduleId, pause: &Pause) -> (UnixMillis, UnixMillis) {
-        if !self.state.knows_level_6() {
+        if !self.state.has(Feature::RemedyWindows) {
             return (pause.paused_at, self.now);
         }
         let is_skipped = |run: &&Run| run.state.ending() == Some(Ending::Skipped(Reason::Paused));
@@ -122,7 +123,7 @@ impl State {
             Some(Ending::Skipped(Reason::Paused)) => {
                 self.resume_of(schedule, at).is_none_or(|resume| never_began(&resume.state))
             }
-            Some(Ending::Merged { .. }) if self.knows_level_6() => {
+            Some(Ending::Merged { .. }) if self.has(Feature::RemedyWindows) => {
                 let standing = merges.standing(self, run).run.and_then(|id| self.run_state(id));
                 standing.is_some_and(never_began)
             }
@@ -139,7 +140,7 @@ impl State {
 
     /// The begin of the window of a run, if the run begins now.
     pub fn window_start_of(&self, run: &Run) -> UnixMillis {
-        if self.knows_level_7() { run.window_start_at } else { self.window_start_by_rows(run) }
+        if self.has(Feature::Coverage) { run.window_start_at } else { self.window_start_by_rows(run) }
     }
 
     pub(super) fn window_start_by_rows(&self, run: &Run) -> UnixMillis {

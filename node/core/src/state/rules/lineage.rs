@@ -6,6 +6,7 @@
 //!   [`Step::renew_lineage`].
 
 use crate::chores::Duty;
+use crate::feature::Feature;
 use crate::ids::{ScheduleId, UnixMillis};
 use crate::schedule::Schedule;
 use crate::state::State;
@@ -42,7 +43,7 @@ impl Lineage {
 impl Step<'_> {
     /// Keeps LINEAGE-1 after a change of a schedule.
     pub(super) fn renew_lineage(&mut self, id: ScheduleId) {
-        if self.state.pass_lineage_on(id) && self.state.has_batches() {
+        if self.state.pass_lineage_on(id) && self.state.has(Feature::Chores) {
             self.cause(id, Duty::WakeAll);
         }
     }

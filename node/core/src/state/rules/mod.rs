@@ -39,9 +39,9 @@ mod zones;
 use crate::chores::BATCH_DEFAULT;
 use crate::command::{Action, Outcome, Rejection};
 use crate::coverage::Window;
+use crate::feature::Feature;
 use crate::run::Verdict;
 use crate::schedule::Hold;
-use crate::state::State;
 use crate::state::step::Step;
 
 pub use bookings::UNKNOWN_KEPT_MAX;
@@ -89,7 +89,7 @@ impl Step<'_> {
                     self.state.repeats_of(run, unless_served, &Verdict { actor, reason, at: now })?;
                 Ok(self.add_repeats(repeats))
             }
-            Action::MakeUp { .. } | Action::DismissDebt { .. } if !self.state.knows_level_7() => {
+            Action::MakeUp { .. } | Action::DismissDebt { .. } if !self.state.has(Feature::Coverage) => {
                 Err(Rejection::Malformed { why: "schedules have no account below feature level 7" })
             }
             Action::MakeUp { key, nominal_at, actor, reason } => {
@@ -122,29 +122,34 @@ impl Step<'_> {
     }
 
     fn raise_feature_level(&mut self, level: u32) -> Outcome {
-        let known = |state: &State| (state.knows_level_2(), state.knows_level_6(), state.knows_level_7());
-        let before = known(self.state);
-        let knew_level_8 = self.state.knows_level_8();
-        self.state.totals_mut().feature_level = self.state.totals.feature_level.max(level);
-        if self.state.knows_level_2() && !before.0 {
+        let former = self.state.feature_level();
+        let gains = |feature: Feature| former < feature.level() && feature.level() <= level;
+        if gains(Feature::Chores) {
+            // The former rules make these judgements, so this goes before the level rises.
+            self.keep_first_judgements();
+            self.state.totals_mut().chores.batch = BATCH_DEFAULT;
+        }
+        self.state.totals_mut().feature_level = former.max(level);
+        if gains(Feature::RunCounts) {
             self.state.note_what_was_pruned();
         }
-        if self.state.knows_level_7() && !before.2 {
+        if gains(Feature::Coverage) {
             self.state.open_accounts();
         }
-        if known(self.state) != before {
+        if gains(Feature::RetriesTakeTurns)
+            || gains(Feature::IndependentTriggers)
+            || gains(Feature::BackfillTurns)
+        {
             // The level decides which runs may begin. A restart would decide by the new one (APPLY-1).
             for id in self.state.slots.keys().collect::<Vec<_>>() {
                 self.offer_ready(id);
-                if self.state.knows_level_7() {
+                if self.state.has(Feature::Coverage) {
                     self.widen_ready(id);
                 }
             }
         }
-        if self.state.knows_level_8() && !knew_level_8 {
+        if gains(Feature::SharedDefinitions) {
             self.state.touch_items();
-            self.keep_first_judgements();
-            self.state.totals_mut().chores.batch = BATCH_DEFAULT;
         }
         Outcome::FeatureLevel(self.state.totals.feature_level)
     }

@@ -7,6 +7,7 @@ use arcstr::ArcStr;
 use crate::account::{Account, TOKENS_MAX, Token, TokenHash};
 use crate::command::{Effect, Outcome, Rejection, Retimed};
 use crate::definition::Definition;
+use crate::feature::Feature;
 use crate::ids::{Generation, Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::object::{Calendar, Closed, Declared, Namespace, Object, ObjectKind, ObjectName, Pool};
 use crate::run::{Ending, Reason, Run, Series};
@@ -33,7 +34,7 @@ impl Step<'_> {
         };
         check_revision(&name, found, expected)?;
         if let Declared::Token(token) = &declared {
-            match token.session.as_deref().filter(|_| self.state.knows_level_7()) {
+            match token.session.as_deref().filter(|_| self.state.has(Feature::Sessions)) {
                 Some(session) => self.make_room_for_session(token, session)?,
                 None => self.make_room_for(token)?,
             }
@@ -54,7 +55,7 @@ impl Step<'_> {
         }
         let reasons = found.map(|found| (self.state.closed_by(&found.kind), self.state.closed_by(&kind)));
         let closed = match reasons {
-            Some((Some(reason), None)) if self.state.knows_level_6() => {
+            Some((Some(reason), None)) if self.state.has(Feature::WaitReasons) => {
                 Some(Closed { reason, until: self.now })
             }
             _ => found.and_then(|found| found.closed),
@@ -178,7 +179,7 @@ impl Step<'_> {
     /// Notes that a pool or a namespace was full until now. Called when a run ends, while that run still
     /// counts.
     pub(super) fn note_full(&mut self, schedule: ScheduleId, generation: Generation) {
-        if self.state.object_ids.is_empty() || !self.state.knows_level_6() {
+        if self.state.object_ids.is_empty() || !self.state.has(Feature::WaitReasons) {
             return;
         }
         let schedule = &self.state.slots[&schedule].schedule;
@@ -282,7 +283,7 @@ impl State {
     /// alone.
     fn waited_in_freeze(&self, run: &Run) -> bool {
         let can_freeze = self.slots[&run.schedule].schedule.definition.timing.can_freeze;
-        if !can_freeze || !self.knows_level_7() || run.series() != Series::Timing {
+        if !can_freeze || !self.has(Feature::FreezeReasons) || run.series() != Series::Timing {
             return false;
         }
         let next =

@@ -7,6 +7,7 @@ use arcstr::ArcStr;
 use crate::backfill::{BackfillMode, BackfillRequest, BackfillScope};
 use crate::command::{Outcome, Rejection, ResumeMissed, ScheduleChange};
 use crate::coverage::{Kind, Window};
+use crate::feature::Feature;
 use crate::ids::{Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::params::{Values, have_defaults};
 use crate::run::{Series, Trigger};
@@ -63,7 +64,7 @@ impl Step<'_> {
         }
         // The instants inside the pause must have their SKIPPED rows before it ends.
         self.caught_up(id)?;
-        match self.state.knows_level_7() {
+        match self.state.has(Feature::Coverage) {
             true => self.resume(id, &pause, missed, actor)?,
             false => self.resume_by_rows(id, &pause, missed, actor)?,
         }
@@ -167,7 +168,10 @@ impl Step<'_> {
         self.state.touch(BlockId::of_schedule(id));
         self.tell_of(id, ScheduleChange::Changed);
         let until = pause.as_ref().and_then(|pause| pause.until);
-        if pause.is_none() && self.state.knows_level_6() && !self.state.keeps_failed_trigger(id) {
+        if pause.is_none()
+            && self.state.has(Feature::ResumeClearsFailures)
+            && !self.state.keeps_failed_trigger(id)
+        {
             // A person has looked at the failures before the pause: they count no more.
             self.state.slot_mut(id).schedule.counters.consecutive_failures = 0;
         }
@@ -189,7 +193,7 @@ impl State {
     fn keeps_failed_trigger(&self, id: ScheduleId) -> bool {
         let schedule = &self.slots[&id].schedule;
         let last = schedule.counters.last_failure.get().and_then(|(run, _)| self.run(run));
-        self.knows_level_7()
+        self.has(Feature::Coverage)
             && schedule.definition.policies.pause_after_failures.is_none()
             && last.is_some_and(|run| run.window().is_empty())
     }
@@ -201,7 +205,7 @@ impl State {
         let Some(former) = schedule.pause.as_ref().filter(|former| former.holds(hold.since)) else {
             return Ok(hold.into());
         };
-        if !self.knows_level_7() {
+        if !self.has(Feature::Holds) {
             return Ok(Pause { paused_at: former.paused_at, skipped: former.skipped, ..hold.into() });
         }
         let mut holds = former.holds_at(hold.since);

@@ -8,6 +8,7 @@
 
 use crate::chain::{Obstacle, Wait};
 use crate::command::Effect;
+use crate::feature::Feature;
 use crate::ids::{RunId, ScheduleId, UnixMillis};
 use crate::run::Run;
 use crate::state::step::Step;
@@ -18,7 +19,7 @@ impl Step<'_> {
     pub(super) fn enqueue_ready(&mut self, schedule: ScheduleId) {
         let known = self.effects.len();
         self.offer_ready(schedule);
-        if !self.state.knows_level_8() {
+        if !self.state.has(Feature::Places) {
             return;
         }
         for effect in &self.effects[known..] {
@@ -46,7 +47,7 @@ impl State {
     /// instant would wait for ever. A wait for an item says nothing of the other items.
     pub(super) fn would_fall_behind(&self, id: RunId, waits: &[Wait], newer: &[Wait]) -> bool {
         let is_for_item = |wait: &Wait| self.slots[&wait.schedule].schedule.item().is_some();
-        self.knows_level_8()
+        self.has(Feature::Places)
             && waits.iter().all(|wait| matches!(wait.obstacle, Obstacle::Open(_)))
             && (newer.len() > waits.len() || waits.iter().any(is_for_item))
             && self.slots[&self.runs[&id].schedule].lanes().waiting.first() == Some(&id)

@@ -6,6 +6,7 @@ use crate::answer::Subject;
 use crate::change::Change;
 use crate::command::{Outcome, Prune};
 use crate::coverage::Coverage;
+use crate::feature::Feature;
 use crate::ids::{RunId, ScheduleId};
 use crate::run::{Report, Series};
 use crate::state::tables::identity_of;
@@ -30,7 +31,7 @@ impl State {
         }
         let mut changes: Vec<_> =
             self.noted.all().range(..prune.changes_before).map(|(sequence, _)| sequence).collect();
-        if self.knows_level_7() {
+        if self.has(Feature::AuditBudgets) {
             changes.extend(prune.changes);
             for sequence in prune.formers {
                 if let Some(change) = self.take_change(sequence) {
@@ -54,7 +55,7 @@ impl State {
     /// Drops the row of a run that has ended. The last row of a deleted schedule takes the schedule with it.
     fn drop_row(&mut self, id: RunId) -> bool {
         let ended = self.runs.get(&id).is_some_and(|run| run.state.ended_at().is_some());
-        let has_account = self.knows_level_7();
+        let has_account = self.has(Feature::Coverage);
         if !ended || self.is_answer(Subject::Run(id)) || (has_account && self.awaits_verdict(&self.runs[&id]))
         {
             return false;
@@ -71,7 +72,7 @@ impl State {
         if self.by_identity.get(run.schedule, identity_of(&run)) == Some(id) {
             self.by_identity.remove(run.schedule, identity_of(&run));
         }
-        let counted = self.knows_level_2() && !has_account && run.series() == Series::Timing;
+        let counted = self.has(Feature::RunCounts) && !has_account && run.series() == Series::Timing;
         self.rows_by_namespace.take_away(&self.slots[&run.schedule].schedule.key.namespace, 1);
         let slot = self.slot_mut(run.schedule);
         slot.rows -= 1;

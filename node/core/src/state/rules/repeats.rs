@@ -11,6 +11,7 @@ use std::time::Duration;
 use crate::command::{Outcome, Rejection};
 use crate::coverage::{Kind, Window};
 use crate::definition::Definition;
+use crate::feature::Feature;
 use crate::ids::{Generation, RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::params::have_defaults;
 use crate::run::{Ending, Repeated, Run, Series, Trigger, Verdict};
@@ -84,7 +85,7 @@ impl State {
                     current: schedule.generation,
                 }
             })?;
-        let mut earlier = match self.knows_level_7() || unless_served {
+        let mut earlier = match self.has(Feature::Coverage) || unless_served {
             true => self.left_of(run, unless_served)?,
             false => Vec::new(),
         };

@@ -5,6 +5,7 @@ use arcstr::ArcStr;
 use crate::answer::{Answer, Subject};
 use crate::change::{Change, Former, Note};
 use crate::command::{Action, Outcome, Rejection, RequestKey};
+use crate::feature::Feature;
 use crate::ids::DrawnId;
 use crate::object::{Object, ObjectKind};
 use crate::state::step::Step;
@@ -31,8 +32,11 @@ impl Step<'_> {
             Some(_) => (self.state.definition_before(&action), self.state.object_before(&action)),
             None => (None, None),
         };
-        let words =
-            if note.is_some() && self.state.knows_level_7() { words_of(&action) } else { Default::default() };
+        let words = if note.is_some() && self.state.has(Feature::AuditDetails) {
+            words_of(&action)
+        } else {
+            Default::default()
+        };
         let outcome = self.act(action)?;
         if let Some(note) = note {
             self.keep_note(note, words, former, request.as_ref(), &outcome);
@@ -67,10 +71,10 @@ impl Step<'_> {
             Outcome::Run(run) => self.changes.runs.contains(&run.id),
             _other => true,
         };
-        if !has_changed || !self.state.knows_level_6() {
+        if !has_changed || !self.state.has(Feature::Audit) {
             return;
         }
-        let note = match self.state.knows_level_7() {
+        let note = match self.state.has(Feature::Sessions) {
             true => note,
             false => Note { subject: ArcStr::new(), person: ArcStr::new(), ..note },
         };
@@ -157,7 +161,7 @@ impl State {
 
     /// A copy of an object that gives rights.
     fn for_the_audit(&self, object: Option<&Object>) -> Option<Box<Object>> {
-        let object = object.filter(|_| self.knows_level_7())?;
+        let object = object.filter(|_| self.has(Feature::AuditDetails))?;
         match object.kind {
             ObjectKind::Account(_) | ObjectKind::Token(_) | ObjectKind::Namespace(_) => {
                 Some(Box::new(object.clone()))

@@ -21,6 +21,7 @@ use arcstr::ArcStr;
 use crate::backfill::{BackfillState, BackfillVerb};
 use crate::command::FireTally;
 use crate::coverage::{Kind, Window};
+use crate::feature::Feature;
 use crate::ids::{BackfillId, LogPosition, UnixMillis};
 use crate::object::ObjectName;
 use crate::run::{Reason, Run, RunEvent, RunState, Series, Verdict};
@@ -31,9 +32,6 @@ use crate::state::{State, Totals};
 /// Least value of the counters of a restored cluster, in every release. A cluster that begins a million runs a
 /// second needs eleven days for as many.
 pub const COUNTER_GAP: u64 = 1_000_000_000_000;
-
-/// The first feature level that knows the origin of a restored state.
-const LEVEL: u32 = 7;
 
 /// The value at which a counter goes on after a restore at `now` (RESTORE-3): the microseconds since the epoch.
 ///
@@ -104,7 +102,7 @@ impl State {
         let running = self.runs.values().filter(|run| matches!(run.state, RunState::Running(_))).count();
         let mut tally = RestoreTally { running: running as u64, ..RestoreTally::default() };
         let mut step = Step::new(self, at, now);
-        step.raise_feature_level(LEVEL);
+        step.raise_feature_level(Feature::RestoreOrigin.level());
         // The former cluster has done them since, so their rows and debts fall under the rules below.
         step.take_all_chores();
         step.follow_chains(&mut FireTally::default());

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::command::{Outcome, Rejection, Retime, ScheduleChange};
 use crate::coverage::{Kind, Window};
 use crate::definition::{CompletionAction, Definition, Owes, WindowPolicy};
+use crate::feature::Feature;
 use crate::ids::{DrawnId, Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::params::have_defaults;
 use crate::run::{Ending, Reason, Run, RunEvent, RunState, Series};
@@ -63,7 +64,7 @@ impl Step<'_> {
         if let Some(at) = passed {
             self.state.go_back_before(id, at);
         }
-        if self.state.knows_level_7() {
+        if self.state.has(Feature::Coverage) {
             self.blur_predecessor(id);
         }
         Ok(self.state.schedule_outcome(id))
@@ -165,7 +166,7 @@ impl Step<'_> {
     /// Moves the next instant. The instants up to now are done with.
     pub(super) fn retime(&mut self, id: ScheduleId, next: Option<UnixMillis>) {
         self.move_next(id, next);
-        let has_account = self.state.knows_level_7();
+        let has_account = self.state.has(Feature::Coverage);
         let schedule = &mut self.state.slot_mut(id).schedule;
         schedule.watermark = schedule.watermark.max(self.now);
         if !has_account {
@@ -221,7 +222,7 @@ impl Step<'_> {
         let (Some(pause), Some(next)) = (&schedule.pause, self.state.next_instant(schedule)) else {
             return false;
         };
-        self.state.knows_level_8()
+        self.state.has(Feature::DeletionWhileBehind)
             && fans_out
             && pause.covers(next)
             && pause.holds(self.now)
@@ -317,7 +318,7 @@ impl Step<'_> {
         next: Option<UnixMillis>,
     ) -> Result<Option<UnixMillis>, Rejection> {
         let Some(at) = next.filter(|next| *next <= self.now) else { return Ok(None) };
-        if !self.state.knows_level_7() || !Window::ALL.has(at) {
+        if !self.state.has(Feature::PastInstants) || !Window::ALL.has(at) {
             return Err(Rejection::Malformed { why: "next instant is not after now" });
         }
         self.state.has_not_fired(key, at).map(|()| Some(at))
@@ -423,7 +424,7 @@ impl State {
     /// Reports whether a schedule that deletes itself may go. It stays while it needs a person.
     fn is_done(&self, id: ScheduleId) -> bool {
         let schedule = &self.slots[&id].schedule;
-        if self.knows_level_7() && self.unknown_runs(id).next().is_some() {
+        if self.has(Feature::Coverage) && self.unknown_runs(id).next().is_some() {
             return false;
         }
         if schedule.coverage().is_none() {
@@ -443,7 +444,7 @@ impl State {
     fn has_had_its_run(&self, id: ScheduleId) -> bool {
         let schedule = &self.slots[&id].schedule;
         let counters = &schedule.counters;
-        if !self.knows_level_6() {
+        if !self.has(Feature::SelfDeletionAfterRun) {
             return counters.ended() > 0;
         }
         let has_begun = counters.succeeded > 0 || counters.unsuccessful > 0;

@@ -1,6 +1,7 @@
 //! Decisions of people about runs: to cancel one, and to say what became of an UNKNOWN one.
 
 use crate::command::{Effect, Outcome, Rejection};
+use crate::feature::Feature;
 use crate::ids::{RunId, ScheduleId};
 use crate::run::{Cancellation, Reason, Resolution, RunEvent, RunState, Series, Verdict};
 use crate::state::rules::BELFRY;
@@ -65,7 +66,7 @@ impl Step<'_> {
         };
         self.state.annotate(id, |run| run.resolution = Some(Box::new(verdict)));
         // The run ended when its lease was lost, not when the operator decided.
-        let ended_at = if self.state.knows_level_6() { since } else { self.now };
+        let ended_at = if self.state.has(Feature::EndTimes) { since } else { self.now };
         self.transition_at(id, &RunEvent::Resolve(resolution), ended_at).expect("the row is UNKNOWN");
         self.recount_unknown(id, since);
         self.settle(schedule);

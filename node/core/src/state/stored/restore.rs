@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::answer::Subject;
+use crate::feature::Feature;
 use crate::ids::{BackfillId, LogPosition, Revision, ScheduleId, UnixMillis};
 use crate::object::{Object, ObjectKind};
 use crate::run::{Run, RunState};
@@ -42,7 +43,7 @@ impl State {
                 }
             }
         }
-        if state.knows_level_8() && !state.has_batches() {
+        if state.has(Feature::Chores) && state.chores().batch == 0 {
             return Err(RestoreError::RestoredByOlder);
         }
         for mut schedule in before_their_keepers {

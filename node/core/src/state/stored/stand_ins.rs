@@ -7,6 +7,7 @@ use arcstr::ArcStr;
 use bytes::Bytes;
 
 use crate::definition::Definition;
+use crate::feature::Feature;
 use crate::ids::ScheduleId;
 use crate::schedule::Schedule;
 use crate::state::{BlockId, RestoreError, State};
@@ -15,7 +16,7 @@ impl State {
     /// A schedule as its record has it.
     pub(super) fn as_stored(&self, schedule: &Schedule) -> Schedule {
         let mut stored = schedule.clone();
-        if schedule.definition.each.is_some() && self.knows_level_8() {
+        if schedule.definition.each.is_some() && self.has(Feature::SharedDefinitions) {
             let keeper =
                 |stand_in: &Definition| self.usage.items.users(&schedule.key.namespace, stand_in).next();
             stored.map_definitions(|definition| match definition.stand_in() {

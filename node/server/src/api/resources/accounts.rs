@@ -6,7 +6,7 @@ use std::time::Duration;
 use arcstr::ArcStr;
 use belfry_core::account::{self, Account, EVERY_NAMESPACE, Login, Right};
 use belfry_core::object::{Declared, Object, ObjectKind, ObjectName, token_id};
-use belfry_core::{Rejection, State};
+use belfry_core::{Feature, Rejection, State};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::account_service_server::AccountService;
 use belfry_schedule::Violations;
@@ -35,8 +35,6 @@ const CLAIM_BYTES_MAX: usize = 1024;
 const TOKEN_LASTS: Duration = Duration::from_secs(90 * 24 * 3600);
 /// The clock of a client that asks for the longest lifetime may be ahead by this much.
 const CLIENT_AHEAD_MAX: Duration = Duration::from_secs(60);
-/// The feature level that accounts need.
-const LEVEL: u32 = 6;
 
 #[tonic::async_trait]
 impl AccountService for Api {
@@ -181,10 +179,7 @@ impl AccountService for Api {
 
 impl Api {
     fn may_keep_accounts(&self, caller: &Caller) -> Result<Permit, ApiError> {
-        let level = self.0.replica.read(State::feature_level);
-        if level < LEVEL {
-            return Err(ApiError::FeatureLevel { what: "an account", level, needed: LEVEL });
-        }
+        self.needs(Feature::Accounts, "an account")?;
         Ok(caller.administers()?)
     }
 

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use belfry_core::ScheduleKey;
 use belfry_core::account::Right;
 use belfry_core::object::{Calendar, Declared, Object, ObjectKind, ObjectName};
+use belfry_core::{Feature, ScheduleKey};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::calendar_service_server::CalendarService;
 use belfry_schedule::Violations;
@@ -39,11 +39,8 @@ impl CalendarService for Api {
         let read = self.read_calendar("calendar", given, &mut found);
         let (declared, compiled) = found.or(read).map_err(ApiError::from)?;
         let permit = caller.may(Right::Edit, &declared.key.namespace).map_err(ApiError::from)?;
-        let (level, needed) = (self.0.replica.read(|state| state.feature_level()), 7);
-        if level < needed && (compiled.is_some_and(|it| it.recurs()) || !declared.complete_until.is_empty()) {
-            return Err(
-                ApiError::FeatureLevel { what: "a calendar that recurs or ends", level, needed }.into()
-            );
+        if compiled.is_some_and(|it| it.recurs()) || !declared.complete_until.is_empty() {
+            self.needs(Feature::RecurringCalendars, "a calendar that recurs or ends")?;
         }
         let declared = Declared::Calendar(declared);
         let putting = Putting { permit, declared, expected, request: request_key, validate_only };

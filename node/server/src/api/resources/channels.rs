@@ -8,7 +8,7 @@ use std::sync::Arc;
 use belfry_core::account::Right;
 use belfry_core::command::RequestKey;
 use belfry_core::object::{Declared, Object, ObjectName};
-use belfry_core::{Rejection, Revision, ScheduleKey, State};
+use belfry_core::{Feature, Rejection, Revision, ScheduleKey, State};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::channel_service_server::ChannelService;
 use belfry_schedule::Violations;
@@ -22,9 +22,6 @@ use crate::api::propose::request_key;
 use crate::api::{Api, Freshness};
 use crate::errors::ApiError;
 use crate::{channels, names, notify};
-
-/// The feature level of channels.
-const LEVEL: u32 = 7;
 
 #[tonic::async_trait]
 impl ChannelService for Api {
@@ -165,13 +162,9 @@ impl Api {
         let name = ObjectName::Channel(key.clone());
         let is_repeated =
             |state: &State| change.request.as_ref().is_some_and(|it| state.has_answered(&it.id));
-        let (level, stored, is_repeated) = self
-            .0
-            .replica
-            .read(|state| (state.feature_level(), state.object(&name).cloned(), is_repeated(state)));
-        if level < LEVEL {
-            return Err(ApiError::FeatureLevel { what: "a channel", level, needed: LEVEL });
-        }
+        let (stored, is_repeated) =
+            self.0.replica.read(|state| (state.object(&name).cloned(), is_repeated(state)));
+        self.needs(Feature::Channels, "a channel")?;
         let is_of_cluster =
             stored.as_ref().and_then(Object::channel).is_some_and(|it| channels::shown(it).cluster);
         let permit = if is_of_cluster { caller.administers()? } else { permit };

@@ -1,6 +1,6 @@
 //! `NamespaceService`.
 
-use belfry_core::State;
+use belfry_core::Feature;
 use belfry_core::account::Right;
 use belfry_core::object::{Declared, Namespace, Object, ObjectKind, ObjectName};
 use belfry_proto::v1 as pb;
@@ -15,9 +15,6 @@ use crate::api::propose::request_key;
 use crate::api::{Api, Freshness};
 use crate::errors::ApiError;
 use crate::names;
-
-/// The feature level from which on a namespace can name pools.
-const POOLS_FROM: u32 = 6;
 
 #[tonic::async_trait]
 impl NamespaceService for Api {
@@ -35,12 +32,8 @@ impl NamespaceService for Api {
         let declared = self.read_namespace(given, &mut found);
         let declared = Declared::Namespace(found.or(declared).map_err(ApiError::from)?);
         let permit = caller.administers().map_err(ApiError::from)?;
-        let level = self.0.replica.read(State::feature_level);
-        if level < POOLS_FROM
-            && matches!(&declared, Declared::Namespace(namespace) if !namespace.pools.is_empty())
-        {
-            let what = "a namespace with pools";
-            return Err(ApiError::FeatureLevel { what, level, needed: POOLS_FROM }.into());
+        if matches!(&declared, Declared::Namespace(namespace) if !namespace.pools.is_empty()) {
+            self.needs(Feature::NamespacePools, "a namespace with pools")?;
         }
         let putting = Putting { permit, declared, expected, request: request_key, validate_only };
         let object = self.put(putting).await?;

@@ -1,0 +1,127 @@
+//! Feature levels, and the features that each one switches on.
+//!
+//! The level in force is part of the replicated state. It rises once every member understands the new one, so old and
+//! new nodes decide alike, and an old log entry keeps its meaning. Code asks for a feature by its name
+//! ([`State::has`](crate::State::has)), never for a number.
+//!
+//! Every cluster begins at level 1. Levels 3 (restored states), 4 (compressed blocks) and 5 (several commands in one log
+//! entry) only added formats that every supported release reads, so the table has no line for them.
+
+/// The feature level of the oldest release that can be a member beside this one.
+pub const OLDEST_FEATURE_LEVEL: u32 = 5;
+
+/// The newest feature level that this build understands.
+pub const FEATURE_LEVEL: u32 = 8;
+
+/// Declares the features, each with its level.
+macro_rules! features {
+    ($($(#[$doc:meta])+ $name:ident = $level:literal,)+) => {
+        /// A behaviour that a cluster has from some feature level on.
+        #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+        pub enum Feature {
+            $($(#[$doc])+ $name,)+
+        }
+
+        impl Feature {
+            /// The first feature level that has it.
+            #[inline]
+            pub const fn level(self) -> u32 {
+                match self {
+                    $(Self::$name => $level,)+
+                }
+            }
+        }
+    };
+}
+
+features! {
+    /// Schedules count their begun runs, their failures in a row and the instants of a pause, and note pruned rows.
+    RunCounts = 2,
+    /// A retry that a pause holds takes no place, so a trigger passes it. Afterwards it waits for room.
+    RetriesTakeTurns = 2,
+
+    /// Schedules are stored as the contract declares them. They can have a window policy.
+    Declarations = 6,
+    /// Rows have the display name of their executor.
+    ExecutorNames = 6,
+    /// A run ends when its attempt ended, not when the report arrives. The overlap policy `skip` and the failures
+    /// in a row go by that time. Those failures leave out backfills and failed repeats.
+    EndTimes = 6,
+    /// The runs of backfills and resumes have the windows of their instants. A backfill follows merges.
+    RemedyWindows = 6,
+    /// A run can be repeated.
+    Repeats = 6,
+    /// The timing waits neither for a trigger that runs beside it nor for one that needs other executors. A fixed
+    /// delay waits only for runs of the timing.
+    IndependentTriggers = 6,
+    /// A late or merged run names the pool or namespace that was full.
+    WaitReasons = 6,
+    /// The failures in a row start at 0 after a pause.
+    ResumeClearsFailures = 6,
+    /// A schedule that deletes itself stays while it is paused, or if its only run was skipped.
+    SelfDeletionAfterRun = 6,
+    /// Retention can drop an output and keep the rest of the report.
+    OutputRetention = 6,
+    /// Callers have accounts and tokens.
+    Accounts = 6,
+    /// A namespace can name the pools that it may use.
+    NamespacePools = 6,
+    /// The state keeps the changes that callers made.
+    Audit = 6,
+
+    /// Each schedule stores which periods are served, owed or excused. Windows, merges, resumes, repeats and
+    /// backfills go by that, not by the rows. Debts can be listed, made up for and dismissed.
+    Coverage = 7,
+    /// A pause consists of holds, each with its own actor and reason.
+    Holds = 7,
+    /// A backfill takes turns with a timing that leaves no gap.
+    BackfillTurns = 7,
+    /// A freeze goes before a pause as the reason to skip an instant, and explains a late begin.
+    FreezeReasons = 7,
+    /// A new timing can begin in the past: a late one-off, or a schedule with `after_time`.
+    PastInstants = 7,
+    /// Schedules can have Quartz rules, working days, options of containers, and the fields of the other features
+    /// of this level.
+    ExtendedSchedules = 7,
+    /// Calendars can recur or end.
+    RecurringCalendars = 7,
+    /// Runs have parameters.
+    Params = 7,
+    /// Schedules keep the usual duration of their runs, to judge `done_within`.
+    Durations = 7,
+    /// A schedule can run after others. Triggers and backfills can go downstream.
+    Chains = 7,
+    /// A schedule can have items.
+    Items = 7,
+    /// Executors report work that could not begin, and results that they do not know. The holder of a lost lease is
+    /// told its token.
+    AttemptDetails = 7,
+    /// The state has the date of its last change, and a restored one names its origin. Runs that the former cluster
+    /// may have begun count against `max_runs`.
+    RestoreOrigin = 7,
+    /// Logins have sessions, and changes name the subject of the login.
+    Sessions = 7,
+    /// Changes keep their actor and reason, and the rights before and after.
+    AuditDetails = 7,
+    /// Changes count against two budgets. Retention can drop single changes and former definitions.
+    AuditBudgets = 7,
+    /// Channels are told when something needs attention.
+    Channels = 7,
+
+    // Level 8 is not released, so its rules may still change.
+
+    /// A checkpoint is written in steps, which only a release that reads its journal can finish.
+    CheckpointSteps = 8,
+    /// Runs store their places in the queues, and no merge sets the oldest row of a chain back.
+    Places = 8,
+    /// A command does one batch of the work of chains, and leaves the rest as chores. Judgements are stored.
+    Chores = 8,
+    /// Checkpoints, snapshots and quotas have one definition for all items of a schedule.
+    SharedDefinitions = 8,
+    /// In a namespace where very many rows wait for other schedules, each schedule keeps fewer of them.
+    HeldRowsLimit = 8,
+    /// The late success of a chained run hides no failure of a newer one.
+    OrderedSuccesses = 8,
+    /// A paused schedule with items or an upstream timing can be deleted although it is far behind.
+    DeletionWhileBehind = 8,
+}
