@@ -45,25 +45,6 @@ impl Step<'_> {
         self.keep_judgements(id, judgements);
     }
 
-    /// Stores the decisions of feature level 7, which computed them whenever it needed them.
-    pub(super) fn keep_first_judgements(&mut self) {
-        for id in self.state.slots.keys().collect::<Vec<_>>() {
-            let (state, slot) = (&*self.state, &self.state.slots[&id]);
-            let Some(guard) = state.guard(&slot.schedule) else { continue };
-            let mut judgements = Vec::new();
-            for run in slot.lanes().not_begun().map(|run| &state.runs[&run]) {
-                if let Decision::Waits(waits) = guard.decide(run) {
-                    judgements.extend(state.judgements(
-                        run.id,
-                        &waits,
-                        state.released_at(run, run.expected_at()),
-                    ));
-                }
-            }
-            self.keep_judgements(id, judgements);
-        }
-    }
-
     pub(super) fn keep_judgements(&mut self, id: ScheduleId, mut judgements: Vec<(RunId, Judgement)>) {
         judgements.sort_unstable();
         if self.state.slots[&id].schedule.rare().judgements != judgements {
@@ -246,7 +227,7 @@ fn may_merge(older: &[Wait], newer: &[Wait]) -> bool {
 
 impl State {
     /// The stored form of the waits of a row.
-    fn judgements(
+    pub(super) fn judgements(
         &self,
         run: RunId,
         waits: &[Wait],

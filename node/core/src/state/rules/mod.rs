@@ -12,13 +12,11 @@ mod chores;
 mod durations;
 mod endings;
 mod fire;
-mod first_account;
+mod former;
 mod guard;
 mod items;
 mod judgements;
 mod lanes;
-mod level_6;
-mod level_7;
 mod lineage;
 mod merges;
 mod objects;
@@ -36,7 +34,6 @@ mod verdicts;
 mod windows;
 mod zones;
 
-use crate::chores::BATCH_DEFAULT;
 use crate::command::{Action, Outcome, Rejection};
 use crate::coverage::Window;
 use crate::feature::Feature;
@@ -119,38 +116,5 @@ impl Step<'_> {
             Action::Prune(prune) => Ok(self.prune(prune)),
             Action::RaiseFeatureLevel(level) => Ok(self.raise_feature_level(level)),
         }
-    }
-
-    fn raise_feature_level(&mut self, level: u32) -> Outcome {
-        let former = self.state.feature_level();
-        let gains = |feature: Feature| former < feature.level() && feature.level() <= level;
-        if gains(Feature::Chores) {
-            // The former rules make these judgements, so this goes before the level rises.
-            self.keep_first_judgements();
-            self.state.totals_mut().chores.batch = BATCH_DEFAULT;
-        }
-        self.state.totals_mut().feature_level = former.max(level);
-        if gains(Feature::RunCounts) {
-            self.state.note_what_was_pruned();
-        }
-        if gains(Feature::Coverage) {
-            self.state.open_accounts();
-        }
-        if gains(Feature::RetriesTakeTurns)
-            || gains(Feature::IndependentTriggers)
-            || gains(Feature::BackfillTurns)
-        {
-            // The level decides which runs may begin. A restart would decide by the new one (APPLY-1).
-            for id in self.state.slots.keys().collect::<Vec<_>>() {
-                self.offer_ready(id);
-                if self.state.has(Feature::Coverage) {
-                    self.widen_ready(id);
-                }
-            }
-        }
-        if gains(Feature::SharedDefinitions) {
-            self.state.touch_items();
-        }
-        Outcome::FeatureLevel(self.state.totals.feature_level)
     }
 }

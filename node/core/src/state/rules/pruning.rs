@@ -142,19 +142,4 @@ impl State {
         self.keep_report(id, Report { output_tail: Bytes::new(), output_dropped: true, ..report });
         true
     }
-
-    /// Notes the watermark of each schedule that has lost rows, because feature level 1 did not note which
-    /// ones it dropped. A backfill would take for missing what ran. Once in the life of a cluster, and
-    /// linear.
-    pub(super) fn note_what_was_pruned(&mut self) {
-        for slot in self.slots.values_mut() {
-            let ended = slot.schedule.counters.ended();
-            let active = slot.lanes().active().count() as u64;
-            if ended + active > slot.rows.into() {
-                let watermark = slot.schedule.watermark;
-                slot.schedule.change_rare(|rare| rare.pruned_until = Some(watermark));
-                self.dirty.insert(BlockId::of_schedule(slot.schedule.id));
-            }
-        }
-    }
 }

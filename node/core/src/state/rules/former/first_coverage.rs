@@ -54,7 +54,7 @@ impl State {
     }
 
     /// The account that follows from the rows of a schedule, and the end of its last window.
-    pub(super) fn first_coverage(&self, schedule: &Schedule) -> (Coverage, UnixMillis) {
+    pub(in crate::state::rules) fn first_coverage(&self, schedule: &Schedule) -> (Coverage, UnixMillis) {
         let (id, created_at, counters) = (schedule.id, schedule.created_at, &schedule.counters);
         let covered_until = schedule.rare().covered_until;
         let is_plain = schedule.generation.0 == 1 && !schedule.is_deleted() && covered_until.is_none();

@@ -10,7 +10,7 @@ use crate::state::step::Step;
 
 impl Step<'_> {
     /// Makes the rows of the followers of a schedule that has fired, and of theirs (AFTER-3).
-    pub(super) fn fire_followers_at_once(
+    pub(in crate::state::rules) fn fire_followers_at_once(
         &mut self,
         leader: ScheduleId,
         window: Window,
@@ -27,7 +27,7 @@ impl Step<'_> {
     }
 
     /// Judges the runs that wait for what this command has changed, until nothing changes any more (AFTER-2).
-    pub(super) fn follow_chains_at_once(&mut self) {
+    pub(in crate::state::rules) fn follow_chains_at_once(&mut self) {
         let (mut runs, mut schedules) = (Vec::new(), Vec::new());
         loop {
             let (state, mut named, mut woken) = (&*self.state, BTreeSet::new(), BTreeSet::new());
@@ -65,7 +65,7 @@ impl Step<'_> {
     }
 
     /// Makes debts of the periods that were skipped because a schedule was excused for these windows.
-    pub(super) fn owe_at_once(&mut self, id: ScheduleId, made_up: &[Window]) {
+    pub(in crate::state::rules) fn owe_at_once(&mut self, id: ScheduleId, made_up: &[Window]) {
         let dependents = self.state.needing_work_of(id).flat_map(|it| self.state.with_items(it));
         for dependent in dependents.map(|it| it.id).collect::<Vec<_>>() {
             self.owe(dependent, made_up);

@@ -18,7 +18,7 @@ use crate::state::{BlockId, Merges, State};
 
 impl Step<'_> {
     /// Ends a pause, and makes up for the rows that it skipped.
-    pub(super) fn resume_by_rows(
+    pub(in crate::state::rules) fn resume_by_rows(
         &mut self,
         id: ScheduleId,
         pause: &Pause,
@@ -72,7 +72,7 @@ impl Step<'_> {
     }
 
     /// Makes the row of the first of these instants that is missing.
-    pub(super) fn advance_by_rows(
+    pub(in crate::state::rules) fn advance_by_rows(
         &mut self,
         id: BackfillId,
         mut previous: Option<UnixMillis>,
@@ -160,7 +160,7 @@ impl State {
     }
 
     /// Notes the window of the first run that began. If that run fails, the next one covers its time too.
-    pub(super) fn note_window(&mut self, id: RunId) {
+    pub(in crate::state::rules) fn note_window(&mut self, id: RunId) {
         let run = &self.runs[&id];
         let (schedule, since) = (run.schedule, run.window_start_at);
         if self.counts_windows(run) && self.slots[&schedule].schedule.rare().covered_until.is_none() {
@@ -169,7 +169,7 @@ impl State {
     }
 
     /// Notes the window of a run that succeeded. The next one begins at its end.
-    pub(super) fn note_success(&mut self, id: RunId) {
+    pub(in crate::state::rules) fn note_success(&mut self, id: RunId) {
         let run = &self.runs[&id];
         let (schedule, until) = (run.schedule, run.nominal_at);
         if self.counts_windows(run) && self.slots[&schedule].schedule.rare().covered_until < Some(until) {
