@@ -295,11 +295,10 @@ fn first_unserved(
         return Vec::new();
     }
     // Below feature level 7 the account is made from the rows.
-    *looked_at += match state.has(Feature::Coverage) {
-        true => {
-            schedule.coverage().map_or(0, |coverage| coverage.stretches.len().div_ceil(STRETCHES_PER_ROW))
-        }
-        false => usize::try_from(state.row_count(schedule.id)).unwrap_or(LOOKED_AT_MAX),
+    *looked_at += if state.has(Feature::Coverage) {
+        schedule.coverage().map_or(0, |coverage| coverage.stretches.len().div_ceil(STRETCHES_PER_ROW))
+    } else {
+        usize::try_from(state.row_count(schedule.id)).unwrap_or(LOOKED_AT_MAX)
     };
     let periods = state.periods(schedule.id);
     let spans = periods.ending_in(Window::new(after, Window::ALL.end));

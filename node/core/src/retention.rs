@@ -125,7 +125,10 @@ pub fn select(state: &State, keep: &Retention, now: UnixMillis, cursor: Cursor) 
         .map(|(sequence, _)| sequence)
         .collect();
     prune.changes_before = select_oldest_changes(state, keep, now);
-    for budget in state.noted().budgets().into_iter().filter(|_| state.has(Feature::AuditBudgets)) {
+    if !state.has(Feature::AuditBudgets) {
+        return (prune, next);
+    }
+    for budget in state.noted().budgets() {
         let parts = budget.parts.values().map(|part| (part.bytes, part));
         give_way(budget.bytes, parts, keep.changes_bytes_max, |part, share| {
             select_changes(state, part, share, &mut prune)

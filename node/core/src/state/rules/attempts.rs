@@ -72,8 +72,6 @@ impl Step<'_> {
         let is_downstream = !run.is_guarded() && run.state.reason() == Some(Reason::After);
         let late = (self.is_late(run.expected_at()) || is_downstream)
             .then(|| run.state.reason().unwrap_or_else(|| self.state.why_not_begun(run)));
-        let has_account = self.state.has(Feature::Coverage);
-        let window_start_at = (!has_account).then(|| self.state.window_start_of(run));
         let former_begun_at = run.state.lease().map(|lease| lease.begun_at);
         let (schedule, generation) = (run.schedule, run.generation);
         let is_first = begin.attempt.0 == 1 && run.series() == Series::Timing;
@@ -87,8 +85,7 @@ impl Step<'_> {
         self.state.watch_lease(begin.run, &lease, schedule, generation);
         let run = self.transition(begin.run, &RunEvent::Begin(lease)).expect("a ready row is DUE");
         run.attempt = begin.attempt;
-        if let Some(window_start_at) = window_start_at {
-            run.window_start_at = window_start_at;
+        if !self.state.has(Feature::Coverage) {
             self.state.note_window(begin.run);
         }
         self.state.take_place(begin.run);

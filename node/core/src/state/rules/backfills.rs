@@ -224,10 +224,12 @@ impl State {
         self.no_backfill_is_open(schedule)?;
         let declared = &self.slots[&schedule].schedule;
         have_defaults(&declared.key, &declared.definition)?;
-        let unknown_until = match (mode, self.has(Feature::Coverage)) {
-            (BackfillMode::Reprocess, _) => None,
-            (BackfillMode::Missing, false) => declared.rare().pruned_until.filter(|until| from_at <= *until),
-            (BackfillMode::Missing, true) => {
+        let unknown_until = match mode {
+            BackfillMode::Reprocess => None,
+            BackfillMode::Missing if !self.has(Feature::Coverage) => {
+                declared.rare().pruned_until.filter(|until| from_at <= *until)
+            }
+            BackfillMode::Missing => {
                 let blurred = self.periods(schedule).parts(Window::ALL, Kind::is_blurred);
                 let range = Window::of_range(from_at, until_at);
                 blurred.iter().rfind(|part| !part.within(range).is_empty()).map(|part| part.end)

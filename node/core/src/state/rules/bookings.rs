@@ -54,8 +54,11 @@ impl Step<'_> {
 
     /// Books the window of a run. Its success comes after the debts up to `after`.
     fn book_run(&mut self, id: RunId, after: UnixMillis) {
+        if !self.state.has(Feature::Coverage) {
+            return;
+        }
         let run = &self.state.runs[&id];
-        let Some(ending) = run.state.ending().filter(|_| self.state.has(Feature::Coverage)) else { return };
+        let Some(ending) = run.state.ending() else { return };
         if run.has_own_values() {
             let schedule = run.schedule;
             if self.state.slots[&schedule].schedule.coverage().is_some() {
@@ -125,8 +128,11 @@ impl Step<'_> {
 
     /// Books the true ending of a run that was UNKNOWN. Without a success, its debt appears now.
     pub(super) fn book_settled(&mut self, id: RunId) {
+        if !self.state.has(Feature::Coverage) {
+            return;
+        }
         let run = &self.state.runs[&id];
-        let Some(ending) = run.state.ending().filter(|_| self.state.has(Feature::Coverage)) else { return };
+        let Some(ending) = run.state.ending() else { return };
         if ending == Ending::Succeeded {
             let window = run.window();
             self.narrow_waiting(run.schedule, window);
@@ -257,9 +263,10 @@ impl State {
     /// If the schedule does not exist.
     pub fn periods(&self, id: ScheduleId) -> Periods {
         let schedule = &self.slots[&id].schedule;
-        let (first, handed_until) = match self.has(Feature::Coverage) {
-            true => (Coverage::default(), schedule.handed_until),
-            false => self.first_coverage(schedule),
+        let (first, handed_until) = if self.has(Feature::Coverage) {
+            (Coverage::default(), schedule.handed_until)
+        } else {
+            self.first_coverage(schedule)
         };
         let coverage = (schedule.coverage().unwrap_or(&first), handed_until);
         Periods::of(schedule, coverage, self.active_runs(id), self.unknown_runs(id))

@@ -16,13 +16,15 @@ use crate::state::{BlockId, State};
 impl Step<'_> {
     /// Counts the ending of a run, and pauses its schedule after too many failures.
     pub(super) fn count_ending(&mut self, id: RunId) {
+        if !self.state.has(Feature::EndTimes) {
+            return self.count_ending_by_report(id);
+        }
         let run = &self.state.runs[&id];
         let RunState::Ended { ending, at, .. } = &run.state else { return };
         let (ending, ended_at, schedule, generation) = (*ending, *at, run.schedule, run.generation);
         // A repeat that succeeds mends the schedule. One that fails says nothing of how the timing is doing.
         let mends = run.trigger == Trigger::Repeat && ending == Ending::Succeeded;
-        let (by_end, is_past) =
-            (self.state.has(Feature::EndTimes), self.state.is_past(run.trigger) && !mends);
+        let is_past = is_past(run.trigger) && !mends;
         let is_aside = self.state.is_aside(run);
         if let Trigger::Backfill(backfill) = run.trigger {
             self.count_backfilled(backfill, &ending);
@@ -35,7 +37,7 @@ impl Step<'_> {
         self.state.touch(BlockId::of_schedule(schedule));
         let counters = &mut self.state.slot_mut(schedule).schedule.counters;
         counters.consecutive_failures = in_a_row;
-        add(counters, (id, ended_at), ending, |last| !is_aside && (!by_end || ended_by(last, ended_at)));
+        add(counters, (id, ended_at), ending, |last| !is_aside && ended_by(last, ended_at));
         self.book_ending(id);
         match ending {
             Ending::Succeeded if self.state.has(Feature::Durations) => self.note_duration(schedule, id),
@@ -68,38 +70,27 @@ impl Step<'_> {
         self.state.touch(BlockId::of_schedule(schedule));
         let counters = &mut self.state.slot_mut(schedule).schedule.counters;
         counters.unsuccessful = counters.unsuccessful.saturating_sub(1);
-        if !self.state.has(Feature::RunCounts) {
-            // Feature level 1 takes no note of the runs that ended in between.
-            return self.count_ending(id);
+        if !self.state.has(Feature::EndTimes) {
+            return self.recount_by_report(id, since);
         }
         if let Trigger::Backfill(backfill) = trigger {
             self.count_backfilled(backfill, &ending);
         }
-        let by_end = self.state.has(Feature::EndTimes);
-        // Before level 6, every run that ended after this one was lost counts as newer than this one.
-        let was_known = |last: LastRun| last.get().is_some_and(|(run, _)| run == id) || ended_by(last, since);
         let counters = &self.state.slots[&schedule].schedule.counters;
-        let in_a_row = if self.state.is_past(trigger) {
+        let in_a_row = if is_past(trigger) {
             counters.consecutive_failures
         } else if is_aside {
             // The run leaves the row of failures as one that never began does, and the others stay.
             self.state.failures_without(schedule, Ending::Expired, ended_at, since)
-        } else if by_end {
-            self.state.failures_without(schedule, ending, ended_at, since)
-        } else if was_known(counters.last_success) {
-            let is_last_failure = was_known(counters.last_failure);
-            self.state.failures_without_by_report(schedule, ending, since, is_last_failure)
         } else {
-            counters.consecutive_failures
+            self.state.failures_without(schedule, ending, ended_at, since)
         };
         let is_last_failure = counters.last_failure.get().is_some_and(|(run, _)| run == id);
-        let last_failure = (by_end && is_last_failure).then(|| self.state.last_failure_of(schedule));
+        let last_failure = is_last_failure.then(|| self.state.last_failure_of(schedule));
         let counters = &mut self.state.slot_mut(schedule).schedule.counters;
         counters.consecutive_failures = in_a_row;
         counters.last_failure = last_failure.unwrap_or(counters.last_failure);
-        add(counters, (id, ended_at), ending, |last| {
-            if by_end { !is_aside && ended_by(last, ended_at) } else { was_known(last) }
-        });
+        add(counters, (id, ended_at), ending, |last| !is_aside && ended_by(last, ended_at));
         self.book_settled(id);
         if ending == Ending::Succeeded && !self.state.has(Feature::Coverage) {
             self.state.note_success(id);
@@ -107,7 +98,7 @@ impl Step<'_> {
     }
 
     /// Pauses a schedule whose runs keep failing, or one with a run that may have been left half done.
-    fn pause_after(&mut self, schedule: ScheduleId, generation: Generation, ending: Ending) {
+    pub(super) fn pause_after(&mut self, schedule: ScheduleId, generation: Generation, ending: Ending) {
         let declared = &self.state.slots[&schedule].schedule;
         // A hold of its own outlasts a pause that others end.
         let may_add = |pause: &Pause| self.state.has(Feature::Holds) && !pause.is_automatic();
@@ -142,12 +133,6 @@ impl Pause {
 }
 
 impl State {
-    /// Reports whether runs of this trigger make up for the past. From feature level 6 on, runs of a backfill and
-    /// repeats say nothing of how the timing is doing.
-    fn is_past(&self, trigger: Trigger) -> bool {
-        self.has(Feature::EndTimes) && matches!(trigger, Trigger::Backfill(_) | Trigger::Repeat)
-    }
-
     /// Reports whether a run has succeeded with values of its own while the latest work of its schedule is not done. Such a
     /// success must not end an alert (PARAMS-2).
     fn is_aside(&self, run: &Run) -> bool {
@@ -165,20 +150,16 @@ impl State {
         let counters = &self.slots[&schedule].schedule.counters;
         let failures = counters.consecutive_failures;
         match ending {
-            Ending::Succeeded
-                if self.has(Feature::EndTimes) && !ended_by(counters.last_failure, ended_at) =>
-            {
+            Ending::Succeeded if !ended_by(counters.last_failure, ended_at) => {
                 failures.min(self.failures_since(schedule, ended_at))
             }
             Ending::Succeeded => 0,
             Ending::Failed(_) | Ending::TimedOut | Ending::Unknown(_)
-                if self.has(Feature::EndTimes) && self.has_succeeded_since(schedule, ended_at) =>
+                if self.has_succeeded_since(schedule, ended_at) =>
             {
                 failures
             }
-            Ending::Failed(_) | Ending::TimedOut | Ending::Unknown(_) => {
-                failures.saturating_add(u32::from(self.has(Feature::RunCounts)))
-            }
+            Ending::Failed(_) | Ending::TimedOut | Ending::Unknown(_) => failures.saturating_add(1),
             Ending::Skipped(_) | Ending::Merged { .. } | Ending::Expired | Ending::Cancelled(_) => failures,
         }
     }
@@ -202,36 +183,16 @@ impl State {
         }
     }
 
-    /// [`State::failures_without`] as feature levels 2 to 5 count, if no success is known since the run was
-    /// lost.
-    fn failures_without_by_report(
-        &self,
-        schedule: ScheduleId,
-        ending: Ending,
-        since: UnixMillis,
-        is_last_failure: bool,
-    ) -> u32 {
-        let failures = self.slots[&schedule].schedule.counters.consecutive_failures;
-        match ending {
-            Ending::Succeeded if is_last_failure => 0,
-            Ending::Succeeded => failures.min(self.failures_since(schedule, since)),
-            Ending::Failed(_) | Ending::TimedOut | Ending::Unknown(_) => failures,
-            Ending::Skipped(_) | Ending::Merged { .. } | Ending::Expired | Ending::Cancelled(_) => {
-                failures.saturating_sub(1)
-            }
-        }
-    }
-
     /// Reports whether the last run that succeeded ended after an instant, and is none of a backfill.
     fn has_succeeded_since(&self, schedule: ScheduleId, since: UnixMillis) -> bool {
         let last = self.slots[&schedule].schedule.counters.last_success.get();
         let last = last.filter(|(_, at)| *at > since).and_then(|(id, _)| self.runs.get(&id));
-        last.is_some_and(|run| !self.is_past(run.trigger))
+        last.is_some_and(|run| !is_past(run.trigger))
     }
 
     /// Number of runs of a schedule that did not succeed and ended after an instant.
     fn failures_since(&self, schedule: ScheduleId, since: UnixMillis) -> u32 {
-        let failed = |run: &&Run| failed_at(run).is_some_and(|at| at > since) && !self.is_past(run.trigger);
+        let failed = |run: &&Run| failed_at(run).is_some_and(|at| at > since) && !is_past(run.trigger);
         u32::try_from(self.rows(schedule).filter(failed).count()).unwrap_or(u32::MAX)
     }
 
@@ -242,8 +203,13 @@ impl State {
     }
 }
 
+/// Reports whether runs of this trigger make up for the past. They say nothing of how the timing is doing.
+fn is_past(trigger: Trigger) -> bool {
+    matches!(trigger, Trigger::Backfill(_) | Trigger::Repeat)
+}
+
 /// The end of a run that did not succeed.
-fn failed_at(run: &Run) -> Option<UnixMillis> {
+pub(super) fn failed_at(run: &Run) -> Option<UnixMillis> {
     match &run.state {
         RunState::Ended { ending: Ending::Failed(_) | Ending::TimedOut | Ending::Unknown(_), at, .. } => {
             Some(*at)
@@ -254,7 +220,7 @@ fn failed_at(run: &Run) -> Option<UnixMillis> {
 
 /// Adds a run that ended to the counters. It becomes the last one of its kind if it `follows` the former last
 /// one.
-fn add(
+pub(super) fn add(
     counters: &mut Counters,
     run: (RunId, UnixMillis),
     ending: Ending,
@@ -276,6 +242,6 @@ fn add(
 }
 
 /// Reports whether a run had ended by then, or there is none.
-fn ended_by(last: LastRun, at: UnixMillis) -> bool {
+pub(super) fn ended_by(last: LastRun, at: UnixMillis) -> bool {
     last.get().is_none_or(|(_, ended_at)| ended_at <= at)
 }

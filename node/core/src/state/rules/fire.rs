@@ -62,11 +62,13 @@ impl Step<'_> {
         tally.late += u32::from(late);
         if let Some(reason) = skipped {
             tally.skipped += 1;
-            let counted = u64::from(self.state.has(Feature::RunCounts));
+            let is_counted = self.state.has(Feature::RunCounts);
             let schedule = &mut self.state.slot_mut(fire.schedule).schedule;
             schedule.counters.not_started = schedule.counters.not_started.saturating_add(1);
-            if let (Reason::Paused, Some(pause)) = (reason, &mut schedule.pause) {
-                pause.skipped += counted;
+            if let (Reason::Paused, Some(pause)) = (reason, &mut schedule.pause)
+                && is_counted
+            {
+                pause.skipped += 1;
             }
             self.book_ending(id);
             if reason == Reason::Restored && self.state.has(Feature::RestoreOrigin) {
@@ -118,7 +120,10 @@ impl Step<'_> {
     fn after_restore(&mut self, id: ScheduleId, window: Window) -> UnixMillis {
         let until =
             self.state.totals.restored_until.filter(|until| window.start < *until && *until < window.end);
-        let Some(until) = until.filter(|_| self.state.has(Feature::Coverage)) else { return window.start };
+        let Some(until) = until else { return window.start };
+        if !self.state.has(Feature::Coverage) {
+            return window.start;
+        }
         let timing = &self.state.timed_by(&self.state.slots[&id].schedule).definition.timing;
         let Some(delay) = timing.fixed_delay else { return window.start };
         let schedule = &mut self.state.slot_mut(id).schedule;

@@ -339,21 +339,9 @@ impl State {
             return wanted_at;
         }
         let schedule = &self.slots[&run.schedule].schedule;
-        if self.has(Feature::Chores) {
-            return schedule.released_since(run.id).map_or(wanted_at, |since| since.max(wanted_at));
+        if !self.has(Feature::Chores) {
+            return self.released_by_rows(schedule, run, wanted_at);
         }
-        let named = self.named_by(schedule);
-        let all =
-            named.flat_map(|(named, when)| self.with_items(named).map(move |other| (named.id, other, when)));
-        let ends = all.filter_map(|(named, other, when)| {
-            let from = schedule.awaited(run.id, named).unwrap_or(run.nominal_at).min(wanted_at);
-            let releases = |row: &&Run| match row.state.ending() {
-                Some(Ending::Succeeded) => true,
-                Some(Ending::Merged { .. }) | None => false,
-                Some(_) => when != When::Succeeded,
-            };
-            self.rows_from(other.id, from).take(NEAR_MAX).find(releases)?.state.ended_at()
-        });
-        ends.fold(wanted_at, UnixMillis::max)
+        schedule.released_since(run.id).map_or(wanted_at, |since| since.max(wanted_at))
     }
 }

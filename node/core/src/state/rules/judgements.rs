@@ -154,8 +154,11 @@ impl Step<'_> {
                 grown.push(*newer);
             }
         }
+        if !self.state.has(Feature::Chores) {
+            return;
+        }
         // A row is released only if its whole window is.
-        grown.retain(|run| self.state.has(Feature::Chores) && waits.get(run).is_some_and(Vec::is_empty));
+        grown.retain(|run| waits.get(run).is_some_and(Vec::is_empty));
         for run in grown {
             if self.decide(id, &[run]) != [Decision::Waits(Vec::new())] {
                 waits.remove(&run);

@@ -34,9 +34,11 @@ impl Step<'_> {
         };
         check_revision(&name, found, expected)?;
         if let Declared::Token(token) = &declared {
-            match token.session.as_deref().filter(|_| self.state.has(Feature::Sessions)) {
-                Some(session) => self.make_room_for_session(token, session)?,
-                None => self.make_room_for(token)?,
+            match token.session.as_deref() {
+                Some(session) if self.state.has(Feature::Sessions) => {
+                    self.make_room_for_session(token, session)?
+                }
+                Some(_) | None => self.make_room_for(token)?,
             }
         }
         let found = current.and_then(|id| self.state.objects.get(&id));

@@ -64,9 +64,10 @@ impl Step<'_> {
         }
         // The instants inside the pause must have their SKIPPED rows before it ends.
         self.caught_up(id)?;
-        match self.state.has(Feature::Coverage) {
-            true => self.resume(id, &pause, missed, actor)?,
-            false => self.resume_by_rows(id, &pause, missed, actor)?,
+        if self.state.has(Feature::Coverage) {
+            self.resume(id, &pause, missed, actor)?;
+        } else {
+            self.resume_by_rows(id, &pause, missed, actor)?;
         }
         self.schedule_mut(id);
         self.settle(id);

@@ -8,7 +8,7 @@ use crate::command::{Outcome, Prune};
 use crate::coverage::Coverage;
 use crate::feature::Feature;
 use crate::ids::{RunId, ScheduleId};
-use crate::run::{Report, Series};
+use crate::run::Report;
 use crate::state::tables::identity_of;
 use crate::state::usage::Sign;
 use crate::state::{BlockId, State};
@@ -72,13 +72,10 @@ impl State {
         if self.by_identity.get(run.schedule, identity_of(&run)) == Some(id) {
             self.by_identity.remove(run.schedule, identity_of(&run));
         }
-        let counted = self.has(Feature::RunCounts) && !has_account && run.series() == Series::Timing;
         self.rows_by_namespace.take_away(&self.slots[&run.schedule].schedule.key.namespace, 1);
-        let slot = self.slot_mut(run.schedule);
-        slot.rows -= 1;
-        if counted && slot.schedule.rare().pruned_until < Some(run.nominal_at) {
-            slot.schedule.change_rare(|rare| rare.pruned_until = Some(run.nominal_at));
-            self.touch(BlockId::of_schedule(run.schedule));
+        self.slot_mut(run.schedule).rows -= 1;
+        if !has_account {
+            self.note_pruned(&run);
         }
         self.forget_deleted(run.schedule);
         true

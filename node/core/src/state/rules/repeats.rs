@@ -85,9 +85,10 @@ impl State {
                     current: schedule.generation,
                 }
             })?;
-        let mut earlier = match self.has(Feature::Coverage) || unless_served {
-            true => self.left_of(run, unless_served)?,
-            false => Vec::new(),
+        let mut earlier = if self.has(Feature::Coverage) || unless_served {
+            self.left_of(run, unless_served)?
+        } else {
+            Vec::new()
         };
         self.has_room_for(schedule, earlier.len())?;
         let window = earlier.pop().unwrap_or(run.window());

@@ -74,9 +74,10 @@ impl Step<'_> {
         if !has_changed || !self.state.has(Feature::Audit) {
             return;
         }
-        let note = match self.state.has(Feature::Sessions) {
-            true => note,
-            false => Note { subject: ArcStr::new(), person: ArcStr::new(), ..note },
+        let note = if self.state.has(Feature::Sessions) {
+            note
+        } else {
+            Note { subject: ArcStr::new(), person: ArcStr::new(), ..note }
         };
         let request = request.map(|request| request.id.clone());
         let after = match outcome {
@@ -161,7 +162,10 @@ impl State {
 
     /// A copy of an object that gives rights.
     fn for_the_audit(&self, object: Option<&Object>) -> Option<Box<Object>> {
-        let object = object.filter(|_| self.has(Feature::AuditDetails))?;
+        if !self.has(Feature::AuditDetails) {
+            return None;
+        }
+        let object = object?;
         match object.kind {
             ObjectKind::Account(_) | ObjectKind::Token(_) | ObjectKind::Namespace(_) => {
                 Some(Box::new(object.clone()))

@@ -159,12 +159,22 @@ impl State {
         since.min(run.nominal_at)
     }
 
-    /// Notes the window of the first run that began. If that run fails, the next one covers its time too.
+    /// Notes that the row of an instant was dropped, so that no backfill takes the instant for missing.
+    pub(in crate::state::rules) fn note_pruned(&mut self, run: &Run) {
+        let is_newest = self.slots[&run.schedule].schedule.rare().pruned_until < Some(run.nominal_at);
+        if self.has(Feature::RunCounts) && run.series() == Series::Timing && is_newest {
+            self.slot_mut(run.schedule).schedule.change_rare(|rare| rare.pruned_until = Some(run.nominal_at));
+            self.touch(BlockId::of_schedule(run.schedule));
+        }
+    }
+
+    /// Gives a run that begins its window. If it is the first one and fails, the next one covers its time too.
     pub(in crate::state::rules) fn note_window(&mut self, id: RunId) {
+        let since = self.window_start_by_rows(&self.runs[&id]);
+        self.runs.get_mut(&id).expect("it has just begun").window_start_at = since;
         let run = &self.runs[&id];
-        let (schedule, since) = (run.schedule, run.window_start_at);
-        if self.counts_windows(run) && self.slots[&schedule].schedule.rare().covered_until.is_none() {
-            self.cover(schedule, since);
+        if self.counts_windows(run) && self.slots[&run.schedule].schedule.rare().covered_until.is_none() {
+            self.cover(run.schedule, since);
         }
     }
 

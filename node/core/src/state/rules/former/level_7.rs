@@ -2,10 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use crate::chain::When;
 use crate::chores::{Chore, Duty};
 use crate::command::FireTally;
 use crate::coverage::Window;
-use crate::ids::ScheduleId;
+use crate::ids::{ScheduleId, UnixMillis};
+use crate::run::{Ending, Run};
+use crate::schedule::Schedule;
+use crate::state::State;
+use crate::state::rules::guard::NEAR_MAX;
 use crate::state::step::Step;
 
 impl Step<'_> {
@@ -70,5 +75,29 @@ impl Step<'_> {
         for dependent in dependents.map(|it| it.id).collect::<Vec<_>>() {
             self.owe(dependent, made_up);
         }
+    }
+}
+
+impl State {
+    /// The time at which a run was released, from the rows of the schedules that it waited for.
+    pub(in crate::state::rules) fn released_by_rows(
+        &self,
+        schedule: &Schedule,
+        run: &Run,
+        wanted_at: UnixMillis,
+    ) -> UnixMillis {
+        let named = self.named_by(schedule);
+        let all =
+            named.flat_map(|(named, when)| self.with_items(named).map(move |other| (named.id, other, when)));
+        let ends = all.filter_map(|(named, other, when)| {
+            let from = schedule.awaited(run.id, named).unwrap_or(run.nominal_at).min(wanted_at);
+            let releases = |row: &&Run| match row.state.ending() {
+                Some(Ending::Succeeded) => true,
+                Some(Ending::Merged { .. }) | None => false,
+                Some(_) => when != When::Succeeded,
+            };
+            self.rows_from(other.id, from).take(NEAR_MAX).find(releases)?.state.ended_at()
+        });
+        ends.fold(wanted_at, UnixMillis::max)
     }
 }

@@ -4,6 +4,7 @@
 //! rules branch off to them with one `if`. Each `level_N` has the rules that were last in force at that level.
 
 mod first_coverage;
+mod level_5;
 mod level_6;
 mod level_7;
 mod raise;
