@@ -2,6 +2,7 @@
 
 mod accounts;
 mod changes;
+mod chores;
 mod cluster;
 mod coverage;
 mod golden;

@@ -198,3 +198,59 @@ impl State {
         named.into_iter().flatten().map(ArcStr::as_str).chain(usual)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::chain::{Chain, Link, When};
+    use crate::command::{Fire, FireGroup};
+    use crate::definition::{Declaration, OverlapPolicy, Target, Timing};
+    use crate::{Action, Command, Definition, LogPosition, Revision, ScheduleKey, UnixMillis};
+
+    /// The waiting rows and the debts of a schedule after ten instants whose upstream runs never begin. The count of
+    /// `namespace` starts at `held`, which saves making that many rows.
+    fn waiting_and_owed(level: u32, namespace: &str, held: u64) -> (usize, u64) {
+        let mut state = State::default();
+        state.usage.held.add(namespace, held);
+        let apply = |state: &mut State, now: i64, action: Action| {
+            let command = Command { now: UnixMillis(now), request: None, note: None, action };
+            state.apply(LogPosition { term: 1, index: 1 }, command).outcome.unwrap();
+        };
+        apply(&mut state, 0, Action::RaiseFeatureLevel(level));
+        let target = Target { handler: "command".into(), payload: Bytes::new() };
+        let mut up =
+            Definition::new(Declaration { bytes: Bytes::new(), former: None }, Timing::of("1"), target);
+        let links = vec![Link { schedule: "up".into(), when: When::Succeeded }];
+        let down = Definition { chain: Some(Box::new(Chain { links, follows: true })), ..up.clone() };
+        up.policies.overlap = OverlapPolicy::BufferAll { waiting_max: 100 };
+        let [up, down] = [("up", up), ("down", down)].map(|(name, definition)| {
+            let key = ScheduleKey::new("own", name);
+            let create = Action::CreateSchedule {
+                key: key.clone(),
+                uid: name.into(),
+                definition: definition.into(),
+                next_fire_at: Some(UnixMillis(1)),
+                calendars: Revision(0),
+                pause: None,
+            };
+            apply(&mut state, 0, create);
+            state.schedule_named(&key).unwrap().clone()
+        });
+        for now in 1..=10 {
+            let fires = vec![Fire::new(up.id, up.generation, Some(UnixMillis(now + 1)))];
+            apply(&mut state, now, Action::Fire(vec![FireGroup { nominal_at: UnixMillis(now), fires }]));
+        }
+        let owed = state.periods(down.id).debts().all.map_or(0, |owed| owed.count);
+        (state.active_runs(down.id).count(), owed)
+    }
+
+    #[test]
+    fn a_namespace_with_too_many_held_rows_owes_the_older_ones() {
+        assert_eq!(waiting_and_owed(8, "own", HELD_ROWS_MAX - 10), (10, 0));
+        assert_eq!(waiting_and_owed(8, "own", HELD_ROWS_MAX - 9), (3, 7));
+        assert_eq!(waiting_and_owed(8, "other", HELD_ROWS_MAX + 1), (10, 0));
+        assert_eq!(waiting_and_owed(7, "own", HELD_ROWS_MAX + 1), (10, 0));
+    }
+}

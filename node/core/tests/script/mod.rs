@@ -16,7 +16,7 @@ use std::fmt::Write as _;
 use belfry_core::change::Note;
 use belfry_core::command::{Action, Command, Outcome, RequestKey};
 use belfry_core::state::{BlockId, Record, Restoration};
-use belfry_core::{BackfillId, LogPosition, ScheduleId, State};
+use belfry_core::{BackfillId, LogPosition, RunId, ScheduleId, State};
 
 use render::{render, render_object};
 use words::{Words, at};
@@ -38,8 +38,8 @@ pub(crate) fn play(script: &str) -> String {
 }
 
 #[derive(Default)]
-struct World {
-    state: State,
+pub(crate) struct World {
+    pub(crate) state: State,
     /// The blocks on disk, as checkpoints of changed blocks after every command leave them.
     stored: BTreeMap<BlockId, Vec<Record>>,
     index: u64,
@@ -47,7 +47,32 @@ struct World {
 }
 
 impl World {
-    fn step(&mut self, line: &str) -> String {
+    /// Begins a run, and lets it end at once with a result.
+    pub(crate) fn execute(&mut self, now: u32, run: RunId, result: &str) {
+        self.step(&format!("{now} begin A #{run}.1"));
+        let token = self.state.run_state(run).unwrap().lease().unwrap().token;
+        self.step(&format!("{now} complete #{run} t{} {result}", token.0));
+    }
+
+    /// Fires all schedules that are due, and gives them their next instant.
+    pub(crate) fn fire_due(&mut self, now: u32, next: u32) {
+        let mut line = format!("{now} fire");
+        for (_, id) in self.state.due().until(at(&now.to_string())) {
+            write!(line, " {}@{now}->{next}", self.state.schedule(id).unwrap().key.name).unwrap();
+        }
+        self.step(&line);
+    }
+
+    /// The runs that may begin, of the schedules whose names start with a prefix. The longest wait comes first.
+    pub(crate) fn queue(&self, prefix: &str) -> Vec<RunId> {
+        let mut runs: Vec<_> = self.state.ready().iter().map(|id| self.state.run(id).unwrap()).collect();
+        runs.retain(|run| self.state.schedule(run.schedule).unwrap().key.name.starts_with(prefix));
+        runs.sort_by_key(|run| self.state.queued_at(run));
+        runs.iter().map(|run| run.id).collect()
+    }
+
+    /// Plays one command, and gives its results.
+    pub(crate) fn step(&mut self, line: &str) -> String {
         let words = Words::of(line);
         match words.words[0] {
             "rows" => return self.rows(words.words[1]),
