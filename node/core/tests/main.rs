@@ -7,6 +7,7 @@ mod cluster;
 mod coverage;
 mod golden;
 mod liveness;
+mod places;
 mod properties;
 mod restoration;
 mod retention;

@@ -17,7 +17,7 @@ use crate::state::step::Step;
 use crate::state::{BlockId, State};
 
 /// The waits of the rows that were just judged. A row without any is released.
-type Waits = BTreeMap<RunId, Vec<Wait>>;
+pub(super) type Waits = BTreeMap<RunId, Vec<Wait>>;
 
 impl Step<'_> {
     /// Judges the rows of a schedule that has changed. Rows that the batch has no room for wait for a chore.
@@ -146,7 +146,7 @@ impl Step<'_> {
                     .get(older)
                     .zip(waits.get(newer))
                     .is_some_and(|(older, newer)| may_merge(older, newer))
-                && !self.state.would_fall_behind(*older, &waits[older], &waits[newer])
+                && !self.state.would_fall_behind(*older, *newer, waits)
             {
                 self.merge(*older, *newer);
                 waits.remove(older);

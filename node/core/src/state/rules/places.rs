@@ -4,13 +4,16 @@
 //!   for its chain does not count.
 //! - PLACE-2: a place lasts until a run has used it. A run that is handed back keeps it. A run that is merged, expires or
 //!   is pushed out by newer ones leaves it to its successor. The time in which no run waits does not count.
-//! - PLACE-3: while the oldest row of a chain waits only for unfinished runs, no merge adds to those runs.
+//! - PLACE-3: of the rows of a chain that wait only for other schedules to get their turn, the oldest one is not merged
+//!   if that could add to its waits.
 
 use crate::chain::{Obstacle, Wait};
 use crate::command::Effect;
+use crate::coverage::Kind;
 use crate::feature::Feature;
 use crate::ids::{RunId, ScheduleId, UnixMillis};
 use crate::run::Run;
+use crate::state::rules::judgements::Waits;
 use crate::state::step::Step;
 use crate::state::{BlockId, State};
 
@@ -45,12 +48,36 @@ impl State {
     ///
     /// Items or schedules that take turns are never all done with the newest instant. A row that moved on to each new
     /// instant would wait for ever. A wait for an item says nothing of the other items.
-    pub(super) fn would_fall_behind(&self, id: RunId, waits: &[Wait], newer: &[Wait]) -> bool {
+    pub(super) fn would_fall_behind(&self, older: RunId, newer: RunId, judged: &Waits) -> bool {
+        if !self.has(Feature::Places) {
+            return false;
+        }
         let is_for_item = |wait: &Wait| self.slots[&wait.schedule].schedule.item().is_some();
-        self.has(Feature::Places)
-            && waits.iter().all(|wait| matches!(wait.obstacle, Obstacle::Open(_)))
-            && (newer.len() > waits.len() || waits.iter().any(is_for_item))
-            && self.slots[&self.runs[&id].schedule].lanes().waiting.first() == Some(&id)
+        let may_add = judged[&newer].len() > judged[&older].len() || judged[&older].iter().any(is_for_item);
+        let gets_its_turn = |id: &RunId| match judged.get(id) {
+            Some(waits) => waits.iter().all(|wait| self.ends_in_turn(wait)),
+            // An earlier batch has judged it.
+            None => self.waits_of(&self.runs[id]).iter().all(|wait| self.ends_in_turn(wait)),
+        };
+        let lanes = self.slots[&self.runs[&older].schedule].lanes();
+        let mut before = lanes.waiting.iter().take_while(|id| **id != older);
+        may_add && gets_its_turn(&older) && !before.any(gets_its_turn)
+    }
+
+    /// Reports whether a wait ends once the awaited schedule gets its turn, with no repair by a person.
+    ///
+    /// Under a lenient link that holds for a run that never began, too: if the run of 10:00 has expired in a queue, the
+    /// success of 10:03 releases the row of 10:00.
+    fn ends_in_turn(&self, wait: &Wait) -> bool {
+        let other = &self.slots[&wait.schedule].schedule;
+        match wait.obstacle {
+            Obstacle::Open(run) => other.pause.is_none() || self.is_running(run),
+            Obstacle::Debt { is_lenient, .. } => {
+                let debt = other.coverage().and_then(|coverage| coverage.stretch_at(wait.at));
+                is_lenient && other.pause.is_none() && debt.is_some_and(|debt| debt.kind == Kind::Missed)
+            }
+            Obstacle::NoRow | Obstacle::Backfill | Obstacle::Unknown => false,
+        }
     }
 
     /// Gives the place of a row to the newer one that it merges into (PLACE-2).
