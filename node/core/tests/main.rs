@@ -6,6 +6,7 @@ mod chores;
 mod cluster;
 mod coverage;
 mod golden;
+mod items;
 mod liveness;
 mod places;
 mod properties;

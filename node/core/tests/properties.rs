@@ -562,7 +562,9 @@ proptest! {
             index += 1;
             let (at, mut replica) = (LogPosition { term: 1, index }, restarted(state));
             let command = Command { now, request: None, note: None, action };
-            assert_eq!(state.apply(at, command.clone()), replica.apply(at, command));
+            let applied = state.apply(at, command.clone());
+            assert!(applied.outcome.is_ok() || applied.changes == Changes::default(), "{applied:?}");
+            assert_eq!(applied, replica.apply(at, command));
             assert_eq!((state.digest(), state.ready()), (replica.digest(), replica.ready()));
             assert_eq!(state.violations(), []);
         };

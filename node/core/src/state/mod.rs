@@ -148,6 +148,9 @@ impl State {
         if has_changed && step.state.has(Feature::RestoreOrigin) {
             step.state.totals_mut().dated_at = Some(step.now);
         }
+        if let Some(error) = step.left_out {
+            outcome = Err(error);
+        }
         Applied { outcome, effects: step.effects, changes: step.changes, noted: step.noted }
     }
 

@@ -11,7 +11,7 @@ use arcstr::ArcStr;
 
 use crate::change::Change;
 use crate::chores::Chore;
-use crate::command::{Changes, DeletedSchedule, Effect, ScheduleChange};
+use crate::command::{Changes, DeletedSchedule, Effect, Rejection, ScheduleChange};
 use crate::definition::Definition;
 use crate::ids::{LogPosition, Revision, RunId, ScheduleId, UnixMillis};
 use crate::run::{IllegalTransition, Run, RunEvent};
@@ -42,6 +42,8 @@ pub(super) struct Step<'a> {
     /// Schedules that deleted themselves. They are forgotten at the end, because the rules may still read
     /// them.
     pub(super) leaving: Vec<ScheduleId>,
+    /// The error about the first item that the command has left out (EACH-1).
+    pub(super) left_out: Option<Rejection>,
     /// The two definitions that were compared last. All items of a schedule have the same two, which may be large.
     compared: Option<([Arc<Definition>; 2], Edit)>,
 }
@@ -69,6 +71,7 @@ impl<'a> Step<'a> {
             budget: usize::MAX,
             firing_at: None,
             leaving: Vec::new(),
+            left_out: None,
             compared: None,
         }
     }

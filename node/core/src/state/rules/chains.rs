@@ -258,7 +258,7 @@ impl State {
             if let Action::CreateBackfill { request, .. } = action {
                 self.backfill_possible(id, request.mode, request.from_at, request.until_at)?;
             } else if let Action::TriggerSchedule { params, .. } = action {
-                self.may_trigger(id, TriggerOverlap::Wait)?;
+                self.has_room_for_trigger(id, TriggerOverlap::Wait)?;
                 given.clone_from(params);
                 given.retain(|name, _| definition.params.iter().any(|param| param.name == *name));
             }

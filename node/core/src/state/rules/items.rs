@@ -31,6 +31,8 @@ const OTHER_KIND: &str =
 const TOO_MANY: &str = "has more items than its namespace has room for: each counts as a schedule, so list fewer or raise schedules_max";
 const NOT_DOWNSTREAM: &str =
     "has items, which --downstream cannot take along: leave the flag out, and name each schedule in turn";
+const LEFT_OUT: &str =
+    "was left out of a change that the rest of its schedule has taken: this is a bug, please report it";
 const BOTH_HAVE_ITEMS: &str =
     "has items, and cannot run after a schedule with items: put a schedule without items between them";
 
@@ -156,36 +158,26 @@ impl Step<'_> {
         Ok(Outcome::Dismissed { schedule, count: count.sum() })
     }
 
-    /// Checks the conditions of an action for one schedule of a group.
+    /// Asks the rule of an action whether one schedule of a group can take it.
     fn may_act(&self, id: ScheduleId, action: &Action) -> Result<(), Rejection> {
-        let Schedule { key, definition, pause, .. } = &self.state.slots[&id].schedule;
-        let pause = pause.as_ref();
+        let is_paused = self.state.slots[&id].schedule.pause.is_some();
         match action {
             Action::DeleteSchedule { .. } => self.may_end_timing(id),
             Action::PauseSchedule { reason, actor, until, .. } => {
-                if pause.is_some_and(|former| !former.holds(self.now)) {
-                    self.caught_up(id)?;
-                }
                 let hold =
                     Hold { reason: reason.clone(), actor: actor.clone(), since: self.now, until: *until };
-                self.state.pause_with(id, hold).map(drop)
+                self.may_pause(id, hold).map(drop)
             }
-            Action::ResumeSchedule { reason, missed, .. } if pause.is_some() => {
-                if self.state.pause_without(id, reason.as_deref(), *missed, self.now)?.is_some() {
-                    return Ok(());
-                }
+            Action::ResumeSchedule { reason, missed, .. } if is_paused => {
+                self.may_resume(id, reason.as_deref(), *missed)?;
+                // A group assumes that each item has something to make up for.
                 if *missed != ResumeMissed::Skip {
-                    have_defaults(&key.declared(), definition)?;
+                    self.may_make_up(id, matches!(missed, ResumeMissed::FireAll { .. }))?;
                 }
-                if matches!(missed, ResumeMissed::FireAll { .. }) {
-                    self.state.no_backfill_is_open(id)?;
-                }
-                self.caught_up(id)
+                Ok(())
             }
             Action::TriggerSchedule { overlap, params, .. } => {
-                Values::resolve(&definition.params, params)
-                    .map_err(|error| Rejection::Params { key: key.declared(), error })?;
-                self.state.may_trigger(id, *overlap)
+                self.state.may_trigger(id, params, *overlap).map(drop)
             }
             _other => Ok(()),
         }
@@ -210,7 +202,9 @@ impl Step<'_> {
             *key = self.state.slots[id].schedule.key.clone();
             expected.into_iter().for_each(|expected| *expected = None);
             let outcome = self.act_alone(action);
-            debug_assert!(outcome.is_ok(), "EACH-1: item {id} was checked, and refuses with {outcome:?}");
+            if outcome.is_err() {
+                self.leave_out(self.state.slots[id].schedule.key.clone());
+            }
             outcome.ok()
         };
         items.iter().filter_map(act).collect()
@@ -228,16 +222,24 @@ impl Step<'_> {
         // The clock may be behind the last instant of the group, and followers would wait for the item's row of it.
         let now = self.now;
         self.now = now.max(watermark);
-        let made = self.create_schedule(key, uid, definition, next_fire_at, timed_with, pause);
+        let made = self.create_schedule(key.clone(), uid, definition, next_fire_at, timed_with, pause);
         self.now = now;
-        debug_assert!(made.is_ok(), "EACH-1: item {item} was checked, and is refused with {made:?}");
-        if made.is_ok() {
-            let schedule = &mut self.state.slot_mut(id).schedule;
-            schedule.generation = generation;
-            if !occurrences.is_empty() {
-                schedule.change_rare(|rare| rare.occurrences = occurrences);
-            }
+        if made.is_err() {
+            return self.leave_out(key);
         }
+        let schedule = &mut self.state.slot_mut(id).schedule;
+        schedule.generation = generation;
+        if !occurrences.is_empty() {
+            schedule.change_rare(|rare| rare.occurrences = occurrences);
+        }
+    }
+
+    /// Notes an item that has passed its checks and then refused. Only a bug causes that.
+    ///
+    /// The group has changed by then, and a panic would end every node at each start. So the other items go on, and the
+    /// proposer gets an error in the place of the outcome.
+    fn leave_out(&mut self, key: ScheduleKey) {
+        self.left_out.get_or_insert(Rejection::Items { key, why: LEFT_OUT });
     }
 
     /// Removes an item from a group that stays. Its waiting rows get the reason. An executor leaves at least one such row.

@@ -26,6 +26,15 @@ impl Step<'_> {
         hold: Hold,
     ) -> Result<Outcome, Rejection> {
         let id = self.state.find_at(&key, expected)?;
+        let pause = self.may_pause(id, hold)?;
+        self.set_pause(id, Some(pause));
+        self.schedule_mut(id);
+        self.settle(id);
+        Ok(self.state.schedule_outcome(id))
+    }
+
+    /// Refuses a hold that a schedule cannot take now. Gives its pause with the hold.
+    pub(super) fn may_pause(&self, id: ScheduleId, hold: Hold) -> Result<Pause, Rejection> {
         if hold.until.is_some_and(|until| until <= self.now) {
             return Err(Rejection::Malformed { why: "the pause ends before it begins" });
         }
@@ -33,11 +42,7 @@ impl Step<'_> {
             // The instants inside the former pause must have their SKIPPED rows before another one begins.
             self.caught_up(id)?;
         }
-        let pause = self.state.pause_with(id, hold)?;
-        self.set_pause(id, Some(pause));
-        self.schedule_mut(id);
-        self.settle(id);
-        Ok(self.state.schedule_outcome(id))
+        self.state.pause_with(id, hold)
     }
 
     pub(super) fn resume_schedule(
@@ -52,7 +57,7 @@ impl Step<'_> {
         let Some(pause) = self.state.slots[&id].schedule.pause.clone() else {
             return Ok(self.state.schedule_outcome(id));
         };
-        if let Some(left) = self.state.pause_without(id, reason, missed, self.now)? {
+        if let Some(left) = self.may_resume(id, reason, missed)? {
             if left.holds_at(self.now) != pause.holds_at(self.now) {
                 self.set_pause(id, Some(left.clone()));
                 if pause.is_automatic() && !left.is_automatic() {
@@ -62,8 +67,6 @@ impl Step<'_> {
             }
             return Ok(self.state.schedule_outcome(id));
         }
-        // The instants inside the pause must have their SKIPPED rows before it ends.
-        self.caught_up(id)?;
         if self.state.has(Feature::Coverage) {
             self.resume(id, &pause, missed, actor)?;
         } else {
@@ -72,6 +75,31 @@ impl Step<'_> {
         self.schedule_mut(id);
         self.settle(id);
         Ok(self.state.schedule_outcome(id))
+    }
+
+    /// Refuses a resume that a paused schedule cannot take now. Gives the pause that its other holds leave.
+    pub(super) fn may_resume(
+        &self,
+        id: ScheduleId,
+        reason: Option<&str>,
+        missed: ResumeMissed,
+    ) -> Result<Option<Pause>, Rejection> {
+        let left = self.state.pause_without(id, reason, missed, self.now)?;
+        if left.is_none() {
+            // The instants inside the pause must have their SKIPPED rows before it ends.
+            self.caught_up(id)?;
+        }
+        Ok(left)
+    }
+
+    /// Refuses to make up for a pause. The runs get no values from a caller, and a schedule has one backfill at a time.
+    pub(super) fn may_make_up(&self, id: ScheduleId, by_backfill: bool) -> Result<(), Rejection> {
+        let schedule = &self.state.slots[&id].schedule;
+        have_defaults(&schedule.key.declared(), &schedule.definition)?;
+        if by_backfill {
+            self.state.no_backfill_is_open(id)?;
+        }
+        Ok(())
     }
 
     /// Ends a pause. To make up for it, its periods become debts. So those that get no run stay owed.
@@ -88,26 +116,26 @@ impl Step<'_> {
         let wanted: Vec<_> =
             self.state.periods(id).ending_in(inside).filter(|span| is_wanted(span.kind)).collect();
         let paused = || wanted.iter().filter(|span| span.kind == Kind::Paused);
-        if paused().next().is_some() {
-            let schedule = &self.state.slots[&id].schedule;
-            have_defaults(&schedule.key, &schedule.definition)?;
-        }
-        if let ResumeMissed::FireAll { from_at, expected } = missed {
-            let newest =
-                paused().flat_map(|span| span.periods()).rev().take_while(|period| period.end >= from_at);
-            let oldest = newest.zip(1..=expected).last();
-            if let Some((oldest, expected)) = oldest {
-                // A schedule has one backfill at a time. If this one is refused, the pause stays.
-                self.state.no_backfill_is_open(id)?;
-                let (mode, scope) =
-                    (BackfillMode::Missing, BackfillScope { owed_only: true, ..Default::default() });
-                let (from_at, until_at) = (oldest.end, self.state.slots[&id].schedule.handed_until.next());
-                let (reason, actor) = (format!("resumed from: {}", pause.reason).into(), actor.clone());
-                self.add_backfill(
-                    id,
-                    BackfillRequest { from_at, until_at, mode, scope, expected, actor, reason },
-                );
+        let backfill = match missed {
+            ResumeMissed::FireAll { from_at, expected } => {
+                let newest =
+                    paused().flat_map(|span| span.periods()).rev().take_while(|period| period.end >= from_at);
+                newest.zip(1..=expected).last()
             }
+            ResumeMissed::Skip | ResumeMissed::Coalesce => None,
+        };
+        if paused().next().is_some() {
+            self.may_make_up(id, backfill.is_some())?;
+        }
+        if let Some((oldest, expected)) = backfill {
+            let (mode, scope) =
+                (BackfillMode::Missing, BackfillScope { owed_only: true, ..Default::default() });
+            let (from_at, until_at) = (oldest.end, self.state.slots[&id].schedule.handed_until.next());
+            let (reason, actor) = (format!("resumed from: {}", pause.reason).into(), actor.clone());
+            self.add_backfill(
+                id,
+                BackfillRequest { from_at, until_at, mode, scope, expected, actor, reason },
+            );
         }
         self.set_pause(id, None);
         // Periods that another run holds are wanted, too: that run may end without serving them.

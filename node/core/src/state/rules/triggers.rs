@@ -24,10 +24,7 @@ impl Step<'_> {
         overlap: TriggerOverlap,
     ) -> Result<Outcome, Rejection> {
         let schedule = self.state.find(&key)?;
-        let slot = &self.state.slots[&schedule];
-        let params = Values::resolve(&slot.schedule.definition.params, params)
-            .map_err(|error| Rejection::Params { key: key.clone(), error })?;
-        self.state.may_trigger(schedule, overlap)?;
+        let params = self.state.may_trigger(schedule, params, overlap)?;
         let id = self.add_manual(self.now, schedule, Trigger::Manual, actor, params);
         self.state.runs.get_mut(&id).expect("it was just added").beside = overlap == TriggerOverlap::Allow;
         self.take_unsent_period(id);
@@ -57,8 +54,26 @@ impl Step<'_> {
 }
 
 impl State {
+    /// Refuses a trigger that a schedule cannot take now. Gives the values of its run.
+    pub(super) fn may_trigger(
+        &self,
+        id: ScheduleId,
+        params: &BTreeMap<String, String>,
+        overlap: TriggerOverlap,
+    ) -> Result<Values, Rejection> {
+        let schedule = &self.slots[&id].schedule;
+        let values = Values::resolve(&schedule.definition.params, params)
+            .map_err(|error| Rejection::Params { key: schedule.key.declared(), error })?;
+        self.has_room_for_trigger(id, overlap)?;
+        Ok(values)
+    }
+
     /// Refuses a trigger for which a schedule has no room.
-    pub(super) fn may_trigger(&self, id: ScheduleId, overlap: TriggerOverlap) -> Result<(), Rejection> {
+    pub(super) fn has_room_for_trigger(
+        &self,
+        id: ScheduleId,
+        overlap: TriggerOverlap,
+    ) -> Result<(), Rejection> {
         let slot = &self.slots[&id];
         let (key, waiting) = (|| slot.schedule.key.clone(), slot.lanes().manual.len());
         if waiting >= MANUAL_WAITING_MAX {
