@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::dispatch::{Dispatch, Executor, Rate, ReadyRun, SessionId, Told};
 use super::frozen::Frozen;
 use super::ledger::{
-    Ledgered, Needs, all_limits, freeze_of, namespace_limits, pool_limits, ready_run, recent_starts,
+    Ledgered, Needs, all_limits, blockers, freeze_of, namespace_limits, pool_limits, ready_run, recent_starts,
 };
 use super::reconcile::{self, Reconcile};
 use super::rolling::Rolling;
@@ -119,7 +119,7 @@ pub(super) async fn run(
             _ = reporting.tick() => {
                 dispatching.thaw();
                 dispatching.forget_dead();
-                dispatching.find_lost();
+                dispatching.review_ready();
                 dispatching.report(&report);
             }
         }
@@ -375,12 +375,16 @@ impl DispatchLoop {
         }
     }
 
-    /// Offers ready runs again that the dispatcher has lost.
-    fn find_lost(&mut self) {
+    /// Offers ready runs again that the dispatcher has lost, and promotes those that hold up their schedules.
+    fn review_ready(&mut self) {
         let now = Instant::now();
         let Some(from) = self.reconcile.cursor(now) else { return };
         let ready: Vec<_> =
             self.shared.replica.read(|state| state.ready().range(from..).take(reconcile::SLICE).collect());
+        if self.dispatch.budget_left(now) > 0 {
+            let blockers = self.shared.replica.read(|state| blockers(state, &self.dispatch, &ready));
+            self.dispatch.promote(&blockers);
+        }
         let knows =
             |id| self.dispatch.knows(id) || self.frozen.contains(id) || self.rolling.borrow().is_parked(id);
         let lost = self.reconcile.look(&ready, knows, now, self.shared.limits.offer_timeout);

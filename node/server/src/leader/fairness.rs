@@ -17,7 +17,7 @@ use proptest::prelude::*;
 use tokio::time::Instant;
 
 use super::dispatch::{Dispatch, Executor, Rate, SessionId};
-use super::ledger::{Ledgered, Needs, all_limits, namespace_limits, pool_limits, ready_run};
+use super::ledger::{Ledgered, Needs, all_limits, blockers, namespace_limits, pool_limits, ready_run};
 use super::rolling::Rolling;
 use crate::codec::testing::{defined, every, schedule};
 use crate::codec::{decode_block, encode_block};
@@ -152,6 +152,7 @@ impl World {
         }
         let ready = offered.into_iter().filter_map(|run| ready_run(state, self.now, run, &mut needs));
         dispatch.offer_all(ready.collect(), Instant::now());
+        dispatch.promote(&blockers(state, dispatch, &state.ready().iter().collect::<Vec<_>>()));
         let timings = Timings::default();
         let ledger = Ledgered::new(state, &timings, self.now, &self.rolling);
         dispatch.assign(Instant::now(), usize::MAX, &ledger, |_| usize::MAX)
@@ -310,6 +311,50 @@ proptest! {
             prop_assert!(names.iter().all(|name| rounds.contains(name)), "{:?} in {:?}", rounds, world.starts);
         }
     }
+}
+
+/// Two schedules keep the only slot busy. The schedule `held` must start in each round nevertheless.
+fn check_rounds_of_held(mut world: World) {
+    world.starts.clear();
+    world.pass(40, 2);
+    assert!(world.starts.len() >= 18);
+    for rounds in world.starts.windows(6) {
+        assert!(rounds.iter().any(|name| name == "held"), "{:?}", world.starts);
+    }
+}
+
+#[test]
+fn due_2_a_repeat_does_not_starve_its_schedule() {
+    let mut world = World::new(1, 1);
+    for name in ["held", "one", "two"] {
+        world.create("default", name, |_| ());
+    }
+    world.pass(1, 2);
+    let attempt = world.running.remove(0);
+    world.end(&attempt, AttemptResult::Failed);
+    world.apply(Action::RepeatRun {
+        run: attempt.run,
+        actor: "ann".into(),
+        reason: "again".into(),
+        unless_served: true,
+    });
+    check_rounds_of_held(world);
+}
+
+#[test]
+fn due_2_a_buffered_catch_up_run_does_not_starve_its_schedule() {
+    let mut world = World::new(1, 1);
+    world.create("default", "held", |it| {
+        it.policies.as_mut().unwrap().overlap_policy = pb::OverlapPolicy::BufferAll.into()
+    });
+    let (nominal_at, id) = world.state.due().all().next().unwrap();
+    world.now = world.now.plus(600 * SECOND);
+    let fire = Fire::new(id, world.state.schedule(id).unwrap().generation, Some(world.now.plus(SECOND)));
+    world.apply(Action::Fire(vec![FireGroup { nominal_at, fires: vec![fire] }]));
+    for name in ["one", "two"] {
+        world.create("default", name, |_| ());
+    }
+    check_rounds_of_held(world);
 }
 
 #[test]

@@ -16,7 +16,9 @@ use belfry_core::{Definition, Effect, Run, RunId, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use tokio::time::Instant;
 
-use super::dispatch::{Class, Extras, Ledger, NamespaceLimits, Need, PoolLimits, Priority, Rate, ReadyRun};
+use super::dispatch::{
+    Class, Dispatch, Extras, Ledger, NamespaceLimits, Need, PoolLimits, Priority, Rate, ReadyRun,
+};
 use super::rolling::Rolling;
 use crate::freeze::Freeze;
 use crate::names::RunIds;
@@ -232,6 +234,14 @@ pub(super) fn ready_run(state: &State, now: UnixMillis, id: RunId, needs: &mut N
         // Add a millisecond: the ledger refuses a begin that comes too early.
         not_before: (!wait.is_zero()).then(|| Instant::now() + wait + Duration::from_millis(1)),
     })
+}
+
+/// The ready runs that yield to on-time runs, and hold up their own schedules meanwhile.
+pub(super) fn blockers(state: &State, dispatch: &Dispatch, ready: &[RunId]) -> Vec<RunId> {
+    let blocks = |id: &RunId| {
+        dispatch.is_outranked(*id) && state.run(*id).is_some_and(|run| state.holds_up_timing(run))
+    };
+    ready.iter().copied().filter(blocks).collect()
 }
 
 /// The offer of a run to an executor. `ids` writes the names of runs that are granted together.

@@ -217,6 +217,24 @@ impl State {
             || (is_due && is_by_hand && self.waits_elsewhere(run) && self.waits_of(run).is_empty())
     }
 
+    /// Reports whether the timing of a schedule cannot go on until this ready run has had its turn.
+    ///
+    /// A repeat that is made at 10:20 goes before the row of 11:00, so it holds up an hourly schedule from then on. The
+    /// timing passes a backlog and a backfill, unless their run is between two attempts.
+    pub fn holds_up_timing(&self, run: &Run) -> bool {
+        let slot = &self.slots[&run.schedule];
+        let lanes = slot.lanes();
+        let is_ahead = lanes.manual.contains(&run.id) || lanes.open.contains(&run.id);
+        let has_had_instant = slot.schedule.watermark > run.created_at;
+        if slot.schedule.pause.is_some() {
+            false
+        } else if is_ahead {
+            has_had_instant || !lanes.waiting.is_empty()
+        } else {
+            has_had_instant && lanes.waiting.contains(&run.id)
+        }
+    }
+
     /// Number of runs that were triggered to run beside the others. They take no place from them.
     pub(super) fn count_beside(&self, open: &RunSet) -> usize {
         open.iter().filter(|id| self.runs[*id].beside).count()

@@ -316,6 +316,7 @@ impl Dispatch {
         let grants = &mut round.grants[at].1;
         let message = self.offers.begun(number);
         let (mut given, mut dropped) = (0, 0);
+        let mut demoted = Vec::new();
         while given < max
             && let Some((rank, id)) = lane.queue.first()
         {
@@ -336,8 +337,17 @@ impl Dispatch {
                 break;
             }
             lane.queue.pop();
-            desk.bytes += weight;
             let run = self.runs.get_mut(&id).expect("what waits in a lane is known");
+            if run.promoted_from.is_some() {
+                // PROMOTE-1.
+                if self.budget.left(round.now) == 0 {
+                    demoted.extend(self.runs.remove(&id).map(|known| (id, known)));
+                    dropped += 1;
+                    continue;
+                }
+                self.budget.draw(round.now, 1);
+            }
+            desk.bytes += weight;
             run.stage = Stage::Offered(number);
             executor.take(id, handler);
             message.add(id);
@@ -357,6 +367,9 @@ impl Dispatch {
         round.left -= given;
         self.lanes.served(lane_id, given, alone);
         self.lanes.popped(lane_id, given + dropped);
+        for (id, known) in demoted {
+            self.learn(known.as_ready(id, self.lanes.lanes.key(lane_id)), known.returns, None);
+        }
         self.lanes.release(lane_id, dropped);
         given
     }

@@ -7,6 +7,7 @@
 //! - DISPATCH-2: an executor never has more offers and runs than it gave credit for, nor more of a
 //!   handler than that handler has slots.
 //! - DISPATCH-3: within a pool, on-time runs go before catch-up runs, and catch-up runs before backfill runs.
+//!   A run that holds up its schedule's timing counts as on time ([`promotion`]).
 //! - DISPATCH-4: among runs of equal class and namespace, the greater priority goes first, then the
 //!   longer wait. Waiting makes up for priority ([`AGING_STEP`](ready::AGING_STEP)), so that no run starves.
 //!   The wait comes from the ledger (PLACE-1). On-time runs of different pools take the slots of their namespace in this order.
@@ -38,6 +39,7 @@ mod executor;
 mod lanes;
 mod limits;
 mod offers;
+mod promotion;
 mod queue;
 mod ready;
 mod slab;
@@ -112,6 +114,8 @@ struct Known {
     /// The age of the run counts from here, even after it came back.
     since: UnixMillis,
     stage: Stage,
+    /// The class of a run that was promoted.
+    promoted_from: Option<Class>,
 }
 
 /// The stage of a run on its way to an executor.
@@ -226,7 +230,7 @@ impl Dispatch {
         };
         let lane_id = self.lanes.lane(LaneKey { need, namespace, class });
         let stage = until.map_or(Stage::Queued, |until| Stage::Delayed { until });
-        entry.insert(Known { lane: lane_id, priority, returns, since, stage });
+        entry.insert(Known { lane: lane_id, priority, returns, since, stage, promoted_from: None });
         let lane = &mut self.lanes.lanes[lane_id];
         lane.runs += 1;
         self.lanes.pools[lane.pool].waiting[class as usize] += 1;

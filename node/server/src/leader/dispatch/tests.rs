@@ -117,6 +117,19 @@ fn dispatch_2_credit_bounds_what_is_offered() {
 }
 
 #[test]
+fn promote_1_promoted_runs_keep_to_the_budget_and_hold_up_no_other() {
+    let now = Instant::now();
+    let mut dispatch = with_executors(&[10]);
+    (1..=5).for_each(|id| dispatch.offer(with_class(Class::CatchUp, id), now));
+    dispatch.offer(run(6), now);
+    dispatch.promote(&[1, 2, 3, 4, 5].map(RunId));
+    assert_eq!(given(&mut dispatch, now), [1, 2, 3, 6]);
+    assert_eq!(dispatch.next_wake(10 * SECOND), Some(now + SECOND));
+    assert_eq!(given(&mut dispatch, now + SECOND), [4, 5]);
+    assert_eq!(dispatch.backlog(), 0);
+}
+
+#[test]
 fn dispatch_3_on_time_goes_before_catch_up() {
     let now = Instant::now();
     let mut dispatch = with_executors(&[2]);

@@ -1,0 +1,44 @@
+//! Lets a catch-up run or a repeat wait among the on-time runs, in place of the on-time run that it holds up.
+//!
+//! In a pool that stays full, its own class never gets a slot, and its schedule would never run again (DUE-2).
+//!
+//! - PROMOTE-1: a promoted run still needs the catch-up budget (CATCH-1). If that is used up at its turn, the run returns to
+//!   its class, so that it holds up no other schedule.
+
+use belfry_core::RunId;
+
+use super::lanes::LaneKey;
+use super::{Class, Dispatch, Known, ReadyRun, Stage};
+
+impl Dispatch {
+    /// True if a run is queued in a class that yields to on-time runs.
+    pub(crate) fn is_outranked(&self, id: RunId) -> bool {
+        let Some(known) = self.runs.get(&id) else { return false };
+        matches!(known.stage, Stage::Queued) && self.lanes.lanes[known.lane].class.is_recovery()
+    }
+
+    /// Moves runs that [are outranked](Self::is_outranked) to the on-time runs. They keep their age.
+    pub(crate) fn promote(&mut self, ids: &[RunId]) {
+        let runs: Vec<_> = ids.iter().map(|id| self.as_ready(*id)).collect();
+        self.forget(&ids.iter().copied().collect());
+        for run in runs {
+            let (id, class) = (run.id, run.class);
+            self.learn(ReadyRun { class: Class::OnTime, ..run }, 0, None);
+            self.runs.get_mut(&id).expect("it was just added").promoted_from = Some(class);
+        }
+    }
+
+    fn as_ready(&self, id: RunId) -> ReadyRun {
+        let known = self.runs.get(&id).expect("callers name runs that are queued");
+        known.as_ready(id, self.lanes.lanes.key(known.lane))
+    }
+}
+
+impl Known {
+    /// The run as it came, in its own class.
+    pub(super) fn as_ready(&self, id: RunId, lane: &LaneKey) -> ReadyRun {
+        let LaneKey { need, namespace, class } = lane.clone();
+        let class = self.promoted_from.unwrap_or(class);
+        ReadyRun { id, need, namespace, class, priority: self.priority, since: self.since, not_before: None }
+    }
+}
