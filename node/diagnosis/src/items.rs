@@ -12,6 +12,9 @@ use crate::{names, steps};
 /// Items that a summary names for each state.
 const NAMED_MAX: usize = 5;
 
+/// The reason why executors are [kept off](kept_off) a roster.
+pub(crate) const IS_FULL: &str = "the roster or the namespace (schedules_max, or its bytes) is full";
+
 /// The state of an item, the most urgent first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Standing {
@@ -113,6 +116,22 @@ pub fn serves(group: &Schedule, with_labels: bool) -> impl Fn(&pb::ExecutorStatu
     move |executor| executor.refusal.is_empty() && crate::now::fits(executor, &need, &group.key.namespace)
 }
 
+/// The connected executors that would join the roster of a group if a limit did not keep them off. `None` if there are none.
+pub fn kept_off(
+    state: &State,
+    group: &Schedule,
+    executors: &[pb::ExecutorStatus],
+    quota: Quota,
+) -> Option<String> {
+    if state.places_on_roster(group, quota) > 0 {
+        return None;
+    }
+    let serves = serves(group, true);
+    let names = executors.iter().filter(|executor| serves(executor)).filter_map(roster_name);
+    let names = listed(names.filter(|name| state.schedule_named(&group.key.with_item(name)).is_none()));
+    (!names.is_empty()).then_some(names)
+}
+
 /// A warning about the connected executors that fit a group and cannot join its roster.
 pub fn left_out(
     state: &State,
@@ -120,16 +139,15 @@ pub fn left_out(
     executors: &[pb::ExecutorStatus],
     quota: Quota,
 ) -> Option<String> {
-    let (serves, is_full) = (serves(group, true), state.places_on_roster(group, quota) == 0);
-    let is_out = |executor: &&pb::ExecutorStatus| match roster_name(executor) {
-        Some(name) => is_full && state.schedule_named(&group.key.with_item(name)).is_none(),
-        None => true,
-    };
-    let out = executors.iter().filter(|executor| serves(executor)).filter(is_out);
-    let names = listed(out.map(|executor| &*executor.display_name));
-    let why = match is_full {
-        true => "the roster or the namespace (schedules_max, or its bytes) is full",
-        false => "they need this release, and a --name of letters, digits, `-`, `_` and `.`",
+    let (names, why) = match kept_off(state, group, executors, quota) {
+        Some(names) => (names, IS_FULL),
+        None => {
+            let serves = serves(group, true);
+            let nameless =
+                executors.iter().filter(|executor| serves(executor) && roster_name(executor).is_none());
+            let names = listed(nameless.map(|executor| &*executor.display_name));
+            (names, "they need this release, and a --name of letters, digits, `-`, `_` and `.`")
+        }
     };
     (!names.is_empty()).then(|| format!("these executors match, but are not on the roster: {names}; {why}"))
 }

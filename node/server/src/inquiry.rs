@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use belfry_core::channel::Channel;
 use belfry_core::object::Object;
+use belfry_core::quota::Quota;
 use belfry_core::{Run, RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
 use belfry_diagnosis::items;
 use belfry_diagnosis::now::{
@@ -19,6 +20,7 @@ use belfry_diagnosis::now::{
 };
 use belfry_diagnosis::range::ROW_GRACE;
 use belfry_internal::ChannelMemoryHead;
+use belfry_proto::v1 as pb;
 use prost::Message as _;
 
 use crate::clock::GuardedClock;
@@ -53,6 +55,7 @@ pub struct Inquiry {
     pub(crate) leader: Arc<Leader>,
     pub(crate) board: Board,
     pub(crate) guarded: Arc<GuardedClock>,
+    pub(crate) quota: Quota,
 }
 
 /// The schedules that a question is about.
@@ -100,6 +103,7 @@ impl Inquiry {
         let (unsettled, is_whole) = self.unsettled(question);
         let is_partial = !is_whole || suspects.len() >= LOOKED_AT_MAX;
         let suspects = self.suspects(question, suspects);
+        let executors = self.leader.known_executors();
         Facts {
             now: question.now,
             is_led: !matches!(leadership, Leadership::Follower { leader: None }),
@@ -107,7 +111,8 @@ impl Inquiry {
             is_partial,
             is_behind: self.replica.read(|state| is_behind(state, question)),
             nodes: self.nodes(),
-            executors: self.leader.known_executors(),
+            kept_off: self.kept_off(question, executors.as_deref().unwrap_or_default()),
+            executors,
             groups: self.groups(&suspects),
             suspects,
             unsettled,
@@ -244,6 +249,25 @@ impl Inquiry {
             Some((names::schedule_name(&key), counts.summary))
         };
         keys.into_iter().filter_map(summary).collect()
+    }
+
+    /// The executors that a limit keeps off each roster in question. Each roster takes a lock of its own.
+    fn kept_off(
+        &self,
+        question: &Question<'_>,
+        executors: &[pb::ExecutorStatus],
+    ) -> BTreeMap<String, String> {
+        let counts = |it: &&Schedule| {
+            it.definition.has_roster() && it.pause.is_none() && !it.is_deleted() && (question.is_about)(it)
+        };
+        let rosters: Vec<_> =
+            self.replica.read(|state| state.groups().filter(counts).map(|it| it.id).collect());
+        let of_roster = |state: &State, id| {
+            let group = state.schedule(id)?;
+            let names = items::kept_off(state, group, executors, self.quota)?;
+            Some((names::schedule_name(&group.key), names))
+        };
+        rosters.into_iter().filter_map(|id| self.replica.read(|state| of_roster(state, id))).collect()
     }
 
     /// For each schedule, the oldest running attempt whose work has not begun, with its obstacle.

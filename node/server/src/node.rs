@@ -357,6 +357,7 @@ impl Node {
             leader: leader.clone(),
             board: board.clone(),
             guarded: clock.clone(),
+            quota: config.quota(),
         };
         let notifier = Notifier::new(config, inquiry.clone(), clock.clone(), keyring.clone());
         let parts = api::ApiParts {

@@ -46,6 +46,8 @@ pub struct Facts {
     pub suspects: Vec<Suspect>,
     /// The summary of the items of each group with a suspect, by its resource name.
     pub groups: BTreeMap<String, String>,
+    /// The executors that a limit keeps off the roster of each group, by its resource name.
+    pub kept_off: BTreeMap<String, String>,
     /// The runs with an unknown outcome.
     pub unsettled: Vec<Unsettled>,
     /// The channels whose last message was not delivered.

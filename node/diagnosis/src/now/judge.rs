@@ -86,6 +86,11 @@ pub(super) enum Why {
     CannotStart {
         schedule: String,
     },
+    /// A limit keeps these executors off the roster of a schedule.
+    KeptOff {
+        schedule: String,
+        executors: String,
+    },
     /// A limit of this pool is reached, or of a namespace.
     Limit {
         pool: String,
@@ -245,7 +250,7 @@ impl Why {
             Why::Vanished { .. } => Cause::UnknownOutcome,
             Why::PausedByFailures { .. } => Cause::PausedByFailures,
             Why::Alike { cause, .. } | Why::Unserved { cause, .. } | Why::Late { cause, .. } => *cause,
-            Why::CannotStart { .. } => Cause::CannotStart,
+            Why::CannotStart { .. } | Why::KeptOff { .. } => Cause::CannotStart,
             Why::Limit { limit: Limit::PoolPaused { .. }, .. } => Cause::PoolPaused,
             Why::Limit { limit: Limit::PoolSlots(_), .. } | Why::ExecutorsBusy { .. } => Cause::NoSlot,
             Why::Limit { limit: Limit::NamespaceRuns { .. } | Limit::ItemRuns { .. }, .. } => Cause::Overdue,
@@ -302,6 +307,7 @@ impl Why {
             | Why::After { schedule, .. }
             | Why::SuccessMissed { schedule }
             | Why::Late { schedule, .. }
+            | Why::KeptOff { schedule, .. }
             | Why::Slow { schedule, .. } => schedule.clone(),
             Why::NodeAway { node, .. } | Why::ClockOff { node, .. } | Why::DiskLow { node, .. } => {
                 node.to_string()
@@ -360,6 +366,10 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
         let own = || found.0.clone().about(declared(&suspect.name));
         let why = alike.filter(|alike| sharing[alike].len() > 1).unwrap_or_else(own);
         all.entry(why).or_default().add_found(suspect, found, executors);
+    }
+    for (schedule, executors) in facts.kept_off.clone() {
+        let why = Why::KeptOff { schedule: schedule.clone(), executors };
+        all.entry(why).or_default().schedules.insert(schedule, None);
     }
     for run in &facts.unsettled {
         let why = Why::Vanished { executor: run.executor.clone() };

@@ -91,6 +91,9 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
             let message = suspect.and_then(|suspect| suspect.not_started.as_ref()).map(|one| &*one.message);
             format!("{} cannot start{}", short(schedule), after_colon(message.unwrap_or_default()))
         }
+        Why::KeptOff { schedule, executors } => {
+            format!("{} does not run on {executors}: {}", short(schedule), items::IS_FULL)
+        }
         Why::Limit { pool, limit: Limit::PoolPaused { actor, reason } } => {
             format!("{} for pool {pool}, which is paused{}: {reason}", wait(), by(actor))
         }
@@ -266,6 +269,10 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
             let set = format!("belfry schedule set {} --each-max …", short(group));
             vec![steps::advice("Let more items run at once, or allow more time with --start-grace", set)]
         }
+        Why::KeptOff { schedule, .. } => vec![
+            steps::see_namespace(crate::names::namespace_of(schedule)),
+            steps::advice("Take executors that are gone off the rosters", "belfry executor forget NAME"),
+        ],
         Why::NoExecutorOfNamespace { namespace, .. } => start(affected, Some(namespace)),
         Why::Limit { pool, limit: Limit::PoolPaused { .. } } => vec![steps::resume_pool(pool)],
         Why::Limit { pool, limit: Limit::PoolSlots(_) } => {
