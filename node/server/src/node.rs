@@ -295,7 +295,12 @@ impl Node {
     async fn assemble(config: &Config, environment: Environment) -> Result<Self, NodeError> {
         let Environment { clock, stores, dialer, api, peer, admin, web, callers, keyring } = environment;
         let webhooks = Webhooks::new(&config.webhooks)?;
-        let raft_config = RaftConfig { clock: clock.clone(), dialer: dialer.clone(), ..raft_config(config) };
+        let raft_config = RaftConfig {
+            clock: clock.clone(),
+            dialer: dialer.clone(),
+            api_overflows: api.overflows.clone(),
+            ..raft_config(config)
+        };
         let clock = GuardedClock::new(clock, config.clock.offset_max.0, config.clock.jump_held_for.0);
         let started = Box::pin(raft::start(raft_config, stores)).await?;
         let replica = started.replica;

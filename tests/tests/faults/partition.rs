@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use belfry_sdk::Client;
+use belfry_sdk::{Client, ClientOptions, pb};
 use belfry_tests::cluster::{PATIENCE, Setup, place};
 use belfry_tests::history;
 use belfry_tests::needs::or_not_run;
@@ -231,6 +231,28 @@ async fn a_leader_stays_if_all_api_ports_are_closed() {
         cluster.network().close_port(&place(node), API_PORT).unwrap();
     }
     for node in 1..=3 {
+        cluster.wait_for_log(node, "a member runs, but its API port cannot be reached").await.unwrap();
+    }
+    // Leave the leader time for a wrong decision.
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert!(!cluster.log(leader).unwrap().contains(HANDED_OVER), "{}", cluster.logs());
+}
+
+/// REACH-5.
+#[tokio::test]
+async fn a_leader_stays_while_its_callers_hold_all_its_connections() {
+    let config = "[raft]\nelection_min_ms = 20000\nelection_max_ms = 30000\n[limits]\nconnections_max = 16";
+    let cluster = Setup::new(3).config(config).start().await.unwrap();
+    let leader = cluster.wait_for_leader().await.unwrap();
+    let mut watches = Vec::new();
+    for _ in 0..16 {
+        let client = Client::connect(ClientOptions::new([cluster.endpoint(leader)])).unwrap();
+        let parent = "namespaces/default/schedules/-".into();
+        let mut watch = client.watch_runs(pb::WatchRunsRequest { parent, ..Default::default() });
+        watch.next().await.unwrap().unwrap();
+        watches.push(watch);
+    }
+    for node in (1..=3).filter(|id| *id != leader) {
         cluster.wait_for_log(node, "a member runs, but its API port cannot be reached").await.unwrap();
     }
     // Leave the leader time for a wrong decision.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use belfry_trust::Fingerprint;
@@ -51,6 +52,8 @@ pub struct RaftConfig {
     pub transfer_timeout: Duration,
     /// Opens connections to other nodes.
     pub dialer: Dialer,
+    /// A count that rises while the API port is at its limit of connections.
+    pub api_overflows: Arc<AtomicU64>,
     /// The machine's clock. Other nodes compare it with theirs.
     pub clock: SharedClock,
 }
@@ -108,6 +111,7 @@ impl RaftConfig {
             propose_timeout: Duration::from_secs(10),
             transfer_timeout: Duration::from_secs(2),
             dialer: Dialer::default(),
+            api_overflows: Arc::default(),
             clock: Arc::new(SystemClock),
         }
     }

@@ -10,8 +10,10 @@
 //! - REACH-3 a result needs several equal dials in a row, and one other dial withdraws it. So trouble that begins or
 //!   ends on all nodes at once shows no node as better than another.
 //! - REACH-4 a node pauses ever longer between its hand-overs, because overload follows the leader.
+//! - REACH-5 a leader at its limit of connections stays. Its callers do reach it, and would fill the next leader, too.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -33,6 +35,8 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The first and the longest pause between two hand-overs of a node (REACH-4).
 const PAUSE_MIN: Duration = Duration::from_secs(10);
 const PAUSE_MAX: Duration = Duration::from_secs(600);
+/// Time within which the members withdraw the results that a full port gave them (REACH-5).
+const FULL_FOR: Duration = Duration::from_secs(5);
 
 /// The results of one node: true for each member whose API port it reaches, false for each that it does not.
 pub(super) type Results = BTreeMap<u64, bool>;
@@ -143,9 +147,16 @@ pub(super) async fn guard(replica: Replica) {
     let mut leadership = replica.leadership();
     let mut pauses = Pauses::default();
     let mut had_successor = false;
+    let mut overflows = 0;
+    let mut full_until = Instant::now();
     while leadership.wait_for(|now| matches!(now, Leadership::Leader { .. })).await.is_ok() {
         sleep(LOOK_EVERY).await;
-        let successor = needed_successor(&replica);
+        let counted = replica.inner.config.api_overflows.load(Ordering::Relaxed);
+        if counted > overflows {
+            overflows = counted;
+            full_until = Instant::now() + FULL_FOR;
+        }
+        let successor = if Instant::now() < full_until { None } else { needed_successor(&replica) };
         // Wait for a second look: the results of a member may be a second old.
         let is_confirmed = std::mem::replace(&mut had_successor, successor.is_some());
         if is_confirmed && successor.is_some() && pauses.admit(Instant::now()) {

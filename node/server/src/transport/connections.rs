@@ -51,6 +51,8 @@ pub(super) struct Connections {
     next: u64,
     begun_at: Instant,
     said_at: Option<Instant>,
+    /// Rises while a connection finds no place.
+    pub(super) overflows: Arc<AtomicU64>,
 }
 
 /// The place of one connection. It is free again when this is dropped.
@@ -97,6 +99,7 @@ impl Connections {
             next: 0,
             begun_at: Instant::now(),
             said_at: None,
+            overflows: Arc::default(),
         }
     }
 
@@ -123,6 +126,7 @@ impl Connections {
             );
         }
         loop {
+            self.overflows.fetch_add(1, Ordering::Relaxed);
             self.close_one();
             let place = self.places.clone().acquire_owned();
             if let Ok(place) = timeout(LOOK_AGAIN, place).await {

@@ -14,6 +14,7 @@ use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -129,7 +130,11 @@ impl fmt::Debug for Dialer {
 }
 
 /// The connections that arrive at one address.
-pub struct Incoming(BoxStream<'static, io::Result<Accepted>>);
+pub struct Incoming {
+    accepted: BoxStream<'static, io::Result<Accepted>>,
+    /// A count that rises while the limit of connections is reached.
+    pub(crate) overflows: Arc<AtomicU64>,
+}
 
 impl Incoming {
     /// The connections of a socket.
@@ -138,7 +143,7 @@ impl Incoming {
             let stream = accept(&listener).await;
             Some((Ok(Accepted::Tcp(stream)), listener))
         });
-        Self(accepted.boxed())
+        Self { accepted: accepted.boxed(), overflows: Arc::default() }
     }
 
     /// The connections of clients and executors. There are at most `max`, or fewer if the system allows fewer
@@ -158,6 +163,7 @@ impl Incoming {
     /// The connections of a socket, up to `max`. `limit` names this limit in the log.
     pub(crate) fn limited(listener: TcpListener, max: usize, limit: &'static str, turns: usize) -> Self {
         let (turns, connections) = (Turns::new(turns), Connections::new(max, limit));
+        let overflows = connections.overflows.clone();
         let accepted = stream::unfold((listener, connections), move |(listener, mut connections)| {
             let turns = turns.clone();
             async move {
@@ -169,16 +175,17 @@ impl Incoming {
                 Some((Ok(Accepted::Caller(caller)), (listener, connections)))
             }
         });
-        Self(accepted.boxed())
+        Self { accepted: accepted.boxed(), overflows }
     }
 
     /// The connections that a stream gives.
     pub fn by(connections: BoxStream<'static, io::Result<Box<dyn Connection>>>) -> Self {
-        Self(connections.map(|connection| connection.map(Accepted::Other)).boxed())
+        let accepted = connections.map(|connection| connection.map(Accepted::Other));
+        Self { accepted: accepted.boxed(), overflows: Arc::default() }
     }
 
     pub(crate) fn into_stream(self) -> BoxStream<'static, io::Result<Accepted>> {
-        self.0
+        self.accepted
     }
 }
 
