@@ -233,13 +233,18 @@ mod tests {
     use belfry_core::UnixMillis;
 
     use super::*;
-    use crate::raft::{Member, Role};
+    use crate::raft::{ApiPort, Member, Role};
 
     const BOUND: Duration = Duration::from_millis(500);
 
     /// Checks the successor when node 1 leads. The others are (id, votes, matched index,
     /// silence in ms, clock).
     fn check(others: &[(u64, bool, u64, u64, i64)], expected: Option<u64>) {
+        check_with_ports(others, &[], expected);
+    }
+
+    /// Checks the successor while the API ports of the nodes in `closed` cannot be reached.
+    fn check_with_ports(others: &[(u64, bool, u64, u64, i64)], closed: &[u64], expected: Option<u64>) {
         let now = Instant::now();
         let readings = others.iter().map(|(node, .., wall)| Reading {
             node: *node,
@@ -256,7 +261,10 @@ mod tests {
             silent_for: Some(Duration::from_millis(*silent)),
             answers: None,
             round_trip: None,
-            api_port: Default::default(),
+            api_port: match closed.contains(id) {
+                true => ApiPort { unreachable_from: vec![NodeId(9)], ..ApiPort::default() },
+                false => ApiPort { reached_from: vec![NodeId(9)], ..ApiPort::default() },
+            },
         };
         let status = RaftStatus {
             node_id: NodeId(1),
@@ -271,7 +279,7 @@ mod tests {
             purged_index: 0,
             log_retained_bytes: 0,
             log_appended_bytes: 0,
-            members: others.iter().map(member).collect(),
+            members: others.iter().chain(&[(1, true, 9, 0, 60_000)]).map(member).collect(),
             log_sync_latency: Arc::default(),
         };
         assert_eq!(successor(&status, &comparison, BOUND).map(|id| id.0), expected, "{others:?}");
@@ -308,6 +316,15 @@ mod tests {
         };
         tokio::join!(may_lead(&clock, leadership), compare);
         assert_eq!(began.elapsed().as_millis(), 300);
+    }
+
+    #[test]
+    fn an_unreachable_voter_succeeds_only_an_unreachable_leader() {
+        let others = [(2, true, 8, 10, 0), (3, true, 9, 10, 1)];
+        check_with_ports(&others, &[3], Some(2));
+        check_with_ports(&others, &[2, 3], None);
+        check_with_ports(&others, &[1, 3], Some(2));
+        check_with_ports(&others, &[1, 2, 3], Some(3));
     }
 
     #[test]

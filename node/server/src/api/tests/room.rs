@@ -124,6 +124,30 @@ async fn the_quota_counts_pauses_and_rosters_for_each_item() {
 }
 
 #[tokio::test]
+async fn a_command_is_weighed_with_the_items_that_came_while_it_waited() {
+    const QUOTA: u64 = 20_000_000;
+    let guarded = Guarded::start_by(|config| config.limits.namespace_bytes_max = QUOTA).await;
+    let ben = guarded.account("ben", &[("a", Right::Edit)], &[]).await;
+    let put = async |id: &str, count: usize| {
+        let items = (0..count).map(|item| format!("t{item}")).collect();
+        let mut schedule = with_payload("a", id, 10).schedule;
+        schedule.as_mut().unwrap().each = Some(Box::new(pb::Each { items, ..Default::default() }));
+        let request = pb::UpdateScheduleRequest { schedule, allow_missing: true, ..Default::default() };
+        reason(guarded.schedules_by(&ben).update_schedule(request).await)
+    };
+    assert_eq!(put("list", 1).await, "");
+    // Both requests queue behind a large one. Each fits alone, and the one that comes second does not.
+    assert_eq!(put("large", 10_000).await, "");
+    let name = "namespaces/a/schedules/list".to_owned();
+    let pause = pb::PauseScheduleRequest { name, reason: "r".repeat(4000), ..Default::default() };
+    let mut schedules = guarded.schedules_by(&ben);
+    let (grown, paused) = tokio::join!(put("list", 10_000), schedules.pause_schedule(pause));
+    assert_eq!(grown + &reason(paused), "NAMESPACE_TOO_LARGE");
+    assert!(guarded.alone.replica().read(|state| state.stored_bytes("a")) <= QUOTA);
+    guarded.alone.stop().await;
+}
+
+#[tokio::test]
 async fn each_account_has_a_limit_of_remembered_request_ids() {
     let guarded = Guarded::start_by(|config| config.limits.request_ids_max = 2).await;
     let anna = guarded.account("anna", &[("a", Right::Edit)], &[]).await;
