@@ -160,7 +160,7 @@ pub fn schedule_name(key: &ScheduleKey) -> String {
 
 /// The name of a calendar.
 pub fn calendar_name(key: &ScheduleKey) -> String {
-    format!("namespaces/{}/calendars/{}", key.namespace, key.name)
+    belfry_schedule::names::calendar_name(&key.namespace, &key.name)
 }
 
 /// The name of a pool.

@@ -62,6 +62,11 @@ fn fits(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_' | '.')
 }
 
+/// The resource name of a calendar.
+pub fn calendar_name(namespace: &str, id: &str) -> String {
+    format!("namespaces/{namespace}/calendars/{id}")
+}
+
 /// The last segment of a resource name.
 pub fn last(name: &str) -> &str {
     name.rsplit('/').next().unwrap_or(name)

@@ -297,7 +297,7 @@ impl Node {
         let webhooks = Webhooks::new(&config.webhooks)?;
         let raft_config = RaftConfig {
             clock: clock.clone(),
-            dialer: dialer.clone(),
+            dialer: Arc::new(dialer.clone()),
             api_overflows: api.overflows.clone(),
             ..raft_config(config)
         };

@@ -1,12 +1,12 @@
 //! The resources that this process uses, and the room on its disk.
 
 use std::fs;
-use std::path::Path;
 use std::time::Duration;
 
 use nix::sys::resource::{Resource, UsageWho, getrlimit, getrusage};
-use nix::sys::statvfs::statvfs;
 use nix::sys::time::{TimeVal, TimeValLike as _};
+
+pub use crate::store::DiskRoom;
 
 /// Ticks in a second, in which Linux tells the start of a process (`USER_HZ`).
 const TICKS_PER_SECOND: f64 = 100.0;
@@ -46,32 +46,6 @@ impl ProcessUsage {
 /// The number of files and connections that this process may have open.
 pub(crate) fn open_files_max() -> Option<u64> {
     getrlimit(Resource::RLIMIT_NOFILE).ok().map(|(soft, _hard)| soft)
-}
-
-/// Room on a disk.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct DiskRoom {
-    /// Bytes that this user may still write.
-    pub free_bytes: u64,
-    /// Bytes of the whole disk.
-    pub size_bytes: u64,
-}
-
-impl DiskRoom {
-    /// Reads the room on the disk that holds this folder. Returns `None` if the system does not tell it.
-    pub fn read(folder: &Path) -> Option<Self> {
-        let about = statvfs(folder).ok()?;
-        // The types of these numbers differ between systems.
-        let bytes = |blocks| {
-            u64::try_from(u128::from(blocks) * u128::from(about.fragment_size())).unwrap_or(u64::MAX)
-        };
-        Some(Self { free_bytes: bytes(about.blocks_available()), size_bytes: bytes(about.blocks()) })
-    }
-
-    /// The free bytes, if they are less than a tenth of the disk and less than 2 GiB: the room for a large snapshot.
-    pub(crate) fn low_bytes(self) -> Option<u64> {
-        (self.free_bytes < (self.size_bytes / 10).min(2 << 30)).then_some(self.free_bytes)
-    }
 }
 
 fn duration(time: TimeVal) -> Duration {

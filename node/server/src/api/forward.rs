@@ -27,7 +27,7 @@ use tower::{Service as _, ServiceExt as _};
 use super::body;
 use super::methods::Kind;
 use crate::errors::{ApiError, dial_again};
-use crate::raft::{Leadership, Member, NodeId};
+use crate::raft::{Leadership, Member, NodeId, PeerDialer as _};
 use crate::transport::{ConnectInfo, Dialer};
 
 /// The header that names the forwarding node.

@@ -167,7 +167,7 @@ fn subject<'a>(state: &State, schedule: &'a Schedule, is_failing: bool) -> Subje
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::liveness::frozen;
+    use crate::codec::testing::frozen;
 
     #[test]
     fn a_slice_ends_where_many_schedules_did_not_fit() {

@@ -380,7 +380,7 @@ mod tests {
     use futures_util::FutureExt as _;
 
     use super::*;
-    use crate::liveness::frozen;
+    use crate::codec::testing::frozen;
 
     const SECOND: i64 = 1000;
 

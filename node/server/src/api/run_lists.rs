@@ -250,7 +250,7 @@ fn fill<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::liveness::frozen;
+    use crate::codec::testing::frozen;
 
     const SCHEDULES: u64 = 50;
     const MINUTES: i64 = 100;

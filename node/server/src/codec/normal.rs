@@ -26,7 +26,7 @@ pub fn calendar(calendar: &Calendar) -> pb::Calendar {
     let period =
         |(start, end): &(String, String)| pb::calendar::Period { start: start.clone(), end: end.clone() };
     pb::Calendar {
-        name: crate::names::calendar_name(&calendar.key),
+        name: belfry_schedule::names::calendar_name(&calendar.key.namespace, &calendar.key.name),
         description: calendar.description.clone(),
         time_zone: calendar.time_zone.clone().unwrap_or_default(),
         days: calendar.days.clone(),

@@ -1,10 +1,13 @@
-//! Definitions for tests.
+//! Definitions and states for tests.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use belfry_core::command::{Fire, FireGroup, Freeze};
 use belfry_core::definition::Definition;
-use belfry_core::{FEATURE_LEVEL, UnixMillis};
+use belfry_core::{
+    Action, Command, FEATURE_LEVEL, Generation, LogPosition, ScheduleId, ScheduleKey, State, UnixMillis,
+};
 use belfry_proto::v1 as pb;
 use belfry_schedule::{defaults, duration};
 use pb::rule::Rule;
@@ -123,4 +126,32 @@ pub(crate) fn at(millis: i64) -> Rule {
 pub(crate) fn cron(expression: &str, resolved: &str) -> Rule {
     let (expression, resolved_expression) = (expression.into(), resolved.into());
     Rule::Cron(pb::Cron { expression, resolved_expression, allow_never: false })
+}
+
+/// A state with `schedules` schedules that fire every minute, and with `minutes`
+/// instants of each, all in a freeze.
+pub(crate) fn frozen(schedules: u64, minutes: i64) -> State {
+    let (mut state, mut index) = (State::default(), 0);
+    let mut apply = |now, action| {
+        index += 1;
+        let command = Command { now, request: None, note: None, action };
+        state.apply(LogPosition { term: 1, index }, command).outcome.expect("nothing is in its way");
+    };
+    let at = |minute: i64| UnixMillis(minute * 60_000);
+    let definition = definition(vec![every(60)]);
+    for id in 1..=schedules {
+        let (key, uid) = (ScheduleKey::new("n", format!("s{id}")), format!("u{id}").as_str().into());
+        let (definition, next_fire_at) = (definition.clone(), Some(at(1)));
+        let (calendars, pause) = Default::default();
+        apply(at(0), Action::CreateSchedule { key, uid, definition, next_fire_at, calendars, pause });
+    }
+    for minute in 1..=minutes {
+        let fire = |id| {
+            let fire = Fire::new(ScheduleId(id), Generation(1), Some(at(minute + 1)));
+            Fire { freeze: Freeze::Frozen, ..fire }
+        };
+        let fires = (1..=schedules).map(fire).collect();
+        apply(at(minute), Action::Fire(vec![FireGroup { nominal_at: at(minute), fires }]));
+    }
+    state
 }

@@ -361,14 +361,14 @@ pub(super) fn raised(condition: &Condition, before: Option<&Condition>, now: Uni
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
-    use belfry_core::command::{Action, Begin, BeginGroup, Command, Completion, Fire, FireGroup, Freeze};
+mod tests {
+    use belfry_core::command::{Action, Begin, BeginGroup, Command, Completion, Fire, FireGroup};
     use belfry_core::run::AttemptResult;
     use belfry_core::{AttemptNo, FencingToken, Generation, LogPosition};
     use futures_util::FutureExt;
 
     use super::*;
-    use crate::codec::testing::{definition, every};
+    use crate::codec::testing::{definition, frozen};
 
     fn slice(from: u64, next: Option<u64>, unwell: &[(u64, Vec<Trouble>)]) -> Slice {
         let condition = |(id, troubles): &(u64, Vec<Trouble>)| {
@@ -394,34 +394,6 @@ pub(crate) mod tests {
 
     fn overdue(at: i64) -> Vec<Trouble> {
         vec![trouble(Fault::Overdue, at)]
-    }
-
-    /// A state with `schedules` schedules that fire every minute, and with `minutes`
-    /// instants of each, all in a freeze.
-    pub(crate) fn frozen(schedules: u64, minutes: i64) -> State {
-        let (mut state, mut index) = (State::default(), 0);
-        let mut apply = |now, action| {
-            index += 1;
-            let command = Command { now, request: None, note: None, action };
-            state.apply(LogPosition { term: 1, index }, command).outcome.expect("nothing is in its way");
-        };
-        let at = |minute: i64| UnixMillis(minute * 60_000);
-        let definition = definition(vec![every(60)]);
-        for id in 1..=schedules {
-            let (key, uid) = (ScheduleKey::new("n", format!("s{id}")), format!("u{id}").as_str().into());
-            let (definition, next_fire_at) = (definition.clone(), Some(at(1)));
-            let (calendars, pause) = Default::default();
-            apply(at(0), Action::CreateSchedule { key, uid, definition, next_fire_at, calendars, pause });
-        }
-        for minute in 1..=minutes {
-            let fire = |id| {
-                let fire = Fire::new(ScheduleId(id), Generation(1), Some(at(minute + 1)));
-                Fire { freeze: Freeze::Frozen, ..fire }
-            };
-            let fires = (1..=schedules).map(fire).collect();
-            apply(at(minute), Action::Fire(vec![FireGroup { nominal_at: at(minute), fires }]));
-        }
-        state
     }
 
     /// LIVE-1.

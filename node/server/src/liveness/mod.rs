@@ -25,9 +25,6 @@ pub use board::{Board, Namespaces};
 pub use totals::Totals;
 pub use webhooks::{SecretError, Webhooks};
 
-#[cfg(test)]
-pub(crate) use board::tests::frozen;
-
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use belfry_trust::Fingerprint;
 
+use super::dialer::{PeerDialer, Tcp};
 use super::{Member, NodeId};
 use crate::clock::{SharedClock, SystemClock};
-use crate::transport::Dialer;
 
 /// The configuration of consensus. It is the same for the first start and for every later one.
 #[derive(Clone, Debug)]
@@ -51,7 +51,7 @@ pub struct RaftConfig {
     /// Longest time for a handover of leadership, all tries together.
     pub transfer_timeout: Duration,
     /// Opens connections to other nodes.
-    pub dialer: Dialer,
+    pub dialer: Arc<dyn PeerDialer>,
     /// A count that rises while the API port is at its limit of connections.
     pub api_overflows: Arc<AtomicU64>,
     /// The machine's clock. Other nodes compare it with theirs.
@@ -110,7 +110,7 @@ impl RaftConfig {
             command_bytes_max: 8 << 20,
             propose_timeout: Duration::from_secs(10),
             transfer_timeout: Duration::from_secs(2),
-            dialer: Dialer::default(),
+            dialer: Arc::new(Tcp),
             api_overflows: Arc::default(),
             clock: Arc::new(SystemClock),
         }
@@ -118,12 +118,12 @@ impl RaftConfig {
 
     /// The free bytes of this node's disk, if that is nearly full.
     pub(super) fn low_disk_bytes(&self) -> Option<u64> {
-        crate::process::DiskRoom::read(self.snapshots_folder.parent()?)?.low_bytes()
+        crate::store::DiskRoom::read(self.snapshots_folder.parent()?)?.low_bytes()
     }
 
     /// The cluster keys that this node has, newest first.
     pub(super) fn own_keys(&self) -> Vec<Fingerprint> {
-        self.dialer.keyring().map_or_else(Vec::new, |keyring| keyring.now().keys.fingerprints())
+        self.dialer.keys()
     }
 
     /// The address to dial for a member. If a node has moved, the configuration knows

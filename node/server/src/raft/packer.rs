@@ -42,7 +42,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
 mod tests {
     use super::super::machine::Replicated;
     use super::*;
-    use crate::liveness::frozen;
+    use crate::codec::testing::frozen;
 
     /// Packing shows only in memory: a read unpacks a row that was packed.
     #[tokio::test(start_paused = true)]

@@ -23,6 +23,7 @@
 mod checkpoint;
 #[cfg(test)]
 mod conformance;
+mod disk_space;
 mod error;
 mod files;
 mod folder;
@@ -36,6 +37,7 @@ use std::io;
 use bytes::Bytes;
 
 pub use checkpoint::SledCheckpoint;
+pub use disk_space::DiskRoom;
 pub use error::{LOST_DATA_ADVICE, StoreError};
 pub use folder::{DataFolder, FolderError, Identity, StoredIdentity};
 pub use memory::{MemoryCheckpoint, MemoryLog};

@@ -18,6 +18,7 @@ use std::sync::atomic::AtomicU64;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use belfry_trust::Fingerprint;
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
@@ -31,6 +32,7 @@ pub(crate) use self::connections::{Request, Use};
 pub(crate) use self::secured::{KeyMismatch, Peer, Secured, greet, greet_web, nodes};
 use self::turns::{Caller, Turns};
 use crate::keyring::Keyring;
+use crate::raft::PeerDialer;
 use crate::shares::Party;
 
 /// Wait before the next try if the system gives no connection. Usually there is no file handle left, and
@@ -70,41 +72,44 @@ impl Dialer {
     pub(crate) fn with_keys(keyring: Option<Keyring>) -> Self {
         Self { dial: None, keyring }
     }
+}
 
-    /// The keys that the dialer proves.
-    pub(crate) fn keyring(&self) -> Option<&Keyring> {
-        self.keyring.as_ref()
+impl PeerDialer for Dialer {
+    fn keys(&self) -> Vec<Fingerprint> {
+        self.keyring.as_ref().map_or_else(Vec::new, |keyring| keyring.now().keys.fingerprints())
     }
 
-    /// The difference of keys, if there is one, that keeps this node from the one at `address`.
-    pub(crate) async fn key_mismatch(&self, address: &str) -> Option<KeyMismatch> {
-        match self.dial {
-            Some(_) => None,
-            None => KeyMismatch::with(address, self.keyring()).await,
-        }
+    fn key_mismatch<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            match self.dial {
+                Some(_) => None,
+                None => KeyMismatch::with(address, self.keyring.as_ref()).await.map(|it| it.to_string()),
+            }
+        })
     }
 
     /// Opens a new connection, and waits for the first byte of its server. A firewall may spare old connections, and a
     /// relay may accept new ones that lead nowhere. No call is made, so shares and metrics count none.
-    pub(crate) async fn probe(&self, address: &str) -> io::Result<()> {
-        let mut connection: Box<dyn Connection> = match (&self.keyring, &self.dial) {
-            (None, Some(dial)) => dial(address.to_owned()).await?,
-            (keyring, _) => {
-                let uri = format!("http://{address}").parse().map_err(io::Error::other)?;
-                let connected = match keyring {
-                    Some(keyring) => Box::pin(secured::connect(uri, keyring.clone())).await,
-                    None => secured::dial(uri).await.map(Secured::Plain),
-                };
-                Box::new(connected.map_err(io::Error::other)?)
-            }
-        };
-        connection.write_all(PREFACE).await?;
-        connection.flush().await?;
-        connection.read_u8().await.map(drop)
+    fn probe<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            let mut connection: Box<dyn Connection> = match (&self.keyring, &self.dial) {
+                (None, Some(dial)) => dial(address.to_owned()).await?,
+                (keyring, _) => {
+                    let uri = format!("http://{address}").parse().map_err(io::Error::other)?;
+                    let connected = match keyring {
+                        Some(keyring) => Box::pin(secured::connect(uri, keyring.clone())).await,
+                        None => secured::dial(uri).await.map(Secured::Plain),
+                    };
+                    Box::new(connected.map_err(io::Error::other)?)
+                }
+            };
+            connection.write_all(PREFACE).await?;
+            connection.flush().await?;
+            connection.read_u8().await.map(drop)
+        })
     }
 
-    /// A channel that connects at its first use.
-    pub(crate) fn channel(&self, endpoint: &Endpoint) -> Channel {
+    fn channel(&self, endpoint: &Endpoint) -> Channel {
         if let Some(keyring) = self.keyring.clone() {
             return endpoint.connect_with_connector_lazy(tower::service_fn(move |uri: http::Uri| {
                 let connected = secured::connect(uri, keyring.clone());

@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
+use tonic::transport::{Channel, Endpoint, Uri};
 
-use crate::transport::{Connection, Dialer};
+use crate::raft::PeerDialer;
 
 /// The state of the connections that one node has dialled to another.
-#[derive(Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub(super) enum Link {
     #[default]
     Open,
@@ -22,8 +24,25 @@ pub(super) enum Link {
     Cut,
 }
 
-#[derive(Clone, Default)]
+#[derive(Clone, Default, Debug)]
 pub(super) struct Links(watch::Sender<BTreeMap<(u64, u64), Link>>);
+
+#[derive(Clone, Debug)]
+struct LinkDialer {
+    links: Links,
+    from: u64,
+    nodes: BTreeMap<String, u64>,
+}
+
+impl PeerDialer for LinkDialer {
+    fn channel(&self, endpoint: &Endpoint) -> Channel {
+        let Self { links, from, nodes } = self.clone();
+        endpoint.connect_with_connector_lazy(tower::service_fn(move |uri: Uri| {
+            let address = uri.authority().unwrap().to_string();
+            links.clone().dial((from, nodes[&address]), address)
+        }))
+    }
+}
 
 impl Links {
     pub(super) fn set(&self, from: u64, to: u64, link: Link) {
@@ -31,12 +50,11 @@ impl Links {
     }
 
     /// The dialer of a node, among nodes with these addresses.
-    pub(super) fn dialer(&self, from: u64, nodes: BTreeMap<String, u64>) -> Dialer {
-        let links = self.clone();
-        Dialer::by(Arc::new(move |address| Box::pin(links.clone().dial((from, nodes[&address]), address))))
+    pub(super) fn dialer(&self, from: u64, nodes: BTreeMap<String, u64>) -> Arc<dyn PeerDialer> {
+        Arc::new(LinkDialer { links: self.clone(), from, nodes })
     }
 
-    async fn dial(self, ends: (u64, u64), address: String) -> io::Result<Box<dyn Connection>> {
+    async fn dial(self, ends: (u64, u64), address: String) -> io::Result<TokioIo<DuplexStream>> {
         if self.0.borrow().get(&ends) == Some(&Link::Cut) {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
@@ -51,7 +69,7 @@ impl Links {
                 () = self.until(ends, &[Link::Cut]) => {}
             }
         });
-        Ok(Box::new(near))
+        Ok(TokioIo::new(near))
     }
 
     /// Copies bytes while the link is open, or in the state `also`.

@@ -7,18 +7,18 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{BufReader, Read as _};
 use std::path::Path;
+use std::sync::{Arc, Mutex};
 
-use belfry_core::State;
+use belfry_core::{State, UnixMillis};
 use bytes::Bytes;
 use openraft::EntryPayload;
 use tempfile::TempDir;
 
 use crate::codec::{decode_command, encode_command};
-use crate::offline;
 use crate::raft::machine::{Replicated, Shared};
 use crate::raft::snapshot::{BlockReader, read_frame};
-use crate::raft::{Backup, convert};
-use crate::store::{BlockKey, DataFolder, LogPort as _, WalLog, WalOptions};
+use crate::raft::{Backup, NodeId, Stores, convert};
+use crate::store::{BlockKey, DataFolder, LogPort as _, Offload, SledCheckpoint, WalLog, WalOptions};
 
 const RELEASES: [&str; 1] = ["6f31d2e9"];
 
@@ -38,6 +38,20 @@ fn blocks_of(snapshot: &Path) -> BTreeMap<BlockKey, Bytes> {
     input.read_exact(&mut [0; b"BELFBAK1".len()]).unwrap();
     read_frame(&mut input).unwrap();
     BlockReader::read(input).unwrap().1.map(Result::unwrap).collect()
+}
+
+/// The state in the folder of a stopped node: its checkpoint, and the log after that.
+fn state_of(data: &Path) -> Backup {
+    let folder = DataFolder::open_stopped(data).unwrap();
+    let node = NodeId(folder.identity().node_id);
+    let snapshots = folder.snapshots_path();
+    let stores = Stores {
+        log: Arc::new(WalLog::open(&folder.log_path(), folder.log_owner(), WalOptions::default()).unwrap()),
+        checkpoint: Arc::new(SledCheckpoint::open(&folder.state_path()).unwrap()),
+        identity: Arc::new(Mutex::new(folder)),
+        offload: Offload::default(),
+    };
+    Backup::of_stores(&stores, snapshots, node, UnixMillis(0)).unwrap()
 }
 
 #[test]
@@ -71,8 +85,9 @@ fn the_folder_and_the_snapshot_of_a_release_hold_the_states_that_they_held() {
     for release in RELEASES {
         let (files, digests) = unpack(release);
         let path = |name: &str| files.path().join(name);
-        let saved = offline::save(&path("data"), &path("saved")).unwrap();
-        assert_eq!(Some((&saved.position.index, &saved.digest)), digests.last_key_value(), "{release}");
+        let saved = state_of(&path("data"));
+        let digest = saved.state.digest().to_string();
+        assert_eq!(Some((&saved.position.index, &digest)), digests.last_key_value(), "{release}");
 
         let backup = Backup::read(&path("snapshot")).unwrap();
         assert_eq!(backup.state.digest().to_string(), digests[&backup.position.index], "{release}");
