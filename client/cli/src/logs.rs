@@ -51,7 +51,20 @@ pub(crate) fn start(format: LogFormat, usually: Usually, verbosity: u8) {
     install(format, filter);
 }
 
-fn install(format: LogFormat, mut filter: EnvFilter) {
+/// Lets the directives for `belfry_server` cover replication, too, unless the filter names that crate.
+fn with_replica(filter: EnvFilter) -> EnvFilter {
+    let text = filter.to_string();
+    if text.contains("belfry_replica") {
+        return filter;
+    }
+    let of_server = text.split(',').filter_map(|directive| directive.strip_prefix("belfry_server"));
+    of_server
+        .filter_map(|rest| format!("belfry_replica{rest}").parse().ok())
+        .fold(filter, EnvFilter::add_directive)
+}
+
+fn install(format: LogFormat, filter: EnvFilter) {
+    let mut filter = with_replica(filter);
     // The mail client turns on the log of rustls, in which a stranger could write a line with each handshake.
     if !filter.to_string().contains("rustls") {
         filter = filter.add_directive("rustls=off".parse().expect("it is a directive"));
@@ -192,6 +205,12 @@ fn level(usually: Usually, verbosity: u8) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_filter_for_the_server_covers_replication() {
+        let filter = with_replica(EnvFilter::new("warn,belfry_server::raft=debug"));
+        assert!(filter.to_string().contains("belfry_replica::raft=debug"), "{filter}");
+    }
 
     #[test]
     fn each_v_says_more() {

@@ -4,7 +4,8 @@
 //!   { node, offline } ──► web ──► { api, admin } ──► notify ──► inquiry ──► { leader, liveness } ──► access ──► { errors, clock_guard } ──► raft ──► store
 //! ```
 //! `leader` and what stands left of it see only [`raft::Replica`]: propose, read, watch leadership. The other
-//! modules stand beside the picture: all may use them, and they use nothing in it.
+//! modules stand beside the picture: all may use them, and they use nothing in it. `raft` and `store` come from
+//! `belfry-replica`.
 //!
 //! - LAYER-1: no module imports from one that stands left of it.
 
@@ -14,7 +15,6 @@ pub mod api;
 mod channels;
 pub mod clock;
 mod clock_guard;
-pub mod codec;
 pub mod config;
 pub mod errors;
 mod freeze;
@@ -32,15 +32,11 @@ pub mod notify;
 pub mod offline;
 mod outbound;
 pub mod process;
-pub mod raft;
-pub mod random;
-pub mod release;
 pub mod shares;
-pub mod store;
-pub mod tasks;
 pub mod timings;
 pub mod traces;
 pub mod transport;
 mod web;
 
 pub use belfry_diagnosis::names;
+pub use belfry_replica::{codec, raft, random, release, store, tasks};

@@ -8,7 +8,7 @@ use crate::requests::methods;
 use crate::{log_of, sound_log_file};
 
 /// A recorded log and checkpoint of feature level 5.
-const RECORDED: &str = include_str!("../../../node/server/src/codec/testdata/level_5.txt");
+const RECORDED: &str = include_str!("../../../node/replica/src/codec/testdata/level_5.txt");
 
 /// Sound inputs of a target; none for an unknown name.
 pub fn seeds(target: &str) -> Vec<Vec<u8>> {

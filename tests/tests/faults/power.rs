@@ -14,7 +14,7 @@ fn program() -> anyhow::Result<PathBuf> {
     let program = folder.join("examples/powercut");
     ensure!(
         program.exists(),
-        "build {} first: cargo build -p belfry-server --example powercut",
+        "build {} first: cargo build -p belfry-replica --example powercut",
         program.display()
     );
     Ok(program)

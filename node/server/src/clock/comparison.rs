@@ -8,23 +8,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::UnixMillis;
+use super::{Reading, UnixMillis};
 
 /// Oldest reading that counts. The clock of a node that is away may have been set meanwhile.
 const READING_AGE_MAX: Duration = Duration::from_secs(30);
-
-/// A reading of another node's clock, at a time of this node's monotonic clock.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Reading {
-    /// The node that was read.
-    pub node: u64,
-    /// The time that its clock showed.
-    pub wall: UnixMillis,
-    /// The time of the reading: the middle between question and answer.
-    pub at: Instant,
-    /// The possible error of `at`: half of the way there and back.
-    pub uncertainty: Duration,
-}
 
 /// The comparison of the clocks at one moment.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -10,37 +10,14 @@ mod comparison;
 mod guarded;
 mod lone;
 
-use std::fmt::Debug;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use belfry_core::UnixMillis;
 
-pub use comparison::{Comparison, Reading};
+pub use belfry_replica::clock::{Clock, Reading, SharedClock, SystemClock};
+pub use comparison::Comparison;
 pub use guarded::GuardedClock;
 pub use lone::Jump;
-
-/// Wall time.
-pub trait Clock: Debug + Send + Sync + 'static {
-    /// The present time. It may jump in either direction, so decisions compare it with the
-    /// replicated watermark.
-    fn now(&self) -> UnixMillis;
-}
-
-/// A clock shared by the parts of a node.
-pub type SharedClock = Arc<dyn Clock>;
-
-/// The machine's clock.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct SystemClock;
-
-impl Clock for SystemClock {
-    fn now(&self) -> UnixMillis {
-        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        UnixMillis(i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX))
-    }
-}
 
 /// Another clock with an offset, for tests of outages and of wrong clocks.
 #[derive(Debug)]

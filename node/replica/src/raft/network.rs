@@ -1,0 +1,630 @@
+//! The calling side of consensus, over gRPC.
+//!
+//! - NET-1 nothing is dialled before there is something to send. openraft waits out its back-off inside the
+//!   stream of requests, so a dead peer that was dialled first would be dialled in a hot loop.
+//! - NET-2 every call names both ends (IDENT-1).
+//! - NET-3 keep-alive notices a peer that falls silent, on every open stream.
+//! - NET-4 a stream that reaches purged entries ends with an error (LOG-4), because
+//!   the peer needs a snapshot.
+//! - NET-5 a request that only tells how far the log is committed waits a moment for entries, which tell it too.
+//! - NET-6 each answer is recorded with the sending of its own request (CONFIRM-1).
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fs::File;
+use std::io::Read as _;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use belfry_internal as pb;
+use belfry_internal::raft_service_client::RaftServiceClient;
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt as _, future, stream};
+use openraft::base::{BoxFuture, BoxStream};
+use openraft::errors::{NetworkError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{
+    Backoff, NetBackoff, NetSnapshot, NetStreamAppend, NetTransferLeader, NetVote, RPCOption,
+};
+use openraft::raft::{
+    AppendEntriesRequest, SnapshotResponse, StreamAppendError, StreamAppendResult, TransferLeaderError,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+use openraft::{AnyError, OptionalSend, RaftNetworkFactory};
+use tokio::time::{Instant, timeout_at};
+use tonic::transport::{Channel, Endpoint};
+use tonic::{Code, Request, Status};
+
+use super::Member;
+use super::config::RaftConfig;
+use super::confirmations::{Confirmations, Sent};
+use super::convert::{self, MalformedMessage};
+use super::heartbeat_stream::Standing;
+use super::identity::Identity;
+use super::log::Gone;
+use super::reversion::Acknowledged;
+use super::snapshot::{SnapshotData, SnapshotFile};
+use super::types::{RpcError, Snapshot, TypeConfig, Vote};
+use crate::store::Offload;
+
+/// Bytes of the largest message between nodes. A batch of entries has at most 2 MiB, or is one larger entry.
+pub(super) const MESSAGE_BYTES_MAX: usize = 64 << 20;
+/// Flow-control window of a stream. The default of 64 KiB would limit a link with a long delay.
+pub(super) const STREAM_WINDOW_BYTES: u32 = 2 << 20;
+const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
+const SNAPSHOT_CHUNK_BYTES: usize = 1 << 20;
+/// Longest time to send, verify and install a whole snapshot. Keep-alive notices a dead peer long before.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
+/// Keep-alive of a connection that sends snapshots. A ping waits behind megabytes in windows and socket
+/// buffers, which a slow link carries in seconds. With the keep-alive of the other lanes, no snapshot would
+/// arrive over a link of less than some 6 MB/s.
+const SNAPSHOT_KEEP_ALIVE: Duration = Duration::from_secs(20);
+/// Shortest limit on the setup of a stream, however short the election timeout is.
+const SETUP_TIMEOUT_MIN: Duration = Duration::from_millis(500);
+
+/// Wait of a commit for entries to go with (NET-5). A follower applies the log so much later.
+const COMMIT_WAIT: Duration = Duration::from_millis(1);
+/// That wait while entries follow each other within this time. It is longer than the pause between two writes of a steady
+/// load.
+const BUSY_COMMIT_WAIT: Duration = Duration::from_millis(20);
+/// Shortest silence before a ping on the lane of questions. Members ask each other for the time every second, so a
+/// connection that works needs no pings.
+const QUESTIONS_PING_AFTER: Duration = Duration::from_millis(1500);
+
+/// The purpose of a connection. Each has its own, because a snapshot or a long batch
+/// must not delay a heartbeat.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Lane {
+    Log,
+    Heartbeat,
+    Snapshot,
+    Questions,
+}
+
+/// Creates connections to members. Clones share them.
+#[derive(Clone)]
+pub(super) struct Network {
+    config: Arc<RaftConfig>,
+    identity: Arc<Identity>,
+    offload: Offload,
+    gone: Gone,
+    pub(super) confirmations: Confirmations,
+    /// A sorted map drops its connections in the same order each time, so that simulations repeat.
+    channels: Arc<Mutex<BTreeMap<(Lane, String), Channel>>>,
+    /// The last refusal of each member. It is logged once, not with every heartbeat.
+    refusals: Arc<Mutex<BTreeMap<u64, String>>>,
+}
+
+impl Network {
+    pub(super) fn new(
+        config: Arc<RaftConfig>,
+        identity: Arc<Identity>,
+        offload: Offload,
+        gone: Gone,
+    ) -> Self {
+        Self {
+            config,
+            identity,
+            offload,
+            gone,
+            confirmations: Confirmations::default(),
+            channels: Arc::default(),
+            refusals: Arc::default(),
+        }
+    }
+
+    fn connection(&self, lane: Lane, target: u64, member: &Member) -> Connection {
+        let address = self.config.peer_address(target, member).to_owned();
+        let channel = self.channel(lane, &address);
+        if let Err(error) = &channel {
+            tracing::error!(node = target, address, %error, "the peer address of a member cannot be dialled");
+        }
+        Connection {
+            target,
+            member: member.clone(),
+            identity: self.identity.clone(),
+            offload: self.offload.clone(),
+            // A heartbeat carries no entries.
+            gone: if lane == Lane::Log { self.gone.clone() } else { Gone::default() },
+            confirmations: self.confirmations.clone(),
+            acknowledged: Arc::default(),
+            refusals: self.refusals.clone(),
+            client: channel.ok().map(client),
+            lane,
+            standing: None,
+        }
+    }
+
+    fn channel(&self, lane: Lane, address: &str) -> Result<Channel, tonic::transport::Error> {
+        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(channel) = channels.get(&(lane, address.to_owned())) {
+            return Ok(channel.clone());
+        }
+        let keep_alive = match lane {
+            Lane::Log | Lane::Heartbeat | Lane::Questions => {
+                self.config.election_timeout_max.max(SETUP_TIMEOUT_MIN)
+            }
+            Lane::Snapshot => SNAPSHOT_KEEP_ALIVE,
+        };
+        let ping_after =
+            if lane == Lane::Questions { keep_alive.max(QUESTIONS_PING_AFTER) } else { keep_alive };
+        let channel = self.config.dialer.channel(&endpoint(address, ping_after, keep_alive)?);
+        channels.insert((lane, address.to_owned()), channel.clone());
+        Ok(channel)
+    }
+
+    /// Asks the node at `address` to identify itself.
+    pub(super) async fn identify(
+        &self,
+        address: &str,
+        timeout: Duration,
+    ) -> Result<pb::IdentifyResponse, Status> {
+        let channel =
+            self.channel(Lane::Questions, address).map_err(|error| Status::unavailable(error.to_string()))?;
+        let mut request = Request::new(pb::IdentifyRequest {});
+        request.set_timeout(timeout);
+        Ok(client(channel).identify(request).await?.into_inner())
+    }
+
+    /// Asks the node at `address` for the next step towards membership.
+    pub(super) async fn join(
+        &self,
+        address: &str,
+        request: pb::JoinRequest,
+        timeout: Duration,
+    ) -> Result<pb::JoinResponse, Status> {
+        let channel =
+            self.channel(Lane::Questions, address).map_err(|error| Status::unavailable(error.to_string()))?;
+        let mut request = Request::new(request);
+        request.set_timeout(timeout);
+        Ok(client(channel).join(request).await?.into_inner())
+    }
+}
+
+fn client(channel: Channel) -> RaftServiceClient<Channel> {
+    RaftServiceClient::new(channel)
+        .max_decoding_message_size(MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(MESSAGE_BYTES_MAX)
+}
+
+fn endpoint(
+    address: &str,
+    ping_after: Duration,
+    ping_timeout: Duration,
+) -> Result<Endpoint, tonic::transport::Error> {
+    Ok(Endpoint::from_shared(format!("http://{address}"))?
+        .connect_timeout(SETUP_TIMEOUT_MIN)
+        .tcp_nodelay(true)
+        .http2_keep_alive_interval(ping_after)
+        .keep_alive_timeout(ping_timeout)
+        .keep_alive_while_idle(true)
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES))
+}
+
+impl RaftNetworkFactory<TypeConfig> for Network {
+    type Network = Connection;
+
+    async fn new_client(&mut self, target: u64, member: &Member) -> Connection {
+        self.connection(Lane::Log, target, member)
+    }
+
+    async fn new_heartbeat_client(&mut self, target: u64, member: &Member) -> Connection {
+        self.connection(Lane::Heartbeat, target, member)
+    }
+
+    async fn new_snapshot_client(&mut self, target: u64, member: &Member) -> Connection {
+        self.connection(Lane::Snapshot, target, member)
+    }
+}
+
+/// One lane to one member.
+pub(super) struct Connection {
+    target: u64,
+    member: Member,
+    identity: Arc<Identity>,
+    offload: Offload,
+    gone: Gone,
+    confirmations: Confirmations,
+    /// The last index that the member has acknowledged on this lane.
+    acknowledged: Arc<AtomicU64>,
+    refusals: Arc<Mutex<BTreeMap<u64, String>>>,
+    /// `None` if the address of the member is not valid.
+    client: Option<RaftServiceClient<Channel>>,
+    lane: Lane,
+    /// The stream of the last heartbeat.
+    standing: Option<Standing>,
+}
+
+impl Connection {
+    fn client(&mut self) -> Result<&mut RaftServiceClient<Channel>, RpcError> {
+        let target = self.target;
+        self.client
+            .as_mut()
+            .ok_or_else(|| unreachable(format!("node {target} has no address that can be dialled")))
+    }
+
+    fn request<T>(&self, message: T) -> Request<T> {
+        let mut request = Request::new(message);
+        self.identity.address(request.metadata_mut(), self.target, &self.member);
+        request
+    }
+
+    fn request_within<T>(&self, message: T, option: &RPCOption) -> Request<T> {
+        let mut request = self.request(message);
+        request.set_timeout(option.soft_ttl());
+        request
+    }
+
+    /// Sends a heartbeat on the stream of the last one, or else on a new one.
+    async fn beat(
+        &mut self,
+        heartbeat: AppendEntriesRequest<TypeConfig>,
+        setup: Duration,
+    ) -> Result<StreamAppendResult<TypeConfig>, RpcError> {
+        let leader = heartbeat.vote.leader_id;
+        let sent = self.confirmations.sending(leader);
+        // A heartbeat begins where the member's log is known to match.
+        let acknowledged = Acknowledged { leader, index: heartbeat.prev_log_id.map_or(0, |id| id.index) };
+        let heartbeat = convert::append_request_to_wire(heartbeat);
+        let known = match self.standing.take() {
+            Some(standing) => standing.ask(heartbeat.clone()).await.ok().flatten(),
+            None => None,
+        };
+        let answered = match known {
+            Some(answered) => answered,
+            None => {
+                let (mut call, error_of) = (self.request(()), self.error_of());
+                acknowledged.write(call.metadata_mut());
+                let standing = tokio::time::timeout(setup, Standing::open(self.client()?, call, heartbeat))
+                    .await
+                    .map_err(|_| not_accepted())?
+                    .map_err(&error_of)?;
+                let answered = standing.answer().await.map_err(&error_of)?;
+                answered.ok_or_else(|| network_error("the member ended the stream of heartbeats"))?
+            }
+        };
+        let (standing, answer) = answered;
+        self.standing = Some(standing);
+        let answer = convert::append_result(answer).map_err(malformed)?;
+        self.recorder()(sent, &answer);
+        Ok(answer)
+    }
+
+    /// Records what an answer shows (NET-6).
+    fn recorder(&self) -> impl Fn(Sent, &StreamAppendResult<TypeConfig>) + Send + 'static {
+        let (target, confirmations) = (self.target, self.confirmations.clone());
+        let acknowledged = self.acknowledged.clone();
+        move |sent, answer| match answer {
+            Ok(matched) => {
+                acknowledged.fetch_max(matched.map_or(0, |id| id.index), Ordering::Relaxed);
+                confirmations.note(target, sent);
+            }
+            // The member accepts the leader, and lacks the entry before the request.
+            Err(StreamAppendError::Conflict(_)) => confirmations.note(target, sent),
+            Err(StreamAppendError::HigherVote(_)) => {}
+        }
+    }
+
+    fn error_of(&self) -> impl Fn(Status) -> RpcError + Send + 'static {
+        let (target, refusals) = (self.target, self.refusals.clone());
+        move |status| rpc_error(target, &refusals, &status)
+    }
+}
+
+fn rpc_error(target: u64, refusals: &Mutex<BTreeMap<u64, String>>, status: &Status) -> RpcError {
+    match status.code() {
+        Code::FailedPrecondition => {
+            let said = status.message().to_owned();
+            let former = refusals.lock().unwrap_or_else(PoisonError::into_inner).insert(target, said.clone());
+            if former.as_deref() != Some(&said) {
+                tracing::error!(node = target, refusal = said, "a member refuses this node");
+            }
+            RpcError::Unreachable(Unreachable::new(status))
+        }
+        // There is no node yet, or it does not serve these calls yet: let openraft back off.
+        Code::Unavailable | Code::Unimplemented => RpcError::Unreachable(Unreachable::new(status)),
+        _ => RpcError::Network(NetworkError::new(status)),
+    }
+}
+
+fn unreachable(message: String) -> RpcError {
+    RpcError::Unreachable(Unreachable::new(&AnyError::error(message)))
+}
+
+fn network_error(message: impl ToString) -> RpcError {
+    RpcError::Network(NetworkError::new(&AnyError::error(message)))
+}
+
+fn not_accepted() -> RpcError {
+    network_error("the append stream was not accepted in time")
+}
+
+fn malformed(error: MalformedMessage) -> RpcError {
+    network_error(error)
+}
+
+impl NetStreamAppend<TypeConfig> for Connection {
+    fn stream_append<'s, S>(
+        &'s mut self,
+        mut input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>, RpcError>>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
+    {
+        Box::pin(async move {
+            // NET-1.
+            let Some(first) = input.next().await else {
+                return Ok(Box::pin(stream::empty()) as BoxStream<'s, _>);
+            };
+            // A stream has no deadline of its own. This limits its setup, and
+            // keep-alive notices its silence (NET-3).
+            let setup = option.hard_ttl().max(SETUP_TIMEOUT_MIN);
+            // openraft sends one heartbeat a stream.
+            if self.lane == Lane::Heartbeat {
+                let answer = self.beat(first, setup).await?;
+                return Ok(Box::pin(stream::iter([Ok(answer)])) as BoxStream<'s, _>);
+            }
+            let leader = first.vote.leader_id;
+            let purged = Arc::new(AtomicBool::new(false));
+            let input = stream::iter([first]).chain(with_commits(input));
+            let input = until_purged(input, self.gone.clone(), purged.clone());
+            // Flow control limits the requests that have no answer yet.
+            let unanswered = Arc::new(Mutex::new(VecDeque::new()));
+            let (sending, confirmations) = (unanswered.clone(), self.confirmations.clone());
+            let input = input.map(move |request| {
+                sending
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .push_back(confirmations.sending(leader));
+                convert::append_request_to_wire(request)
+            });
+            let mut request = self.request(input);
+            Acknowledged { leader, index: self.acknowledged.load(Ordering::Relaxed) }
+                .write(request.metadata_mut());
+            let (error_of, record) = (self.error_of(), self.recorder());
+            let response = tokio::time::timeout(setup, self.client()?.append(request))
+                .await
+                .map_err(|_| not_accepted())?
+                .map_err(&error_of)?;
+            let output = response.into_inner().map(move |item| {
+                let answer = convert::append_result(item.map_err(&error_of)?).map_err(malformed)?;
+                let sent = unanswered.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
+                record(
+                    sent.ok_or_else(|| network_error("the member answered more than it was asked"))?,
+                    &answer,
+                );
+                Ok(answer)
+            });
+            let target = self.target;
+            let end = stream::once(async move {
+                let purged = purged.load(Ordering::Acquire);
+                purged.then(|| Err(unreachable(format!("node {target} needs a snapshot: the log is purged"))))
+            });
+            Ok(Box::pin(output.chain(end.filter_map(future::ready))) as BoxStream<'s, _>)
+        })
+    }
+}
+
+/// Leaves out requests without entries that another one follows at once (NET-5). openraft takes an answer for all
+/// requests before it.
+fn with_commits(
+    requests: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin + Send,
+) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send {
+    let start = (requests.fuse(), None::<Instant>, COMMIT_WAIT);
+    stream::unfold(start, |(mut requests, mut entries_at, mut wait)| async move {
+        let mut next = requests.next().await?;
+        let until = Instant::now() + wait;
+        while next.entries.is_empty()
+            && let Ok(Some(newer)) = timeout_at(until, requests.next()).await
+        {
+            next = newer;
+        }
+        if !next.entries.is_empty() {
+            let is_busy =
+                entries_at.replace(Instant::now()).is_some_and(|at| at.elapsed() < BUSY_COMMIT_WAIT);
+            wait = if is_busy { BUSY_COMMIT_WAIT } else { COMMIT_WAIT };
+        }
+        Some((next, (requests, entries_at, wait)))
+    })
+}
+
+/// Passes requests on until one would have carried purged entries, and then sets `purged` (NET-4). A
+/// request looks the same if it only tells a peer that waits for its snapshot how far the log is
+/// committed. Ending that stream is no loss.
+fn until_purged(
+    requests: impl Stream<Item = AppendEntriesRequest<TypeConfig>>,
+    gone: Gone,
+    purged: Arc<AtomicBool>,
+) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> {
+    requests.take_while(move |request| {
+        let next = request.prev_log_id.as_ref().map_or(0, |id| id.index + 1);
+        let is_purged = request.entries.is_empty() && gone.covers(next);
+        if is_purged {
+            purged.store(true, Ordering::Release);
+        }
+        future::ready(!is_purged)
+    })
+}
+
+impl NetVote<TypeConfig> for Connection {
+    async fn vote(
+        &mut self,
+        rpc: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
+        let request = self.request_within(convert::vote_request_to_wire(&rpc), &option);
+        let error_of = self.error_of();
+        let response = self.client()?.vote(request).await.map_err(error_of)?;
+        convert::vote_response(response.into_inner()).map_err(malformed)
+    }
+
+    async fn pre_vote(
+        &mut self,
+        rpc: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
+        let request = self.request_within(convert::vote_request_to_wire(&rpc), &option);
+        let error_of = self.error_of();
+        let response = self.client()?.pre_vote(request).await.map_err(error_of)?;
+        convert::vote_response(response.into_inner()).map_err(malformed)
+    }
+}
+
+impl NetSnapshot<TypeConfig> for Connection {
+    type SnapshotData = SnapshotData;
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: Snapshot,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        _option: RPCOption,
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        let send = async {
+            let head = pb::SnapshotHead {
+                vote: Some(convert::vote_to_wire(&vote)),
+                last_log_id: snapshot.meta.last_log_id.as_ref().map(convert::log_id_to_wire),
+                membership: Some(convert::stored_membership_to_wire(&snapshot.meta.last_membership)),
+            };
+            // This fails if the checkpoint has moved on. openraft then asks for the newer one.
+            let file = snapshot.snapshot.into_file().await.map_err(network_error)?;
+            let mut request = self.request(snapshot_chunks(head, file, self.offload.clone()));
+            request.set_timeout(SNAPSHOT_TIMEOUT);
+            let error_of = self.error_of();
+            let response = self.client()?.install_snapshot(request).await.map_err(error_of)?;
+            let vote = convert::vote(response.into_inner().vote, "snapshot response").map_err(malformed)?;
+            Ok::<_, RpcError>(SnapshotResponse::new(vote))
+        };
+        tokio::select! {
+            closed = cancel => Err(StreamingError::Closed(closed)),
+            sent = send => sent.map_err(StreamingError::from),
+        }
+    }
+}
+
+/// The head, then the file in pieces. If the file cannot be read, the stream ends early, and the
+/// receiver refuses the snapshot (SNAP-2).
+fn snapshot_chunks(
+    head: pb::SnapshotHead,
+    file: Arc<SnapshotFile>,
+    offload: Offload,
+) -> impl Stream<Item = pb::SnapshotChunk> + Send + 'static {
+    let head = pb::SnapshotChunk { item: Some(pb::snapshot_chunk::Item::Head(head)) };
+    let data = stream::unfold((file, None, offload), |(file, opened, offload)| async move {
+        let path = file.path().to_owned();
+        let read = move || {
+            let mut opened: File = opened.map_or_else(|| File::open(path), Ok)?;
+            let mut chunk = Vec::with_capacity(SNAPSHOT_CHUNK_BYTES);
+            (&mut opened).take(SNAPSHOT_CHUNK_BYTES as u64).read_to_end(&mut chunk)?;
+            Ok((chunk, opened))
+        };
+        match offload.run(read).await {
+            Ok((chunk, _)) if chunk.is_empty() => None,
+            Ok((chunk, opened)) => {
+                let item = pb::snapshot_chunk::Item::Data(Bytes::from(chunk));
+                Some((pb::SnapshotChunk { item: Some(item) }, (file, Some(opened), offload)))
+            }
+            Err(error) => {
+                tracing::error!(path = %file.path().display(), %error, "a snapshot could not be read");
+                None
+            }
+        }
+    });
+    stream::iter([head]).chain(data)
+}
+
+impl NetBackoff<TypeConfig> for Connection {
+    fn backoff(&self) -> Option<Backoff> {
+        // Use the configured back-off.
+        None
+    }
+}
+
+impl NetTransferLeader<TypeConfig> for Connection {
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
+        let wire = self.request_within(convert::transfer_request_to_wire(&request), &option);
+        let error_of = self.error_of();
+        let response = self.client()?.transfer_leader(wire).await.map_err(error_of)?.into_inner();
+        if response.ok {
+            return Ok(Ok(()));
+        }
+        tracing::warn!(
+            node = self.target,
+            reason = response.reason,
+            "a member cannot take over leadership now"
+        );
+        Ok(Err(TransferLeaderError::LogNotFlushed { expected: request.last_log_id().copied(), actual: None }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::types::{Entry, LeaderId, LogId};
+    use super::*;
+
+    fn id(index: u64) -> LogId {
+        LogId::new(LeaderId { term: 1, node_id: 1 }, index)
+    }
+
+    fn request(previous: u64, count: u64) -> AppendEntriesRequest<TypeConfig> {
+        let entry = |index| Entry { log_id: id(index), payload: openraft::EntryPayload::Blank };
+        AppendEntriesRequest {
+            vote: Vote::new_committed(1, 1),
+            prev_log_id: Some(id(previous)),
+            entries: (previous + 1..=previous + count).map(entry).collect(),
+            leader_commit: None,
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn net_5_commits_go_with_the_next_entries() {
+        let (sender, requests) = tokio::sync::mpsc::unbounded_channel();
+        let requests = tokio_stream::wrappers::UnboundedReceiverStream::new(requests);
+        let mut sent = Box::pin(with_commits(requests));
+        for (previous, count) in [(0, 1), (1, 0), (1, 0), (1, 2), (3, 0)] {
+            sender.send(request(previous, count)).unwrap();
+        }
+        let mut next = async || sent.next().await.map(|request| request.entries.len());
+        assert_eq!([next().await, next().await, next().await], [Some(1), Some(2), Some(0)]);
+        drop(sender);
+        assert_eq!(next().await, None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn net_5_a_commit_waits_long_only_on_a_busy_stream() {
+        let (sender, requests) = tokio::sync::mpsc::unbounded_channel();
+        let requests = tokio_stream::wrappers::UnboundedReceiverStream::new(requests);
+        let mut sent = Box::pin(with_commits(requests));
+        let mut wait_of = async |previous, count| {
+            let start = Instant::now();
+            sender.send(request(previous, count)).unwrap();
+            sent.next().await.unwrap();
+            start.elapsed()
+        };
+        for (index, wait) in (0..).zip([COMMIT_WAIT, BUSY_COMMIT_WAIT, COMMIT_WAIT]) {
+            assert_eq!(wait_of(index, 1).await, Duration::ZERO, "entries never wait");
+            assert_eq!(wait_of(index + 1, 0).await, wait);
+        }
+    }
+
+    #[tokio::test]
+    async fn net_4_a_stream_ends_where_the_log_is_purged() {
+        let gone = Gone::default();
+        gone.note(5);
+        for (requests, passed, is_purged) in [
+            (vec![request(3, 1), request(4, 0), request(6, 1)], 1, true),
+            // The requests reach the end of the log, and then tell only how far it is committed.
+            (vec![request(5, 2), request(7, 0)], 2, false),
+        ] {
+            let purged = Arc::new(AtomicBool::new(false));
+            let sent = until_purged(stream::iter(requests), gone.clone(), purged.clone());
+            assert_eq!(sent.count().await, passed);
+            assert_eq!(purged.load(Ordering::Acquire), is_purged);
+        }
+    }
+}
