@@ -4,9 +4,19 @@
 //! - [`methods`] has the right and the place that the contract declares for each method of the public API.
 
 mod codec;
+#[cfg(feature = "reflect")]
+mod marks;
 pub mod methods;
 
 pub use codec::{Codec, RawCodec, decode};
+#[cfg(feature = "reflect")]
+pub use marks::{level_of_value, marks};
+
+/// The feature level of this contract.
+pub const LEVEL: u32 = 8;
+
+/// The header in which a client states the feature level of its contract.
+pub const LEVEL_HEADER: &str = "belfry-level";
 
 /// The public API, `belfry.v1`.
 #[allow(missing_docs, clippy::all)]

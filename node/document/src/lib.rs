@@ -11,14 +11,13 @@
 //! - SHAPE-2: a new field of the contract needs no code here, and comes behind the others. One that only nodes
 //!   set is `output_only` in the contract.
 
-mod marks;
 mod read;
 mod shape;
 #[cfg(test)]
 mod tests;
 mod write;
 
-pub use self::marks::marks;
 pub use self::read::{Dialect, Reader, mask_paths};
 pub use self::shape::{BASE64, Documented, Shape};
 pub use self::write::{Written, number_in, rest_json, text_in, written};
+pub use belfry_proto::marks;
