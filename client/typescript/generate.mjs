@@ -1,6 +1,6 @@
 // Writes src/contract.ts from the .proto files: their descriptors, and a type for each message.
 // src/codec.ts gives values the same forms at run time.
-import { readdirSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 import protobuf from "protobufjs";
@@ -32,6 +32,9 @@ function fieldOf(field) {
 
 function declared(item) {
   if (item instanceof protobuf.Enum) {
+    for (const [name, options] of Object.entries(item.valuesOptions ?? {})) {
+      if (options?.["(level)"]) item.setOption(`level of ${item.values[name]}`, options["(level)"]);
+    }
     // OVERLAP_POLICY_SKIP becomes SKIP. The value 0 shows the prefix.
     const prefix = item.valuesById[0].replace(/UNSPECIFIED$/, "");
     item.values = Object.fromEntries(
@@ -49,6 +52,7 @@ const items = root.lookup("belfry.v1").nestedArray;
 const methods = items.flatMap((item) => item.methodsArray ?? []).filter((method) => !method.responseStream);
 const callOf = (method) =>
   `${comment(method)}${method.name}: [${nameOf(method.resolvedRequestType)}, ${nameOf(method.resolvedResponseType)}];\n`;
+const [, level] = /const LEVEL: u32 = (\d+)/.exec(readFileSync(`${folder}../src/lib.rs`, "utf8"));
 
 writeFileSync(
   new URL("src/contract.ts", import.meta.url),
@@ -58,6 +62,7 @@ ${items.map(declared).join("")}
 /** The request and the answer of each call that has one answer. */
 export interface Calls {\n${methods.map(callOf).join("")}}
 export const VERSION: string = "${load("./package.json").version}";
+export const LEVEL = ${level};
 export const DESCRIPTORS: string = ${JSON.stringify(JSON.stringify(root.toJSON()))};
 `,
 );

@@ -5,8 +5,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Service } from "protobufjs";
 import { contract, decode, encode } from "./codec.js";
 import type * as api from "./contract.js";
+import { LEVEL } from "./contract.js";
 import * as errors from "./errors.js";
-import { newFieldOf } from "./level.js";
+import { newestPart, OLDEST_LEVEL, type Part } from "./level.js";
 import { type Address, backoff, type Cluster, connect, proofOf } from "./nodes.js";
 import { invalid, type Refusal, refusalOf } from "./refusal.js";
 
@@ -27,7 +28,8 @@ const METHODS = new Map(services.flatMap((service) => service.methodsArray.map((
 
 export class Caller {
   #turn = 0;
-  #hasLevel7 = false;
+  /** The highest feature level that the cluster has shown. */
+  #level = OLDEST_LEVEL;
   readonly #connections = new Map<string, Promise<grpc.Client>>();
 
   constructor(private readonly cluster: Cluster, private readonly timeoutMs: number) {}
@@ -40,8 +42,7 @@ export class Caller {
     const isChange = method.getOption("(belfry.v1.method).change") === true;
     const hasId = isChange && "requestId" in asked.fields;
     const bytes = encode(asked, hasId ? { ...request, requestId: request.requestId ?? randomUUID() } : request);
-    const newField = isChange && !this.#hasLevel7 && newFieldOf(asked, asked.decode(bytes));
-    if (newField) await this.#needsLevel7(newField);
+    if (isChange && this.#level < LEVEL) await this.#needs(newestPart(asked, asked.decode(bytes)));
     const path = `/belfry.v1.${method.parent?.name ?? ""}/${name}`;
     const [{ nodes }, deadline] = [this.cluster, performance.now() + this.timeoutMs];
     let [mayBeDone, foreign, leaderless] = [false, 0, undefined as errors.BelfryError | undefined];
@@ -76,14 +77,16 @@ export class Caller {
   }
 
   /** A new leader refuses a new field by itself, but during an upgrade the leader may be an old node. */
-  async #needsLevel7(field: string): Promise<void> {
-    this.#hasLevel7 = ((await this.call("GetClusterStatus", {})) as api.ClusterStatus).featureLevel >= 7;
-    if (this.#hasLevel7) return;
+  async #needs({ name, level: needed }: Part): Promise<void> {
+    if (this.#level >= needed) return;
+    const seen = ((await this.call("GetClusterStatus", {})) as api.ClusterStatus).featureLevel;
+    this.#level = Math.max(this.#level, seen);
+    if (seen >= needed) return;
     // That node may lag. The leader answers this call. A cluster below level 5 is forming, and will have its members' level.
     const { featureLevel, members } = (await this.call("ListMembers", {})) as api.ListMembersResponse;
-    const level = featureLevel < 5 ? Math.min(7, ...members.map((member) => member.featureLevel ?? 7)) : featureLevel;
-    if (level < 7) {
-      const why = `${field} needs feature level 7, and the cluster has ${String(level)}: upgrade all nodes`;
+    const level = featureLevel < OLDEST_LEVEL ? Math.min(needed, ...members.map((member) => member.featureLevel ?? needed)) : featureLevel;
+    if (level < needed) {
+      const why = `${name} needs feature level ${String(needed)}, and the cluster has ${String(level)}: upgrade all nodes`;
       throw Object.assign(new errors.FailedPrecondition(why), { reason: "FEATURE_LEVEL" });
     }
   }

@@ -1,33 +1,32 @@
-// The fields that nodes below feature level 7 drop from a request. Such a node carries out the rest, so a rule without its
-// `workdays` fires every day.
-import { Type } from "protobufjs";
+// Finds the fields of a request that older nodes would drop, by the marks of the contract. Such a node carries out the rest,
+// so a rule without its `workdays` fires every day.
+import { Enum, type Field, Type } from "protobufjs";
 
-const NEW_FIELDS: Record<string, readonly string[] | undefined> = {
-  Schedule: ["after", "params", "each"],
-  Liveness: ["doneWithin", "owes"],
-  Timing: ["workweek", "onHoliday"],
-  Rule: ["quartz"],
-  CalendarRule: ["workdays", "weeks"],
-  ContainerTarget: ["volumes", "network", "memory", "cpus", "pull"],
-  Calendar: ["completeUntil"],
-  Backfill: ["includeFailed", "includePartial"],
-  CreateScheduleRequest: ["afterTime"],
-  RepeatRunRequest: ["unlessServed"],
-  ResumeScheduleRequest: ["reason"],
-  TriggerScheduleRequest: ["params", "downstream"],
-  CreateBackfillRequest: ["downstream"],
-};
+/** The level of the first released contract. */
+export const OLDEST_LEVEL = 5;
 
-/** The name of a field that needs feature level 7, if a decoded message has one. */
-export function newFieldOf(type: Type, message: object): string | undefined {
+/** A field that is set, and the feature level that a node needs to act on it. */
+export interface Part {
+  name: string;
+  level: number;
+}
+
+/** The part of a decoded message that needs the highest level. */
+export function newestPart(type: Type, message: object): Part {
+  let newest = { name: "", level: OLDEST_LEVEL };
   for (const [name, value] of Object.entries(message) as [string, unknown][]) {
     const field = type.fields[name];
-    if (!field || !value) continue;
-    const values = field.repeated || field.map ? (Object.values(value) as unknown[]) : [value];
-    if (values.length > 0 && NEW_FIELDS[type.name]?.includes(name)) return name;
-    const inner = field.resolvedType;
-    const found = inner instanceof Type && values.map((one) => newFieldOf(inner, one as object)).find(Boolean);
-    if (found) return found;
+    if (!field || !value || field.getOption("(field).output_only") || field.getOption("(field).ignorable")) continue;
+    for (const one of field.repeated || field.map ? (Object.values(value) as unknown[]) : [value]) {
+      const parts = [{ name, level: levelOf(field, one) }];
+      if (field.resolvedType instanceof Type) parts.push(newestPart(field.resolvedType, one as object));
+      for (const part of parts) if (part.level > newest.level) newest = part;
+    }
   }
-  return undefined;
+  return newest;
+}
+
+function levelOf(field: Field, value: unknown): number {
+  const ofValue: unknown = field.resolvedType instanceof Enum ? field.resolvedType.getOption(`level of ${String(value)}`) : undefined;
+  return Number(ofValue ?? field.getOption("(field).level") ?? 0);
 }

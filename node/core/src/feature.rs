@@ -2,7 +2,8 @@
 //!
 //! The level in force is part of the replicated state. It rises once every member understands the new one, so old and
 //! new nodes decide alike, and an old log entry keeps its meaning. Code asks for a feature by its name
-//! ([`State::has`](crate::State::has)), never for a number.
+//! ([`State::has`](crate::State::has)), never for a number. A setting that needs no rule of its own has no line here: the
+//! contract marks its field with the level.
 //!
 //! Every cluster begins at level 1. Levels 3 (restored states), 4 (compressed blocks) and 5 (several commands in one log
 //! entry) only added formats that every supported release reads, so the table has no line for them.
@@ -80,9 +81,6 @@ features! {
     FreezeReasons = 7,
     /// A new timing can begin in the past: a late one-off, or a schedule with `after_time`.
     PastInstants = 7,
-    /// Schedules can have Quartz rules, working days, options of containers, and the fields of the other features
-    /// of this level.
-    ExtendedSchedules = 7,
     /// Calendars can recur or end.
     RecurringCalendars = 7,
     /// Runs have parameters.

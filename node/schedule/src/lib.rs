@@ -24,7 +24,7 @@ pub mod container;
 pub mod defaults;
 pub mod each;
 pub mod filter;
-mod level;
+pub mod level;
 mod mask;
 pub mod names;
 pub mod params;
@@ -42,7 +42,6 @@ pub mod words;
 pub use compile::{
     CalendarProblem, calendar, calendar_rule, compile, compile_as_written, parse_calendar_rule,
 };
-pub use level::part_of_level_7;
 pub use mask::Mask;
 pub use reader::{Limits, Reader};
 pub use resources::{

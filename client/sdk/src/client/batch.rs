@@ -70,14 +70,14 @@ macro_rules! batches {
             $(#[$doc])*
             pub fn $name(&self, mut requests: Vec<pb::$item>) -> Call<'_, Vec<ItemResult<$answer>>> {
                 Box::pin(async move {
-                    let too_new = self.take_too_new(&mut requests).await?;
+                    let too_new = self.take_too_new(stringify!($item), &mut requests).await?;
                     if requests.is_empty() && !too_new.is_empty() {
                         return Ok(with_refusals(Vec::new(), too_new));
                     }
                     let (requests, repeat) = repeatable(requests);
                     let count = requests.len();
                     let method = Method { service: SERVICE, name: stringify!($name) };
-                    let answer = self.unary_checked(method, &pb::$request { requests }, repeat, settled);
+                    let answer = self.unary_checked(method, &pb::$request { requests }, None, repeat, settled);
                     let response = answer.await?;
                     let results: Vec<_> = response.results.into_iter().map(|it| $read(it.result)).collect();
                     Ok(with_refusals(complete(results, count)?, too_new))
@@ -129,7 +129,8 @@ impl Client {
             let names = names[results.len()..].to_vec();
             let request = pb::BatchGetSchedulesRequest { names, ..Default::default() };
             let method = Method { service: SERVICE, name: "batch_get_schedules" };
-            let response: pb::BatchSchedulesResponse = self.unary(method, &request, Repeat::Always).await?;
+            let response: pb::BatchSchedulesResponse =
+                self.unary(method, &request, None, Repeat::Always).await?;
             if response.results.is_empty() {
                 return Err(malformed("no answer for any of them"));
             }

@@ -14,7 +14,7 @@ mod watch;
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -108,8 +108,8 @@ pub struct Client {
 struct Shared {
     options: ClientOptions,
     state: Mutex<State>,
-    /// True once the cluster is known to have feature level 7.
-    has_level_7: AtomicBool,
+    /// The highest feature level that the cluster has shown.
+    level: AtomicU32,
 }
 
 #[derive(Debug)]
@@ -124,7 +124,7 @@ impl Client {
         let nodes = parse_all(&options.endpoints, options.dialer.has_credentials())?;
         let directory = Directory::new(nodes).ok_or(ClientError::NoEndpoints)?;
         let state = Mutex::new(State { directory, connections: BTreeMap::new() });
-        let shared = Shared { options, state, has_level_7: AtomicBool::new(false) };
+        let shared = Shared { options, state, level: AtomicU32::new(0) };
         Ok(Self { shared: Arc::new(shared), namespace: NAMESPACE.into() })
     }
 
@@ -216,7 +216,9 @@ macro_rules! calls {
             $(#[$doc])*
             pub fn $name(&self, request: pb::$request) -> Call<'_, $answer> {
                 let (request, repeat) = call::Repeat::$kind(request);
-                self.unary(Method { service: stringify!($service), name: stringify!($name) }, &request, repeat)
+                let method = Method { service: stringify!($service), name: stringify!($name) };
+                let change = (stringify!($kind) != "read").then_some(stringify!($request));
+                self.unary(method, &request, change, repeat)
             }
         )+)+}
 
@@ -271,7 +273,7 @@ calls! {
         mutation resolve_run(ResolveRunRequest) -> pb::Run;
         /// Makes a run again, for the same instant and with the same target.
         ///
-        /// Nodes of older releases ignore `unless_served`. [`Client::repeat`] checks for them.
+        /// [`Client::repeat`] sets the conditions that keep work from being done twice.
         mutation repeat_run(RepeatRunRequest) -> pb::Run;
         /// Reads the causes for which a person is needed now, the most urgent first.
         read get_attention(GetAttentionRequest) -> pb::Attention;

@@ -11,6 +11,9 @@ use crate::run::{Run, RunState};
 use crate::time::UnixMillis;
 use crate::{names, pb};
 
+/// The feature level from which on nodes know which periods are served.
+const COVERAGE: u32 = 7;
+
 impl Client {
     /// Records the outcome of an UNKNOWN run. `reason` is the evidence for it. Nothing runs: [`Client::repeat`] does that.
     pub fn resolve(
@@ -47,7 +50,8 @@ impl Client {
     #[doc(hidden)]
     pub async fn check_repeat(&self, run: &str, override_by: &str) -> Result<(), ClientError> {
         // Older nodes ignore `unless_served`.
-        self.needs_level_7("a repeat that leaves served work out", &format!(", or {override_by}")).await?;
+        self.needs_level(COVERAGE, "a repeat that leaves served work out", &format!(", or {override_by}"))
+            .await?;
         // Nodes repeat an UNKNOWN run that is named.
         if self.read_run(run.to_owned()).await?.state() == RunState::Unknown {
             let why =
@@ -76,7 +80,7 @@ impl Client {
         Box::pin(async move {
             let request =
                 pb::DismissDebtRequest { name: name?, from_time, to_time, reason, ..Default::default() };
-            self.needs_level_7("dismissing a debt", "").await?;
+            self.needs_level(COVERAGE, "dismissing a debt", "").await?;
             Ok(self.dismiss_debt(request).await?.dismissed_count)
         })
     }

@@ -6,6 +6,7 @@
 use std::any::Any;
 
 use belfry_proto::RawCodec;
+use belfry_schedule::level::{self, Part};
 use bytes::Bytes;
 use prost::Message;
 use tonic::client::Grpc;
@@ -13,7 +14,6 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::{Request, Response, Status};
 
 use super::call::Repeat;
-use super::level::new_part;
 use super::{ANSWER_BYTES_MAX, Call, Client};
 use crate::transport::Link;
 
@@ -53,26 +53,31 @@ type Answer = Box<dyn Any + Send>;
 type Read = dyn Fn(Bytes) -> Result<Answer, Status> + Send + Sync;
 
 impl Client {
-    /// Makes a call, with as many tries as `repeat` allows.
+    /// Makes a call, with as many tries as `repeat` allows. `change` is the type of a request that changes something: a
+    /// cluster that would drop a part of it does not get it.
     pub(super) fn unary<A: Message + Default + 'static>(
         &self,
         method: Method,
-        request: &(impl Message + Any),
+        request: &impl Message,
+        change: Option<&str>,
         repeat: Repeat,
     ) -> Call<'_, A> {
-        self.unary_checked(method, request, repeat, belfry_proto::decode)
+        self.unary_checked(method, request, change, repeat, belfry_proto::decode)
     }
 
     /// Makes a call whose answer `read` decodes. If that fails, the try has failed.
     pub(super) fn unary_checked<A: Send + 'static>(
         &self,
         method: Method,
-        request: &(impl Message + Any),
+        request: &impl Message,
+        change: Option<&str>,
         repeat: Repeat,
         read: fn(Bytes) -> Result<A, Status>,
     ) -> Call<'_, A> {
         let read = Box::new(move |answer| Ok(Box::new(read(answer)?) as Answer));
-        let answer = self.tries(method, request.encode_to_vec().into(), new_part(request), repeat, read);
+        let request = request.encode_to_vec();
+        let new_part = change.and_then(|message| level::newest(message, &request));
+        let answer = self.tries(method, request.into(), new_part, repeat, read);
         Box::pin(async { Ok(*answer.await?.downcast().expect("`read` has made it")) })
     }
 
@@ -80,13 +85,13 @@ impl Client {
         &self,
         method: Method,
         request: Bytes,
-        new_part: Option<&'static str>,
+        new_part: Option<Part>,
         repeat: Repeat,
         read: Box<Read>,
     ) -> Call<'_, Answer> {
         Box::pin(async move {
-            if let Some(what) = new_part {
-                self.needs_level_7(what, "").await?;
+            if let Some(part) = new_part {
+                self.needs_level(part.needed, part.name, "").await?;
             }
             let send = |link, request| async {
                 read(method.send(link, request).await?.into_inner()).map(Response::new)

@@ -7,7 +7,6 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use belfry_core::Feature;
 use belfry_core::chain::{Chain, Link, When};
 use belfry_core::definition::{
     CompletionAction, Declaration, Definition, History, Liveness, MisfirePolicy, OverlapPolicy, Owes,
@@ -15,6 +14,7 @@ use belfry_core::definition::{
 };
 use belfry_core::each::Each;
 use belfry_core::params::Param;
+use belfry_core::{FEATURE_LEVEL, Feature};
 use belfry_proto::v1 as pb;
 use belfry_schedule::{COMMAND, CONTAINER, HTTP, container, handler_with_secrets, span};
 use bytes::Bytes;
@@ -44,10 +44,12 @@ pub struct TooNew {
 
 /// Defines a schedule by its normal form. Refuses a field that members at this feature level do not know.
 pub fn define(schedule: pb::Schedule, level: u32) -> Result<Arc<Definition>, TooNew> {
-    if level < Feature::ExtendedSchedules.level()
-        && let Some(what) = belfry_schedule::part_of_level_7(&schedule)
+    let bytes = schedule.encode_to_vec();
+    if level < FEATURE_LEVEL
+        && let Some(part) = belfry_schedule::level::newest("Schedule", &bytes)
+        && part.needed > level
     {
-        return Err(TooNew { what, needed: Feature::ExtendedSchedules.level() });
+        return Err(TooNew { what: part.name, needed: part.needed });
     }
     let former = if level >= Feature::Declarations.level() {
         None
@@ -56,7 +58,6 @@ pub fn define(schedule: pb::Schedule, level: u32) -> Result<Arc<Definition>, Too
     } else {
         return Err(TooNew { what: "a field of this schedule", needed: Feature::Declarations.level() });
     };
-    let bytes = schedule.encode_to_vec();
     let is_alike = |last: &Arc<Definition>| {
         let declaration = &last.declaration;
         declaration.bytes == bytes && declaration.former.is_some() == former.is_some()
@@ -421,7 +422,6 @@ impl Known {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
 
     use belfry_core::command::{Action, Command, Outcome, Retime};
     use belfry_core::{FEATURE_LEVEL, LogPosition, Revision, ScheduleKey, State, UnixMillis};
@@ -542,74 +542,10 @@ mod tests {
         }
     }
 
-    /// A release in the field follows only the fields that it knows, and drops the others in an update.
     #[test]
-    fn a_field_that_feature_level_6_does_not_know_is_gated() {
-        /// Messages that only a cluster fills in.
-        const OUTPUT: [&str; 2] = ["belfry.v1.ScheduleStatus", "belfry.v1.Pause"];
-        let known: BTreeSet<_> = include_str!("testdata/level_6_fields.txt").lines().collect();
-        let (mut fields, mut messages) = (BTreeSet::new(), vec!["belfry.v1.Schedule".to_owned()]);
-        while let Some(name) = messages.pop() {
-            let message = belfry_proto::descriptors().get_message_by_name(&name).unwrap();
-            for field in message.fields() {
-                let is_new = fields.insert(format!("{} {}", message.name(), field.name()));
-                let inner = field.kind().as_message().map(|inner| inner.full_name().to_owned());
-                messages.extend(inner.filter(|inner| {
-                    is_new && inner.starts_with("belfry.v1.") && !OUTPUT.contains(&inner.as_str())
-                }));
-                let values =
-                    field.kind().as_enum().into_iter().flat_map(|kind| kind.values()).collect::<Vec<_>>();
-                fields.extend(values.iter().map(|value| format!("{} {}", field.name(), value.name())));
-            }
-        }
-        let fields: BTreeSet<_> = fields.iter().map(String::as_str).collect();
-        let newer: Vec<_> = fields.difference(&known).copied().collect();
-        assert_eq!(
-            newer,
-            [
-                "After schedule",
-                "After when",
-                "CalendarRule from_date",
-                "CalendarRule weeks",
-                "CalendarRule workdays",
-                "ContainerTarget cpus",
-                "ContainerTarget memory",
-                "ContainerTarget network",
-                "ContainerTarget pull",
-                "ContainerTarget volumes",
-                "Each executors",
-                "Each forget_after",
-                "Each is_item",
-                "Each items",
-                "Each max_running",
-                "Liveness done_within",
-                "Liveness owes",
-                "Param choices",
-                "Param default_value",
-                "Param name",
-                "Param required",
-                "Quartz allow_never",
-                "Quartz expression",
-                "Rule quartz",
-                "Schedule after",
-                "Schedule each",
-                "Schedule params",
-                "Timing on_holiday",
-                "Timing workweek",
-                "on_holiday ON_HOLIDAY_NEXT",
-                "on_holiday ON_HOLIDAY_PREVIOUS",
-                "on_holiday ON_HOLIDAY_SKIP",
-                "on_holiday ON_HOLIDAY_UNSPECIFIED",
-                "owes OWES_EACH",
-                "owes OWES_LATEST",
-                "owes OWES_UNSPECIFIED",
-                "when ENDED",
-                "when FAILED",
-                "when SUCCEEDED",
-                "when WHEN_UNSPECIFIED",
-            ],
-            "these came after feature level 6: add a new one to `part_of_level_7` and to level.ts of the TypeScript SDK, and name it here"
-        );
+    fn the_contract_and_the_state_machine_have_the_same_levels() {
+        assert_eq!(belfry_proto::LEVEL, FEATURE_LEVEL);
+        assert_eq!(belfry_schedule::level::OLDEST, belfry_core::OLDEST_FEATURE_LEVEL);
     }
 
     #[test]

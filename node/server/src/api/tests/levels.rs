@@ -179,7 +179,7 @@ async fn a_new_field_waits_for_the_last_member() {
     let refused = schedules.create_schedule(quartz.clone()).await.unwrap_err();
     assert_eq!(told(&refused), (Code::FailedPrecondition, "FEATURE_LEVEL".into()));
     assert!(
-        refused.message().starts_with("a quartz rule needs feature level 7, and the cluster is at 6"),
+        refused.message().starts_with("quartz needs feature level 7, and the cluster is at 6"),
         "{refused}"
     );
     let one_off = |id: &str, seconds| {
