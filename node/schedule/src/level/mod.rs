@@ -2,12 +2,16 @@
 //!
 //! The search reads encoded bytes, and enters only fields that can hold a marked one. So it is cheap enough for each request.
 
+mod keep;
+
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use belfry_proto::{level_of_value, marks};
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use prost_reflect::{FieldDescriptor, MessageDescriptor};
+
+pub use self::keep::{Hidden, keep};
 
 /// A field that is set in a message, and is newer than its message or has a newer value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
