@@ -113,11 +113,14 @@ export async function change(method, path, body) {
   }
 }
 
+/** The feature level of the contract that this page knows. A test compares it with the node's. */
+const LEVEL = "8";
+
 /** @param {string} method @param {string} path @param {object} [body] @param {Record<string, string>} [headers] */
 async function call(method, path, body, headers = {}, patience = PATIENCE) {
   const response = await fetch(path, {
     method,
-    headers: body ? { ...headers, "content-type": "application/json" } : headers,
+    headers: { ...headers, "belfry-level": LEVEL, ...(body && { "content-type": "application/json" }) },
     body: body && JSON.stringify(body),
     signal: AbortSignal.timeout(patience),
   }).catch(() => Promise.reject(new Unanswered("The node does not answer")));

@@ -40,7 +40,11 @@ fn flags(cause: Cause) -> Option<&'static str> {
         // These lie with nodes, which the test kills at its end.
         Cause::NoLeader | Cause::NodeAway => return None,
         // The tests of channels, of business days and of full disks have these.
-        Cause::ChannelFailing | Cause::CalendarEnding | Cause::TokenExpiring | Cause::DiskLow => return None,
+        Cause::SettingsDropped
+        | Cause::ChannelFailing
+        | Cause::CalendarEnding
+        | Cause::TokenExpiring
+        | Cause::DiskLow => return None,
         // These need another clock. The tests of the API move one.
         Cause::ClockOff | Cause::Ahead | Cause::LongPause | Cause::Unspecified => return None,
     })

@@ -158,6 +158,7 @@ impl Service<Request<Body>> for Link {
         if let Some(header) = self.header() {
             request.headers_mut().insert(AUTHORIZATION, header);
         }
+        request.headers_mut().insert(belfry_proto::LEVEL_HEADER, belfry_proto::LEVEL.into());
         self.channel.call(request)
     }
 }

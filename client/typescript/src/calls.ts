@@ -93,6 +93,7 @@ export class Caller {
 
   async #try(node: Address, path: string, request: Buffer, limitMs: number): Promise<Buffer | Refusal> {
     const { metadata, keys } = proofOf(this.cluster);
+    metadata.set("belfry-level", String(LEVEL));
     const key = [node.text, ...keys].join();
     const connection = this.#connections.get(key) ?? connect(node, keys);
     this.#connections.set(key, connection);

@@ -26,6 +26,8 @@ pub struct Note {
     pub method: ArcStr,
     /// The resource name of the changed record.
     pub resource: ArcStr,
+    /// The fields that the change dropped although its client may not know them, separated by `, `.
+    pub dropped: ArcStr,
 }
 
 /// A change as it is kept.
@@ -71,7 +73,7 @@ impl Change {
         let objects: u64 = self.before.iter().chain(&self.after).map(|it| it.kind.weight_bytes()).sum();
         let texts =
             self.note.resource.len() + self.note.subject.len() + self.note.person.len() + self.reason.len();
-        CHANGE_BYTES + texts as u64 + self.former_bytes() + objects
+        CHANGE_BYTES + (texts + self.note.dropped.len()) as u64 + self.former_bytes() + objects
     }
 
     /// The size of its former definition.

@@ -122,4 +122,6 @@ features! {
     OrderedSuccesses = 8,
     /// A paused schedule with items or an upstream timing can be deleted although it is far behind.
     DeletionWhileBehind = 8,
+    /// A change names the settings that a client of an unknown level has dropped. A namespace can refuse such writes.
+    StrictClients = 8,
 }

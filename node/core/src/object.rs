@@ -183,6 +183,8 @@ pub struct Namespace {
     pub spread: Option<Duration>,
     /// The pools that its editors may use. Empty: `default` and the pool of its own name.
     pub pools: BTreeSet<ArcStr>,
+    /// The leader refuses a write that drops settings which its client may not know.
+    pub strict_clients: bool,
     /// For people.
     pub description: String,
 }

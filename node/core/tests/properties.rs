@@ -385,6 +385,7 @@ fn declared(kind: u8, number: u32) -> Declared {
             name: "default".into(),
             running_max: (number > 0).then_some(number),
             schedules_max: (number > 1).then_some(2),
+            strict_clients: number == 1,
             weight: 1,
             spread: None,
             pools: Default::default(),

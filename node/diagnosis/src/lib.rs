@@ -12,6 +12,7 @@
 
 mod account;
 mod causes;
+pub mod dropped;
 pub mod items;
 pub mod names;
 pub mod now;

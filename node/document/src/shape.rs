@@ -60,12 +60,12 @@ const SHAPES: [(&str, &str); 29] = [
     (
         "Namespace",
         "name etag- description running_max schedules_max weight spread running_count schedule_count \
-         update_time pools?",
+         update_time pools? strict_clients?",
     ),
     ("Account", "name etag- description admin namespaces pools login? update_time tokens"),
     (
         "Change",
-        "id change_time caller subject? person? token_id? address? method resource request_id? former?",
+        "id change_time caller subject? person? token_id? address? method resource request_id? former? warning?",
     ),
     ("Verdict", "actor reason time"),
     (

@@ -14,6 +14,7 @@ use belfry_core::channel::Channel;
 use belfry_core::object::Object;
 use belfry_core::quota::Quota;
 use belfry_core::{Run, RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis};
+use belfry_diagnosis::dropped::Dropped;
 use belfry_diagnosis::items;
 use belfry_diagnosis::now::{
     self, EndingCalendar, Facts, FailingChannel, LastToken, Node, Suspect, Unsettled,
@@ -153,6 +154,19 @@ impl Inquiry {
             })
         };
         self.replica.read(|state| state.calendars_in_use().filter_map(ending).collect())
+    }
+
+    /// The settings that the schedules in question have lost, and the calendars of the namespaces that `sees` accepts.
+    pub(crate) fn dropped(&self, question: &Question<'_>, sees: impl Fn(&str) -> bool) -> Vec<Dropped> {
+        let within = |prefix: &str| {
+            self.replica.read(|state| Dropped::all(state, prefix, question.now, question.is_about, &sees))
+        };
+        match &question.namespaces {
+            Some(namespaces) => {
+                namespaces.iter().flat_map(|name| within(&format!("namespaces/{name}/"))).collect()
+            }
+            None => within(""),
+        }
     }
 
     /// The token of each account that lasts longest, unless it never expires.

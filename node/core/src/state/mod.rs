@@ -427,6 +427,11 @@ impl State {
         self.noted.all().range(..sequence).rev()
     }
 
+    /// The changes that [dropped](crate::change::Note::dropped) settings, in order of their resource names from `first` on.
+    pub fn dropping_changes(&self, first: ArcStr) -> impl Iterator<Item = &Change> {
+        self.noted.dropping(first)
+    }
+
     /// The changes of callers.
     pub(crate) fn noted(&self) -> &Noted {
         &self.noted

@@ -14,6 +14,7 @@ use belfry_proto::v1 as pb;
 
 use super::done::Late;
 use super::held_up::{ChainSearch, HeldUp};
+use crate::dropped::Dropped;
 use crate::range::{USUAL_RANGE, is_overdue};
 use crate::words::clipped;
 use crate::{Unserved, account, names};
@@ -48,6 +49,8 @@ pub struct Facts {
     pub groups: BTreeMap<String, String>,
     /// The executors that a limit keeps off the roster of each group, by its resource name.
     pub kept_off: BTreeMap<String, String>,
+    /// The settings that older clients may have dropped by accident.
+    pub dropped: Vec<Dropped>,
     /// The runs with an unknown outcome.
     pub unsettled: Vec<Unsettled>,
     /// The channels whose last message was not delivered.

@@ -76,6 +76,7 @@ pub fn findings(facts: &Facts) -> Option<Findings> {
         let detail = match &why {
             Why::Alike { message, .. } | Why::LongPause { reason: message, .. } => message.as_str(),
             Why::NoFittingExecutor { need } => &need.handler,
+            Why::Dropped(dropped) => &dropped.parts,
             Why::KeptOff { .. } => "roster",
             Why::NodeAway { node, .. } | Why::ClockOff { node, .. } | Why::DiskLow { node, .. } => {
                 members.insert(NODE | node);

@@ -20,6 +20,7 @@ use super::held_up::HeldUp;
 use super::words;
 use crate::account::EXIT_CODE;
 use crate::causes::traits;
+use crate::dropped::Dropped;
 use crate::{Owing, Unserved, names, steps, wire};
 
 /// Schedules and runs that a concern names.
@@ -144,6 +145,7 @@ pub(super) enum Why {
         channel: String,
         error: String,
     },
+    Dropped(Dropped),
     CalendarEnding {
         calendar: String,
         last_day: String,
@@ -261,6 +263,7 @@ impl Why {
             Why::ClockOff { .. } => Cause::ClockOff,
             Why::DiskLow { .. } => Cause::DiskLow,
             Why::ChannelFailing { .. } => Cause::ChannelFailing,
+            Why::Dropped(_) => Cause::SettingsDropped,
             Why::CalendarEnding { .. } => Cause::CalendarEnding,
             Why::TokenExpiring { .. } => Cause::TokenExpiring,
             Why::LongPause { .. } => Cause::LongPause,
@@ -313,6 +316,7 @@ impl Why {
                 node.to_string()
             }
             Why::ChannelFailing { channel, .. } => channel.clone(),
+            Why::Dropped(dropped) => dropped.resource.clone(),
             Why::CalendarEnding { calendar, .. } => calendar.clone(),
             Why::TokenExpiring { account, .. } => names::account_name(account),
         }
@@ -370,6 +374,9 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
     for (schedule, executors) in facts.kept_off.clone() {
         let why = Why::KeptOff { schedule: schedule.clone(), executors };
         all.entry(why).or_default().schedules.insert(schedule, None);
+    }
+    for dropped in &facts.dropped {
+        all.entry(Why::Dropped(dropped.clone())).or_default().since = Some(dropped.at);
     }
     for run in &facts.unsettled {
         let why = Why::Vanished { executor: run.executor.clone() };

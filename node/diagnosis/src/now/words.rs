@@ -147,6 +147,7 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
         Why::ChannelFailing { channel, error } => {
             format!("Channel {} cannot deliver its messages: {error}", short(channel))
         }
+        Why::Dropped(dropped) => dropped.text(),
         Why::CalendarEnding { calendar, last_day, has_ended } => {
             let ends = if *has_ended { "ended" } else { "ends" };
             format!(
@@ -296,6 +297,7 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
             let test = format!("belfry channel test {}", short(channel));
             vec![steps::advice("Fix the receiver or the channel, then test it", test)]
         }
+        Why::Dropped(dropped) => vec![dropped.remedy()],
         Why::CalendarEnding { calendar, .. } => vec![
             steps::advice("Import a newer file", format!("belfry calendar import {} FILE", short(calendar))),
             steps::advice(

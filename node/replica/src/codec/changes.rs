@@ -44,6 +44,7 @@ pub(super) fn encode_note(note: &Note) -> pb::Note {
         address: note.address.map_or_else(String::new, |address| address.to_string()),
         method: note.method.to_string(),
         resource: note.resource.to_string(),
+        dropped: note.dropped.to_string(),
     }
 }
 
@@ -64,11 +65,14 @@ pub(super) struct NoteTexts<'a> {
     address: &'a str,
     method: &'a str,
     resource: &'a str,
+    dropped: &'a str,
 }
 
 impl<'a> From<&'a pb::Note> for NoteTexts<'a> {
-    fn from(pb::Note { caller, token, subject, person, address, method, resource }: &'a pb::Note) -> Self {
-        Self { caller, token, subject, person, address, method, resource }
+    fn from(
+        pb::Note { caller, token, subject, person, address, method, resource, dropped }: &'a pb::Note,
+    ) -> Self {
+        Self { caller, token, subject, person, address, method, resource, dropped }
     }
 }
 
@@ -83,6 +87,7 @@ impl NoteDecoder {
         share(&mut self.last.token, texts.token);
         share(&mut self.last.subject, texts.subject);
         share(&mut self.last.person, texts.person);
+        share(&mut self.last.dropped, texts.dropped);
         share(&mut self.last.method, texts.method);
         // A text that is no address has none.
         self.last.address = texts.address.parse().ok();
@@ -171,6 +176,7 @@ fn read_note(message: &[u8]) -> Result<NoteTexts<'_>, CodecError> {
             3 => read.address = field.text()?,
             4 => read.method = field.text()?,
             5 => read.resource = field.text()?,
+            6 => read.dropped = field.text()?,
             120 => read.subject = field.text()?,
             121 => read.person = field.text()?,
             _ => {}

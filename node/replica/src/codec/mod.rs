@@ -175,6 +175,7 @@ mod tests {
             name: "default".into(),
             running_max: Some(4),
             schedules_max: Some(100),
+            strict_clients: true,
             weight: 2,
             spread: Some(Duration::from_secs(9)),
             pools: ["gpu".into()].into(),

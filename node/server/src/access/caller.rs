@@ -26,6 +26,8 @@ pub struct Caller {
     address: Option<IpAddr>,
     /// The name of the call.
     method: &'static str,
+    /// The feature level that its client has stated.
+    level: Option<u32>,
     /// The place among its accounts of the one that has the right for this call.
     acting: u16,
     /// The state, for a caller with a login.
@@ -56,7 +58,11 @@ struct Holder {
 
 /// The proof that a caller may do what it asks for (ACCESS-3).
 #[derive(Clone, Debug)]
-pub struct Permit(Caller);
+pub struct Permit {
+    caller: Caller,
+    /// The settings that the change drops, for its note.
+    dropped: ArcStr,
+}
 
 impl Caller {
     /// The caller of a cluster that asks nobody who they are.
@@ -84,9 +90,19 @@ impl Caller {
         Self { address, method, ..self }
     }
 
+    /// Adds the feature level that its client has stated.
+    pub(crate) fn knowing(self, level: Option<u32>) -> Self {
+        Self { level, ..self }
+    }
+
+    /// The feature level that its client has stated.
+    pub(crate) fn level(&self) -> Option<u32> {
+        self.level
+    }
+
     /// The caller of the same call as a former one.
     pub(crate) fn like(self, former: &Self) -> Self {
-        self.at(former.address, former.method)
+        self.at(former.address, former.method).knowing(former.level)
     }
 
     /// This caller as one that came without a token just now. `None` if it has shown something.
@@ -116,7 +132,7 @@ impl Caller {
     fn permit(&self, has_right: impl Fn(&Account) -> bool) -> Permit {
         let mut accounts = (0..).zip(self.accounts());
         let acting = accounts.find(|(_, account)| has_right(account)).map_or(0, |(place, _)| place);
-        Permit(Self { acting, ..self.clone() })
+        Permit { caller: Self { acting, ..self.clone() }, dropped: ArcStr::new() }
     }
 
     /// The account, if the caller has one that is no administrator.
@@ -306,24 +322,34 @@ impl Caller {
 
 impl From<Identity> for Caller {
     fn from(identity: Identity) -> Self {
-        Self { identity, address: None, method: "", acting: 0, replica: None }
+        Self { identity, address: None, method: "", level: None, acting: 0, replica: None }
     }
 }
 
 impl Permit {
     /// The author of a change, as [`Caller::signed`] names it.
     pub(crate) fn signed(&self, actor: &str) -> String {
-        self.0.signed(actor)
+        self.caller.signed(actor)
     }
 
     /// Returns true if the caller shows the token with this hash.
     pub(crate) fn shows(&self, hash: &belfry_core::account::TokenHash) -> bool {
-        self.0.token().is_some_and(|token| token.hash == *hash)
+        self.caller.token().is_some_and(|token| token.hash == *hash)
+    }
+
+    /// The feature level that the caller's client has stated.
+    pub(crate) fn level(&self) -> Option<u32> {
+        self.caller.level
+    }
+
+    /// This permit for a change that drops settings which the client may not know.
+    pub(crate) fn dropping(&self, dropped: &str) -> Self {
+        Self { caller: self.caller.clone(), dropped: dropped.into() }
     }
 
     /// Notes a change of this caller.
     pub(crate) fn note(&self, method: &'static str, resource: String) -> Note {
-        let Self(caller) = self;
+        let caller = &self.caller;
         // The session of a browser stands for the token that was pasted into it.
         let pasted = caller.session().filter(|session| session.kind == SessionKind::Browser);
         let token = pasted.and_then(|session| session.parent).or(caller.token().map(|token| token.hash));
@@ -336,13 +362,14 @@ impl Permit {
             address: caller.address,
             method: method.into(),
             resource: resource.into(),
+            dropped: self.dropped.clone(),
         }
     }
 
     /// Judges the pool of a schedule as it would be. An editor must not take over the command of a schedule that an
     /// administrator placed.
     pub(crate) fn may_use(&self, state: &State, namespace: &str, pool: &str) -> Result<(), Denied> {
-        if self.0.limited().is_none() {
+        if self.caller.limited().is_none() {
             return Ok(());
         }
         let pools = || state.pools_of(namespace);
@@ -356,6 +383,6 @@ impl Permit {
 
     /// Returns true if the limits of namespaces and accounts hold for this caller.
     pub(crate) fn is_limited(&self) -> bool {
-        self.0.limited().is_some()
+        self.caller.limited().is_some()
     }
 }

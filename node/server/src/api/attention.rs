@@ -39,7 +39,7 @@ impl Api {
         let question =
             Question { namespaces: namespaces(caller, &scope), is_about: &is_about, now: self.0.clock.now() };
 
-        let facts = if let Scope::Schedule(key) = &scope {
+        let mut facts = if let Scope::Schedule(key) = &scope {
             let ids = self.0.replica.read(|state| with_items(state, key));
             let ids = ids.ok_or(ApiError::ScheduleNotFound { name: request.parent })?;
             Facts { nodes: Vec::new(), ..self.facts(&question, ids, freshness) }
@@ -56,6 +56,8 @@ impl Api {
             }
             facts
         };
+        let has_calendars = selector.is_empty() && !matches!(scope, Scope::Schedule(_));
+        facts.dropped = inquiry.dropped(&question, |namespace| has_calendars && caller.sees(namespace));
         let attention = now::attention(&facts);
         let (schedule_count, next) = self.0.replica.read(|state| {
             // A count by a selector would have to look at each schedule.

@@ -14,6 +14,7 @@ use belfry_core::command::Prune;
 use belfry_core::ids::DrawnId;
 use belfry_core::object::{Declared, Object, ObjectKind, ObjectName, token_id};
 use belfry_core::{Action, Command, Revision, State};
+use belfry_diagnosis::dropped::Dropped;
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::audit_service_server::AuditService;
 use belfry_schedule::Violations;
@@ -210,7 +211,7 @@ impl Api {
         if self.0.guard.keyring().is_none() || !tracing::enabled!(target: AUDIT, tracing::Level::INFO) {
             return;
         }
-        let Note { caller, token, subject, person, address, method, resource } = &change.note;
+        let Note { caller, token, subject, person, address, method, resource, .. } = &change.note;
         let [subject, person] =
             [subject, person].map(|name| Some(name.as_str()).filter(|name| !name.is_empty()));
         let address = address.map(tracing::field::display);
@@ -308,6 +309,7 @@ fn encode(id: u64, change: &Change, with_former: bool) -> pb::Change {
         reason: change.reason.to_string(),
         rights_before,
         rights_after,
+        warning: Dropped::by(change).map(|it| it.warning()).unwrap_or_default(),
     }
 }
 

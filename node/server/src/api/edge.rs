@@ -26,6 +26,7 @@ use super::body;
 use super::failures::{Failure, Failures};
 use super::forward::{Forward, FromLeader, caller_of, disbelieve, is_stale};
 use super::methods::{self, Kind, Method, Needs, Place};
+use super::older_clients::stated_level;
 use crate::access::{Caller, Guard, Purpose};
 use crate::config::Limits;
 use crate::errors::{ApiError, code_name};
@@ -416,7 +417,8 @@ impl Call {
         if self.method.needs == Needs::Admin {
             caller.administers()?;
         }
-        let caller = caller.at(caller_of(request), self.method.name());
+        let caller =
+            caller.at(caller_of(request), self.method.name()).knowing(stated_level(request.headers())?);
         guard.note_stranger(&caller);
         request.extensions_mut().insert(caller);
         Ok(())

@@ -6,6 +6,7 @@ use belfry_core::coverage::Owed;
 use belfry_core::run::{Ending, OutputFile, Report, RunState, Trigger, Verdict};
 use belfry_core::schedule::Pause;
 use belfry_core::{Definition, Run, Schedule, ScheduleId, State, UnixMillis};
+use belfry_diagnosis::dropped::Dropped;
 use belfry_proto::v1 as pb;
 use belfry_timing::{Budget, Occurrences};
 
@@ -37,6 +38,7 @@ pub(super) struct ScheduleView {
     pub(super) items: Option<Box<pb::ItemCounts>>,
     /// The states of the newest runs, as [`recent`] gives them.
     pub(super) recent: String,
+    pub(super) dropped: Option<Box<Dropped>>,
 }
 
 impl ScheduleView {
@@ -63,6 +65,7 @@ impl ScheduleView {
         let has_account = schedule.coverage().is_some() && state.schedule(schedule.id).is_some();
         let owed = has_account.then(|| state.periods(schedule.id).debts().all).flatten();
         let mut view = Self {
+            dropped: Dropped::of(state, &schedule).map(Box::new),
             schedule,
             timing,
             due,
@@ -207,7 +210,11 @@ pub(super) fn schedule(view: &ScheduleView, now: UnixMillis, next_times: usize) 
     let mut status = status(view, now, next_times);
     status.warnings.extend(target.into_iter().flat_map(belfry_schedule::plain_secrets));
     status.warnings.extend(target.and_then(no_job));
-    pb::Schedule {
+    status.warnings.extend(view.dropped.iter().filter(|it| it.is_recent(now)).map(|it| it.warning()));
+    // SENDER-2.
+    let has_newer =
+        belfry_schedule::level::newest("Schedule", &schedule.definition.declaration.bytes).is_some();
+    let encoded = pb::Schedule {
         name: names::schedule_name(&schedule.key),
         uid: schedule.uid.to_string(),
         etag: schedule.revision.to_string(),
@@ -218,13 +225,16 @@ pub(super) fn schedule(view: &ScheduleView, now: UnixMillis, next_times: usize) 
         update_time: Some(timestamp(schedule.updated_at)),
         status: Some(status),
         ..declared
-    }
+    };
+    with_words(encoded, has_newer)
 }
 
 /// Fills in `status.words`, if they are wanted.
 pub(super) fn with_words(mut schedule: pb::Schedule, is_wanted: bool) -> pb::Schedule {
-    let words = is_wanted.then(|| Box::new(belfry_schedule::words::of(&schedule)));
-    schedule.status.get_or_insert_default().words = words;
+    if is_wanted && schedule.status.as_ref().is_none_or(|status| status.words.is_none()) {
+        let words = Box::new(belfry_schedule::words::of(&schedule));
+        schedule.status.get_or_insert_default().words = Some(words);
+    }
     schedule
 }
 
@@ -249,7 +259,18 @@ pub(super) fn schedule_state(schedule: &Schedule, next: Option<UnixMillis>) -> p
 }
 
 fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::ScheduleStatus {
-    let ScheduleView { schedule, timing, due, running, owed, dependents, leader_zone, items, recent } = view;
+    let ScheduleView {
+        schedule,
+        timing,
+        due,
+        running,
+        owed,
+        dependents,
+        leader_zone,
+        items,
+        recent,
+        dropped: _,
+    } = view;
     let (compiled, mut budget) = (timing.compile(), Budget::new(freeze::QUESTIONS_MAX));
     let counters = &schedule.counters;
     // A timing that this build cannot read has no further times to show, and neither has a fixed delay. A
@@ -385,6 +406,7 @@ pub(super) fn run(view: RunView, output: Output) -> pb::Run {
         period: None,
         passed: Vec::new(),
         downstream: Vec::new(),
+        item_runs: Vec::new(),
         executor_name: lease.map_or_else(String::new, |lease| lease.executor_name.to_string()),
         output_note: String::new(),
         output_dropped: report.output_dropped,

@@ -34,6 +34,7 @@ mod lists;
 mod members;
 mod messages;
 mod methods;
+mod older_clients;
 mod pages;
 mod preview;
 mod propose;

@@ -6,6 +6,7 @@ use belfry_core::account::Right;
 use belfry_core::command::{Command, Fire, FireGroup, Outcome, RequestKey, Retime};
 use belfry_core::definition::Definition;
 use belfry_core::{Action, Rejection, Revision, Schedule, ScheduleKey, UnixMillis};
+use belfry_diagnosis::dropped::Dropped;
 use belfry_proto::v1 as pb;
 use belfry_schedule::names::check_segment;
 use belfry_schedule::{CRON_JOB, Mask, Violations};
@@ -13,6 +14,7 @@ use belfry_schedule::{CRON_JOB, Mask, Violations};
 use super::batch::Single;
 use super::creation::{Creation, Past, only_too_late, read_assumed_schedules};
 use super::encode::{self, NEXT_TIMES, ScheduleView};
+use super::older_clients::Sender;
 use super::propose::{ANY_ETAG, Patience, check_revision, is_not_caught_up, request_key, revision};
 use super::{Api, Freshness};
 use crate::access::{Caller, Permit};
@@ -29,6 +31,7 @@ pub(super) struct Update {
     permit: Permit,
     key: ScheduleKey,
     mask: Mask,
+    sender: Sender,
     given: pb::Schedule,
     etag: Option<Revision>,
     request: Option<RequestKey>,
@@ -103,7 +106,10 @@ impl Single for Update {
             return None;
         }
         let current = api.0.replica.read(|state| state.schedule_named(&self.key).cloned())?;
-        let definition = api.merge(self, &current.definition).ok()?;
+        let (definition, dropped) = api.merge(self, &current.definition).ok()?;
+        if !dropped.is_empty() {
+            return None;
+        }
         let now = api.0.clock.now();
         let (retime, calendars) = api.retimed(self, &current, &definition, now).ok()?;
         // An instant that is due may need its row first.
@@ -146,6 +152,7 @@ impl Api {
         next_times: usize,
     ) -> Result<Update, ApiError> {
         let mut found = Violations::default();
+        let sender = Sender::of_update(caller.level(), &request);
         let past = Past::take(&mut request.allow_past);
         let from_cron_job = request.from_cron_job;
         let request_key = request_key(&mut request, caller, &mut found);
@@ -165,6 +172,7 @@ impl Api {
             permit: caller.may(Right::Edit, &key.namespace)?,
             key,
             mask,
+            sender,
             given,
             etag,
             request: request_key,
@@ -202,8 +210,8 @@ impl Api {
             Err(error) => return Err(error),
         };
         let now = self.0.clock.now();
-        let definition = match self.merge(update, &current.schedule.definition) {
-            Ok(definition) => definition,
+        let (definition, dropped) = match self.merge(update, &current.schedule.definition) {
+            Ok(merged) => merged,
             Err(ApiError::Invalid(violations)) if !validate_only && only_too_late(&violations) => {
                 return self.repeated(permit, key, request.clone(), violations.into(), *next_times).await;
             }
@@ -223,14 +231,18 @@ impl Api {
             // Compile the new timing, so that all next times come from it.
             let changed =
                 |state: &belfry_core::State| ScheduleView::assuming(state, &self.0.timings, changed, assumed);
-            return Ok(encode::schedule(&self.0.replica.read(changed), now, NEXT_TIMES));
+            return Ok(warned(
+                encode::schedule(&self.0.replica.read(changed), now, NEXT_TIMES),
+                &dropped,
+                now,
+            ));
         }
         if let Retime::From(next) = retime {
             self.fire_unreadable(permit, &current.schedule, next, now).await?;
         }
         let action = update.action(&current.schedule, definition, retime, calendars);
-        let outcome = self.propose(permit, now, request.clone(), action).await?;
-        self.encode_outcome(outcome, *next_times)
+        let outcome = self.propose(&self.dropping(permit, &dropped), now, request.clone(), action).await?;
+        Ok(warned(self.encode_outcome(outcome, *next_times)?, &dropped, now))
     }
 
     /// Answers a repeated declaration of a one-off that has run and is deleted: it is done, and that is no error.
@@ -343,10 +355,12 @@ impl Api {
         })
     }
 
-    /// Applies an update to a definition.
-    fn merge(&self, update: &Update, current: &Definition) -> Result<Arc<Definition>, ApiError> {
+    /// Applies an update to a definition. Also returns the settings that it drops although its sender may not know them.
+    fn merge(&self, update: &Update, current: &Definition) -> Result<(Arc<Definition>, String), ApiError> {
         let (stored, mut found) = (declared(current), Violations::default());
         let merged = update.mask.merged(&stored, &update.given);
+        let (merged, dropped) =
+            self.protect(&update.sender, &update.key.namespace, "Schedule", &stored, merged)?;
         let merged = update.past.read(self.reader(&update.key, &stored), merged, &mut found);
         found.check()?;
         if current.target.handler == CRON_JOB && !update.from_cron_job {
@@ -355,8 +369,20 @@ impl Api {
                 return Err(ApiError::Adopted { key: update.key.clone() });
             }
         }
-        self.define(merged)
+        Ok((self.define(merged)?, dropped))
     }
+}
+
+/// Adds the warning about dropped settings to an answer. The audit has none after a dry run, or in an older cluster.
+fn warned(mut schedule: pb::Schedule, dropped: &str, at: UnixMillis) -> pb::Schedule {
+    if !dropped.is_empty() {
+        let warning = Dropped { resource: schedule.name.clone(), parts: dropped.to_owned(), at }.warning();
+        let warnings = &mut schedule.status.get_or_insert_default().warnings;
+        if !warnings.contains(&warning) {
+            warnings.push(warning);
+        }
+    }
+    schedule
 }
 
 /// Returns true if an assumed calendar can move the next instant: the schedule uses it, and `max_runs` has
@@ -380,6 +406,7 @@ mod tests {
             permit: Caller::anybody().is_known(),
             key: key.clone(),
             mask: Mask::read(None, &mut Violations::default()),
+            sender: Sender::of_update(None, &Default::default()),
             given: pb::Schedule::default(),
             etag,
             request: None,

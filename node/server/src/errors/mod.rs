@@ -111,6 +111,24 @@ pub enum ApiError {
         /// The schedule.
         key: belfry_core::ScheduleKey,
     },
+    /// An edit cannot keep settings that its client does not know.
+    #[error(
+        "this edit would drop settings that this client does not know ({parts}): upgrade the CLI or the SDK"
+    )]
+    ClientTooOld {
+        /// The names of their fields.
+        parts: String,
+    },
+    /// A write drops settings that its client may not know, and the namespace refuses that.
+    #[error(
+        "this write would drop settings that this client may not know ({parts}), and namespace {namespace} has strict_clients: upgrade the CLI or the SDK, or send the header belfry-level"
+    )]
+    StrictClients {
+        /// The namespace.
+        namespace: String,
+        /// The names of their fields.
+        parts: String,
+    },
     /// A member of the cluster does not understand the feature yet.
     #[error(
         "{what} needs feature level {needed}, and the cluster is at {level}: it rises automatically once every node runs this release"
@@ -316,6 +334,9 @@ impl ApiError {
                 Row::new(Code::FailedPrecondition, "EXECUTOR_TOO_OLD").with("executor", executor)
             }
             ApiError::Adopted { key } => schedule_row("ADOPTED", key),
+            ApiError::ClientTooOld { parts } | ApiError::StrictClients { parts, .. } => {
+                Row::new(Code::FailedPrecondition, "CLIENT_TOO_OLD").with("parts", parts)
+            }
             ApiError::FeatureLevel { level, needed, .. } => {
                 Row::new(Code::FailedPrecondition, "FEATURE_LEVEL")
                     .with("level", level)

@@ -237,6 +237,7 @@ impl Overload {
                 name,
                 running_max: slots,
                 schedules_max: None,
+                strict_clients: false,
                 weight: 1,
                 spread: None,
                 pools: [].into(),

@@ -158,6 +158,7 @@ impl Line {
         // The members are judged whatever the last sweep has noted, so that none is well by being overlooked.
         suspects.extend(memory.incidents.iter().flat_map(|it| outbox::unpack(&it.members)).map(ScheduleId));
         let mut facts = inquiry.facts(&question, suspects);
+        facts.dropped = inquiry.dropped(&question, |_| selector.is_empty());
         if shown.cluster {
             facts.tokens = inquiry.last_tokens();
         } else {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use belfry_document::{Shape, number_in, rest_json, text_in};
-use belfry_proto::RawCodec;
+use belfry_proto::{LEVEL_HEADER, RawCodec};
 use belfry_schedule::Violations;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
@@ -25,8 +25,8 @@ use crate::outbound::decoded;
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Headers that mean the same in both forms of the API.
-const PASSED_ON: [&str; 5] =
-    ["authorization", "belfry-consistency", "grpc-timeout", "traceparent", "tracestate"];
+const PASSED_ON: [&str; 6] =
+    ["authorization", "belfry-consistency", LEVEL_HEADER, "grpc-timeout", "traceparent", "tracestate"];
 
 impl Web {
     /// Answers a request whose path is none of a file.

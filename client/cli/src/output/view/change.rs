@@ -66,7 +66,9 @@ impl Row for ChangeView {
             cells.extend([&self.address, &self.token_id, &self.request_id].map(|text| or_dash(text)));
         }
         let actor = if self.actor.is_empty() { String::new() } else { format!("({})", self.actor) };
-        cells.push(format!("{}{} {actor}", self.rights(), text::shortened(&self.reason, 60)).trim().into());
+        let details =
+            format!("{}{} {actor}{}", self.rights(), text::shortened(&self.reason, 60), self.warning);
+        cells.push(details.trim().into());
         cells
     }
 

@@ -151,6 +151,9 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
             ObjectKind::Calendar(calendar) => {
                 out.unless_default(65, calendar.complete_until.as_str(), Canonical::text)
             }
+            ObjectKind::Namespace(namespace) => {
+                out.unless_default(80, namespace.strict_clients.into(), Canonical::number)
+            }
             ObjectKind::Token(token) => out.unless_default(120, token.session.as_deref(), |out, session| {
                 out.option(session, write_session)
             }),
@@ -170,6 +173,7 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                 .unless_default(71, change.reason.as_str(), Canonical::text)
                 .unless_default(120, change.note.subject.as_str(), Canonical::text)
                 .unless_default(121, change.note.person.as_str(), Canonical::text)
+                .unless_default(80, change.note.dropped.as_str(), Canonical::text)
                 .unless_default(140, change.before.as_deref(), object)
                 .unless_default(141, change.after.as_deref(), object)
         }
@@ -299,7 +303,7 @@ fn write_zone_change(out: Canonical, change: &ZoneChange) -> Canonical {
 }
 
 fn write_change(out: Canonical, change: &Change) -> Canonical {
-    let Note { caller, token, address, method, resource, subject: _, person: _ } = &change.note;
+    let Note { caller, token, address, method, resource, subject: _, person: _, dropped: _ } = &change.note;
     out.signed(change.at.0)
         .number(change.revision.0)
         .option(change.request.as_ref(), Canonical::drawn)

@@ -13,14 +13,16 @@ mod sessions;
 
 use belfry_core::account::Right;
 use belfry_core::command::RequestKey;
-use belfry_core::object::{Declared, Object, ObjectName};
+use belfry_core::object::{Declared, Object, ObjectKind, ObjectName};
 use belfry_core::{Action, Outcome, Rejection, Revision, State};
 use belfry_schedule::Violations;
 
+use super::older_clients::Sender;
 use super::pages::{self, Place};
 use super::propose::{ANY_ETAG, revision};
 use super::{Api, Freshness};
 use crate::access::{Caller, Permit};
+use crate::codec::normal;
 use crate::errors::ApiError;
 
 /// Limit on repetitions after concurrent changes.
@@ -90,25 +92,67 @@ impl From<bool> for Listed {
 impl Api {
     /// Writes a document, and returns it. With `validate_only` it has no revision.
     async fn put(&self, putting: Putting) -> Result<Object, ApiError> {
+        let is_of_older = putting.permit.level().is_none_or(|level| level < belfry_proto::LEVEL);
+        let may_hide =
+            is_of_older && matches!(putting.declared, Declared::Calendar(_) | Declared::Namespace(_));
         let mut races = 0;
         loop {
-            let expected = match putting.expected {
-                Expected::Anything => None,
-                Expected::Existing => {
-                    let name = putting.declared.name();
-                    Some(self.object(&putting.permit, name, Freshness::Linearizable).await?.revision)
+            let mut stored = None;
+            if may_hide || putting.expected == Expected::Existing {
+                self.barrier(&putting.permit, Freshness::Linearizable).await?;
+                stored = self.0.replica.read(|state| state.object(&putting.declared.name()).cloned());
+            }
+            // Expect the version that was read, so that no concurrent change is lost.
+            let expected = match (putting.expected, &stored) {
+                (Expected::Only(revision), _) => Some(revision),
+                (Expected::Anything | Expected::Existing, Some(stored)) => Some(stored.revision),
+                (Expected::Anything, None) => None,
+                (Expected::Existing, None) => {
+                    return Err(Rejection::ObjectNotFound { name: putting.declared.name() }.into());
                 }
-                Expected::Only(revision) => Some(revision),
             };
-            match self.put_once(&putting, expected).await {
-                Err(ApiError::Rejected(Rejection::ObjectRevisionMismatch { .. }))
-                    if putting.expected == Expected::Existing && races < RACES_MAX =>
-                {
-                    races += 1
-                }
+            let may_retry =
+                stored.is_some() && !matches!(putting.expected, Expected::Only(_)) && races < RACES_MAX;
+            match self.put_once(&self.protected(&putting, stored)?, expected).await {
+                Err(ApiError::Rejected(
+                    Rejection::ObjectRevisionMismatch { .. } | Rejection::ObjectNotFound { .. },
+                )) if may_retry => races += 1,
                 put => return put,
             }
         }
+    }
+
+    /// A write with the stored settings that its sender cannot know (SENDER-1). Only calendars and namespaces have such settings.
+    fn protected(&self, putting: &Putting, stored: Option<Object>) -> Result<Putting, ApiError> {
+        let stated = putting.permit.level();
+        let (declared, dropped) = match (&putting.declared, stored.map(|stored| stored.kind)) {
+            (Declared::Calendar(given), Some(ObjectKind::Calendar(stored))) => {
+                let written = normal::calendar(given);
+                let sender = Sender::of(stated, "Calendar", &written);
+                let (kept, dropped) = self.protect(
+                    &sender,
+                    &given.key.namespace,
+                    "Calendar",
+                    &normal::calendar(&stored),
+                    written,
+                )?;
+                (Declared::Calendar(normal::read_calendar(given.key.clone(), kept)), dropped)
+            }
+            (Declared::Namespace(given), Some(ObjectKind::Namespace(stored))) => {
+                let written = namespaces::declared(given);
+                let sender = Sender::of(stated, "Namespace", &written);
+                let (kept, dropped) =
+                    self.protect(&sender, &given.name, "Namespace", &namespaces::declared(&stored), written)?;
+                (Declared::Namespace(namespaces::read(given.name.clone(), kept)), dropped)
+            }
+            (declared, _) => (declared.clone(), String::new()),
+        };
+        Ok(Putting {
+            permit: self.dropping(&putting.permit, &dropped),
+            declared,
+            request: putting.request.clone(),
+            ..*putting
+        })
     }
 
     async fn put_once(&self, putting: &Putting, expected: Option<Revision>) -> Result<Object, ApiError> {

@@ -1,5 +1,6 @@
 //! `NamespaceService`.
 
+use arcstr::ArcStr;
 use belfry_core::Feature;
 use belfry_core::account::Right;
 use belfry_core::object::{Declared, Namespace, Object, ObjectKind, ObjectName};
@@ -34,6 +35,9 @@ impl NamespaceService for Api {
         let permit = caller.administers().map_err(ApiError::from)?;
         if matches!(&declared, Declared::Namespace(namespace) if !namespace.pools.is_empty()) {
             self.needs(Feature::NamespacePools, "a namespace with pools")?;
+        }
+        if matches!(&declared, Declared::Namespace(namespace) if namespace.strict_clients) {
+            self.needs(Feature::StrictClients, "strict_clients")?;
         }
         let putting = Putting { permit, declared, expected, request: request_key, validate_only };
         let object = self.put(putting).await?;
@@ -103,15 +107,7 @@ impl Api {
     fn read_namespace(&self, mut given: pb::Namespace, found: &mut Violations) -> Option<Namespace> {
         let name = found.take("namespace.name", names::parse_namespace(&given.name, self.name_max()))?.into();
         belfry_schedule::read_namespace(&mut given, &self.0.limits.of_declarations(), found);
-        Some(Namespace {
-            name,
-            running_max: (given.running_max > 0).then_some(given.running_max),
-            schedules_max: (given.schedules_max > 0).then_some(given.schedules_max),
-            weight: given.weight,
-            spread: given.spread.map(span),
-            pools: given.pools.into_iter().map(Into::into).collect(),
-            description: given.description,
-        })
+        Some(read(name, given))
     }
 
     fn encode_namespace(&self, object: &Object) -> Result<pb::Namespace, ApiError> {
@@ -119,18 +115,42 @@ impl Api {
         let name = &*namespace.name;
         let (running_count, schedule_count) =
             self.0.replica.read(|state| (state.running_in_namespace(name), state.schedules_in(name)));
+        let update_time = Some(timestamp(object.updated_at));
         Ok(pb::Namespace {
-            name: names::namespace_name(name),
             etag: etag(object),
-            description: namespace.description.clone(),
-            running_max: namespace.running_max.unwrap_or(0),
-            schedules_max: namespace.schedules_max.unwrap_or(0),
-            weight: namespace.weight,
-            spread: namespace.spread.map(duration),
             running_count,
             schedule_count,
-            update_time: Some(timestamp(object.updated_at)),
-            pools: namespace.pools.iter().map(ToString::to_string).collect(),
+            update_time,
+            ..declared(namespace)
         })
+    }
+}
+
+/// Reads a namespace that was checked already.
+pub(super) fn read(name: ArcStr, given: pb::Namespace) -> Namespace {
+    Namespace {
+        name,
+        running_max: (given.running_max > 0).then_some(given.running_max),
+        schedules_max: (given.schedules_max > 0).then_some(given.schedules_max),
+        weight: given.weight,
+        spread: given.spread.map(span),
+        pools: given.pools.into_iter().map(Into::into).collect(),
+        description: given.description,
+        strict_clients: given.strict_clients,
+    }
+}
+
+/// Writes a namespace, as far as a user declares it.
+pub(super) fn declared(namespace: &Namespace) -> pb::Namespace {
+    pb::Namespace {
+        name: names::namespace_name(&namespace.name),
+        description: namespace.description.clone(),
+        running_max: namespace.running_max.unwrap_or(0),
+        schedules_max: namespace.schedules_max.unwrap_or(0),
+        weight: namespace.weight,
+        spread: namespace.spread.map(duration),
+        pools: namespace.pools.iter().map(ToString::to_string).collect(),
+        strict_clients: namespace.strict_clients,
+        ..Default::default()
     }
 }

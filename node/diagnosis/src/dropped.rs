@@ -1,0 +1,117 @@
+//! Settings that a write dropped although its client may not know them (SENDER-3).
+
+use std::time::Duration;
+
+use belfry_core::change::Change;
+use belfry_core::{Schedule, State, UnixMillis};
+use belfry_proto::v1 as pb;
+use belfry_schedule::level;
+
+use crate::{names, steps, words};
+
+/// A loss is reported for this long, because it may have been meant. A week covers a long weekend.
+const REPORTED_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// Changes that one question looks at, and losses that it names.
+const LOOKED_AT_MAX: usize = 20_000;
+const NAMED_MAX: usize = 200;
+
+/// The settings that one write dropped.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Dropped {
+    /// The resource name of the schedule, calendar or namespace.
+    pub resource: String,
+    /// The names of the fields, separated by `, `.
+    pub parts: String,
+    /// The time of the write.
+    pub at: UnixMillis,
+}
+
+impl Dropped {
+    /// The settings that a change dropped, if it dropped any.
+    pub fn by(change: &Change) -> Option<Self> {
+        let note = &change.note;
+        (!note.dropped.is_empty()).then(|| Self {
+            resource: note.resource.to_string(),
+            parts: note.dropped.to_string(),
+            at: change.at,
+        })
+    }
+
+    /// The last loss of a schedule whose settings are still missing.
+    pub fn of(state: &State, schedule: &Schedule) -> Option<Self> {
+        // Most clusters have none, and a list asks for each schedule.
+        state.dropping_changes(Default::default()).next()?;
+        let name = names::schedule_name(&schedule.key);
+        let own =
+            state.dropping_changes(name.as_str().into()).take_while(|change| change.note.resource == name);
+        own.filter(|change| lacks(schedule, change)).last().and_then(Self::by)
+    }
+
+    /// The recent losses that last, of the resources whose names begin with `prefix`: those of schedules that `is_about` accepts,
+    /// and those of calendars in the namespaces that `sees` accepts.
+    pub fn all(
+        state: &State,
+        prefix: &str,
+        now: UnixMillis,
+        is_about: impl Fn(&Schedule) -> bool,
+        sees: impl Fn(&str) -> bool,
+    ) -> Vec<Self> {
+        let lasts = |change: &&Change| {
+            if let Ok(key) = names::parse_schedule(&change.note.resource, usize::MAX) {
+                return state
+                    .schedule_named(&key)
+                    .is_some_and(|schedule| is_about(schedule) && lacks(schedule, change));
+            }
+            let Ok(key) = names::parse_calendar(&change.note.resource, usize::MAX) else { return false };
+            sees(&key.namespace)
+                && state.calendar(&key).is_some_and(|(calendar, _)| calendar.complete_until.is_empty())
+        };
+        let within = state
+            .dropping_changes(prefix.into())
+            .take_while(|change| change.note.resource.starts_with(prefix));
+        let recent = within.take(LOOKED_AT_MAX).filter(|change| now.since(change.at) < REPORTED_FOR);
+        let mut all: Vec<_> = recent.filter(lasts).filter_map(Self::by).take(NAMED_MAX).collect();
+        // A loss that was repaired and happened again is named once, by its last time.
+        all.reverse();
+        all.dedup_by(|older, newer| older.resource == newer.resource && older.parts == newer.parts);
+        all
+    }
+
+    /// Reports whether the loss is still worth a warning.
+    pub fn is_recent(&self, now: UnixMillis) -> bool {
+        now.since(self.at) < REPORTED_FOR
+    }
+
+    /// The loss and its remedy.
+    pub fn warning(&self) -> String {
+        format!("{}. {}", self.text(), words::step(&self.remedy()))
+    }
+
+    pub(crate) fn text(&self) -> String {
+        format!(
+            "{} lost settings in a write by a client that may not know them: {}",
+            names::short(&self.resource),
+            self.parts
+        )
+    }
+
+    pub(crate) fn remedy(&self) -> pb::Step {
+        let name = names::short(&self.resource);
+        let command = match self.resource.split('/').nth(2) {
+            Some("schedules") => {
+                format!("belfry schedule set {name} --as-of {}", belfry_timing::format_time(self.at.0 - 1))
+            }
+            Some("calendars") => format!("belfry calendar set {name} --until DATE"),
+            Some(_) | None => String::new(),
+        };
+        steps::advice("If that was not intended, restore them with an up-to-date CLI", command)
+    }
+}
+
+/// Reports whether a schedule still lacks a setting that a change dropped from it.
+fn lacks(schedule: &Schedule, change: &Change) -> bool {
+    let parts = level::parts("Schedule", &schedule.definition.declaration.bytes);
+    let has = |name: &str| parts.iter().any(|part| part.name == name && part.needed > level::OLDEST);
+    change.at >= schedule.created_at && !change.note.dropped.split(", ").all(has)
+}
