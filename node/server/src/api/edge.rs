@@ -27,6 +27,7 @@ use super::failures::{Failure, Failures};
 use super::forward::{Forward, FromLeader, caller_of, disbelieve, is_stale};
 use super::methods::{self, Kind, Method, Needs, Place};
 use super::older_clients::stated_level;
+use super::recent_clients::{Client, RecentClients};
 use crate::access::{Caller, Guard, Purpose};
 use crate::config::Limits;
 use crate::errors::{ApiError, code_name};
@@ -52,6 +53,7 @@ struct Shared {
     metrics: Metrics,
     traces: Traces,
     failures: Failures,
+    clients: RecentClients,
     stocks: Arc<Stocks>,
     timeout_max: Duration,
     /// Hears of executors that are refused here.
@@ -68,8 +70,24 @@ impl Edge {
     ) -> Self {
         let (stocks, timeout_max) = (Arc::new(Stocks::new(limits)), limits.request_timeout_max.0);
         let failures = Failures::default();
+        let clients = RecentClients::default();
         let leader = OnceLock::new();
-        Self(Arc::new(Shared { forward, guard, metrics, traces, failures, stocks, timeout_max, leader }))
+        Self(Arc::new(Shared {
+            forward,
+            guard,
+            metrics,
+            traces,
+            failures,
+            clients,
+            stocks,
+            timeout_max,
+            leader,
+        }))
+    }
+
+    /// The clients whose calls pass this edge.
+    pub(super) fn clients(&self) -> RecentClients {
+        self.0.clients.clone()
     }
 
     /// Tells a leader of the executors that are refused before they reach it.
@@ -170,6 +188,13 @@ where
         let is_taken = guard.check_connection(request.extensions().get()).is_ok();
         let caller = is_taken.then(|| guard.identify(request.headers(), purpose).ok()).flatten();
         let party = caller.as_ref().map_or(Party::Strangers, Caller::party);
+        if let Some(caller) = &caller
+            && method.is_of_callers()
+            && let Ok(level) = stated_level(request.headers())
+        {
+            let level = level.unwrap_or_default();
+            self.shared.clients.note(Client { level, caller: caller.name(), address: caller_of(&request) });
+        }
         // Strangers get no place on the threads that schedule. An executor whose token is so new that this node
         // does not know it dials again.
         let is_executor = method.kind == Kind::Executor && caller.is_some_and(|caller| caller.executes());

@@ -38,6 +38,7 @@ mod older_clients;
 mod pages;
 mod preview;
 mod propose;
+mod recent_clients;
 mod repeats;
 mod report;
 mod resources;
@@ -84,6 +85,7 @@ use tower::Layer as _;
 use self::edge::Edge;
 use self::forward::Forward;
 use self::health::NodeHealth;
+use self::recent_clients::RecentClients;
 use crate::access::{Guard, Permit};
 use crate::clock::{GuardedClock, SharedClock};
 use crate::config::Limits;
@@ -158,10 +160,10 @@ pub(crate) fn server<E: ExecutorService>(parts: ApiParts<E>, window_bytes: u32) 
     let streams_max = parts.limits.executors_max.saturating_add(parts.limits.request_concurrency_max);
     let streams_max = u32::try_from(streams_max).unwrap_or(u32::MAX);
     let keyring = parts.guard.keyring().cloned();
-    Server { service: edge.layer(routes(parts)), streams_max, window_bytes, keyring }
+    Server { service: edge.layer(routes(parts, edge.clients())), streams_max, window_bytes, keyring }
 }
 
-fn routes<E: ExecutorService>(parts: ApiParts<E>) -> Routes {
+fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> Routes {
     let max = parts.limits.message_bytes_max;
     let health = NodeHealth::new(parts.replica.leadership(), parts.stop.clone());
     let room = room::Room::new(parts.quota, parts.limits.request_ids_max);
@@ -194,6 +196,7 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>) -> Routes {
         proposals,
         reach: Arc::new(Semaphore::new(admission::REACH_MAX)),
         room,
+        clients,
         stop,
         guard,
         forecast: Mutex::default(),
@@ -255,6 +258,7 @@ struct Shared {
     /// Permits for the schedules that those commands visit (ADMIT-1).
     reach: Arc<Semaphore>,
     room: room::Room,
+    clients: RecentClients,
     /// Ends watches and streamed lists.
     stop: CancellationToken,
     /// Knows callers again while their watches go on.
