@@ -136,6 +136,11 @@ export class Client {
     return infoOf(await this.call("CancelRun", { name: this.#run(run), reason }));
   }
 
+  /** Makes a run again, unless its work is done or may be: the reason of that refusal is NOT_OWED or RUN_UNKNOWN. */
+  async repeat(run: string, reason: string): Promise<RunInfo> {
+    return infoOf(await this.call("RepeatRun", { name: this.#run(run), reason, unlessServed: true, unlessUnknown: true }));
+  }
+
   /** Makes any call of the API that has one answer. Its names are resource names, of any namespace. */
   call<Name extends keyof api.Calls>(method: Name, request: Given<api.Calls[Name][0]>): Promise<api.Calls[Name][1]> {
     return this.#caller.call(method, request as object) as Promise<api.Calls[Name][1]>;

@@ -13,6 +13,8 @@ use crate::{names, pb};
 
 /// The feature level from which on nodes know which periods are served.
 const COVERAGE: u32 = 7;
+/// The feature level from which on nodes can refuse to repeat an UNKNOWN run.
+const UNLESS_UNKNOWN: u32 = 8;
 
 impl Client {
     /// Records the outcome of an UNKNOWN run. `reason` is the evidence for it. Nothing runs: [`Client::repeat`] does that.
@@ -39,20 +41,31 @@ impl Client {
     pub fn repeat(&self, run: impl AsRef<str>, reason: impl Into<String>) -> Call<'_, Run> {
         let request = self.repetition(run.as_ref(), reason.into());
         Box::pin(async move {
-            let request = pb::RepeatRunRequest { unless_served: true, ..request? };
-            self.check_repeat(&request.name, "force the repeat").await?;
+            let request = self.unless_done(request?, "force the repeat").await?;
             Ok(self.repeat_run(request).await?.into())
         })
     }
 
-    /// Refuses a repeat with `unless_served` that nodes would carry out although the work may be done. `override_by` is
-    /// the caller's way to repeat anyway. The command line shares it.
+    /// Adds the conditions to a repeat under which no work is done twice. `override_by` is the caller's way to repeat anyway.
+    /// The command line shares it.
+    #[doc(hidden)]
+    pub async fn unless_done(
+        &self,
+        request: pb::RepeatRunRequest,
+        override_by: &str,
+    ) -> Result<pb::RepeatRunRequest, ClientError> {
+        let unless_unknown = self.level_below(UNLESS_UNKNOWN).await?.is_none();
+        if !unless_unknown {
+            self.check_repeat(&request.name, override_by).await?;
+        }
+        Ok(pb::RepeatRunRequest { unless_served: true, unless_unknown, ..request })
+    }
+
+    /// Refuses a repeat that the nodes of an older cluster would carry out although the work may be done.
     #[doc(hidden)]
     pub async fn check_repeat(&self, run: &str, override_by: &str) -> Result<(), ClientError> {
-        // Older nodes ignore `unless_served`.
         self.needs_level(COVERAGE, "a repeat that leaves served work out", &format!(", or {override_by}"))
             .await?;
-        // Nodes repeat an UNKNOWN run that is named.
         if self.read_run(run.to_owned()).await?.state() == RunState::Unknown {
             let why =
                 format!("{run} is UNKNOWN, so its work may be done: resolve it first, or {override_by}");

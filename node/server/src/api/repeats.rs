@@ -34,7 +34,11 @@ impl Api {
         let asked = self.verdict(caller, actor, reason);
         let (planned, period) = self.0.replica.read(|state| {
             let period = state.run(run).and_then(|run| periods::of_run(state, run));
-            (state.repeats_of(run, request.unless_served, &asked), period)
+            // The command needs no check of its own: a run that has ended in another state never changes (RUN-4).
+            if request.unless_unknown && state.run(run).is_some_and(|run| run.state.is_unknown()) {
+                return (Err(ApiError::RunUnknown { name: name.clone() }), period);
+            }
+            (state.repeats_of(run, request.unless_served, &asked).map_err(ApiError::from), period)
         });
         // Below level 7 only this node can refuse what is served.
         let unless_served =
@@ -64,7 +68,7 @@ impl Api {
         let (planned, schedule) = self.0.replica.read(|state| {
             // A repeated request may find its schedule deleted by the run that it made.
             let schedule = state.schedule_named(&key).or_else(|| state.deleted_named(&key).next());
-            (state.make_up_of(&key, nominal_at, &asked), schedule.cloned())
+            (state.make_up_of(&key, nominal_at, &asked).map_err(ApiError::from), schedule.cloned())
         });
         let schedule = schedule.ok_or_else(|| Rejection::ScheduleNotFound { key: key.clone() })?;
         let action = Action::MakeUp { key, nominal_at, actor: asked.actor, reason: asked.reason };
@@ -81,7 +85,7 @@ impl Api {
         &self,
         permit: &Permit,
         schedule: Schedule,
-        planned: Result<Repeats, Rejection>,
+        planned: Result<Repeats, ApiError>,
         action: Option<(Option<RequestKey>, Action)>,
     ) -> Result<pb::Run, ApiError> {
         // The former definition may have a pool that the namespace may not use any more.
@@ -95,7 +99,7 @@ impl Api {
         };
         if let Err(refusal) = planned {
             // Only a repeated request goes on: it gets the run of its first answer.
-            self.answered(permit, &schedule.key, request_key.clone(), refusal.into()).await?;
+            self.answered(permit, &schedule.key, request_key.clone(), refusal).await?;
         }
         let repeat = self.decide(permit, request_key, action).await?;
         // A repeated request is counted again. That is rare, and the ledger is exact.

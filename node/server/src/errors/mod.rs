@@ -111,6 +111,14 @@ pub enum ApiError {
         /// The schedule.
         key: belfry_core::ScheduleKey,
     },
+    /// A repeat with `unless_unknown` names an UNKNOWN run.
+    #[error(
+        "{name} is UNKNOWN, so its work may be done: resolve it first, or repeat it without this condition"
+    )]
+    RunUnknown {
+        /// Its resource name.
+        name: String,
+    },
     /// An edit cannot keep settings that its client does not know.
     #[error(
         "this edit would drop settings that this client does not know ({parts}): upgrade the CLI or the SDK"
@@ -334,6 +342,9 @@ impl ApiError {
                 Row::new(Code::FailedPrecondition, "EXECUTOR_TOO_OLD").with("executor", executor)
             }
             ApiError::Adopted { key } => schedule_row("ADOPTED", key),
+            ApiError::RunUnknown { name } => {
+                Row::new(Code::FailedPrecondition, "RUN_UNKNOWN").with("name", name)
+            }
             ApiError::ClientTooOld { parts } | ApiError::StrictClients { parts, .. } => {
                 Row::new(Code::FailedPrecondition, "CLIENT_TOO_OLD").with("parts", parts)
             }

@@ -63,8 +63,18 @@ impl RepeatArgs {
             }
             Again::Run { name, unless_served } => {
                 let (name, unless_served) = (name.clone(), *unless_served);
-                let request =
-                    pb::RepeatRunRequest { name, reason, actor, request_id, validate_only, unless_served };
+                let mut request = pb::RepeatRunRequest {
+                    name,
+                    reason,
+                    actor,
+                    request_id,
+                    validate_only,
+                    unless_served,
+                    unless_unknown: false,
+                };
+                if self.unless_served && !self.runs.is_empty() {
+                    request = client.unless_done(request, "leave out --unless-served").await?;
+                }
                 client.repeat_run(request).await?
             }
         };
@@ -78,9 +88,7 @@ impl RepeatArgs {
 
     /// Asks at a terminal before it repeats a named run whose work may be done.
     async fn named(&self, client: &Client, name: String) -> Result<Again, Failure> {
-        if self.unless_served {
-            client.check_repeat(&name, "leave out --unless-served").await?;
-        } else if io::stdin().is_terminal() && !self.selection.yes && !self.check.dry_run {
+        if !self.unless_served && io::stdin().is_terminal() && !self.selection.yes && !self.check.dry_run {
             let run = client.get_run(pb::GetRunRequest { name: name.clone() }).await;
             if let Some(doubt) = run.ok().as_ref().and_then(doubt_about) {
                 confirm(&format!("the period of {}: {doubt}. Run it again?", names::shown(&name)))?;

@@ -37,11 +37,13 @@ impl Keeper {
         }
         let run = *self.chance.pick(&ended);
         let unless_served = !self.chance.one_in(6);
-        if !unless_served || run.state() == State::Unknown {
+        let unless_unknown = self.chance.one_in(2);
+        if !unless_served || (run.state() == State::Unknown && !unless_unknown) {
             self.page(|page| page.again.push(window_of(run)));
         }
         let (name, reason) = (run.name.clone(), "simulated".to_owned());
-        let request = pb::RepeatRunRequest { name, reason, unless_served, ..Default::default() };
+        let request =
+            pb::RepeatRunRequest { name, reason, unless_served, unless_unknown, ..Default::default() };
         self.intend(format!("repeat {}, which is {:?}", run.name, run.state()));
         self.ask(
             Some(if unless_served { "repeat_unserved" } else { "repeat_named" }),
