@@ -163,8 +163,10 @@ export class Client {
     }
   }
 
-  /** The names of the runs of all items that a trigger has made. They share the last part of their names. */
+  /** The names of the runs of all items that a trigger has made. */
   async #triggeredWith(schedule: string, first: RunInfo): Promise<string[]> {
+    if (first.itemRuns.length > 0) return [...first.itemRuns].sort();
+    // An older node does not name them. They share the last part of their names.
     const [names, id] = [new Set([first.name]), first.name.slice(first.name.lastIndexOf("/"))];
     for await (const { name } of this.runs(schedule, { fromTime: first.nominalTime, pageSize: 1000 })) {
       if (name.endsWith(id)) names.add(name);

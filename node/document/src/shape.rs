@@ -74,7 +74,7 @@ const SHAPES: [(&str, &str); 29] = [
          create_time begin_time end_time lateness window_start_time merged_count merged_into? attempt \
          executor? executor_name? fencing_token exit_code message? output_tail output_dropped? \
          output_file? idempotency_key params? actor? cancel resolution next_attempt_time backfill? progress? \
-         reason_text? output_note? item? passed? downstream?",
+         reason_text? output_note? item? passed? downstream? item_runs?",
     ),
     (
         "Backfill",

@@ -149,6 +149,11 @@ impl Client {
     /// Those of a list of runs.
     pub async fn triggered_with(&self, answer: &pb::Run) -> Result<Vec<String>, ClientError> {
         let mut all = std::collections::BTreeSet::from([answer.name.clone()]);
+        if !answer.item_runs.is_empty() {
+            all.extend(answer.item_runs.iter().cloned());
+            return Ok(all.into_iter().collect());
+        }
+        // An older node does not name them.
         let id = belfry_schedule::names::last(&answer.name);
         let mut request = pb::ListRunsRequest {
             parent: declared(&answer.name).to_owned(),

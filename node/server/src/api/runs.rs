@@ -195,7 +195,8 @@ impl Api {
         let belfry_core::Run { schedule, generation, created_at, .. } = view.run;
         let then = self.0.replica.read(|state| state.definition_then(schedule, generation, created_at));
         let params = view.run.params.by_name(then.as_ref().map_or(&[], |then| &then.params));
-        Ok(pb::Run { progress, period, params, ..encode::run(view, Output::Included) })
+        let item_runs = self.item_runs(&view.run);
+        Ok(pb::Run { progress, period, params, item_runs, ..encode::run(view, Output::Included) })
     }
 
     /// The latest note of a running attempt. Only the leader hears it.

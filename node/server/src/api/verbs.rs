@@ -18,6 +18,7 @@ use belfry_schedule::defaults::FIRE_ALL;
 
 use super::creation::only_too_late;
 use super::encode::{self, NEXT_TIMES, Output, RunView};
+use super::pages::PAGE_BYTES_MAX;
 use super::propose::{check_revision, request_key, revision};
 use super::{Api, Freshness};
 use crate::access::{Caller, Permit};
@@ -173,7 +174,32 @@ impl Api {
             Some((RunView::of(state, &run)?, passed, downstream))
         };
         let (view, passed, downstream) = self.0.replica.read(read).ok_or(ApiError::WrongOutcome)?;
-        Ok(pb::Run { passed, downstream, ..encode::run(view, Output::LeftOut) })
+        let item_runs = self.item_runs(&run);
+        Ok(pb::Run { passed, downstream, item_runs, ..encode::run(view, Output::LeftOut) })
+    }
+
+    /// The names of the runs that a trigger has made for items, if this is the first of them. Their handles follow its own.
+    pub(super) fn item_runs(&self, first: &Run) -> Vec<String> {
+        if first.trigger != Trigger::Manual {
+            return Vec::new();
+        }
+        let read = |state: &State| {
+            let item = state.schedule(first.schedule).filter(|schedule| schedule.item().is_some())?;
+            let group = item.key.declared();
+            let name_of = |run: &Run| {
+                let key = &state.schedule(run.schedule)?.key;
+                let is_alike = run.trigger == Trigger::Manual
+                    && run.nominal_at == first.nominal_at
+                    && key.is_within(&group);
+                is_alike.then(|| names::run_name(key, run))
+            };
+            if state.runs_before(first.id).next().and_then(name_of).is_some() {
+                return None;
+            }
+            Some(state.runs_from(first.id).map_while(name_of).collect())
+        };
+        let names: Vec<String> = self.0.replica.read(read).unwrap_or_default();
+        if names.iter().map(String::len).sum::<usize>() > PAGE_BYTES_MAX { Vec::new() } else { names }
     }
 
     /// Extends a trigger or a backfill to the followers of its schedule, if that is wanted. A check asks them at once.
