@@ -19,6 +19,7 @@ pub mod now;
 pub mod output;
 pub mod periods;
 pub mod range;
+pub mod report;
 pub mod run;
 pub mod schedule;
 mod steps;

@@ -25,7 +25,7 @@ use crate::run::facts::is_of_retry;
 use crate::{Owing, Unserved, names, steps, wire, words};
 
 /// Limit on listed discrepancies of a schedule. Their number is always complete.
-const TOLD_MAX: usize = 20;
+pub const TOLD_MAX: usize = 20;
 
 /// The time that an instant may lack its row: an election, and a busy disk.
 pub const ROW_GRACE: Duration = Duration::from_secs(10);

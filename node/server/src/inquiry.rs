@@ -105,6 +105,7 @@ impl Inquiry {
         let is_partial = !is_whole || suspects.len() >= LOOKED_AT_MAX;
         let suspects = self.suspects(question, suspects);
         let executors = self.leader.known_executors();
+        let full_rosters = self.full_rosters(question);
         Facts {
             now: question.now,
             is_led: !matches!(leadership, Leadership::Follower { leader: None }),
@@ -112,7 +113,8 @@ impl Inquiry {
             is_partial,
             is_behind: self.replica.read(|state| is_behind(state, question)),
             nodes: self.nodes(),
-            kept_off: self.kept_off(question, executors.as_deref().unwrap_or_default()),
+            has_full_roster: !full_rosters.is_empty(),
+            kept_off: self.kept_off(full_rosters, executors.as_deref().unwrap_or_default()),
             executors,
             groups: self.groups(&suspects),
             suspects,
@@ -265,17 +267,26 @@ impl Inquiry {
         keys.into_iter().filter_map(summary).collect()
     }
 
-    /// The executors that a limit keeps off each roster in question. Each roster takes a lock of its own.
-    fn kept_off(
-        &self,
-        question: &Question<'_>,
-        executors: &[pb::ExecutorStatus],
-    ) -> BTreeMap<String, String> {
+    /// The schedules in question whose rosters have no room for another executor.
+    fn full_rosters(&self, question: &Question<'_>) -> Vec<ScheduleId> {
         let counts = |it: &&Schedule| {
             it.definition.has_roster() && it.pause.is_none() && !it.is_deleted() && (question.is_about)(it)
         };
-        let rosters: Vec<_> =
+        let mut rosters: Vec<_> =
             self.replica.read(|state| state.groups().filter(counts).map(|it| it.id).collect());
+        let is_full = |state: &State, id| {
+            state.schedule(id).is_some_and(|it| state.places_on_roster(it, self.quota) == 0)
+        };
+        rosters.retain(|id| self.replica.read(|state| is_full(state, *id)));
+        rosters
+    }
+
+    /// The executors that a limit keeps off each of these rosters.
+    fn kept_off(
+        &self,
+        rosters: Vec<ScheduleId>,
+        executors: &[pb::ExecutorStatus],
+    ) -> BTreeMap<String, String> {
         let of_roster = |state: &State, id| {
             let group = state.schedule(id)?;
             let names = items::kept_off(state, group, executors, self.quota)?;

@@ -15,18 +15,13 @@ const SHOWN_MAX: usize = 20;
 pub(super) async fn read(
     client: &Client,
     request: pb::GetAttentionRequest,
-) -> Result<Option<Vec<ConcernView>>, Failure> {
+) -> Result<Option<pb::Attention>, Failure> {
     match client.get_attention(request).await {
-        Ok(attention) => Ok(Some(attention.concerns.into_iter().map(ConcernView::from).collect())),
-        Err(ClientError::NotFound(_)) => Ok(Some(Vec::new())),
+        Ok(attention) => Ok(Some(attention)),
+        Err(ClientError::NotFound(_)) => Ok(Some(pb::Attention::default())),
         Err(error) if error.is_unknown_call() => Ok(None),
         Err(error) => Err(error.into()),
     }
-}
-
-/// Reports whether nothing needs somebody before the morning.
-pub(super) fn is_calm(concerns: &[ConcernView]) -> bool {
-    concerns.iter().all(|concern| concern.can_wait)
 }
 
 /// The concerns as a list; empty if there are none.
@@ -90,7 +85,7 @@ mod tests {
             ..Default::default()
         };
         let printer = Printer::new(Format::Table, true);
-        let concerns = [pool, schedule, node.clone()].map(ConcernView::from);
+        let concerns = [pool, schedule, node].map(ConcernView::from);
         let expected = "\
 Needs attention
   - 7 schedules wait for an executor: none takes runs of pool mainframe (23m ago: ops/a, ops/b, ops/c, ops/d, ops/e and 2 more). Start one with `belfry executor --pool mainframe`
@@ -99,7 +94,6 @@ Needs attention
 
 ";
         assert_eq!(screen(&printer, &concerns, 23 * 60_000), expected);
-        assert!(!is_calm(&concerns) && is_calm(&[node.into()]));
         assert_eq!(screen(&printer, &[], 0), "");
     }
 }

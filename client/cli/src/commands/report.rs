@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use belfry_diagnosis::report::{question_about_now, verdict};
 use belfry_diagnosis::words::{counted, discrepancy};
-use belfry_sdk::pb;
+use belfry_sdk::{Client, pb};
 use clap::Args;
+use pb::report_runs_response::Verdict;
 use serde::Serialize;
 
 use super::{Context, attention, common, converse};
@@ -20,6 +22,9 @@ const PAGE_SIZE: i32 = 500;
 const WAYS_SHOWN: usize = 3;
 /// Schedules with advice: as many as a person reads.
 const ADVISED_MAX: usize = 12;
+/// Longest wait for a complete answer. A new leader needs 5 seconds, and a rolling deploy has several in a row.
+const COMPLETE_WITHIN: Duration = Duration::from_secs(30);
+const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 pub(crate) struct ReportArgs {
@@ -136,6 +141,9 @@ struct Report {
     from_time: Option<Instant>,
     to_time: Option<Instant>,
     clean: bool,
+    /// The things that the node could not judge, if they alone keep the report from being clean.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    incomplete: Vec<String>,
     /// The causes for which a person is needed now, if the range goes on until now.
     attention: Vec<ConcernView>,
     summary: Sum,
@@ -153,15 +161,12 @@ pub(crate) fn run(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
 
 async fn report(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
     let request = request(context, args)?;
-    let now = pb::GetAttentionRequest {
-        // A whole namespace is a parent by itself.
-        parent: request.parent.trim_end_matches("/schedules/-").to_owned(),
-        selector: request.selector.clone(),
-    };
-    let mut report = read(context, args, request).await?;
-    if args.to.is_none() {
-        report.attention = attention::read(&context.client()?, now).await?.unwrap_or_default();
-        report.clean &= attention::is_calm(&report.attention);
+    let client = context.client()?;
+    let give_up_at = tokio::time::Instant::now() + COMPLETE_WITHIN;
+    let mut report = read(&client, args, request.clone()).await?;
+    while !report.incomplete.is_empty() && tokio::time::Instant::now() < give_up_at {
+        tokio::time::sleep(ASK_AGAIN_AFTER).await;
+        report = read(&client, args, request.clone()).await?;
     }
     let names: Vec<_> =
         report.schedules.iter().filter(|one| !one.is_clean()).map(|one| one.schedule.as_str()).collect();
@@ -216,25 +221,25 @@ fn request(context: &Context, args: &ReportArgs) -> Result<pb::ReportRunsRequest
         only_discrepancies: false,
         strict: args.strict,
         page_token: String::new(),
+        summarize: true,
     })
 }
 
 async fn read(
-    context: &Context,
+    client: &Client,
     args: &ReportArgs,
     mut request: pb::ReportRunsRequest,
 ) -> Result<Report, Failure> {
-    let client = context.client()?;
     let mut report = Report::default();
     // Hold the last schedule back, because the next page may continue it.
     let mut last: Option<ScheduleReportView> = None;
-    // The reports of items are added to that of their schedule, which comes before them.
+    // Schedules with items come last. An older node reports on each item, some time after its schedule.
     let mut groups = BTreeMap::<String, ScheduleReportView>::new();
-    loop {
-        let page = client.report_runs(request.clone()).await?;
+    let end = loop {
+        let mut page = client.report_runs(request.clone()).await?;
         report.from_time = Instant::of(page.from_time.as_ref());
         report.to_time = Instant::of(page.to_time.as_ref());
-        for mut next in page.schedules {
+        for mut next in std::mem::take(&mut page.schedules) {
             if let Some(group) = groups.get_mut(belfry_schedule::each::declared(&next.schedule)) {
                 for one in next.discrepancies.iter_mut().filter(|_| group.paused) {
                     belfry_diagnosis::items::resume_instead(&mut one.steps, &group.schedule);
@@ -252,13 +257,27 @@ async fn read(
             }
         }
         if page.next_page_token.is_empty() {
-            break;
+            break page;
         }
         request.page_token = page.next_page_token;
-    }
+    };
     report.take(last, args);
     groups.into_values().for_each(|group| report.take(Some(group), args));
-    report.clean = report.summary.discrepancies == 0;
+    let (verdict, now) = match (end.verdict(), question_about_now(&request)) {
+        // An older node gives no verdict.
+        (Verdict::Unspecified, Some(question)) => {
+            let now = attention::read(client, question).await?;
+            (verdict(report.summary.discrepancies > 0, now.as_ref()), now)
+        }
+        (Verdict::Unspecified, None) => (verdict(report.summary.discrepancies > 0, None), None),
+        (given, _) => (given, end.attention),
+    };
+    let now = now.unwrap_or_default();
+    report.clean = verdict == Verdict::Clean;
+    report.attention = now.concerns.into_iter().map(ConcernView::from).collect();
+    if verdict == Verdict::Incomplete {
+        report.incomplete = now.unjudged;
+    }
     Ok(report)
 }
 
@@ -436,6 +455,12 @@ fn summary(report: &Report) -> String {
         (false, _) if sum.unclean_schedules > 0 => {
             format!("NOT CLEAN: {unclean}")
         }
+        (false, _) if !report.incomplete.is_empty() => {
+            format!(
+                "NOT CLEAN: the answer is incomplete. {}",
+                report.incomplete.join(" ").trim_end_matches('.')
+            )
+        }
         (false, _) => "NOT CLEAN: something needs attention now".to_owned(),
     };
     let range = match (report.from_time, report.to_time) {
@@ -508,6 +533,7 @@ mod tests {
     fn reported(by: Grouping) -> String {
         let args = args(by);
         let mut report = Report {
+            incomplete: Vec::new(),
             from_time: Some(Instant(0)),
             to_time: Some(Instant(86_400_000)),
             clean: false,

@@ -578,6 +578,7 @@ impl RunService for Node {
             next_page_token,
             from_time,
             to_time,
+            ..Default::default()
         }))
     }
 }

@@ -47,6 +47,8 @@ pub struct Facts {
     pub suspects: Vec<Suspect>,
     /// The summary of the items of each group with a suspect, by its resource name.
     pub groups: BTreeMap<String, String>,
+    /// True if a roster in question has no room for another executor.
+    pub has_full_roster: bool,
     /// The executors that a limit keeps off the roster of each group, by its resource name.
     pub kept_off: BTreeMap<String, String>,
     /// The settings that older clients may have dropped by accident.

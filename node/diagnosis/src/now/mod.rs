@@ -39,6 +39,9 @@ const CONCERNS_MAX: usize = 200;
 /// Past concerns in one answer.
 const PAST_MAX: usize = 20;
 
+/// The sentence about a limit that kept schedules out of an answer.
+pub(crate) const PARTIAL: &str = "Not every schedule was checked. `belfry report` checks them all.";
+
 /// The concerns, and the verdict (CLEAR-1).
 pub fn attention(facts: &Facts) -> pb::Attention {
     let found = judge::judge(facts);
@@ -103,10 +106,12 @@ pub fn unjudged(facts: &Facts) -> Vec<String> {
             "This node is not the leader: it cannot see executors, and its copy of the ledger may be out of date.",
         ),
         (
-            facts.is_leader && facts.executors.is_none() && facts.suspects.iter().any(waits),
+            facts.is_leader
+                && facts.executors.is_none()
+                && (facts.has_full_roster || facts.suspects.iter().any(waits)),
             "The leader is new: executors may still be connecting.",
         ),
-        (facts.is_partial, "Not every schedule was checked. `belfry report` checks them all."),
+        (facts.is_partial, PARTIAL),
     ];
     sentences.into_iter().filter(|(holds, _)| *holds).map(|(_, sentence)| sentence.to_owned()).collect()
 }

@@ -31,7 +31,21 @@ pub(super) enum Place {
     /// At the calendar, pool or namespace of this name, or the one after it.
     Object(ObjectName),
     /// In a report of this range: at this schedule, before this row of it.
-    Report { range: (UnixMillis, UnixMillis), schedule: ScheduleId, before: Option<(UnixMillis, Series)> },
+    Report {
+        range: (UnixMillis, UnixMillis),
+        schedule: ScheduleId,
+        before: Option<(UnixMillis, Series)>,
+        summary: Option<Summary>,
+    },
+}
+
+/// The part of a place that only a summarized report has.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Summary {
+    /// The schedule whose items are being added up.
+    pub(super) head: ScheduleId,
+    /// True if an earlier page had a discrepancy.
+    pub(super) has_discrepancy: bool,
 }
 
 /// Size limit of a page. Clients of other languages accept 4 MiB by default.
@@ -64,10 +78,12 @@ pub(super) fn token(list: &str, place: &Place) -> String {
         Place::Object(ObjectName::Pool(name)) => format!("p/{name}"),
         Place::Object(ObjectName::Namespace(name)) => format!("n/{name}"),
         Place::Object(ObjectName::Account(name) | ObjectName::Token(name, _)) => format!("a/{name}"),
-        Place::Report { range: (from, to), schedule, before } => {
+        Place::Report { range: (from, to), schedule, before, summary } => {
             let before =
                 before.map_or_else(String::new, |(at, series)| format!("/{}/{}", at.0, series_text(series)));
-            format!("e/{}/{}/{schedule}{before}", from.0, to.0)
+            let summary =
+                summary.map_or_else(String::new, |it| format!("/s/{}/{}", it.head, it.has_discrepancy));
+            format!("e/{}/{}/{schedule}{summary}{before}", from.0, to.0)
         }
     };
     let text = format!("{VERSION}/{:016x}/{text}", seal(list, &text));
@@ -120,14 +136,21 @@ fn read(list: &str, token: &str) -> Option<Place> {
         ["n", name] => Some(Place::Object(ObjectName::Namespace((*name).into()))),
         ["c", run] => Some(Place::Run(RunId(run.parse().ok()?))),
         ["h", sequence] => Some(Place::Change(sequence.parse().ok()?)),
-        ["e", from, to, schedule, before @ ..] => {
+        ["e", from, to, schedule, rest @ ..] => {
+            let (summary, before) = match rest {
+                ["s", head, has_discrepancy, before @ ..] => {
+                    let head = ScheduleId(head.parse().ok()?);
+                    (Some(Summary { head, has_discrepancy: has_discrepancy.parse().ok()? }), before)
+                }
+                before => (None, before),
+            };
             let before = match before {
                 [] => None,
                 [at, series] => Some((instant(at)?, read_series(series)?)),
                 _ => return None,
             };
             let (range, schedule) = ((instant(from)?, instant(to)?), ScheduleId(schedule.parse().ok()?));
-            Some(Place::Report { range, schedule, before })
+            Some(Place::Report { range, schedule, before, summary })
         }
         _ => None,
     }
@@ -166,7 +189,7 @@ fn seal(list: &str, text: &str) -> u64 {
 mod tests {
     use super::*;
 
-    fn places() -> [Place; 13] {
+    fn places() -> [Place; 14] {
         let range = (UnixMillis(-5), UnixMillis(7));
         let before = Some((UnixMillis(6), Series::Backfill(BackfillId(3))));
         [
@@ -181,8 +204,14 @@ mod tests {
             Place::Object(ObjectName::Pool("p".into())),
             Place::Object(ObjectName::Namespace("n".into())),
             Place::Object(ObjectName::Account("a".into())),
-            Place::Report { range, schedule: ScheduleId(4), before: None },
-            Place::Report { range, schedule: ScheduleId(4), before },
+            Place::Report { range, schedule: ScheduleId(4), before: None, summary: None },
+            Place::Report { range, schedule: ScheduleId(4), before, summary: None },
+            Place::Report {
+                range,
+                schedule: ScheduleId(4),
+                before,
+                summary: Some(Summary { head: ScheduleId(2), has_discrepancy: true }),
+            },
         ]
     }
 

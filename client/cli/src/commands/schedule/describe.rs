@@ -60,13 +60,16 @@ async fn judgement(
 ) -> Result<(Vec<ConcernView>, Vec<String>), Failure> {
     let parent = schedule.name.clone();
     let request = pb::GetAttentionRequest { parent: parent.clone(), ..Default::default() };
-    let concerns = attention::read(client, request).await?;
-    let mut lines: Vec<_> = concerns.iter().flatten().map(|concern| attention::item(concern, now)).collect();
+    let answer = attention::read(client, request).await?;
+    let is_older_node = answer.is_none();
+    let pb::Attention { concerns, unjudged, .. } = answer.unwrap_or_default();
+    let concerns: Vec<_> = concerns.into_iter().map(ConcernView::from).collect();
+    let mut lines: Vec<_> = concerns.iter().map(|concern| attention::item(concern, now)).collect();
     // The advice for a completed schedule is to delete it, which would dismiss its debts.
     let is_left_out = schedule.state() == pb::schedule::State::Completed && !lines.is_empty();
     let mut steps = if is_left_out { Vec::new() } else { belfry_diagnosis::schedule::steps(schedule) };
     let last = runs.iter().find(|run| run.has_succeeded() || run.is_unsuccessful());
-    if let Some(last) = last.filter(|_| concerns.is_none()) {
+    if is_older_node && let Some(last) = last {
         let run = Some(pb::Run::clone(last));
         let mut story = pb::RunExplanation { schedule: parent.clone(), run, ..Default::default() };
         belfry_diagnosis::run::complete(&mut story);
@@ -88,9 +91,10 @@ async fn judgement(
             lines.push(line);
         }
     }
-    let concerns = concerns.unwrap_or_default();
     if concerns.is_empty() {
-        let page = client.report_runs(pb::ReportRunsRequest { parent, ..Default::default() }).await?;
+        let page = client
+            .report_runs(pb::ReportRunsRequest { parent, summarize: true, ..Default::default() })
+            .await?;
         let report = page.schedules.into_iter().next_back().map(ScheduleReportView::from);
         lines.extend(report.iter().filter_map(|report| {
             Some(format!(
@@ -100,6 +104,7 @@ async fn judgement(
             ))
         }));
     }
+    lines.extend(unjudged);
     if lines.is_empty() {
         lines.push("nothing: the schedule is healthy".to_owned());
     }

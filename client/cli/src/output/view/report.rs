@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
+use belfry_diagnosis::range::TOLD_MAX;
 use belfry_document::written;
 use belfry_sdk::pb;
 use pb::run::State;
@@ -100,17 +101,7 @@ impl ScheduleReportView {
 
     /// Adds the rest of the schedule, which a later page brought.
     pub(crate) fn add(&mut self, rest: Self) {
-        if rest.lateness_max_ms() > self.lateness_max_ms() {
-            self.report.lateness_max = rest.lateness_max;
-        }
-        let own = &mut self.report;
-        add_counts(&mut own.states, &rest.report.states);
-        add_counts(&mut own.beside, &rest.report.beside);
-        own.expected_count += rest.expected_count;
-        own.missing_count += rest.missing_count;
-        own.late_count += rest.late_count;
-        own.open_count += rest.open_count;
-        own.discrepancy_count += rest.discrepancy_count;
+        belfry_diagnosis::report::add(&mut self.report, rest.report);
         self.outcomes.add(rest.outcomes);
         self.discrepancies.extend(rest.discrepancies);
         self.discrepancies.truncate(TOLD_MAX);
@@ -141,17 +132,5 @@ impl ScheduleReportView {
     pub(crate) fn shown(&self) -> String {
         let gone = if self.delete_time.is_some() { " (deleted)" } else { "" };
         names::shown(&self.schedule) + gone
-    }
-}
-
-/// Discrepancies kept of one schedule, which is the number that a node sends.
-const TOLD_MAX: usize = 20;
-
-fn add_counts(counts: &mut Vec<StateCount>, more: &[StateCount]) {
-    for one in more {
-        match counts.iter_mut().find(|own| own.state == one.state) {
-            Some(own) => own.count += one.count,
-            None => counts.push(*one),
-        }
     }
 }

@@ -4,6 +4,8 @@
 //! The ledger is read in slices, so that no lock is held for long. A call ends after a bounded number of
 //! steps, and returns a token that continues, even in the middle of a schedule.
 
+mod order;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,14 +14,17 @@ use belfry_core::account::Right;
 use belfry_core::coverage::Window;
 use belfry_core::liveness::Fault;
 use belfry_core::run::Series;
-use belfry_core::{Definition, DrawnId, ScheduleId, ScheduleKey, State, UnixMillis, ledger, liveness};
+use belfry_core::{
+    Definition, DrawnId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis, ledger, liveness,
+};
 use belfry_diagnosis::range::{Strictness, Tally, USUAL_RANGE, WrongNow};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 use belfry_schedule::selector::Selector;
 use prost::Message as _;
 
-use super::pages::{self, Place};
+use self::order::Position;
+use super::pages::{self, Place, Summary};
 use super::runs::Scope;
 use super::{Api, Freshness, encode};
 use crate::access::{Caller, Permit};
@@ -50,6 +55,8 @@ struct Question {
     /// True if the range goes on until now: the report then also names what is wrong now.
     is_current: bool,
     timings: Timings,
+    /// True if items are added to their schedules.
+    sums: bool,
     /// The connected executors, if they are known here.
     executors: Option<Vec<pb::ExecutorStatus>>,
     /// The namespaces that the caller may view, unless it may view the whole scope.
@@ -57,9 +64,9 @@ struct Question {
 }
 
 /// The position in the ledger.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 struct Cursor {
-    schedule: ScheduleId,
+    at: Position,
     /// Continue before this row; `None`: start with the newest row.
     before: Option<(UnixMillis, Series)>,
 }
@@ -81,6 +88,8 @@ struct Draft {
     success_missed_at: Option<UnixMillis>,
     wrong_now: WrongNow,
     tally: Tally,
+    /// For an item in a summary: the report of its schedule, without counts.
+    group: Option<pb::ScheduleReport>,
 }
 
 impl Api {
@@ -97,15 +106,17 @@ impl Api {
         let list = list_name(&request);
         let place = pages::place(&list, &request.page_token, &mut found);
         let now = self.0.clock.now();
+        let mut has_discrepancy = false;
         let (range, mut cursor) = match place {
-            Some(Place::Report { range, schedule, before }) => (range, Cursor { schedule, before }),
+            Some(Place::Report { range, schedule, before, summary }) => {
+                has_discrepancy = summary.is_some_and(|it| it.has_discrepancy);
+                let head = summary.map_or(schedule, |it| it.head);
+                (range, Cursor { at: Position { head, schedule }, before })
+            }
             Some(
                 Place::Schedule(_) | Place::Row(..) | Place::Run(_) | Place::Object(_) | Place::Change(_),
             )
-            | None => {
-                let begin = Cursor { schedule: ScheduleId::default(), before: None };
-                (read_range(&request, now, &mut found), begin)
-            }
+            | None => (read_range(&request, now, &mut found), Cursor::default()),
         };
         let (namespace, name) = found.or(parent)?;
         let (permit, own) = permit(caller, namespace)?;
@@ -114,46 +125,124 @@ impl Api {
         let (scope, timings) = (Scope::of(namespace, name), self.0.timings.clone());
         let is_current = request.to_time.as_ref().is_none_or(|to| instant(to) >= now);
         let executors = self.0.leader.known_executors();
-        let question =
-            Question { scope, selector, from, to, strictness, now, is_current, timings, executors, own };
+        let is_of_item = name.is_some_and(|name| name.contains(belfry_schedule::each::SEPARATOR));
+        let sums = request.summarize && !is_of_item;
+        let question = Question {
+            scope,
+            selector,
+            from,
+            to,
+            strictness,
+            now,
+            is_current,
+            timings,
+            sums,
+            executors,
+            own,
+        };
         self.barrier(&permit, freshness).await?;
 
-        let (mut schedules, mut steps, mut bytes) = (Vec::new(), 0, 0);
+        let mut page =
+            Page { only_discrepancies: request.only_discrepancies, has_discrepancy, ..Page::default() };
+        let mut steps = 0;
         let mut draft = None;
         let mut more = true;
-        while more && schedules.len() < size && steps < STEPS_PER_CALL && bytes < pages::PAGE_BYTES_MAX {
-            let room = size - schedules.len();
+        while more && steps < STEPS_PER_CALL && page.bytes < pages::PAGE_BYTES_MAX {
+            let room = size.saturating_sub(page.len());
+            if room == 0 && cursor.at.head == cursor.at.schedule {
+                break;
+            }
             let slice = self.0.replica.read(|state| read(state, &question, cursor, draft.take(), room));
-            if slice.scope_is_missing && cursor.schedule == ScheduleId::default() {
+            if slice.scope_is_missing && cursor.at == Position::default() {
                 return Err(ApiError::ScheduleNotFound { name: request.parent });
             }
             steps += slice.steps;
             breathe().await;
             for done in slice.done {
-                let report = encoded(done, &question).await;
-                if report.discrepancy_count > 0 || !request.only_discrepancies {
-                    bytes += report.encoded_len();
-                    schedules.push(report);
-                }
+                page.add(encoded(done, &question).await);
             }
             more = slice.next.is_some();
             cursor = slice.next.unwrap_or(cursor);
             draft = slice.unfinished;
         }
         if let Some(unfinished) = draft {
-            let report = encoded(unfinished, &question).await;
-            if report.discrepancy_count > 0 || !request.only_discrepancies {
-                schedules.push(report);
-            }
+            page.add(encoded(unfinished, &question).await);
         }
-        let Cursor { schedule, before } = cursor;
-        let token = || pages::token(&list, &Place::Report { range, schedule, before });
-        Ok(pb::ReportRunsResponse {
+        page.close_last();
+        let Page { schedules, has_discrepancy, .. } = page;
+        let mut response = pb::ReportRunsResponse {
             schedules,
-            next_page_token: if more { token() } else { String::new() },
             from_time: Some(encode::timestamp(from)),
             to_time: Some(encode::timestamp(to)),
-        })
+            ..Default::default()
+        };
+        if more {
+            let Cursor { at: Position { head, schedule }, before } = cursor;
+            let summary = request.summarize.then_some(Summary { head, has_discrepancy });
+            response.next_page_token =
+                pages::token(&list, &Place::Report { range, schedule, before, summary });
+        } else if request.summarize {
+            response.attention = Box::pin(self.attention_for(caller, request, freshness)).await?;
+            response
+                .set_verdict(belfry_diagnosis::report::verdict(has_discrepancy, response.attention.as_ref()));
+        }
+        Ok(response)
+    }
+
+    /// The present concerns about the schedules of a report. A range with an end has none, nor has a deleted schedule.
+    async fn attention_for(
+        &self,
+        caller: &Caller,
+        request: pb::ReportRunsRequest,
+        freshness: Freshness,
+    ) -> Result<Option<pb::Attention>, ApiError> {
+        let Some(request) = belfry_diagnosis::report::question_about_now(&request) else { return Ok(None) };
+        match self.attention(caller, request, freshness).await {
+            Err(ApiError::ScheduleNotFound { .. }) => Ok(None),
+            attention => attention.map(Some),
+        }
+    }
+}
+
+/// The reports of one answer.
+#[derive(Default)]
+struct Page {
+    only_discrepancies: bool,
+    schedules: Vec<pb::ScheduleReport>,
+    bytes: usize,
+    /// The last report, which further items may add to.
+    last: Option<pb::ScheduleReport>,
+    /// True if this page or an earlier one has a discrepancy.
+    has_discrepancy: bool,
+}
+
+impl Page {
+    fn add(&mut self, report: pb::ScheduleReport) {
+        self.has_discrepancy |= report.discrepancy_count > 0;
+        match &mut self.last {
+            Some(last) if last.schedule_uid == report.schedule_uid => {
+                belfry_diagnosis::report::add(last, report)
+            }
+            Some(_) | None => {
+                self.close_last();
+                self.last = Some(report);
+            }
+        }
+    }
+
+    fn close_last(&mut self) {
+        if let Some(last) = self.last.take().filter(|last| self.wants(last)) {
+            self.bytes += last.encoded_len();
+            self.schedules.push(last);
+        }
+    }
+
+    fn len(&self) -> usize {
+        self.schedules.len() + usize::from(self.last.as_ref().is_some_and(|last| self.wants(last)))
+    }
+
+    fn wants(&self, report: &pb::ScheduleReport) -> bool {
+        report.discrepancy_count > 0 || !self.only_discrepancies
     }
 }
 
@@ -178,7 +267,8 @@ pub(super) fn permit(
 fn list_name(request: &pb::ReportRunsRequest) -> String {
     let pb::ReportRunsRequest { parent, selector, from_time, to_time, only_discrepancies, strict, .. } =
         request;
-    format!("ReportRuns {parent} {selector} {from_time:?} {to_time:?} {only_discrepancies} {strict}")
+    let summary = if request.summarize { " summary" } else { "" };
+    format!("ReportRuns {parent} {selector} {from_time:?} {to_time:?} {only_discrepancies} {strict}{summary}")
 }
 
 /// Reads a half-open range, which ends now at the latest.
@@ -212,32 +302,40 @@ struct Slice {
 
 /// Reads one slice from `cursor` on, and continues `draft`.
 fn read(state: &State, question: &Question, cursor: Cursor, draft: Option<Draft>, room: usize) -> Slice {
-    let Some(ids) = ids(state, &question.scope, cursor.schedule) else {
+    let Some(positions) = order::positions(state, &question.scope, cursor.at, question.sums) else {
         return Slice { done: Vec::new(), unfinished: None, next: None, steps: 0, scope_is_missing: true };
     };
     let mut slice =
         Slice { done: Vec::new(), unfinished: None, next: None, steps: 0, scope_is_missing: false };
     let (mut before, mut draft) = (cursor.before, draft);
-    for id in ids {
-        let here = if id == cursor.schedule { before.take() } else { None };
-        if slice.done.len() == room || slice.steps >= STEPS_PER_SLICE {
-            slice.next = Some(Cursor { schedule: id, before: here });
+    let mut heads = 0;
+    for at in positions {
+        let id = at.schedule;
+        let here = if at == cursor.at { before.take() } else { None };
+        if (id == at.head && heads == room) || slice.steps >= STEPS_PER_SLICE {
+            slice.next = Some(Cursor { at, before: here });
             return slice;
         }
         slice.steps += 1;
+        let group = if question.sums { order::group_of(state, id) } else { None };
+        if group.is_some() && id == at.head {
+            continue;
+        }
         let carried = draft.take().filter(|draft| draft.id == id);
         let Some(mut current) =
             carried.or_else(|| begin(state, question, id, here.is_none(), &mut slice.steps))
         else {
             continue;
         };
+        heads += usize::from(id == at.head);
+        current.group = group.map(without_counts);
         let schedule = state.schedule(id).expect("a draft is made of a schedule that is there");
         let end = here.unwrap_or((question.to, Series::Timing));
         for run in state.rows_before(id, end).take_while(|run| run.nominal_at >= question.from) {
             current.tally.row(state, schedule, run);
             slice.steps += 1;
             if slice.steps >= STEPS_PER_SLICE {
-                slice.next = Some(Cursor { schedule: id, before: Some((run.nominal_at, run.series())) });
+                slice.next = Some(Cursor { at, before: Some((run.nominal_at, run.series())) });
                 slice.unfinished = Some(current);
                 return slice;
             }
@@ -245,25 +343,6 @@ fn read(state: &State, question: &Question, cursor: Cursor, draft: Option<Draft>
         slice.done.push(current);
     }
     slice
-}
-
-/// Lists the schedules of a scope from `from` on. `None` if the scope names an unknown schedule.
-fn ids<'a>(
-    state: &'a State,
-    scope: &Scope,
-    from: ScheduleId,
-) -> Option<Box<dyn Iterator<Item = ScheduleId> + 'a>> {
-    match scope {
-        Scope::Schedule(key) => {
-            let named = state.schedule_named(key).into_iter().chain(state.deleted_named(key));
-            let named = named.chain(state.items_of(key)).chain(state.removed_items_of(key));
-            let mut ids: Vec<_> = named.map(|schedule| schedule.id).collect();
-            ids.sort();
-            let is_missing = ids.is_empty();
-            (!is_missing).then(|| Box::new(ids.into_iter().filter(move |id| *id >= from)) as _)
-        }
-        Scope::Namespace(_) | Scope::Everything => Some(Box::new(state.schedule_ids_from(from))),
-    }
 }
 
 /// The draft of a schedule that the question is about. Adds the rows that it looks at to `steps`.
@@ -319,7 +398,20 @@ fn begin(
         success_missed_at: judgement.get(Fault::SuccessMissed).map(|missed| missed.at),
         wrong_now,
         tally,
+        group: None,
     })
+}
+
+/// The report of a schedule that the counts of its items are added to.
+fn without_counts(group: &Schedule) -> pb::ScheduleReport {
+    pb::ScheduleReport {
+        schedule: names::schedule_name(&group.key),
+        schedule_uid: group.uid.to_string(),
+        labels: group.definition.labels.clone(),
+        delete_time: group.rare().deleted_at.map(encode::timestamp),
+        paused: group.pause.is_some(),
+        ..Default::default()
+    }
 }
 
 /// Adds the instants without a row, outside the lock, and encodes the report.
@@ -342,7 +434,15 @@ async fn encoded(mut draft: Draft, question: &Question) -> pb::ScheduleReport {
         success_missed_time: draft.success_missed_at.map(encode::timestamp),
         ..Default::default()
     };
-    draft.tally.finish(draft.wrong_now, report)
+    let mut report = draft.tally.finish(draft.wrong_now, report);
+    let Some(mut group) = draft.group else { return report };
+    if group.paused {
+        for one in &mut report.discrepancies {
+            belfry_diagnosis::items::resume_instead(&mut one.steps, &group.schedule);
+        }
+    }
+    belfry_diagnosis::report::add(&mut group, report);
+    group
 }
 
 /// Lists the instants from `first` on that lie in `[from, until]`, newest first. Starting with the newest
@@ -398,10 +498,11 @@ mod tests {
             now,
             is_current: true,
             timings: Timings::default(),
+            sums: false,
             executors: None,
             own: None,
         };
-        let (mut cursor, mut draft) = (Cursor { schedule: ScheduleId::default(), before: None }, None);
+        let (mut cursor, mut draft) = (Cursor::default(), None);
         let (mut done, mut steps) = (0, 0);
         loop {
             let slice = read(&state, &question, cursor, draft.take(), usize::MAX);
@@ -428,10 +529,11 @@ mod tests {
             now,
             is_current: true,
             timings: Timings::default(),
+            sums: false,
             executors: None,
             own: None,
         };
-        let begin = Cursor { schedule: ScheduleId::default(), before: None };
+        let begin = Cursor::default();
         let slice = read(state, &question, begin, None, 1);
         encoded(slice.done.into_iter().next().expect("there is one"), &question).now_or_never().unwrap()
     }

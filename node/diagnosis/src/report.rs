@@ -1,0 +1,65 @@
+//! The sums and the verdict of a whole report.
+//!
+//! - CLEAN-1: a report is clean only if it has no discrepancy, nothing urgent needs attention, and the node could judge that.
+
+use belfry_proto::v1 as pb;
+use pb::report_runs_response::Verdict;
+use pb::schedule_report::StateCount;
+
+use crate::now::PARTIAL;
+use crate::range::TOLD_MAX;
+
+/// Judges a report (CLEAN-1). A range of the past has no `attention`.
+pub fn verdict(has_discrepancy: bool, attention: Option<&pb::Attention>) -> Verdict {
+    let is_urgent = attention.is_some_and(|it| it.concerns.iter().any(|concern| !concern.can_wait));
+    // The report has read the schedules that a limit has kept out of the concerns.
+    let is_incomplete = attention.is_some_and(|it| it.unjudged.iter().any(|why| why != PARTIAL));
+    if has_discrepancy || is_urgent {
+        Verdict::NotClean
+    } else if is_incomplete {
+        Verdict::Incomplete
+    } else {
+        Verdict::Clean
+    }
+}
+
+/// The question about the present that belongs to a report, unless its range has an end.
+pub fn question_about_now(report: &pb::ReportRunsRequest) -> Option<pb::GetAttentionRequest> {
+    report.to_time.is_none().then(|| pb::GetAttentionRequest {
+        // A whole namespace is a parent by itself.
+        parent: report.parent.trim_end_matches("/schedules/-").to_owned(),
+        selector: report.selector.clone(),
+    })
+}
+
+/// Adds the report of an item, or of further rows, to that of a schedule.
+pub fn add(sum: &mut pb::ScheduleReport, more: pb::ScheduleReport) {
+    sum.lateness_max =
+        sum.lateness_max.into_iter().chain(more.lateness_max).max_by_key(|it| (it.seconds, it.nanos));
+    add_counts(&mut sum.states, &more.states);
+    add_counts(&mut sum.beside, &more.beside);
+    sum.expected_count += more.expected_count;
+    sum.missing_count += more.missing_count;
+    sum.late_count += more.late_count;
+    sum.open_count += more.open_count;
+    sum.discrepancy_count += more.discrepancy_count;
+    if let Some(more) = more.outcomes {
+        let sum = sum.outcomes.get_or_insert_default();
+        sum.succeeded += more.succeeded;
+        sum.merged += more.merged;
+        sum.skipped += more.skipped;
+        sum.open += more.open;
+        sum.bad += more.bad;
+    }
+    sum.discrepancies.extend(more.discrepancies);
+    sum.discrepancies.truncate(TOLD_MAX);
+}
+
+fn add_counts(counts: &mut Vec<StateCount>, more: &[StateCount]) {
+    for one in more {
+        match counts.iter_mut().find(|own| own.state == one.state) {
+            Some(own) => own.count += one.count,
+            None => counts.push(*one),
+        }
+    }
+}
