@@ -21,6 +21,7 @@ mod body;
 mod cluster;
 mod coverage;
 mod creation;
+mod delegate;
 mod deletions;
 mod edge;
 mod encode;

@@ -12,6 +12,7 @@ use belfry_proto::v1::run_service_server::RunService;
 use belfry_schedule::Violations;
 use tonic::{Request, Response, Status};
 
+use super::delegate::delegate;
 use super::encode::{self, Output, RunView};
 use super::propose::request_key;
 use super::watch::Changes;
@@ -26,61 +27,21 @@ use crate::traces::CallSpan;
 impl RunService for Api {
     type WatchRunsStream = Changes<pb::WatchRunsResponse>;
 
-    async fn get_run(&self, request: Request<pb::GetRunRequest>) -> Result<Response<pb::Run>, Status> {
-        let freshness = Freshness::of(&request);
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.run(&caller, request.into_inner(), freshness).await?))
-    }
-
-    async fn list_runs(
-        &self,
-        request: Request<pb::ListRunsRequest>,
-    ) -> Result<Response<pb::ListRunsResponse>, Status> {
-        let freshness = Freshness::of(&request);
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.runs(&caller, request.into_inner(), freshness).await?))
-    }
-
-    async fn cancel_run(&self, request: Request<pb::CancelRunRequest>) -> Result<Response<pb::Run>, Status> {
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.cancel(&caller, request.into_inner()).await?))
-    }
-
-    async fn resolve_run(
-        &self,
-        request: Request<pb::ResolveRunRequest>,
-    ) -> Result<Response<pb::Run>, Status> {
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.resolve(&caller, request.into_inner()).await?))
-    }
-
-    async fn report_runs(
-        &self,
-        request: Request<pb::ReportRunsRequest>,
-    ) -> Result<Response<pb::ReportRunsResponse>, Status> {
-        let freshness = Freshness::of(&request);
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.report(&caller, request.into_inner(), freshness).await?))
-    }
-
-    async fn explain_run(
-        &self,
-        request: Request<pb::ExplainRunRequest>,
-    ) -> Result<Response<pb::RunExplanation>, Status> {
-        let freshness = Freshness::of(&request);
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.explain(&caller, request.into_inner(), freshness).await?))
+    delegate! {
+        read get_run(GetRunRequest) -> pb::Run = run;
+        read list_runs(ListRunsRequest) -> pb::ListRunsResponse = runs;
+        call cancel_run(CancelRunRequest) -> pb::Run = cancel;
+        call resolve_run(ResolveRunRequest) -> pb::Run = resolve;
+        read report_runs(ReportRunsRequest) -> pb::ReportRunsResponse = report;
+        read explain_run(ExplainRunRequest) -> pb::RunExplanation = explain;
+        call tail_run(TailRunRequest) -> Self::TailRunStream = tail;
+        read get_attention(GetAttentionRequest) -> pb::Attention = attention;
+        read get_timeline(GetTimelineRequest) -> pb::Timeline = timeline;
+        read forecast_fires(ForecastFiresRequest) -> pb::FireForecast = forecast;
+        call watch_runs(WatchRunsRequest) -> Self::WatchRunsStream = watch_runs_from;
     }
 
     type TailRunStream = Changes<pb::RunOutput>;
-
-    async fn tail_run(
-        &self,
-        request: Request<pb::TailRunRequest>,
-    ) -> Result<Response<Self::TailRunStream>, Status> {
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.tail(&caller, request.into_inner()).await?))
-    }
 
     async fn repeat_run(&self, request: Request<pb::RepeatRunRequest>) -> Result<Response<pb::Run>, Status> {
         let (caller, span) = (Caller::of(&request), CallSpan::of(&request));
@@ -88,40 +49,6 @@ impl RunService for Api {
         let run = self.repeat(&caller, request.into_inner()).await?;
         span.iter().for_each(|span| span.link_to_run(&run.name, &run.idempotency_key));
         Ok(Response::new(run))
-    }
-
-    async fn get_attention(
-        &self,
-        request: Request<pb::GetAttentionRequest>,
-    ) -> Result<Response<pb::Attention>, Status> {
-        let freshness = Freshness::of(&request);
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.attention(&caller, request.into_inner(), freshness).await?))
-    }
-
-    async fn get_timeline(
-        &self,
-        request: Request<pb::GetTimelineRequest>,
-    ) -> Result<Response<pb::Timeline>, Status> {
-        let (freshness, caller) = (Freshness::of(&request), Caller::of(&request));
-        Ok(Response::new(self.timeline(&caller, request.into_inner(), freshness).await?))
-    }
-
-    async fn forecast_fires(
-        &self,
-        request: Request<pb::ForecastFiresRequest>,
-    ) -> Result<Response<pb::FireForecast>, Status> {
-        let freshness = Freshness::of(&request);
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.forecast(&caller, request.into_inner(), freshness).await?))
-    }
-
-    async fn watch_runs(
-        &self,
-        request: Request<pb::WatchRunsRequest>,
-    ) -> Result<Response<Self::WatchRunsStream>, Status> {
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.watch_runs_from(&caller, request.into_inner()).await?))
     }
 }
 

@@ -13,6 +13,7 @@ use futures_util::Stream;
 use tonic::{Request, Response, Status};
 
 use super::batch::Single as _;
+use super::delegate::delegate;
 use super::encode::{self, NEXT_TIMES, ScheduleView};
 use super::watch::Changes;
 use super::{Api, Freshness};
@@ -29,26 +30,27 @@ impl ScheduleService for Api {
     type StreamSchedulesStream =
         Pin<Box<dyn Stream<Item = Result<pb::ListSchedulesResponse, Status>> + Send>>;
 
+    delegate! {
+        read get_schedule(GetScheduleRequest) -> pb::Schedule = get;
+        read list_schedules(ListSchedulesRequest) -> pb::ListSchedulesResponse = list;
+        call pause_schedule(PauseScheduleRequest) -> pb::Schedule = pause;
+        call resume_schedule(ResumeScheduleRequest) -> pb::Schedule = resume;
+        read get_coverage(GetCoverageRequest) -> pb::Coverage = coverage;
+        read list_owed_periods(ListOwedPeriodsRequest) -> pb::ListOwedPeriodsResponse = owed_periods;
+        call dismiss_debt(DismissDebtRequest) -> pb::DismissDebtResponse = dismiss;
+        read preview_timing(PreviewTimingRequest) -> pb::TimingPreview = preview_timing_of;
+        call watch_schedules(WatchSchedulesRequest) -> Self::WatchSchedulesStream = watch_schedules_from;
+        read batch_get_schedules(BatchGetSchedulesRequest) -> pb::BatchSchedulesResponse = batch_get;
+        call batch_create_schedules(BatchCreateSchedulesRequest) -> pb::BatchSchedulesResponse = batch_create;
+        call batch_update_schedules(BatchUpdateSchedulesRequest) -> pb::BatchSchedulesResponse = batch_update;
+        call batch_delete_schedules(BatchDeleteSchedulesRequest) -> pb::BatchSchedulesResponse = batch_delete;
+    }
+
     async fn create_schedule(&self, request: Request<pb::CreateScheduleRequest>) -> Answer<pb::Schedule> {
         let (caller, span) = (Caller::of(&request), CallSpan::of(&request));
         let schedule = self.create(&caller, request.into_inner()).await?;
         note_schedule(span, &schedule);
         Ok(Response::new(schedule))
-    }
-
-    async fn get_schedule(&self, request: Request<pb::GetScheduleRequest>) -> Answer<pb::Schedule> {
-        let freshness = Freshness::of(&request);
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.get(&caller, request.into_inner(), freshness).await?))
-    }
-
-    async fn list_schedules(
-        &self,
-        request: Request<pb::ListSchedulesRequest>,
-    ) -> Answer<pb::ListSchedulesResponse> {
-        let freshness = Freshness::of(&request);
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.list(&caller, request.into_inner(), freshness).await?))
     }
 
     async fn update_schedule(&self, request: Request<pb::UpdateScheduleRequest>) -> Answer<pb::Schedule> {
@@ -64,16 +66,6 @@ impl ScheduleService for Api {
         Ok(Response::new(self.read_deletion(&caller, request.into_inner())?.carry_out(self).await?))
     }
 
-    async fn pause_schedule(&self, request: Request<pb::PauseScheduleRequest>) -> Answer<pb::Schedule> {
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.pause(&caller, request.into_inner()).await?))
-    }
-
-    async fn resume_schedule(&self, request: Request<pb::ResumeScheduleRequest>) -> Answer<pb::Schedule> {
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.resume(&caller, request.into_inner()).await?))
-    }
-
     async fn trigger_schedule(&self, request: Request<pb::TriggerScheduleRequest>) -> Answer<pb::Run> {
         let (caller, span) = (Caller::of(&request), CallSpan::of(&request));
         let span = span.filter(|_| !request.get_ref().validate_only);
@@ -82,80 +74,12 @@ impl ScheduleService for Api {
         Ok(Response::new(run))
     }
 
-    async fn get_coverage(&self, request: Request<pb::GetCoverageRequest>) -> Answer<pb::Coverage> {
-        let (freshness, caller) = (Freshness::of(&request), Caller::of(&request));
-        Ok(Response::new(self.coverage(&caller, request.into_inner(), freshness).await?))
-    }
-
-    async fn list_owed_periods(
-        &self,
-        request: Request<pb::ListOwedPeriodsRequest>,
-    ) -> Answer<pb::ListOwedPeriodsResponse> {
-        let (freshness, caller) = (Freshness::of(&request), Caller::of(&request));
-        Ok(Response::new(self.owed_periods(&caller, request.into_inner(), freshness).await?))
-    }
-
     async fn make_up(&self, request: Request<pb::MakeUpRequest>) -> Answer<pb::Run> {
         let (caller, span) = (Caller::of(&request), CallSpan::of(&request));
         let span = span.filter(|_| !request.get_ref().validate_only);
         let run = self.make_up_period(&caller, request.into_inner()).await?;
         span.iter().for_each(|span| span.link_to_run(&run.name, &run.idempotency_key));
         Ok(Response::new(run))
-    }
-
-    async fn dismiss_debt(
-        &self,
-        request: Request<pb::DismissDebtRequest>,
-    ) -> Answer<pb::DismissDebtResponse> {
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.dismiss(&caller, request.into_inner()).await?))
-    }
-
-    async fn preview_timing(&self, request: Request<pb::PreviewTimingRequest>) -> Answer<pb::TimingPreview> {
-        let freshness = Freshness::of(&request);
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.preview_timing_of(&caller, request.into_inner(), freshness).await?))
-    }
-
-    async fn watch_schedules(
-        &self,
-        request: Request<pb::WatchSchedulesRequest>,
-    ) -> Answer<Self::WatchSchedulesStream> {
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.watch_schedules_from(&caller, request.into_inner()).await?))
-    }
-
-    async fn batch_get_schedules(
-        &self,
-        request: Request<pb::BatchGetSchedulesRequest>,
-    ) -> Answer<pb::BatchSchedulesResponse> {
-        let freshness = Freshness::of(&request);
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.batch_get(&caller, request.into_inner(), freshness).await?))
-    }
-
-    async fn batch_create_schedules(
-        &self,
-        request: Request<pb::BatchCreateSchedulesRequest>,
-    ) -> Answer<pb::BatchSchedulesResponse> {
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.batch_create(&caller, request.into_inner()).await?))
-    }
-
-    async fn batch_update_schedules(
-        &self,
-        request: Request<pb::BatchUpdateSchedulesRequest>,
-    ) -> Answer<pb::BatchSchedulesResponse> {
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.batch_update(&caller, request.into_inner()).await?))
-    }
-
-    async fn batch_delete_schedules(
-        &self,
-        request: Request<pb::BatchDeleteSchedulesRequest>,
-    ) -> Answer<pb::BatchSchedulesResponse> {
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.batch_delete(&caller, request.into_inner()).await?))
     }
 
     async fn stream_schedules(

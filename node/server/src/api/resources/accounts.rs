@@ -18,6 +18,7 @@ use tonic::{Request, Response, Status};
 use super::sessions::encode_kind;
 use super::{Deletion, Expected, Listing, Putting, etag};
 use crate::access::{Caller, Permit};
+use crate::api::delegate::delegate;
 use crate::api::encode::timestamp;
 use crate::api::propose::request_key;
 use crate::api::{Api, Freshness};
@@ -38,6 +39,11 @@ const CLIENT_AHEAD_MAX: Duration = Duration::from_secs(60);
 
 #[tonic::async_trait]
 impl AccountService for Api {
+    delegate! {
+        call add_token(AddTokenRequest) -> pb::Token = give_token;
+        read list_sessions(ListSessionsRequest) -> pb::ListSessionsResponse = sessions;
+    }
+
     async fn put_account(
         &self,
         request: Request<pb::PutAccountRequest>,
@@ -105,11 +111,6 @@ impl AccountService for Api {
         Ok(Response::new(()))
     }
 
-    async fn add_token(&self, request: Request<pb::AddTokenRequest>) -> Result<Response<pb::Token>, Status> {
-        let caller = Caller::of(&request);
-        Ok(Response::new(self.give_token(&caller, request.into_inner()).await?))
-    }
-
     async fn revoke_token(&self, request: Request<pb::RevokeTokenRequest>) -> Result<Response<()>, Status> {
         let caller = Caller::of(&request);
         let mut request = request.into_inner();
@@ -162,14 +163,6 @@ impl AccountService for Api {
         request: Request<pb::CreateSessionRequest>,
     ) -> Result<Response<pb::CreateSessionResponse>, Status> {
         Ok(Response::new(self.begin_session(Caller::of(&request), request.into_inner()).await?))
-    }
-
-    async fn list_sessions(
-        &self,
-        request: Request<pb::ListSessionsRequest>,
-    ) -> Result<Response<pb::ListSessionsResponse>, Status> {
-        let (freshness, caller) = (Freshness::of(&request), Caller::of(&request));
-        Ok(Response::new(self.sessions(&caller, request.into_inner(), freshness).await?))
     }
 
     async fn end_session(&self, request: Request<pb::EndSessionRequest>) -> Result<Response<()>, Status> {
