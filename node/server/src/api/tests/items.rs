@@ -109,6 +109,63 @@ async fn items_that_fail_are_one_schedule_and_one_cause() {
     alone.stop().await;
 }
 
+/// The pages of a summary with one schedule each: its name, its instants, its discrepancies, and the verdict.
+async fn summary(alone: &Alone, parent: &str) -> Vec<String> {
+    let mut request =
+        pb::ReportRunsRequest { parent: parent.into(), summarize: true, page_size: 1, ..Default::default() };
+    // A range with an end leaves the concerns out, so the verdict comes from the pages alone.
+    request.to_time = Some(belfry_schedule::timestamp(alone.clock.now().0 + 1));
+    let mut lines = Vec::new();
+    loop {
+        let page = alone.runs().report_runs(request.clone()).await.unwrap().into_inner();
+        let line = |it: &pb::ScheduleReport| {
+            format!(
+                "{} {} {}",
+                belfry_schedule::names::last(&it.schedule),
+                it.expected_count,
+                it.discrepancy_count
+            )
+        };
+        lines.extend(page.schedules.iter().map(line));
+        if page.next_page_token.is_empty() {
+            lines.push(page.verdict().as_str_name().to_owned());
+            return lines;
+        }
+        request.page_token = page.next_page_token;
+    }
+}
+
+#[tokio::test]
+async fn a_summary_adds_items_to_their_schedule_and_judges_all_pages() {
+    let alone = still().await;
+    put(&alone, hourly(listing(&["a"]))).await.unwrap();
+    alone.create("ops", "other").await;
+    put(&alone, hourly(listing(&["a", "b", "c"]))).await.unwrap();
+    let mut hand = dial(&alone, hello("host")).await;
+    alone.clock.step_ms(HOUR);
+    let grants = hand.take(3).await;
+    let leases = hand.begin(&grants).await;
+    hand.succeed(&leases[..2]).await;
+    hand.fail(&leases[2..], "locked").await;
+    put(&alone, hourly(listing(&["a", "c"]))).await.unwrap();
+    assert_eq!(summary(&alone, "namespaces/-/schedules/-").await, ["vacuum 3 1", "other 0 0", "NOT_CLEAN"]);
+    assert_eq!(summary(&alone, GROUP).await, ["vacuum 3 1", "NOT_CLEAN"]);
+    assert_eq!(summary(&alone, &format!("{GROUP}@a")).await, ["vacuum@a 1 0", "CLEAN"]);
+    alone.stop().await;
+}
+
+#[tokio::test]
+async fn a_trigger_names_its_own_runs_of_all_items() {
+    let alone = still().await;
+    put(&alone, hourly(listing(&["a", "b"]))).await.unwrap();
+    for first in [alone.trigger(GROUP).await, alone.trigger(GROUP).await] {
+        assert_eq!(first.item_runs, [first.name.clone(), first.name.replace("@a", "@b")]);
+        let read = alone.runs().get_run(pb::GetRunRequest { name: first.name }).await.unwrap().into_inner();
+        assert_eq!(read.item_runs, first.item_runs);
+    }
+    alone.stop().await;
+}
+
 #[tokio::test]
 async fn a_follower_waits_for_all_items_and_goes_on_after_the_repair_of_one() {
     let alone = still().await;

@@ -24,6 +24,7 @@ mod liveness;
 mod logins;
 mod metrics;
 mod notify;
+mod older_clients;
 mod outage;
 mod params;
 mod previews;
