@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks this folder without a cluster: its scripts, the release workflow, the alerts, and the manifests as Kustomize and Helm render them.
+# Checks this folder without a cluster: its scripts, the workflows, the alerts, and the manifests as Kustomize and Helm render them.
 # Tools that are missing come from PyPI, npm, Debian and conda-forge, into target/.
 set -euo pipefail
 cd "$(dirname "$0")"
