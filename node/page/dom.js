@@ -1,6 +1,6 @@
 // Nodes of the document: building them, and turning shown ones into newly built ones.
 //
-// - TEXT-1: text becomes text nodes, never markup. So names and outputs of users stay text.
+// - MARKUP-1: text becomes text nodes, never markup. So names and outputs of users stay text.
 
 /** @import { Child } from "./types" */
 

@@ -1,7 +1,7 @@
 // The output of a run, as it is stored or as it arrives.
 //
-// - OUTPUT-1: text is appended in blocks, for a part of each frame. So the tab responds, however fast a run writes.
-// - OUTPUT-2: output that is left out is marked.
+// - VIEWER-1: text is appended in blocks, for a part of each frame. So the tab responds, however fast a run writes.
+// - VIEWER-2: output that is left out is marked.
 
 import { h } from "./dom.js";
 import { textIn } from "./words.js";
@@ -60,7 +60,7 @@ export function outputBox() {
       node.dataset.cut = GAP;
     }
   };
-  /** OUTPUT-1 */
+  /** VIEWER-1 */
   const draw = () => {
     const isAtEnd = node.scrollHeight - node.scrollTop - node.clientHeight <= LINE;
     const begin = performance.now();

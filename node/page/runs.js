@@ -1,6 +1,6 @@
 // Runs: the ledger of all schedules or of one, by state and time, and for each run whether its work is done by now.
 //
-// - RUNS-1: the address has the whole question, so it can be sent to others.
+// - QUERY-1: the address has the whole question, so it can be sent to others.
 
 import { Refused, may, read, withQuery } from "./api.js";
 import { runAgain } from "./again.js";

@@ -1,7 +1,7 @@
 // The reader's time zone, and all times in words that depend on a zone.
 //
-// - ZONE-1: every time on every page is in the one zone that the reader chose. A time of another zone names that zone.
-// - ZONE-2: a time that is not today has its date.
+// - DISPLAY-1: every time on every page is in the one zone that the reader chose. A time of another zone names that zone.
+// - DISPLAY-2: a time that is not today has its date.
 
 import { h, patch } from "./dom.js";
 import { now } from "./words.js";
@@ -79,7 +79,7 @@ export function day(at) {
 /** @param {At} at @returns {string} `Mon 2026-12-21 03:00:00` */
 export const dayAndClock = (at) => `${day(at)} ${clock(at)}`;
 
-/** ZONE-2. @param {At} at @returns {string} `03:00:00` today, else `Mon 2026-12-21 03:00:00`. */
+/** DISPLAY-2. @param {At} at @returns {string} `03:00:00` today, else `Mon 2026-12-21 03:00:00`. */
 export const moment = (at) => (day(at) === day(now()) ? clock(at) : dayAndClock(at));
 
 /** @param {At} at @returns {string} {@link moment} without the seconds of a full minute. */

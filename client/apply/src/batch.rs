@@ -1,8 +1,8 @@
 //! Applies many schedules in few calls.
 //!
-//! - APPLY-5: a batch has the same result as one call per schedule. If another client creates or changes a
+//! - MANIFEST-5: a batch has the same result as one call per schedule. If another client creates or changes a
 //!   schedule between the read and the write, this schedule is applied again by itself, with a new read
-//!   (DECLARE-1).
+//!   (ETAG-1).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! Creates or updates the object that one document declares.
 //!
-//! - DECLARE-1: a write succeeds only on the state that was compared before. So a concurrent pause of a pool
+//! - ETAG-1: a write succeeds only on the state that was compared before. So a concurrent pause of a pool
 //!   is kept.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -133,7 +133,7 @@ async fn current(client: &Client, document: &Document) -> Result<Option<Document
     }
 }
 
-/// Creates or updates the object of a document (APPLY-1, DECLARE-1).
+/// Creates or updates the object of a document (MANIFEST-1, ETAG-1).
 async fn declare(
     client: &Client,
     document: Document,

@@ -5,9 +5,9 @@
 //!   text ──► documents ──► Document ──► made, made_together ──► before and after ──► changes
 //!   text ──► overlay ──► pb::Schedule ──► differences ──► update
 //! ```
-//! - APPLY-1: a document declares its object completely: a field that it leaves out gets its default. A pause
+//! - MANIFEST-1: a document declares its object completely: a field that it leaves out gets its default. A pause
 //!   counts only when the document creates the schedule or pool; later `pause` and `resume` decide.
-//! - APPLY-2: applying the same documents again changes nothing.
+//! - MANIFEST-2: applying the same documents again changes nothing.
 
 mod batch;
 mod declare;

@@ -1,7 +1,7 @@
 //! The login of this user: the cluster, the namespace and the token that commands use when they are given none.
 //!
-//! - LOGIN-1: the token of a login goes to the nodes of its cluster alone. It is not sent to others that a flag names.
-//! - LOGIN-2: only its owner can read the file.
+//! - CREDENTIAL-1: the token of a login goes to the nodes of its cluster alone. It is not sent to others that a flag names.
+//! - CREDENTIAL-2: only its owner can read the file.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -38,13 +38,13 @@ impl Login {
         CURRENT.as_ref().map(Option::as_ref).map_err(|error| Failure::usage(error.clone()))
     }
 
-    /// Returns true if these are nodes of the login (LOGIN-1).
+    /// Returns true if these are nodes of the login (CREDENTIAL-1).
     pub(crate) fn covers(&self, endpoints: &[String]) -> bool {
         let known: Vec<_> = self.endpoints.iter().chain(&self.nodes).map(|node| plain(node)).collect();
         endpoints.iter().all(|endpoint| known.contains(&plain(endpoint)))
     }
 
-    /// Writes the file (LOGIN-2), and returns its path.
+    /// Writes the file (CREDENTIAL-2), and returns its path.
     pub(crate) fn save(&self) -> Result<PathBuf, Failure> {
         let path = path().ok_or_else(|| Failure::usage("HOME is not set: the login cannot be saved"))?;
         let refused = |error: io::Error| {
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn login_1_a_token_is_for_the_nodes_of_its_login() {
+    fn credential_1_a_token_is_for_the_nodes_of_its_login() {
         let (endpoints, nodes) = (vec!["a:1".into(), "b:1".into()], vec!["127.0.0.1:2".into()]);
         let login = Login { endpoints, nodes, namespace: None, token: "t".into() };
         for known in ["b:1", "https://a:1", "localhost:2"] {

@@ -1,8 +1,8 @@
 //! Logs of this process: on stderr, so that they never mix with data (OUT-1).
 //!
-//! - LOG-1: a line that cannot be written is lost, and nothing else happens.
-//! - LOG-2: after [`detach`] no thread waits for stderr, except briefly at a panic and at the end of the process.
-//! - LOG-3: an event is one line, and no value in it controls a terminal.
+//! - STDERR-1: a line that cannot be written is lost, and nothing else happens.
+//! - STDERR-2: after [`detach`] no thread waits for stderr, except briefly at a panic and at the end of the process.
+//! - STDERR-3: an event is one line, and no value in it controls a terminal.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, Write as _};
@@ -95,7 +95,7 @@ pub(crate) fn start_with_filter(format: LogFormat, filter: &str) -> Result<(), F
     Ok(())
 }
 
-/// Puts a queue in front of stderr, for a process that stays (LOG-2). The messages of panics take the same way.
+/// Puts a queue in front of stderr, for a process that stays (STDERR-2). The messages of panics take the same way.
 pub(crate) fn detach(format: LogFormat) -> io::Result<()> {
     let outlet = Outlet::open(io::stderr(), move |lines| lost(format, jiff::Timestamp::now(), lines))?;
     DETACHED.get_or_init(|| outlet);
@@ -111,7 +111,7 @@ pub(crate) fn detach(format: LogFormat) -> io::Result<()> {
 pub(crate) fn write(text: &[u8]) {
     match DETACHED.get() {
         Some(outlet) => outlet.write(text),
-        // LOG-1: there is no other place to report an error.
+        // STDERR-1: there is no other place to report an error.
         None => _ = io::stderr().write_all(text),
     }
 }
@@ -123,7 +123,7 @@ pub(crate) fn flush() {
     }
 }
 
-/// Writes the fields of events and spans with their control characters escaped (LOG-3).
+/// Writes the fields of events and spans with their control characters escaped (STDERR-3).
 struct EscapedFields;
 
 impl<'writer> FormatFields<'writer> for EscapedFields {
@@ -134,14 +134,14 @@ impl<'writer> FormatFields<'writer> for EscapedFields {
     }
 }
 
-/// The writer of the log. It never fails: the logger would report that by `eprintln`, which panics (LOG-1).
+/// The writer of the log. It never fails: the logger would report that by `eprintln`, which panics (STDERR-1).
 struct Stderr(LogFormat);
 
 impl io::Write for Stderr {
     fn write(&mut self, text: &[u8]) -> io::Result<usize> {
         match self.0 {
             LogFormat::Text => write(text),
-            // LOG-3: JSON itself lets DEL and the C1 controls pass.
+            // STDERR-3: JSON itself lets DEL and the C1 controls pass.
             LogFormat::Json => {
                 write(format!("{}\n", escaped(String::from_utf8_lossy(text).trim_end())).as_bytes())
             }
@@ -243,7 +243,7 @@ mod tests {
 
     /// The test runs itself in a new process, because the log belongs to the process.
     #[test]
-    fn log_3_an_event_is_one_line_without_control_characters() {
+    fn stderr_3_an_event_is_one_line_without_control_characters() {
         const FORMAT: &str = "BELFRY_TEST_FORMAT";
         if let Ok(format) = std::env::var(FORMAT) {
             install(LogFormat::from_str(&format, true).unwrap(), EnvFilter::new("info"));
@@ -253,8 +253,8 @@ mod tests {
         }
         for format in ["text", "json"] {
             let mut alone = std::process::Command::new(std::env::current_exe().unwrap());
-            let log =
-                String::from_utf8(alone.arg("log_3_").env(FORMAT, format).output().unwrap().stderr).unwrap();
+            let log = String::from_utf8(alone.arg("stderr_3_").env(FORMAT, format).output().unwrap().stderr)
+                .unwrap();
             assert!(log.contains("two") && !log.trim_end().contains(char::is_control), "{log}");
         }
     }

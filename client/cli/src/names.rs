@@ -3,7 +3,7 @@
 //! ```text
 //!   backup   billing/backup   namespaces/billing/schedules/backup      the same schedule in namespace billing
 //! ```
-//! - NAME-1: every command accepts each name as tables show it.
+//! - ARGUMENT-1: every command accepts each name as tables show it.
 
 use std::sync::LazyLock;
 
@@ -27,12 +27,12 @@ static USUAL_NAMESPACE: LazyLock<String> = LazyLock::new(|| {
 });
 
 /// A resource name for people: `SCHEDULE/RUN`, or `NAMESPACE/SCHEDULE/RUN` if the next command would look in
-/// another namespace (NAME-1).
+/// another namespace (ARGUMENT-1).
 pub(crate) fn shown(name: &str) -> String {
     shown_from(&USUAL_NAMESPACE, name)
 }
 
-/// A step of the judge as one line. Its command leaves out the namespace that commands look in anyway (NAME-1).
+/// A step of the judge as one line. Its command leaves out the namespace that commands look in anyway (ARGUMENT-1).
 pub(crate) fn step(step: &pb::Step) -> String {
     let command = step.command.replacen(&format!(" {}/", *USUAL_NAMESPACE), " ", 1);
     belfry_diagnosis::words::step(&pb::Step { command, ..step.clone() })
@@ -73,7 +73,7 @@ mod tests {
                 assert_eq!(noun.resource_name("x", typed).as_deref(), Ok(whole));
             }
             assert_eq!(noun.resource_name("a", short).as_deref(), Ok(whole));
-            // NAME-1
+            // ARGUMENT-1
             assert_eq!(
                 (shown_from("a", whole), shown_from("x", whole)),
                 (short.into(), with_namespace.into())

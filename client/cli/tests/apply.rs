@@ -52,7 +52,7 @@ fn documents_are_created_then_left_alone_then_changed() {
     assert_eq!(lines(&ok(&node, &apply)), lines(expected));
     assert_eq!(calls(&node), ["create a", "create b"]);
     assert_eq!(ok(&node, &apply).matches("unchanged").count(), 2);
-    assert_eq!(node.calls().len(), 2, "APPLY-2");
+    assert_eq!(node.calls().len(), 2, "MANIFEST-2");
     write(
         files.path(),
         &[
@@ -126,7 +126,7 @@ fn a_paused_schedule_is_moved_to_another_cluster_paused() {
     assert!(ok(&new, &["schedule", "get", "a", "-o", "json"]).contains(r#""state":"ACTIVE""#));
 }
 
-/// APPLY-6
+/// MANIFEST-6
 #[test]
 fn a_time_that_has_passed_is_over_and_hides_no_other_mistake() {
     let node = StandIn::start();
@@ -348,10 +348,10 @@ fn all_that_a_team_owns_is_applied_and_what_is_used_comes_first() {
     assert!(dry.matches("created").count() == 4 && node.calls().is_empty(), "{dry}");
     ok(&node, &apply);
     let calls = node.calls();
-    assert_eq!(calls.last().map(String::as_str), Some("create a"), "APPLY-4: {calls:?}");
+    assert_eq!(calls.last().map(String::as_str), Some("create a"), "MANIFEST-4: {calls:?}");
     assert_eq!(calls.len(), 4);
     assert_eq!(ok(&node, &apply).matches("unchanged").count(), 4);
-    assert_eq!(node.calls().len(), 4, "APPLY-2");
+    assert_eq!(node.calls().len(), 4, "MANIFEST-2");
     // Documents do not undo a pause.
     ok(&node, &["pool", "pause", "reports", "--reason", "disk is full"]);
     documents[2] = documents[2].replace("slots: 2", "slots: 3");
@@ -414,7 +414,7 @@ fn a_schedule_is_not_applied_without_what_it_uses() {
     let expected = "schedules.yaml, document 1): not tried: pools/reports could not be applied";
     assert!(ended.stderr.contains(expected), "{}", ended.stderr);
     assert_eq!(node.calls().last().map(String::as_str), Some("create b"), "the other goes on");
-    assert!(!node.calls().contains(&"create a".to_owned()), "APPLY-4");
+    assert!(!node.calls().contains(&"create a".to_owned()), "MANIFEST-4");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 """The process around executors: its signals, its forks and its exit.
 
-- EXIT-1: an executor in a daemon thread drains before the interpreter ends, while thread pools still take work.
-- EXIT-2: no thread waits in Rust when the interpreter goes away.
+- SHUTDOWN-1: an executor in a daemon thread drains before the interpreter ends, while thread pools still take work.
+- SHUTDOWN-2: no thread waits in Rust when the interpreter goes away.
 """
 
 from __future__ import annotations
@@ -143,7 +143,7 @@ def _drain() -> None:
 
 @functools.cache
 def _hook_before_pools() -> None:
-    """Only this private hook runs before the pools close, and in the workers of multiprocessing (EXIT-1).
+    """Only this private hook runs before the pools close, and in the workers of multiprocessing (SHUTDOWN-1).
 
     It refuses once the main thread has ended. Then the hook of ``atexit`` drains.
     """
@@ -171,7 +171,7 @@ def _exit() -> None:
         _drain()
     finally:
         for serving in list(_running):
-            end(serving)  # EXIT-2
+            end(serving)  # SHUTDOWN-2
 
 
 # The signal mask of a thread that forks, from before the fork.

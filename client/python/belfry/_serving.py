@@ -1,6 +1,6 @@
 """One start of an executor: its engine, and the threads and tasks that carry its attempts out.
 
-- SERVE-1: each attempt that began gets one line in the log, also if the process ends before it does.
+- LOGGED-1: each attempt that began gets one line in the log, also if the process ends before it does.
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ class Serving:
         self.engine.start(min(_log.getEffectiveLevel(), logging.CRITICAL))
 
     def abandon(self, why: str = "the process ends without a drain, so the run becomes UNKNOWN") -> None:
-        """Ends at once, and names the runs that are given up (SERVE-1)."""
+        """Ends at once, and names the runs that are given up (LOGGED-1)."""
         for key in list(self._runs):
             if (run := self._runs.pop(key, None)) is not None:
                 self._log_end(run, logging.ERROR, "was given up", why)

@@ -4,8 +4,8 @@
 //! a woken thread gets the interpreter lock once the others wait for something, or after some milliseconds. Until then
 //! they go on with the queue. A thread that finds more than one run wakes the next thread.
 //!
-//! - POOL-1: while runs wait, a thread is on its way to them, or all threads are busy.
-//! - POOL-2: a function that does not end keeps its place. Places are as many as slots.
+//! - THREADS-1: while runs wait, a thread is on its way to them, or all threads are busy.
+//! - THREADS-2: a function that does not end keeps its place. Places are as many as slots.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -55,7 +55,7 @@ impl Pool {
         }
     }
 
-    /// Takes a place for a run. `None` if functions that do not end have all of them (POOL-2).
+    /// Takes a place for a run. `None` if functions that do not end have all of them (THREADS-2).
     pub(crate) fn place(self: &Arc<Self>) -> Option<Place> {
         let mut state = self.lock();
         let is_free = state.taken < self.places;
@@ -174,7 +174,7 @@ impl Seat {
                 return Py::new(py, attempt).map(Some);
             }
             let goes_on = py.detach(|| self.pool.wait());
-            // The thread has the interpreter lock now: another one may come (POOL-1).
+            // The thread has the interpreter lock now: another one may come (THREADS-1).
             self.pool.lock().is_coming = false;
             if !goes_on {
                 return Ok(None);

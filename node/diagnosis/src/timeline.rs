@@ -1,7 +1,7 @@
 //! A range of time in lanes and cells: the fate of the work that was due, and the changes beside it.
 //!
-//! - LINE-1: debts come from the accounts, so retention hides none. All other cells come from the rows of the ledger.
-//! - LINE-2: a period counts once, however many of its runs failed.
+//! - TIMELINE-1: debts come from the accounts, so retention hides none. All other cells come from the rows of the ledger.
+//! - TIMELINE-2: a period counts once, however many of its runs failed.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -52,7 +52,7 @@ pub struct Timeline {
     cluster: Lane,
     namespaces: BTreeMap<String, Lane>,
     schedules: BTreeMap<ScheduleKey, Lane>,
-    /// LINE-2.
+    /// TIMELINE-2.
     counted: BTreeSet<(ScheduleId, UnixMillis)>,
 }
 
@@ -119,7 +119,7 @@ impl Timeline {
         self.to
     }
 
-    /// Adds the owed periods of a schedule (LINE-1), and its pause after failures, which the audit does not have.
+    /// Adds the owed periods of a schedule (TIMELINE-1), and its pause after failures, which the audit does not have.
     /// Returns the cost, in rows that could be read meanwhile.
     pub fn add_debts(&mut self, state: &State, schedule: &Schedule) -> usize {
         let (periods, mut cost) = (state.periods(schedule.id), account_cost(schedule));

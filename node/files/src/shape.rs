@@ -1,7 +1,7 @@
 //! Limits on the shape of a text. Without them a small file can take minutes or gigabytes to read.
 //!
-//! - SHAPE-1: the check builds no values, and stops at the first excess.
-//! - SHAPE-2: serde_yaml_ng gets only documents that were checked to their end. It scans a whole document before it
+//! - NESTING-1: the check builds no values, and stops at the first excess.
+//! - NESTING-2: serde_yaml_ng gets only documents that were checked to their end. It scans a whole document before it
 //!   looks at the depth, in a time that grows with the square of the depth.
 
 use std::collections::BTreeMap;
@@ -87,7 +87,7 @@ impl Shape {
             }
         }
         self.copies = walk.copies;
-        // SHAPE-2
+        // NESTING-2
         let checked = if error.is_some() { walk.documents } else { usize::MAX };
         Ok(Deserializer::from_str(text).take(checked).map(Ok).chain(error.map(Err)))
     }

@@ -1,11 +1,11 @@
 //! Users' text in commands and logs.
 //!
-//! - TEXT-1: a value in a command to copy is one word for the shell, whatever it contains.
-//! - TEXT-2: a value in a log line ends no line and does not control a terminal.
+//! - QUOTE-1: a value in a command to copy is one word for the shell, whatever it contains.
+//! - QUOTE-2: a value in a log line ends no line and does not control a terminal.
 
 use std::borrow::Cow;
 
-/// A text as one word of a shell command (TEXT-1). Plain words get no quotes.
+/// A text as one word of a shell command (QUOTE-1). Plain words get no quotes.
 pub fn quoted(text: &str) -> Cow<'_, str> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:,+@=".contains(&byte);
     // zsh expands a word that begins with `=`.
@@ -17,7 +17,7 @@ pub fn quoted(text: &str) -> Cow<'_, str> {
     format!("'{inside}'").into()
 }
 
-/// A text with each control character written as in JSON, such as `\u001b` (TEXT-2).
+/// A text with each control character written as in JSON, such as `\u001b` (QUOTE-2).
 pub fn escaped(text: &str) -> Cow<'_, str> {
     if !text.contains(char::is_control) {
         return text.into();
@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_1_the_shell_reads_one_word() {
+    fn quote_1_the_shell_reads_one_word() {
         assert_eq!(quoted("zone=eu-1"), "zone=eu-1");
         for text in
             ["", "a b", "a; echo b #", "$(echo a) `echo b` $HOME", "it's", r"a\'; echo b; '", "~", "*", "é"]
@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn text_2_control_characters_are_written_out() {
+    fn quote_2_control_characters_are_written_out() {
         assert_eq!(escaped("a\n\x1b[2J\u{9b}\x7fé"), r"a\u000a\u001b[2J\u009b\u007fé");
     }
 }

@@ -6,9 +6,9 @@
 //!             └──► page          the table of these figures, as a pure function
 //! ```
 //!
-//! - REPORT-1: a scenario with a missed or a doubled run has failed, whatever its speed.
-//! - REPORT-2: figures that stand side by side were measured in the same round, one after the other.
-//! - REPORT-3: the page says which figures could not be measured. It never takes a figure from an earlier
+//! - FIGURES-1: a scenario with a missed or a doubled run has failed, whatever its speed.
+//! - FIGURES-2: figures that stand side by side were measured in the same round, one after the other.
+//! - FIGURES-3: the page says which figures could not be measured. It never takes a figure from an earlier
 //!   time.
 
 pub mod machine;

@@ -26,9 +26,9 @@ pub struct Row {
     pub unit: &'static str,
     /// The target for the figure.
     pub asked: Asked,
-    /// The measured value, or `None` if it could not be measured (REPORT-3).
+    /// The measured value, or `None` if it could not be measured (FIGURES-3).
     pub seen: Option<f64>,
-    /// The reason why the scenario failed, if it did (REPORT-1).
+    /// The reason why the scenario failed, if it did (FIGURES-1).
     pub problem: Option<String>,
 }
 

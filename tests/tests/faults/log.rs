@@ -1,4 +1,4 @@
-//! Logs that take no lines: a full disk, a pipe without a reader, and a pipe that is not read (LOG-1, LOG-2).
+//! Logs that take no lines: a full disk, a pipe without a reader, and a pipe that is not read (STDERR-1, STDERR-2).
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{BufRead as _, BufReader, Write as _};

@@ -212,7 +212,7 @@ async fn cut_output_says_so_and_back_keeps_the_place() {
     site.run("scrollTo(0, 150)").await;
     site.press("Open this run").await;
     site.see("The ledger keeps only the last part").await;
-    // OUTPUT-2
+    // VIEWER-2
     site.see_in(".output", "left out here …]\nline ").await;
     site.see_in(".output", "line 20000").await;
     site.press("Run it again…").await;
@@ -224,7 +224,7 @@ async fn cut_output_says_so_and_back_keeps_the_place() {
         json!([150, false])
     );
 
-    // OUTPUT-1: new text leaves the blocks before it alone, and old blocks go.
+    // VIEWER-1: new text leaves the blocks before it alone, and old blocks go.
     let flood = "return import('./output.js').then(async ({ outputBox }) => {
         const box = outputBox();
         document.body.append(box.node);

@@ -178,7 +178,7 @@ async fn the_reader_chooses_a_zone_and_pages_back_through_the_runs() {
     site.press("Mon 2024-01-01 09:00:00").await;
     site.see("00:00:00 in UTC").await;
 
-    // ZONE-1: the choice outlasts the page. A wrong filter leaves its field there.
+    // DISPLAY-1: the choice outlasts the page. A wrong filter leaves its field there.
     site.open(1, "#/runs?filter=state:fai").await;
     site.see("Asia/Tokyo").await;
     site.see("state:failing").await;

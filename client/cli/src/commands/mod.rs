@@ -75,7 +75,7 @@ impl Context {
         Ok(executor_of(&self.global.endpoint, self.credentials()?))
     }
 
-    /// The credentials that the user gave, or else those of the login (LOGIN-1).
+    /// The credentials that the user gave, or else those of the login (CREDENTIAL-1).
     pub(crate) fn credentials(&self) -> Result<Option<Credentials>, Failure> {
         let GlobalArgs { key_file, token_file, endpoint, .. } = &self.global;
         let token = std::env::var("BELFRY_TOKEN").ok().filter(|token: &String| !token.is_empty());

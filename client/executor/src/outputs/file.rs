@@ -109,7 +109,7 @@ impl OutputFile {
         }
     }
 
-    /// Waits for the writer, as long as it gets on (OUTPUT-1).
+    /// Waits for the writer, as long as it gets on (LOGFILE-1).
     async fn wait_until(&self, done: impl Fn(&Waiting) -> bool) {
         while !done(&self.lock()) {
             let patience = self.common.patience_left();
@@ -201,7 +201,7 @@ impl OutputFile {
             // `create_new` follows no link.
             match OpenOptions::new().append(true).create_new(true).mode(FILE_MODE).open(&path) {
                 Ok(file) => {
-                    // OUTPUT-3. Some network disks know no locks. There the age of the files has to do.
+                    // LOGFILE-3. Some network disks know no locks. There the age of the files has to do.
                     let _ = file.try_lock();
                     self.lock().path = Some(path);
                     return Ok(file);
@@ -214,7 +214,7 @@ impl OutputFile {
     }
 }
 
-/// Makes a folder unless there is one. A link could lead out of the folder of outputs (OUTPUT-2).
+/// Makes a folder unless there is one. A link could lead out of the folder of outputs (LOGFILE-2).
 fn make_folder(path: &Path) -> io::Result<()> {
     match DirBuilder::new().mode(FOLDER_MODE).create(path) {
         Err(cause) if cause.kind() != ErrorKind::AlreadyExists => Err(cause),

@@ -6,12 +6,12 @@
 //!     └── has room ──┘                  └──► upkeep, one thread: removes the oldest files
 //! ```
 //!
-//! - OUTPUT-1: a disk that is full, broken or stands still fails no run. It holds one up for five seconds at most, and
+//! - LOGFILE-1: a disk that is full, broken or stands still fails no run. It holds one up for five seconds at most, and
 //!   further ones not at all. The file then lacks a part. The file, the row of the run and the log say so. No output
 //!   waits in memory for a disk that stands still.
-//! - OUTPUT-2: the names in a run lead to no place outside of the folder.
-//! - OUTPUT-3: files that an executor writes to are locked, so that no other one removes them.
-//! - OUTPUT-4: a panic ends neither of the two threads. It costs one write, or one look at the folder.
+//! - LOGFILE-2: the names in a run lead to no place outside of the folder.
+//! - LOGFILE-3: files that an executor writes to are locked, so that no other one removes them.
+//! - LOGFILE-4: a panic ends neither of the two threads. It costs one write, or one look at the folder.
 
 mod file;
 mod names;
@@ -170,7 +170,7 @@ fn write_all(files: &Receiver<Arc<OutputFile>>) {
     }
 }
 
-/// Does one step of a thread. Returns `None` after a panic, which the panic hook has reported (OUTPUT-4).
+/// Does one step of a thread. Returns `None` after a panic, which the panic hook has reported (LOGFILE-4).
 fn caught<T>(step: impl FnOnce() -> T) -> Option<T> {
     catch_unwind(AssertUnwindSafe(step)).ok()
 }

@@ -18,7 +18,7 @@ pub(super) struct FileName {
 }
 
 impl FileName {
-    /// The name for an attempt. `None` if a name in it could lead to another folder (OUTPUT-2).
+    /// The name for an attempt. `None` if a name in it could lead to another folder (LOGFILE-2).
     pub(super) fn of(run: &RunName, attempt: u32) -> Option<Self> {
         let (namespace, schedule) = (run.namespace().to_owned(), run.schedule().to_owned());
         let run = run.as_str().rsplit('/').next().unwrap_or_default().to_owned();
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn output_2_names_lead_to_no_other_folder() {
+    fn logfile_2_names_lead_to_no_other_folder() {
         let good = name("shop", "bill.v2", "20261123T020000Z-manual").unwrap();
         assert_eq!(good.to_string(), "shop/bill.v2/20261123T020000Z-manual.2.log");
         assert_eq!(good.file(3).to_str(), Some("20261123T020000Z-manual.2-3.log"));

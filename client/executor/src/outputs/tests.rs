@@ -57,7 +57,7 @@ async fn an_output_is_kept_as_a_whole_and_for_one_user() {
 }
 
 #[tokio::test]
-async fn output_1_a_file_that_takes_no_more_says_what_is_missing() {
+async fn logfile_1_a_file_that_takes_no_more_says_what_is_missing() {
     let folder = tempfile::tempdir().unwrap();
     let outputs = open(folder.path(), 4 << 20);
     let kept = keep(&outputs, FIRST, &[&[b'x'; 10_000][..]; 300]).await.unwrap();
@@ -69,7 +69,7 @@ async fn output_1_a_file_that_takes_no_more_says_what_is_missing() {
 }
 
 #[tokio::test]
-async fn output_1_a_folder_that_breaks_fails_no_run() {
+async fn logfile_1_a_folder_that_breaks_fails_no_run() {
     let folder = tempfile::tempdir().unwrap();
     let outputs = open(folder.path(), 1 << 30);
     // A file where the folder of the namespace would be. Rights would not hold up root.
@@ -82,7 +82,7 @@ async fn output_1_a_folder_that_breaks_fails_no_run() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn output_1_a_disk_that_stands_still_holds_up_one_run_for_a_moment() {
+async fn logfile_1_a_disk_that_stands_still_holds_up_one_run_for_a_moment() {
     let folder = tempfile::tempdir().unwrap();
     let outputs = open(folder.path(), 1 << 30);
     // The writer cannot go on while another thread holds its lock.
@@ -106,7 +106,7 @@ async fn output_1_a_disk_that_stands_still_holds_up_one_run_for_a_moment() {
 }
 
 #[tokio::test]
-async fn output_1_a_file_without_a_place_in_the_queue_is_given_up() {
+async fn logfile_1_a_file_without_a_place_in_the_queue_is_given_up() {
     let folder = tempfile::tempdir().unwrap();
     let mut outputs = open(folder.path(), 1 << 30);
     // No writer takes anything out of this queue.
@@ -123,7 +123,7 @@ async fn output_1_a_file_without_a_place_in_the_queue_is_given_up() {
 }
 
 #[tokio::test]
-async fn output_2_links_lead_to_no_other_folder() {
+async fn logfile_2_links_lead_to_no_other_folder() {
     let (folder, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let outputs = open(folder.path(), 1 << 30);
     std::os::unix::fs::symlink(other.path(), folder.path().join("shop")).unwrap();
@@ -132,7 +132,7 @@ async fn output_2_links_lead_to_no_other_folder() {
 }
 
 #[tokio::test]
-async fn output_3_old_files_go_unless_a_run_writes_to_them() {
+async fn logfile_3_old_files_go_unless_a_run_writes_to_them() {
     let folder = tempfile::tempdir().unwrap();
     let (ours, theirs) = (open(folder.path(), 1 << 30), open(folder.path(), 1 << 30));
     let ended = keep(&ours, FIRST, &[b"one\n"]).await.unwrap();
@@ -172,7 +172,7 @@ fn with_a_log_that_panics(work: impl FnOnce() + Send + 'static) -> (Thread, Rece
 }
 
 #[tokio::test]
-async fn output_4_the_writer_goes_on_after_a_panic() {
+async fn logfile_4_the_writer_goes_on_after_a_panic() {
     let folder = tempfile::tempdir().unwrap();
     let mut outputs = open(folder.path(), 1 << 30);
     let (to_write, writes) = sync_channel(FILES_MAX);
@@ -188,7 +188,7 @@ async fn output_4_the_writer_goes_on_after_a_panic() {
 }
 
 #[test]
-fn output_4_the_upkeep_goes_on_after_a_panic() {
+fn logfile_4_the_upkeep_goes_on_after_a_panic() {
     let root = tempfile::tempdir().unwrap();
     let folder = root.path().join("outputs");
     let outputs = open(&folder, 1 << 30);

@@ -169,7 +169,7 @@ fn items(folder: &Path) -> io::Result<impl Iterator<Item = DirEntry>> {
     Ok(items.into_iter().flatten().filter_map(Result::ok))
 }
 
-/// Removes a file unless an executor writes to it (OUTPUT-3).
+/// Removes a file unless an executor writes to it (LOGFILE-3).
 fn remove(path: &Path) -> io::Result<bool> {
     let removed = match OpenOptions::new().append(true).open(path) {
         Ok(file) if matches!(file.try_lock(), Err(TryLockError::WouldBlock)) => return Ok(false),

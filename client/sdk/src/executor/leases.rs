@@ -15,7 +15,7 @@
 //! - EXEC-5: a lease whose answer took longer than the lease itself is handed back, not carried out.
 //! - EXEC-6: a cancel reaches only the lease whose token it names. A cancel that arrives
 //!   before its lease waits for it.
-//! - EXEC-8: a lost lease is reported as NOT_STARTED only from ASKED. In any other state its code may have run.
+//! - EXEC-9: a lost lease is reported as NOT_STARTED only from ASKED. In any other state its code may have run.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

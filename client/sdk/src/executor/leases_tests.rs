@@ -606,7 +606,7 @@ fn exec_2_what_is_said_again_is_said_of_older_runs_first() {
 }
 
 #[test]
-fn exec_8_a_lost_lease_is_handed_back_only_if_its_code_never_started() {
+fn exec_9_a_lost_lease_is_handed_back_only_if_its_code_never_started() {
     let lost = |run_id| pb::BeginReply { run_id, fencing_token: 0, lost_fencing_token: 10 * run_id };
     let (mut leases, now) = (Leases::new(2, HandlerSlots::default()), Instant::now());
     leases.offer(offer(1, 1));

@@ -1,7 +1,7 @@
 //! Progress notes of runs, and the pace at which they are passed on.
 //!
-//! - NOTE-1: the latest note wins. A note that was not passed on before the next one never is.
-//! - NOTE-2: writing a note never waits, and only one line per run is kept.
+//! - LATEST-1: the latest note wins. A note that was not passed on before the next one never is.
+//! - LATEST-2: writing a note never waits, and only one line per run is kept.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn note_1_the_latest_wins_and_is_new_once() {
+    fn latest_1_the_latest_wins_and_is_new_once() {
         let note = Note::default();
         assert_eq!((note.take_new(), note.text()), (None, None));
         note.write("1 of 100");
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn note_2_a_note_is_one_line_within_its_limit() {
+    fn latest_2_a_note_is_one_line_within_its_limit() {
         let note = Note::default();
         note.write(&format!("{}\n", "x".repeat(1 << 20)));
         assert_eq!(note.text().unwrap(), "x".repeat(253) + "…");

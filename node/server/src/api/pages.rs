@@ -1,6 +1,6 @@
 //! Pages of lists: their sizes and tokens.
 //!
-//! - PAGE-1: a token is opaque to clients, carries a version, and is valid only for the list (method and
+//! - PAGING-1: a token is opaque to clients, carries a version, and is valid only for the list (method and
 //!   parameters) that issued it. Any other text is refused.
 
 use std::fmt::Write as _;
@@ -243,7 +243,7 @@ mod tests {
             others.push(String::from_utf8(bent).unwrap());
         }
         for other in others {
-            assert_eq!(taken("list", &other), (None, 1), "PAGE-1: {other}");
+            assert_eq!(taken("list", &other), (None, 1), "PAGING-1: {other}");
         }
     }
 

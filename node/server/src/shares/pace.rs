@@ -7,11 +7,11 @@
 //! A step is one poll of a call or of its stream. The time is measured, so a handler needs no estimate of its cost. It
 //! only calls [`breathe`] in its loops, and holds nothing across an `await` that other callers need.
 //!
-//! - PACE-1: while another caller is active, a caller gets a quarter of the processors. Its calls wait for the rest. A
+//! - CPU-1: while another caller is active, a caller gets a quarter of the processors. Its calls wait for the rest. A
 //!   caller that is alone gets everything.
-//! - PACE-2: long steps leave the threads that serve calls. One caller has at most half as many of them under way as
+//! - CPU-2: long steps leave the threads that serve calls. One caller has at most half as many of them under way as
 //!   there are processors.
-//! - PACE-3: on a runtime with one thread nothing is measured. A simulation must not depend on the speed of its machine.
+//! - CPU-3: on a runtime with one thread nothing is measured. A simulation must not depend on the speed of its machine.
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -28,7 +28,7 @@ use tokio::time::{sleep, timeout};
 
 use super::Party;
 
-/// The processors are divided by this number for one caller's part (PACE-1).
+/// The processors are divided by this number for one caller's part (CPU-1).
 const PARTS: u32 = 4;
 /// Time for which a caller counts as active after its last call began.
 const ACTIVE_FOR: Duration = Duration::from_secs(1);
@@ -275,7 +275,7 @@ impl Pacer {
 }
 
 /// Ends the step of a call if it has become long. The deadline of the call is checked then, and the call goes on beside
-/// the threads that serve calls (PACE-2).
+/// the threads that serve calls (CPU-2).
 pub(crate) async fn breathe() {
     poll_fn(|cx| match RUNNING.get() {
         Some(step) if step.begun_at.elapsed() + step.caused >= STEP => {
@@ -313,7 +313,7 @@ pub(crate) fn aside<T>(work: impl FnOnce() -> T) -> T {
     if has_threads() { tokio::task::block_in_place(work) } else { work() }
 }
 
-/// PACE-3
+/// CPU-3
 fn has_threads() -> bool {
     Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread)
 }
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn pace_1_a_caller_waits_only_while_another_one_is_active() {
+    fn cpu_1_a_caller_waits_only_while_another_one_is_active() {
         let purses = Purses { processors: 2, ..Purses::default() };
         let (now, anna) = (Instant::now(), named(&purses, "anna"));
         purses.open(&Party::Strangers);
@@ -364,7 +364,7 @@ mod tests {
 
     /// The only thread of the runtime would never run the task that the step waits for.
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn pace_2_a_call_that_has_breathed_holds_up_no_other_task() {
+    async fn cpu_2_a_call_that_has_breathed_holds_up_no_other_task() {
         let purse = named(&Purses::default(), "anna");
         let call = async move {
             let work = async {

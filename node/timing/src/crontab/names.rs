@@ -2,7 +2,7 @@
 //!
 //! `/usr/bin/nice -n 10 /usr/bin/certbot -q renew` is `certbot-renew`.
 //!
-//! - NAME-1: a name follows from the contents of an entry and its neighbours, and not from their order.
+//! - NAMING-1: a name follows from the contents of an entry and its neighbours, and not from their order.
 //!   Entries that would share a name get their arguments too (`sync-srv-a`), or else a hash of their
 //!   contents.
 
@@ -20,7 +20,7 @@ const ARGUMENTS_BYTES_MAX: usize = 60;
 /// second name of another.
 const ROUNDS: usize = 6;
 
-/// The names of entries that are imported together, in their order. All names differ (NAME-1).
+/// The names of entries that are imported together, in their order. All names differ (NAMING-1).
 pub fn names(entries: &[&CrontabEntry]) -> Vec<String> {
     let mut lengths = vec![Length::Program; entries.len()];
     let mut names: Vec<String> = entries.iter().map(|entry| program_name(&entry.command)).collect();
@@ -309,7 +309,7 @@ mod tests {
         names(&entries.iter().collect::<Vec<_>>())
     }
 
-    /// NAME-1
+    /// NAMING-1
     #[test]
     fn names_are_told_apart_by_what_differs() {
         let sync = ["/opt/sync.sh /srv/a", "/opt/sync.sh /srv/b", "/opt/sync.sh /srv/c > /log"];

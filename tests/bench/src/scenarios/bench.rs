@@ -20,7 +20,7 @@ pub struct Bench {
 #[derive(Clone, Debug, Default)]
 pub struct Figures {
     document: Value,
-    /// The reason why it failed, if it did (REPORT-1).
+    /// The reason why it failed, if it did (FIGURES-1).
     pub problem: Option<String>,
 }
 

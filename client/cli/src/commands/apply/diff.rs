@@ -224,7 +224,7 @@ async fn differing(
     let calendars = document.schedule().map(|schedule| calendars_of(schedule).collect()).unwrap_or_default();
     let difference = async {
         let (before, after) = match made(client, &document, mode).await {
-            // An apply would leave this schedule alone (APPLY-6).
+            // An apply would leave this schedule alone (MANIFEST-6).
             Err(failure) if super::over::is_over(client, &document, &failure).await => {
                 (Some(document.clone()), document.clone())
             }

@@ -6,15 +6,15 @@
 //!                                   └──────────────────► differences, with their fires   diff
 //! cluster ──► documents                                                                  export
 //! ```
-//! `belfry_apply` reads, compares and writes documents (APPLY-1, APPLY-2). This module finds the files, keeps the
+//! `belfry_apply` reads, compares and writes documents (MANIFEST-1, MANIFEST-2). This module finds the files, keeps the
 //! order and prints the results.
 //!
-//! - APPLY-3: `--prune` deletes nothing unless all documents could be applied and at least one of them
+//! - MANIFEST-3: `--prune` deletes nothing unless all documents could be applied and at least one of them
 //!   defines a schedule. It deletes only schedules: labels select them, and nothing else uses them. A pool or
 //!   calendar may have other users.
-//! - APPLY-4: namespaces, pools and calendars are applied before schedules. A schedule is not applied when an
+//! - MANIFEST-4: namespaces, pools and calendars are applied before schedules. A schedule is not applied when an
 //!   object that it uses could not be: it would run without the limits that its documents promise.
-//! - APPLY-6: a schedule whose only instants have passed is not created again: it has run, or its document
+//! - MANIFEST-6: a schedule whose only instants have passed is not created again: it has run, or its document
 //!   came too late. This is no failure, because files keep their documents.
 
 mod diff;
@@ -79,7 +79,7 @@ enum Fate {
     Created,
     Changed,
     Unchanged,
-    /// The schedule does not exist, and its only instants have passed (APPLY-6).
+    /// The schedule does not exist, and its only instants have passed (MANIFEST-6).
     Over,
     Deleted,
     Failed,
@@ -278,7 +278,7 @@ impl Applying {
         Ok(())
     }
 
-    /// Deletes schedules that no document defines (APPLY-3).
+    /// Deletes schedules that no document defines (MANIFEST-3).
     async fn prune(&mut self, surplus: Vec<String>, declared: &Links) -> Result<(), Failure> {
         if !self.failed.is_empty() && !surplus.is_empty() {
             prose(&format!(
@@ -371,7 +371,7 @@ pub(crate) async fn write(
     after.into_iter().map(|(index, after)| (index, after.map_err(repeatable)))
 }
 
-/// Reports an error. A lost answer needs no request id: the user can apply again (APPLY-2).
+/// Reports an error. A lost answer needs no request id: the user can apply again (MANIFEST-2).
 fn repeatable(error: impl Borrow<ClientError>) -> Failure {
     match error.borrow() {
         ClientError::OutcomeUnknown { cause, .. } => Failure::new(
@@ -396,7 +396,7 @@ fn fate(before: Option<&Document>, after: &Document) -> (Fate, Vec<String>) {
     (fate, fields)
 }
 
-/// The schedules that `--prune` deletes: a selector matches them and no document defines them (APPLY-3).
+/// The schedules that `--prune` deletes: a selector matches them and no document defines them (MANIFEST-3).
 async fn surplus(
     context: &Context,
     selector: &Selector,

@@ -1,4 +1,4 @@
-//! Schedules of single instants that have passed (APPLY-6).
+//! Schedules of single instants that have passed (MANIFEST-6).
 
 use std::collections::BTreeMap;
 

@@ -51,7 +51,7 @@ async fn the_timeline_and_the_list_say_which_failures_are_made_up_for() {
     alone.schedules().pause_schedule(pause).await.unwrap();
 
     let found = timeline(&alone).await;
-    assert_eq!(found.summary, "Did not go as planned: 2 still owed, 1 made up for.", "LINE-2");
+    assert_eq!(found.summary, "Did not go as planned: 2 still owed, 1 made up for.", "TIMELINE-2");
     assert_eq!((found.partial, found.whole_from_time), (false, None));
     let [cluster, namespace, schedule] = &found.lanes[..] else { panic!("{found:?}") };
     assert_eq!(cluster.marks[0].kind(), mark::Kind::Leader);

@@ -1,6 +1,6 @@
 //! Finds the crontabs at a path, and the form of their lines.
 //!
-//! - FORM-1: a flag, the place of a file or its lines tell if a user stands before the command. A file whose
+//! - COLUMN-1: a flag, the place of a file or its lines tell if a user stands before the command. A file whose
 //!   lines contradict the expected form is refused completely: otherwise half of it would be misread without
 //!   a word.
 
@@ -167,7 +167,7 @@ fn text_of(path: &Path, shape: &mut Shape) -> Result<String, String> {
     Ok(text)
 }
 
-/// The reason why a file cannot be read as this kind, if there is one (FORM-1).
+/// The reason why a file cannot be read as this kind, if there is one (COLUMN-1).
 fn refusal(text: &str, kind: Kind) -> Option<String> {
     match (crontab::shown(text), kind) {
         (Shown::Anacrontab { line }, _) => Some(format!(
