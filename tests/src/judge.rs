@@ -87,9 +87,9 @@ type Begins = BTreeMap<(String, String), u32>;
 
 /// Compares the ledger with the journal.
 ///
-/// - LEDGER-1: each second has one row, and each begin in the journal has a row.
-/// - RUN-2: no run began twice, or began although its row says that it did not.
-/// - RUN-4: a SUCCEEDED run has written its line, an ended run has the right state, and a late run has a
+/// - Checks LEDGER-1: each second has one row, and each begin in the journal has a row.
+/// - Checks RUN-2: no run began twice, or began although its row says that it did not.
+/// - Checks RUN-4: a SUCCEEDED run has written its line, an ended run has the right state, and a late run has a
 ///   reason.
 pub async fn judge(client: &Client, journal: &Journal, schedules: &[Watched]) -> anyhow::Result<Verdict> {
     judge_seconds_in(client, journal, schedules, i64::MIN..i64::MAX).await

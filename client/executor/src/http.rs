@@ -8,7 +8,7 @@
 //! The status decides as soon as it arrives, whatever becomes of the body. A request that was answered with
 //! 200 must not be sent again because its body has no end, or because the run was cancelled.
 //!
-//! STOCK-3: no redirect is followed, because a redirected POST would be a second request, perhaps as a GET.
+//! Upholds STOCK-3: no redirect is followed, because a redirected POST would be a second request, perhaps as a GET.
 //! A request that was sent is not sent again, because the schedule's retry policy decides that.
 //!
 //! For the same reason each request has a connection of its own. The server may have closed a kept one, or

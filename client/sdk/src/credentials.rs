@@ -1,6 +1,6 @@
 //! The proofs by which a cluster knows its callers.
 //!
-//! - SDK-8: a token goes to the nodes of its cluster alone, and never to another host in plain.
+//! - Upholds SDK-8: a token goes to the nodes of its cluster alone, and never to another host in plain.
 
 use std::fmt;
 use std::path::{Path, PathBuf};

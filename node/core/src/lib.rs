@@ -11,14 +11,14 @@
 //! ```
 //!
 //! Invariants, with ids that assertions and tests repeat:
-//! - RUN-1: one row per (schedule, nominal time).
-//! - RUN-2: at most one lease per row, except by an explicit retry policy.
-//! - RUN-3: fencing tokens strictly increase.
-//! - RUN-4: rows move only along [`run::RunState::after`]. Ended rows never change, except UNKNOWN ones: a
+//! - Upholds RUN-1: one row per (schedule, nominal time).
+//! - Upholds RUN-2: at most one lease per row, except by an explicit retry policy.
+//! - Upholds RUN-3: fencing tokens strictly increase.
+//! - Upholds RUN-4: rows move only along [`run::RunState::after`]. Ended rows never change, except UNKNOWN ones: a
 //!   late completion with the right token settles them, or an operator.
-//! - LEDGER-1: every instant up to a schedule's watermark has its row.
-//! - LEDGER-2: pausing and editing create no start and lose no instant.
-//! - APPLY-1: equal logs give equal states.
+//! - Upholds LEDGER-1: every instant up to a schedule's watermark has its row.
+//! - Upholds LEDGER-2: pausing and editing create no start and lose no instant.
+//! - Upholds APPLY-1: equal logs give equal states.
 
 pub mod account;
 pub mod answer;

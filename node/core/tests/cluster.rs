@@ -2,12 +2,12 @@
 //! hand back, fail or vanish, and people who edit, pause and delete meanwhile. Proposals come from the
 //! current state, or from that of a former leader. A model that knows timings and leases alone checks:
 //!
-//! - LEDGER-1, RUN-1: every instant of the timing in force gets one row, in order, also after rows were
+//! - Checks LEDGER-1, RUN-1: every instant of the timing in force gets one row, in order, also after rows were
 //!   pruned.
-//! - RUN-2: a run has one lease at a time. It gets another one only after a hand-back, or if its policies ask
+//! - Checks RUN-2: a run has one lease at a time. It gets another one only after a hand-back, or if its policies ask
 //!   for it.
-//! - CATCH-1: a backlog stays within its limit, and one of its runs recovers at a time.
-//! - APPLY-1: a replica that is restarted from records gives equal answers.
+//! - Checks CATCH-1: a backlog stays within its limit, and one of its runs recovers at a time.
+//! - Checks APPLY-1: a replica that is restarted from records gives equal answers.
 
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 

@@ -1,4 +1,4 @@
-//! PLACE-3: a schedule runs after upstream schedules or items that take turns, because only one of them starts per instant.
+//! Checks PLACE-3: a schedule runs after upstream schedules or items that take turns, because only one of them starts per instant.
 
 use crate::script::World;
 

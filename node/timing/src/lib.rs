@@ -29,7 +29,7 @@
 //! - DST-3: several matching wall times on one instant are one fire.
 //! - DAY-1: day-of-month and day-of-week must both match if either text begins with `*` or `?`. Otherwise one
 //!   is enough.
-//! - COMP-1 to COMP-5 are in `composition`, RULE-1 to RULE-4 in `calendar_rule`, CAL-1 and CAL-2 in
+//! - See also COMP-1 to COMP-5 in `composition`, RULE-1 to RULE-4 in `calendar_rule`, CAL-1 and CAL-2 in
 //!   `calendar`, SPREAD-1 and SPREAD-2 in `spread`, QUARTZ-1 to QUARTZ-3 in `cron::quartz`, WORK-1 and
 //!   WORK-2 in `wall::working`, ONCE-1 to ONCE-3 in `occurrences`.
 

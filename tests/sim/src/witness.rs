@@ -1,8 +1,8 @@
 //! The witness: the work that executors did, by the windows in their contexts, and the repetitions that people allowed.
 //! It outlasts a restore. PERIOD-1 and PERIOD-2 are judged by it.
 //!
-//! The work and the words of people never come from the ledger. Two facts do, and they only select an exception of
-//! PERIOD-1: the leases that were lost, and the runs that were running in the snapshot.
+//! The work and the words of people never come from the ledger. Two facts do, and they only select an exception
+//! of PERIOD-1: the leases that were lost, and the runs that were running in the snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Watches: streams of changes and of output that go on at another node when their own goes away.
 //!
-//! - SDK-5: a watch that moves begins behind the last response that it delivered. It leaves nothing out and
+//! - Upholds SDK-5: a watch that moves begins behind the last response that it delivered. It leaves nothing out and
 //!   may repeat a change. If no node keeps the next changes, the watch ends with `ClientError::Compacted`:
 //!   list again.
 

@@ -8,12 +8,12 @@
 //!                                     token that was cancelled before ─┘ CANCELLED
 //! ```
 //!
-//! - EXEC-1: only the step from ASKED to RUNNING hands out a [`Lease`], once per (run, attempt).
-//! - EXEC-2: `reconnected` makes every question and every completion due again. Only an answer removes them.
-//! - EXEC-4: offered + asked + running ≤ slots. This holds for the executor, and for each handler that has
+//! - Upholds EXEC-1: only the step from ASKED to RUNNING hands out a [`Lease`], once per (run, attempt).
+//! - Upholds EXEC-2: `reconnected` makes every question and every completion due again. Only an answer removes them.
+//! - Upholds EXEC-4: offered + asked + running ≤ slots. This holds for the executor, and for each handler that has
 //!   slots of its own. Further offers are declined.
-//! - EXEC-5: a lease whose answer took longer than the lease itself is handed back, not carried out.
-//! - EXEC-6: a cancel reaches only the lease whose token it names. A cancel that arrives
+//! - Upholds EXEC-5: a lease whose answer took longer than the lease itself is handed back, not carried out.
+//! - Upholds EXEC-6: a cancel reaches only the lease whose token it names. A cancel that arrives
 //!   before its lease waits for it.
 //! - EXEC-9: a lost lease is reported as NOT_STARTED only from ASKED. In any other state its code may have run.
 

@@ -1,6 +1,6 @@
 //! Schedules as programs declare them, and their translation into messages of the contract.
 //!
-//! - DECLARE-1: the update mask has the target, all rules of the timing, and of the other fields those that the program
+//! - Upholds DECLARE-1: the update mask has the target, all rules of the timing, and of the other fields those that the program
 //!   names. So a rule that is deleted from the program ends, and an update keeps a freeze that people added by hand.
 //! - DECLARE-2: mistakes that need no cluster are found before a call, by the code and in the words of the cluster.
 

@@ -10,7 +10,7 @@
 //!          tables/  stored/      its parts in memory; its records in blocks, for checkpoints and digests
 //! ```
 //!
-//! - APPLY-1: indexes follow from records alone, never from the clock of a command. Otherwise a replica that
+//! - Upholds APPLY-1: indexes follow from records alone, never from the clock of a command. Otherwise a replica that
 //!   restarted would differ from one that did not. [`State::restore`] and the rules keep them with the same
 //!   functions.
 

@@ -7,9 +7,9 @@
 //! A handler reads: decode, validate, propose or read, encode. [`crate::errors`] is the one table from our
 //! errors to a status.
 //!
-//! - API-1: schedule operations are linearizable: writes go through the log, reads through a barrier, on the
+//! - Upholds API-1: schedule operations are linearizable: writes go through the log, reads through a barrier, on the
 //!   leader.
-//! - API-2: a request id is carried out once, across changes of the leader. A repeated request is answered
+//! - Upholds API-2: a request id is carried out once, across changes of the leader. A repeated request is answered
 //!   with the current state of what it created or changed.
 
 mod admission;

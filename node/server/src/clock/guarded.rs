@@ -15,14 +15,14 @@ const COMPARISON_COUNTS_FOR: Duration = Duration::from_secs(10);
 
 /// This node's clock, corrected while it differs from the reference by more than the bound.
 ///
-/// - CLOCK-1: after the first comparison [`Clock::now`] is never later than the reference plus the bound,
+/// - Upholds CLOCK-1: after the first comparison [`Clock::now`] is never later than the reference plus the bound,
 ///   not even just after the machine's clock has jumped. Until the others confirm the jump, time goes on
 ///   from the last comparison by the monotonic clock. So nothing fires, expires or is retried early by more
 ///   than the bound.
-/// - CLOCK-2: a clock that is behind the reference by more than the bound shows the reference, also just after a
+/// - Upholds CLOCK-2: a clock that is behind the reference by more than the bound shows the reference, also just after a
 ///   jump. It shows no time before the date of the log either, unless most clocks are before that date: then the
 ///   log was dated by wrong clocks.
-/// - CLOCK-5: a node that is alone believes its clock, but a jump ahead only once it has lasted for
+/// - Upholds CLOCK-5: a node that is alone believes its clock, but a jump ahead only once it has lasted for
 ///   `jump_held_for`.
 /// - CLOCK-6: the time is in doubt while two clocks disagree and no third one decides, and for at most
 ///   `jump_held_for` while a lone clock is behind its log or its own past. Runs then follow the earlier time. No timing

@@ -5,7 +5,7 @@
 //! stretch that they take away. So `* * * * *` without `* * * 12 *` costs one step for December, and not one
 //! per minute.
 //!
-//! - TIMING-5: one search asks its rules and calendars at most [`SEARCH_QUESTIONS_MAX`] times. It does not
+//! - Upholds TIMING-5: one search asks its rules and calendars at most [`SEARCH_QUESTIONS_MAX`] times. It does not
 //!   find an instant beyond that. A fire on every day of this century is within the limit. Only excludes that
 //!   take away minutes or seconds one by one, for weeks, reach it.
 

@@ -12,7 +12,7 @@
 //!   is each line below a setting that cannot be read.
 //! - TAB-3: every entry's expression and zone are accepted by
 //!   [`Timing::parse_cron`](crate::Timing::parse_cron).
-//! - NAMING-1 is in [`mod@names`].
+//! - See also NAMING-1 in [`mod@names`].
 
 mod command;
 mod comment;

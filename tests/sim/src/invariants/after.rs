@@ -1,5 +1,5 @@
-//! AFTER-1: no run begins before what it waits for is served. It is checked whenever user code starts.
-//! AFTER-2: no waiting run is forgotten. After the faults, remedies lead each link of the chain to work all of its time.
+//! Checks AFTER-1: no run begins before what it waits for is served. It is checked whenever user code starts.
+//! Checks AFTER-2: no waiting run is forgotten. After the faults, remedies lead each link of the chain to work all of its time.
 //!
 //! The witness judges both. Each replica also checks that it offers every run that its guard releases.
 

@@ -1,4 +1,4 @@
-//! API-1: schedule operations are linearizable, and an acknowledged write survives.
+//! Checks API-1: schedule operations are linearizable, and an acknowledged write survives.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! API-2: a request id always gives the same answer, at every node and across changes of the leader.
+//! Checks API-2: a request id always gives the same answer, at every node and across changes of the leader.
 
 use belfry_sdk::ClientError;
 

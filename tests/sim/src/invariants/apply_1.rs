@@ -1,4 +1,4 @@
-//! APPLY-1: the same log gives the same state: replicas that have applied as much have one digest.
+//! Checks APPLY-1: the same log gives the same state: replicas that have applied as much have one digest.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! CATCH-1: recovery starts stay within the budget. No period has more starts than the budget allows for it,
+//! Checks CATCH-1: recovery starts stay within the budget. No period has more starts than the budget allows for it,
 //! and one full budget at its beginning. A start may come later than its grant, which uses the budget. A new
 //! leader begins with a full budget.
 

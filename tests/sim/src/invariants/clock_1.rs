@@ -1,4 +1,4 @@
-//! CLOCK-1: no row is made for an instant that is further ahead of the lower median of the clocks than the
+//! Checks CLOCK-1: no row is made for an instant that is further ahead of the lower median of the clocks than the
 //! bound.
 //!
 //! A leader has heard from at least one other node. The lower median of two or more clocks is never later

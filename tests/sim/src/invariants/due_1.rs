@@ -1,4 +1,4 @@
-//! DUE-1: no due run waits while a fitting credit is free. This is judged after the end of all faults: every
+//! Checks DUE-1: no due run waits while a fitting credit is free. This is judged after the end of all faults: every
 //! due run must have begun, or have ended with a reason.
 
 use belfry_core::run::RunState;

@@ -1,4 +1,4 @@
-//! LEAD-2: a leader without answers from a quorum gives up leadership. So two nodes claim it for a moment
+//! Checks LEAD-2: a leader without answers from a quorum gives up leadership. So two nodes claim it for a moment
 //! only.
 
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! LEDGER-1: every instant up to the watermark has its row, and the watermark never goes back. The check
+//! Checks LEDGER-1: every instant up to the watermark has its row, and the watermark never goes back. The check
 //! counts the instants in its own way: all timings of the workload are multiples of some seconds.
 
 use std::collections::BTreeMap;

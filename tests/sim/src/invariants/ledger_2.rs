@@ -1,4 +1,4 @@
-//! LEDGER-2: pausing, editing, a change of the leader, a restore or a jump of the clock create no start:
+//! Checks LEDGER-2: pausing, editing, a change of the leader, a restore or a jump of the clock create no start:
 //! every start has its row, and the row says that it was begun.
 
 use belfry_core::run::{Ending, Reason, RunState};

@@ -1,4 +1,4 @@
-//! PERIOD-1: no period is worked twice unless a person says so. It is checked whenever an attempt does its work.
+//! Checks PERIOD-1: no period is worked twice unless a person says so. It is checked whenever an attempt does its work.
 
 use belfry_core::UnixMillis;
 use belfry_core::coverage::Window;

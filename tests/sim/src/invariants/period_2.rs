@@ -1,4 +1,4 @@
-//! PERIOD-2: no period is lost while the report is clean. The operator of a schedule checks each clean report that has
+//! Checks PERIOD-2: no period is lost while the report is clean. The operator of a schedule checks each clean report that has
 //! no open run: all time was worked, or a person did not want it. After the faults, the remedies lead to such a report.
 
 use belfry_core::coverage::Window;

@@ -1,4 +1,4 @@
-//! RUN-1: one row for each instant of a schedule, and it stays the same one.
+//! Checks RUN-1: one row for each instant of a schedule, and it stays the same one.
 
 use std::collections::BTreeMap;
 

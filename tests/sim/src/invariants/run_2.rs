@@ -1,4 +1,4 @@
-//! RUN-2: user code of an attempt starts once. Further attempts need an explicit policy.
+//! Checks RUN-2: user code of an attempt starts once. Further attempts need an explicit policy.
 
 use std::collections::BTreeMap;
 

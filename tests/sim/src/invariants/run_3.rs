@@ -1,4 +1,4 @@
-//! RUN-3: fencing tokens strictly increase: every lease has a greater one than all before it, and no two
+//! Checks RUN-3: fencing tokens strictly increase: every lease has a greater one than all before it, and no two
 //! starts share one.
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! RUN-4: rows move along the legal transitions only. A row that has ended stays as it is, except UNKNOWN.
+//! Checks RUN-4: rows move along the legal transitions only. A row that has ended stays as it is, except UNKNOWN.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! SDK-4: an executor keeps the result of a run and reports it until it is acknowledged. If the executor
+//! Checks SDK-4: an executor keeps the result of a run and reports it until it is acknowledged. If the executor
 //! lives on, the ledger gets the result, across all changes of the leader.
 
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! The rows of each schedule by their identity.
 //!
-//! - RUN-1: within a schedule, each series has a nominal time once.
+//! - Upholds RUN-1: within a schedule, each series has a nominal time once.
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, RangeBounds};

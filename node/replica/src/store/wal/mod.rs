@@ -13,7 +13,7 @@
 //!
 //! - WAL-1 there is one queue, written in order and acknowledged in order (STORE-2). A batch never
 //!   spans two segments.
-//! - WAL-2 … WAL-5: see `segment`, `record` and `mark`.
+//! - See `segment`, `record` and `mark` for WAL-2 to WAL-5.
 //! - WAL-6 a segment is removed only when a durable purge covers all its entries, oldest segment first. Each
 //!   new segment begins with the vote, the committed hint and the purge.
 //! - WAL-7 damage to acknowledged bytes is refused when the log is opened. Bytes that were never

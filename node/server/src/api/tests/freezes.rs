@@ -1,4 +1,4 @@
-//! FREEZE-2: no run of the timing begins inside a freeze.
+//! Checks FREEZE-2: no run of the timing begins inside a freeze.
 
 use std::time::Duration;
 
