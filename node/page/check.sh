@@ -3,7 +3,8 @@
 # the node looks for changes in this folder. With --install it only installs the tools: the tests in a browser use axe-core.
 set -euo pipefail
 cd "$(dirname "$0")"
-copy=$(cd ../.. && pwd)/target/page-tools
+root=$(cd ../.. && pwd)
+copy=$root/target/page-tools
 mkdir -p "$copy"
 find "$copy" -maxdepth 1 -type f ! -name installed -delete
 cp ./* ../../tests/provider/provider.mjs "$copy"
@@ -13,5 +14,6 @@ if ! cmp -s package-lock.json installed; then
     cp package-lock.json installed
 fi
 [ "$*" != --install ] || exit 0
+node generate.mjs "$root/proto/proto" >contract.d.ts
 npm run --silent check
 echo "the dashboard: checked"

@@ -76,8 +76,8 @@ function forCommand({ action, command = "" }) {
 }
 
 /** A reader who may not do a step reads it as a sentence. @param {Step} step */
-const isButton = ({ action = "", subject }) =>
-  action === "INSPECT" || (action in ACTIONS && (action === "RESUME_POOL" ? isAdmin() : may("RUN", subject)));
+const isButton = ({ action, subject }) =>
+  action === "INSPECT" || (action !== undefined && action in ACTIONS && (action === "RESUME_POOL" ? isAdmin() : may("RUN", subject)));
 
 /** @param {Step[]} steps */
 export const buttons = (steps) => steps.some(isButton) && h("div.do", {}, steps.filter(isButton).map((step) => {

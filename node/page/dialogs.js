@@ -163,7 +163,7 @@ const end = (hours) => (hours ? new Date(askedAt + Number(hours) * 3_600_000).to
 /** @param {Schedule} schedule @returns {Pause[]} A leader of an older release knows one pause, and no holds. */
 export const holdsOf = ({ status, pause }) => status?.holds ?? (pause ? [pause] : []);
 
-/** @param {Pause} hold @returns {Child[]} */
+/** @param {Partial<Pause>} hold @returns {Child[]} */
 export const holdInWords = ({ actor, reason, pause_time: since, until }) => [
   h("b", {}, `Paused${actor ? ` by ${actor}` : ""}${since ? ` ${away(since)}` : ""}: `), h("bdi", {}, reason),
   h("span.soft", {}, ` · ${until ? `ends ${away(until)}` : "until someone resumes it"}`),

@@ -123,8 +123,8 @@ const LATE = 1_000;
 /** @param {string} from @param {string} [to] */
 const between = (from, to) => (to ? Math.max(0, Date.parse(to) - Date.parse(from)) : 0);
 /** Backfills, repeats and retries begin after their instant on purpose. @param {Run} run */
-export const lateness = ({ trigger = "", attempt = 0, scheduled_time: due, begin_time: begun }) =>
-  (["TIMER", "CATCH_UP_TIMER", "MANUAL"].includes(trigger) && attempt <= 1 ? between(due, begun) : 0);
+export const lateness = ({ trigger, attempt = 0, scheduled_time: due, begin_time: begun }) =>
+  (["TIMER", "CATCH_UP_TIMER", "MANUAL"].includes(trigger ?? "") && attempt <= 1 ? between(due, begun) : 0);
 /** @param {Run} run */
 export const length = (run) => (run.begin_time ? between(run.begin_time, run.end_time ?? new Date(now()).toISOString()) : 0);
 /** @param {Instant} instant */
