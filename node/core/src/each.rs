@@ -3,6 +3,8 @@
 //! A schedule with items is a *group*. Each item is a schedule of its own, named `GROUP@ITEM`, and all items share one
 //! definition. So the rules for overlap, retries and accounts do not know items.
 //!
+//! The group keeps its timing, and passes each command on to its items. A roster is nothing but these schedules.
+//!
 //! - EACH-1: a group has one schedule for each of its items, with its present timing and target. No item outlives its group.
 //! - EACH-2: a group runs nothing itself. An instant gets a SKIPPED row of the group only if there is no item.
 //! - EACH-3: no run begins while `running_max` runs of its group are running.

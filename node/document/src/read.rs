@@ -1,5 +1,7 @@
 //! Reads documents as messages.
 //!
+//! Files and REST share this reader. Both forms are released, so their few differences stay, as a [`Dialect`].
+//!
 //! - DOC-1: an unknown field is an error that names the nearest known one. A typo must not become a default.
 //! - DOC-2: all mistakes of a document are reported at once, each with its path.
 //! - DOC-3: a number is not a string: `1.10` needs quotes, or it would become `1.1`.

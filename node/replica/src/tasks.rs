@@ -1,5 +1,7 @@
 //! Gives each long-lived task an owner that notices its end.
 //!
+//! The owner starts the task again, or ends the process.
+//!
 //! - TASK-1 a task that returns or panics is reported to its owner, with its name. A task that is dropped is not.
 
 use std::any::Any;

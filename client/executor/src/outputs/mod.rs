@@ -6,6 +6,9 @@
 //!     └── has room ──┘                  └──► upkeep, one thread: removes the oldest files
 //! ```
 //!
+//! The files stay on the executor's machine, and the row names their place. Otherwise every node would have to hold
+//! them.
+//!
 //! - LOGFILE-1: a disk that is full, broken or stands still fails no run. It holds one up for five seconds at most, and
 //!   further ones not at all. The file then lacks a part. The file, the row of the run and the log say so. No output
 //!   waits in memory for a disk that stands still.

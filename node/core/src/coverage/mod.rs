@@ -8,6 +8,8 @@
 //!
 //! Rows tell the story of a schedule, and the account decides. A healthy schedule stores nothing.
 //!
+//! A forgotten booking would read as served. The witness of the simulation guards against that.
+//!
 //! - COVER-1: one run at most holds a moment.
 //! - COVER-2: a remedy gets windows with their old nominal times. Edits and retention change nothing here.
 //! - COVER-3: a debt ends only by a success or a dismissal, or when the guard of a chain skips the remedy of missed

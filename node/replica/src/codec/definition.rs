@@ -2,6 +2,10 @@
 //!
 //! A declaration is a `belfry.v1.Schedule` in normal form (`belfry_schedule`). From feature level 6 on it is
 //! stored as it is, so a new field needs no stored form of its own. Below that, [`level_5`] writes and reads it.
+//!
+//! The rules that follow from a declaration lie beside it in memory, so the state machine knows neither protobuf nor
+//! time zones. Calendars, pools and namespaces are stored field by field, because nearly every field of theirs is a
+//! rule.
 
 use std::cell::RefCell;
 use std::collections::HashMap;

@@ -1,5 +1,8 @@
 //! Writes checkpoints in the background, and lets the log be purged behind them.
 //!
+//! The state lives in memory. A checkpoint has its blocks, its position in the log and a digest, which the next start
+//! verifies. A node that stops writes one, because reading it is faster than applying the log again.
+//!
 //! - WRITE-1 the log is purged only up to a durable checkpoint. Its last bytes are kept for followers that
 //!   were away for a moment: they get entries instead of a whole snapshot.
 //! - WRITE-2 nodes write at different moments, because a cluster that pauses all at once is late.

@@ -16,6 +16,9 @@
 //! - JOIN-4 nodes of one `join` belong to one cluster. A node that finds two leaves out those that a
 //!   restore has replaced (RIVAL-1). If several are left, it goes on only if its own has the most nodes.
 //!   Otherwise it stands down, and names two of them.
+//!
+//! A node that lost its disk has forgotten its votes. So an id belongs to one disk, and calls between nodes name
+//! both.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

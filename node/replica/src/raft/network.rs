@@ -1,5 +1,8 @@
 //! The calling side of consensus, over gRPC.
 //!
+//! The wait of NET-5 also delays changes and rights for the calls that a follower answers itself: watches, stale
+//! reads and the status.
+//!
 //! - NET-1 nothing is dialled before there is something to send. openraft waits out its back-off inside the
 //!   stream of requests, so a dead peer that was dialled first would be dialled in a hot loop.
 //! - NET-2 every call names both ends (IDENT-1).

@@ -10,6 +10,8 @@
 //! This module knows neither consensus nor schedules: entries are ids with opaque bytes, and state is opaque
 //! blocks. It is the only user of `sled`.
 //!
+//! The log is our own, because `sled` alone lost acknowledged writes in power cuts and did not notice flipped bits.
+//!
 //! - STORE-1 an acknowledged write survives `kill -9` and a power cut, whole and unchanged. Otherwise the
 //!   store refuses to open or to be read, and names the damage and its fix. It never silently goes back.
 //! - STORE-2 votes, appends, truncations and purges become durable in the order of their requests.

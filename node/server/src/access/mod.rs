@@ -8,6 +8,9 @@
 //! - ACCESS-3: reads and changes need a [`Permit`]. Only a judgement of the names in the request gives one.
 //! - ACCESS-4: without a cluster key everybody may do everything.
 //! - ACCESS-5: one judgement says whether a caller is in force, for new calls and for open streams (`force.rs`).
+//!
+//! A forgotten check does not compile (ACCESS-3). The state machine judges no right, because a right belongs to the
+//! moment at which it was asked for.
 
 mod caller;
 mod force;

@@ -2,6 +2,8 @@
 //!
 //! The limits here are coarse, and the same for all fields. Handlers check the exact limit of each field afterwards.
 //!
+//! The tables follow from the descriptors, so a new list is covered without a limit of its own.
+//!
 //! - WEIGHT-1: a request that passes takes at most [`FREE_BYTES`] and [`TIMES`] its size once it is decoded, by the
 //!   estimates below.
 //! - WEIGHT-2: malformed bytes do not pass. The decoder would read on where the weighing has stopped.

@@ -6,6 +6,8 @@
 //!
 //! The messages of one executor that share an entry get one answer. Its runs then begin together, so that their ends
 //! can share a message again.
+//!
+//! A message costs as much as several runs, so a busy leader needs large ones.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

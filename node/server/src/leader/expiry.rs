@@ -1,6 +1,10 @@
 //! Gives up work that will get no report: leases of silent executors, attempts that overran their
 //! timeout, and runs that missed their start deadline. Also ends pauses whose time is up. The state
 //! machine checks each decision again.
+//!
+//! Lease renewals and extended deadlines are not replicated. The executor keeps the time, and tells each new leader
+//! what it holds and until when. So a leader gives up an attempt that overran its timeout only after it has heard its
+//! executor.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -7,6 +7,8 @@
 //! A reader asks for the next piece once it has passed the former one on. So no output waits here, and a reader that is
 //! too slow misses what has left the executor's buffer.
 //!
+//! No output goes through the log before its run ends.
+//!
 //! - TAIL-1: only the executor that was asked can answer.
 
 use std::collections::HashMap;

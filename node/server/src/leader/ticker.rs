@@ -2,6 +2,11 @@
 //!
 //! It reads the due index and never computes "the next time after now". An instant that passed without a
 //! leader is therefore due, not lost. One timer serves all schedules; an idle schedule costs nothing.
+//!
+//! A changed calendar makes its schedules stale, and the ticker computes their next instants again before it fires
+//! them. Instants before the change follow the former calendar. A schedule whose instants a holiday can move is also
+//! stale after each row, and the ticker then stores which occurrences have passed. So no calendar changes in between,
+//! and a `Fire` carries nothing for it.
 
 pub(super) mod searches;
 

@@ -5,6 +5,9 @@
 //! of the last [`LOOK_BACK`], as far as its ledger has them, and reports all present
 //! problems, because the former leader may not have sent them. An event has the same id each time, so that a
 //! receiver can detect a repetition.
+//!
+//! These webhooks store nothing, because their configuration can differ between nodes, and they work below feature
+//! level 7.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::{Arc, Weak};

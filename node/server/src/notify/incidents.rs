@@ -7,6 +7,9 @@
 //! - INCIDENT-2: an incident is over only when none of its members may still have its cause. It takes over the new
 //!   causes that follow its own.
 //! - INCIDENT-3: many causes of one kind are one incident, so no cause is left out and no receiver is flooded.
+//!
+//! An incident follows its schedules, not its sentence. A judgement names only the greatest cause of a schedule, so a
+//! cause that vanishes may only be hidden, or wait for a repeat.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,7 @@
 //! The task of one channel: judge, store, send, store.
 //!
+//! One task does these steps in turn, so the memory of a channel has one writer.
+//!
 //! - LINE-1: a message is in the replicated state before it is sent, and its answer before the next one is sent.
 
 use std::sync::Arc;

@@ -3,6 +3,8 @@
 //! A browser sends requests for any page that its user looks at. Such a page must neither read nor write here, also
 //! where nobody has to log in: a schedule is a command that runs on every executor.
 //!
+//! The guard needs no secret, because a browser says by itself which page sends a request.
+//!
 //! - WEB-1: requests to an unknown name are refused. Otherwise a page could point its own name at 127.0.0.1 (DNS
 //!   rebinding), and would count as a page of this node.
 //! - WEB-2: a page of another site cannot change anything.

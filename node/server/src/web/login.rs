@@ -9,6 +9,8 @@
 //!   would drop its cookie in silence.
 //! - LOGIN-4: a node redirects nobody. The provider sends the browser back to the page, and the page makes the call. So
 //!   that call passes the guard against foreign pages, and carries cookies with `SameSite=Strict`.
+//!
+//! A sign-on that is under way lives in the browser alone.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};

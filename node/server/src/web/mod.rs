@@ -7,6 +7,9 @@
 //! A call goes through the edge of the API, as one by gRPC does. So limits, deadlines, metrics, rights and the way to
 //! the leader are the same.
 //!
+//! Each method names its path in the contract, and descriptors drive the translation. So a new method needs no code
+//! here.
+//!
 //! - HTTP-1: a connection has [`HEAD_TIMEOUT`] for the head of a request. An idle one makes room for others, as at the
 //!   API (CONN-2). One whose answer is on its way is not idle (SENT-1 in `sending.rs`).
 

@@ -1,6 +1,9 @@
 //! Field names in camelCase, as protobuf's JSON has them. They become the names of the contract before anything else
 //! looks at a request.
 //!
+//! Only REST takes camelCase. Files and annotations have one name for each field, so another spelling cannot bypass a
+//! list of forbidden fields.
+//!
 //! - SPELLING-1: keys of maps stay as they are, and so do unknown names, which the reader reports.
 //! - SPELLING-2: a field in both spellings is an error.
 

@@ -6,6 +6,8 @@
 //! ```
 //!
 //! The result is a rule over wall-clock time. `wall` finds its fires.
+//!
+//! The grammar is our own, because the crate `cron` has neither Vixie's day rule nor `L`, `W`, `#` and `H`.
 
 mod advice;
 mod days;

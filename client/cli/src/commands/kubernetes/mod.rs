@@ -1,6 +1,9 @@
 //! `belfry kubernetes`: the steps that the Helm chart runs in Jobs. The image has no other program.
 //!
 //! Each step works in the namespace of its pod, and may be repeated.
+//!
+//! Jobs do these steps so that the nodes need no access to Kubernetes. The executors' account is made by an ordinary
+//! Job, because a hook after the installation would wait for executors that wait for their token.
 
 mod account;
 mod prepare;

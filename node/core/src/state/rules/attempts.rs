@@ -1,6 +1,13 @@
 //! Attempts: leases are begun, completed and lost.
 //!
 //! A begin is a compare-and-set on the row. One executor wins, and all others are refused for ever (RUN-2).
+//!
+//! A run is not leased in the entry that fires it. That would save one of two commits, but every offer on its way to
+//! an executor that dies would become UNKNOWN, though it never began. Fencing tokens are a counter of the state and
+//! not the position in the log, because many begins share one entry.
+//!
+//! A run that must wait for a time (spread, retry) has that time in its row. The dispatcher holds it back, and an
+//! earlier begin is refused. So no log entry is needed to wake it.
 
 use arcstr::ArcStr;
 

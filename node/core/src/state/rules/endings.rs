@@ -1,5 +1,8 @@
 //! Endings of runs: how schedules count them, and what a schedule does after failures.
 //!
+//! A run ends when its attempt ended: executors report how long ago that was. The overlap policy `skip` needs this to
+//! judge instants whose rows are made late.
+//!
 //! - ENDINGS-1: a report may wait for a leader, or follow the loss of its lease. From feature level 6 on, the
 //!   last success, the last failure and the failures in a row go by the instants at which runs ended, not by
 //!   those of the reports.

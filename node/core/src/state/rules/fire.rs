@@ -1,4 +1,10 @@
 //! Instants that have come: the watermark moves, and each instant gets its row.
+//!
+//! By default a schedule has at most one waiting row of its timing, and a newer row takes its place. So a slow run
+//! and an outage of thirteen hours are the same case. While a schedule is behind, its row is not offered, so that a
+//! long backlog becomes one run and not one per log entry.
+//!
+//! The watermark never goes back, so nothing fires twice, whatever the clocks do.
 
 use std::time::Duration;
 

@@ -1,5 +1,7 @@
 //! The places of runs in the leader's queues. They are stored from feature level 8 on, so each leader finds the same order.
 //!
+//! The window of a run cannot tell its place, because it also covers outages and waits for its own schedule or chain.
+//!
 //! - PLACE-1: a run joins the queue when it may begin for the first time. The time that it waited for its own schedule or
 //!   for its chain does not count.
 //! - PLACE-2: a place lasts until a run has used it. A run that is handed back keeps it. A run that is merged, expires or

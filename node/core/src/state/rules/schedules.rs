@@ -1,4 +1,7 @@
 //! Schedules: created, changed and deleted.
+//!
+//! A command that moves or ends instants is rejected as `NotCaughtUp` while an instant up to now has no row. The API
+//! lets the ticker go first and tries again. So no edit loses an instant (LEDGER-2).
 
 use std::sync::Arc;
 use std::time::Duration;

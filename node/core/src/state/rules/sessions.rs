@@ -1,5 +1,7 @@
 //! Sessions: tokens that belong to no account, and make way for each other.
 //!
+//! Sessions are replicated. So a session works on every node, and logging out ends it on all of them.
+//!
 //! - SESSION-1: a session ends with the token or the session that began it, and expires no later.
 //! - SESSION-2: a holder's new session replaces that holder's oldest one. In a full cluster, the account with the most
 //!   sessions loses one. So no holder pushes out the sessions of smaller accounts.

@@ -1,5 +1,7 @@
 //! Windows of runs that depend on the runs before them ([`WindowPolicy::SinceSuccess`]).
 //!
+//! Such a window is decided when its run may first begin, because only then are the results of earlier runs known.
+//!
 //! - WINDOW-1: when such a run may begin for the first time, it widens its window back over the time that is not served. It stops at time
 //!   that is served, held by another run, blurred or dismissed. Remedies, and triggers that run beside others, keep
 //!   their windows. A run of a chain also stops at time that its guard would not release.

@@ -1,6 +1,8 @@
 //! Rows that are over, packed. Nine tenths of a ledger are over, and few of those rows are ever read again.
 //!
 //! The packed form exists in memory alone, so it may change with each release.
+//!
+//! These rows are not read back from the store, because `apply` would have to wait for a disk.
 
 use std::sync::OnceLock;
 

@@ -29,6 +29,8 @@
 //! `sled` may silently go back to an older checkpoint when its file is damaged. This module cannot notice
 //! that. Its caller compares the head with the log ([`DataFolder::verify`](super::DataFolder::verify)), and
 //! the blocks with the digest in the head.
+//!
+//! The journal also lets `sled` take a commit in small batches, which need little memory.
 
 mod codec;
 mod engine;

@@ -6,6 +6,8 @@
 //! - SEARCH-1: the ticker leaves a schedule alone until it comes back from here.
 //! - SEARCH-2: namespaces take turns, and all of them together get half a processor. Costly timings make their own
 //!   namespace late.
+//!
+//! This task and the ticker may fire at the same time, because a fire is a compare-and-set.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
