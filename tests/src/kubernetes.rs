@@ -34,6 +34,8 @@ pub struct ApiServer {
 pub enum Fault {
     /// The call is answered with this status and not carried out.
     Status(u16),
+    /// The call is answered with 403 and this message, and not carried out.
+    Forbidden(&'static str),
     /// The call is answered with 429, and with these seconds in Retry-After.
     Busy(u32),
     /// The call is carried out and answered with 500.
@@ -239,6 +241,7 @@ async fn serve(mut stream: TcpStream, shared: Arc<Shared>) {
         let answer = match fault {
             None => carry_out(),
             Some(Fault::Status(code)) => refusal(code, "", "told to fail"),
+            Some(Fault::Forbidden(message)) => refusal(403, "Forbidden", message),
             Some(Fault::Busy(seconds)) => {
                 let text = format!(
                     "HTTP/1.1 429 Too Many Requests\r\nretry-after: {seconds}\r\ncontent-length: 0\r\n\r\n"

@@ -257,7 +257,8 @@ impl Engine {
     /// Starts a process that prints a container's events as `NAME ACTION SIGNAL`, beginning with those that the daemon
     /// still keeps. It ends with the daemon, or when it is dropped.
     pub(super) fn events(&self, name: &str) -> Result<Child, EngineError> {
-        // A process that has lost its executor ends at its next line, which is `destroy` at the latest.
+        // A process that has lost its executor ends at its next line, which is `destroy` at the latest. If the container
+        // was never created, it stays until the daemon ends. `--until` is no remedy: its break could hide a container's end.
         let actions = ["create", "start", "kill", "die", "stop", "destroy"];
         tokio::process::Command::from(quiet(&self.program))
             .args(["events", "--since=1", &format!("--filter=container={name}")])

@@ -155,6 +155,22 @@ async fn read(mut stream: Child, name: &str, heard: &watch::Sender<Heard>) {
 mod tests {
     use super::*;
 
+    #[tokio::test(start_paused = true)]
+    async fn streams_without_events_are_opened_again_soon_and_later_seldom() {
+        let engine = Engine::new("false".to_owned());
+        let first = engine.events("c").unwrap();
+        let (tell, mut breaks) = watch::channel(Heard::default());
+        tokio::spawn(listen(engine, "c".to_owned(), first, tell));
+        breaks.changed().await.unwrap();
+        let mut is_soon = Vec::new();
+        for _ in 0..6 {
+            let broke_at = tokio::time::Instant::now();
+            breaks.changed().await.unwrap();
+            is_soon.push(broke_at.elapsed() < SILENT_MAX);
+        }
+        assert_eq!(is_soon, [true, true, true, true, true, false]);
+    }
+
     #[test]
     fn container_5_only_an_end_that_was_seen_without_a_stop_is_the_containers_own() {
         // The verdicts are those without and with `live-restore`.

@@ -31,6 +31,15 @@ fn run(image: &str) -> RunContext {
     RunContext::for_trial(name, manifest(image).to_string())
 }
 
+/// Creates a Job that belongs to no run, and returns the client.
+async fn with_job(server: &ApiServer, image: &str, metadata: Value) -> Api {
+    let api = Api::new(Access::of(&ClusterAccess::Address(server.url())).unwrap());
+    let mut job = manifest(image);
+    job["metadata"] = metadata;
+    api.create::<Job>("apps", &job).await.unwrap();
+    api
+}
+
 /// Completes when the handler follows a pod.
 async fn is_followed(server: &ApiServer) {
     server.until(|server| count(server, "read log") > 0).await;
@@ -189,14 +198,44 @@ async fn a_mirror_catches_up_after_its_watch_has_failed() {
     }
 }
 
+#[tokio::test]
+async fn only_a_used_up_quota_of_jobs_deletes_a_kept_job() {
+    for (message, deletions) in [
+        ("exceeded quota: q, requested: count/jobs.batch=1", 1),
+        ("exceeded quota: q, requested: count/pods=1", 0),
+        ("status unknown for quota: q, resources: count/jobs.batch", 0),
+    ] {
+        let server = ApiServer::start().await.unwrap();
+        let kept = json!({"name": "old", "namespace": "apps", "labels": {"belfry/kept": "succeeded"}});
+        with_job(&server, "done", kept).await;
+        server.plan("create jobs", 0, Fault::Forbidden(message));
+        let mut run = run("done");
+        // Such a run waits for the mirrors, so the kept Job is known at its first create.
+        run.alone = true;
+        assert_eq!(outcome(&server, run).await, SUCCESS);
+        assert_eq!(count(&server, "delete jobs"), deletions, "{message}");
+    }
+}
+
+#[tokio::test]
+async fn a_mirror_replays_until_no_change_arrives_and_only_then_lists() {
+    let server = ApiServer::start().await.unwrap();
+    let api = with_job(&server, "works", json!({"name": "report"})).await;
+    server.plan("watch jobs", 0, Fault::Hangs { carried_out: false });
+    let _jobs = Mirror::<Job>::start(&api, "apps");
+    server.hangs().await;
+    server.finish();
+    server.heal();
+    server.until(|server| count(server, "list jobs") == 2).await;
+    // The watch that broke, a replay with the missed change, and one without any.
+    assert_eq!(server.calls()[2..6], ["watch jobs", "watch jobs", "watch jobs", "list jobs"]);
+}
+
 /// MIRROR-3.
 #[tokio::test]
 async fn a_mirror_forgets_a_job_that_a_restore_has_undone() {
     let server = ApiServer::start().await.unwrap();
-    let api = Api::new(Access::of(&ClusterAccess::Address(server.url())).unwrap());
-    let mut job = manifest("works");
-    job["metadata"] = json!({"name": "report"});
-    api.create::<Job>("apps", &job).await.unwrap();
+    let api = with_job(&server, "works", json!({"name": "report"})).await;
     let jobs = Mirror::<Job>::start(&api, "apps");
     let changes = jobs.changes(|_| true);
     changes.next().await;
