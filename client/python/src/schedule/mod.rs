@@ -1,5 +1,6 @@
 //! Schedules from the keywords of `Client.ensure`, and back.
 
+mod plain;
 mod stored;
 mod target;
 
@@ -99,44 +100,33 @@ fn rule(kind: &str, key: &str, value: &Bound<'_, PyAny>) -> PyResult<Rule> {
 }
 
 fn set(schedule: Schedule, key: &str, value: &Bound<'_, PyAny>) -> PyResult<Schedule> {
+    if let Some((_, set, _)) = plain::SPANS.iter().find(|(keyword, ..)| *keyword == key) {
+        return Ok(set(schedule, span(key, value)?));
+    }
+    if let Some((_, set, _)) = plain::COUNTS.iter().find(|(keyword, ..)| *keyword == key) {
+        return Ok(set(schedule, read(key, value)?));
+    }
     Ok(match key {
         "reset" => texts(key, value)?.iter().fold(schedule, |schedule, field| schedule.reset(field)),
         "tz" => schedule.tz(read::<String>(key, value)?),
         "start" => schedule.start(instant(key, value)?),
         "end" => schedule.end(instant(key, value)?),
-        "spread" => schedule.spread(span(key, value)?),
         "calendar" => texts(key, value)?.into_iter().fold(schedule, Schedule::calendar),
         "exclude_calendar" => texts(key, value)?.into_iter().fold(schedule, Schedule::exclude_calendar),
         "freeze_calendar" => texts(key, value)?.into_iter().fold(schedule, Schedule::freeze_calendar),
         "workweek" => schedule.workweek(read::<String>(key, value)?),
         "on_holiday" => schedule.on_holiday(named(key, value, OnHoliday::as_str_name)?),
         "overlap" => schedule.overlap(named(key, value, Overlap::as_str_name)?),
-        "overlap_limit" => schedule.overlap_limit(read(key, value)?),
         "misfire" => schedule.misfire(named(key, value, Misfire::as_str_name)?),
-        "misfire_limit" => schedule.misfire_limit(read(key, value)?),
-        "misfire_window" => schedule.misfire_window(span(key, value)?),
         "on_unknown" => schedule.on_unknown(named(key, value, OnUnknown::as_str_name)?),
         "window" => schedule.window(named(key, value, Window::as_str_name)?),
         "owes" => schedule.owes(named(key, value, Owes::as_str_name)?),
         "retries" => schedule.retries(read(key, value)?),
-        "retry_backoff" => schedule.retry_backoff(span(key, value)?),
-        "retry_max_backoff" => schedule.retry_max_backoff(span(key, value)?),
         "no_retry_codes" => read::<Vec<i32>>(key, value)?
             .into_iter()
             .fold(schedule.reset("policies.retry.non_retryable_codes"), Schedule::no_retry_code),
-        "keep_for" => schedule.keep_for(span(key, value)?),
-        "keep_count" => schedule.keep_count(read(key, value)?),
-        "start_grace" => schedule.start_grace(span(key, value)?),
-        "success_within" => schedule.success_within(span(key, value)?),
-        "warn_after" => schedule.warn_after(span(key, value)?),
-        "done_within" => schedule.done_within(span(key, value)?),
         "no_liveness" if read::<bool>(key, value)? => schedule.no_liveness(),
         "no_liveness" => schedule.liveness(),
-        "attempt_timeout" => schedule.attempt_timeout(span(key, value)?),
-        "start_deadline" => schedule.start_deadline(span(key, value)?),
-        "lease" => schedule.lease(span(key, value)?),
-        "cancel_grace" => schedule.cancel_grace(span(key, value)?),
-        "pause_after_failures" => schedule.pause_after_failures(read(key, value)?),
         "pool" => schedule.pool(read::<String>(key, value)?),
         // Naming the field lets an empty dict take all of them away.
         "labels" => read::<BTreeMap<String, String>>(key, value)?
@@ -159,10 +149,7 @@ fn set(schedule: Schedule, key: &str, value: &Bound<'_, PyAny>) -> PyResult<Sche
         "each" => schedule.each(texts(key, value)?),
         "each_executor" if read::<bool>(key, value)? => schedule.each_executor(),
         "each_executor" => schedule.reset("each.executors"),
-        "each_forget_after" => schedule.each_forget_after(span(key, value)?),
-        "each_max" => schedule.each_max(read(key, value)?),
         "description" => schedule.description(read::<String>(key, value)?),
-        "priority" => schedule.priority(read(key, value)?),
         "max_runs" => schedule.max_runs(read(key, value)?),
         "then_delete" if read::<bool>(key, value)? => schedule.then_delete(),
         "then_delete" => schedule.then_keep(),

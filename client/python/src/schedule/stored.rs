@@ -9,7 +9,7 @@ use pb::target::Target;
 use pyo3::types::{PyAnyMethods as _, PyDict, PyDictMethods as _, PyList};
 use pyo3::{Bound, IntoPyObject, IntoPyObjectExt as _, PyResult, Python};
 
-use super::{CHOICES, EXCLUDE, word_of};
+use super::{CHOICES, EXCLUDE, plain, word_of};
 
 /// The keyword for a rule of a newer release. `ensure` refuses it: without the rule the schedule would have other instants.
 pub(super) const UNKNOWN_RULE: &str = "unknown_rule";
@@ -18,6 +18,12 @@ pub(super) const UNKNOWN_RULE: &str = "unknown_rule";
 /// payload is bytes.
 pub(crate) fn keywords(py: Python<'_>, schedule: pb::Schedule) -> PyResult<Bound<'_, PyDict>> {
     let keywords = Keywords(PyDict::new(py));
+    for (key, _, stored) in plain::SPANS {
+        keywords.span(key, stored(&schedule))?;
+    }
+    for (key, _, stored) in plain::COUNTS {
+        keywords.set(key, stored(&schedule))?;
+    }
     keywords.set("then_delete", schedule.completion_action() == pb::CompletionAction::Delete)?;
     keywords.set("after", schedule.after.iter().map(belfry_schedule::after::text).collect::<Vec<_>>())?;
     keywords.timing(schedule.timing.unwrap_or_default())?;
@@ -36,18 +42,9 @@ pub(crate) fn keywords(py: Python<'_>, schedule: pb::Schedule) -> PyResult<Bound
     let each = schedule.each.unwrap_or_default();
     keywords.set("each", each.items)?;
     keywords.set("each_executor", each.executors)?;
-    keywords.span("each_forget_after", each.forget_after)?;
-    keywords.set("each_max", each.max_running)?;
     keywords.set("description", schedule.description)?;
-    keywords.set("priority", schedule.priority)?;
     keywords.set("max_runs", schedule.max_runs)?;
-    let (history, liveness) = (schedule.history.unwrap_or_default(), schedule.liveness.unwrap_or_default());
-    keywords.span("keep_for", history.keep_for)?;
-    keywords.set("keep_count", history.keep_count)?;
-    keywords.span("start_grace", liveness.start_grace)?;
-    keywords.span("success_within", liveness.success_within)?;
-    keywords.span("warn_after", liveness.warn_after)?;
-    keywords.span("done_within", liveness.done_within)?;
+    let liveness = schedule.liveness.unwrap_or_default();
     keywords.set("no_liveness", liveness.disabled)?;
     keywords.set("owes", word_of(liveness.owes, Owes::as_str_name))?;
     Ok(keywords.0)
@@ -73,8 +70,7 @@ impl<'py> Keywords<'py> {
             }
         }
         self.set("workweek", timing.workweek)?;
-        self.set("on_holiday", word_of(timing.on_holiday, OnHoliday::as_str_name))?;
-        self.span("spread", timing.spread)
+        self.set("on_holiday", word_of(timing.on_holiday, OnHoliday::as_str_name))
     }
 
     fn rules(&self, prefix: &str, rules: Vec<pb::Rule>) -> PyResult<()> {
@@ -140,21 +136,11 @@ impl<'py> Keywords<'py> {
 
     fn policies(&self, policies: pb::Policies) -> PyResult<()> {
         self.set("overlap", word_of(policies.overlap_policy, Overlap::as_str_name))?;
-        self.set("overlap_limit", policies.overlap_limit)?;
         self.set("misfire", word_of(policies.misfire_policy, Misfire::as_str_name))?;
-        self.set("misfire_limit", policies.misfire_limit)?;
-        self.span("misfire_window", policies.misfire_window)?;
         self.set("on_unknown", word_of(policies.unknown_outcome_policy, OnUnknown::as_str_name))?;
         self.set("window", word_of(policies.window_policy, Window::as_str_name))?;
-        self.span("start_deadline", policies.start_deadline)?;
-        self.span("attempt_timeout", policies.attempt_timeout)?;
-        self.span("lease", policies.lease_duration)?;
-        self.span("cancel_grace", policies.cancel_grace)?;
-        self.set("pause_after_failures", policies.pause_after_failures)?;
         let retry = policies.retry.unwrap_or_default();
         self.0.set_item("retries", retry.max_attempts.saturating_sub(1))?;
-        self.span("retry_backoff", retry.initial_backoff)?;
-        self.span("retry_max_backoff", retry.max_backoff)?;
         self.set("no_retry_codes", retry.non_retryable_codes)
     }
 
