@@ -60,34 +60,37 @@ impl UpkeepArgs {
             }
             paths.push("history");
         }
-        let switch = self.no_liveness || self.liveness;
-        if switch
-            || self.owes.is_some()
-            || [self.start_grace, self.success_within, self.warn_after, self.done_within]
-                .iter()
-                .any(Option::is_some)
-        {
-            let liveness = schedule.liveness.get_or_insert_default();
-            if let Some(grace) = self.start_grace {
-                liveness.start_grace = grace.proto();
-            }
-            if let Some(within) = self.success_within {
-                liveness.success_within = within.proto();
-            }
-            if let Some(after) = self.warn_after {
-                liveness.warn_after = after.proto();
-            }
-            if let Some(within) = self.done_within {
-                liveness.done_within = within.proto();
-            }
-            if let Some(owes) = self.owes {
-                liveness.set_owes(if owes == OwesArg::Each { pb::Owes::Each } else { pb::Owes::Latest });
-            }
-            if switch {
-                liveness.disabled = self.no_liveness;
-            }
+        let mut liveness = schedule.liveness.unwrap_or_default();
+        if self.alarms(&mut liveness) {
+            schedule.liveness = Some(liveness);
+            // Nodes of feature level 5 refuse the paths of single fields of `liveness` and `history`.
             paths.push("liveness");
         }
         paths
+    }
+
+    /// Returns true if a flag names a field.
+    fn alarms(&self, liveness: &mut pb::Liveness) -> bool {
+        let mut is_named = false;
+        for (limit, field) in [
+            (self.start_grace, &mut liveness.start_grace),
+            (self.success_within, &mut liveness.success_within),
+            (self.warn_after, &mut liveness.warn_after),
+            (self.done_within, &mut liveness.done_within),
+        ] {
+            if let Some(limit) = limit {
+                *field = limit.proto();
+                is_named = true;
+            }
+        }
+        if let Some(owes) = self.owes {
+            liveness.set_owes(if owes == OwesArg::Each { pb::Owes::Each } else { pb::Owes::Latest });
+            is_named = true;
+        }
+        if self.no_liveness || self.liveness {
+            liveness.disabled = self.no_liveness;
+            is_named = true;
+        }
+        is_named
     }
 }
