@@ -6,6 +6,7 @@ use std::io::Read as _;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 pub(crate) use belfry_schedule::names::{last as short_name, namespace_of};
+pub(crate) use belfry_schedule::text::{shortened, zone_or_utc};
 pub(crate) use belfry_schedule::{duration as proto_duration, timestamp};
 
 /// The wall clock of this machine in milliseconds since the epoch.
@@ -61,25 +62,11 @@ pub(crate) fn in_zone(millis: i64, zone: &str) -> Option<String> {
     Some(belfry_timing::format_clock(millis, &belfry_timing::TimeZone::parse(zone).ok()?))
 }
 
-/// Shortens a text to `max` characters on one line.
-pub(crate) fn shortened(text: &str, max: usize) -> String {
-    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    match line.char_indices().nth(max) {
-        Some(_) => line.chars().take(max.saturating_sub(1)).chain(['…']).collect(),
-        None => line,
-    }
-}
-
 /// A line as it can be shown: without the sequences that would move the cursor, colour or clear the terminal.
 pub(crate) fn printable(line: &str) -> String {
     anstream::adapter::strip_str(line)
         .to_string()
         .replace(|letter: char| letter.is_control() && letter != '\t', " ")
-}
-
-/// A zone as the contract means it: empty is UTC.
-pub(crate) fn zone_or_utc(zone: &str) -> &str {
-    if zone.is_empty() { "UTC" } else { zone }
 }
 
 /// A `KEY=VALUE` argument. An empty text is no pair, and clears the map.

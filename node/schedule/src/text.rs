@@ -29,6 +29,20 @@ pub fn escaped(text: &str) -> Cow<'_, str> {
     text.chars().map(shown).collect::<String>().into()
 }
 
+/// Shortens a text to `max` characters on one line.
+pub fn shortened(text: &str, max: usize) -> String {
+    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    match line.char_indices().nth(max) {
+        Some(_) => line.chars().take(max.saturating_sub(1)).chain(['…']).collect(),
+        None => line,
+    }
+}
+
+/// A zone as the contract means it: empty is UTC.
+pub fn zone_or_utc(zone: &str) -> &str {
+    if zone.is_empty() { "UTC" } else { zone }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -26,7 +26,6 @@ use std::borrow::Borrow;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-pub(crate) use belfry_apply::in_calls;
 use belfry_apply::{Document, Kind, Mode, batches, changes, made_together, uses};
 use belfry_sdk::{Client, ClientError, pb};
 use clap::Args;
@@ -361,18 +360,8 @@ async fn made(
     belfry_apply::made(client, document, mode).await.map_err(repeatable)
 }
 
-/// Creates and updates schedules, as [`belfry_apply::write`] does.
-pub(crate) async fn write(
-    client: &Client,
-    creations: Vec<(usize, pb::CreateScheduleRequest)>,
-    updates: Vec<(usize, pb::UpdateScheduleRequest)>,
-) -> impl Iterator<Item = (usize, Result<Option<pb::Schedule>, Failure>)> {
-    let after = belfry_apply::write(client, creations, updates).await;
-    after.into_iter().map(|(index, after)| (index, after.map_err(repeatable)))
-}
-
 /// Reports an error. A lost answer needs no request id: the user can apply again (MANIFEST-2).
-fn repeatable(error: impl Borrow<ClientError>) -> Failure {
+pub(crate) fn repeatable(error: impl Borrow<ClientError>) -> Failure {
     match error.borrow() {
         ClientError::OutcomeUnknown { cause, .. } => Failure::new(
             Exit::OutcomeUnknown,

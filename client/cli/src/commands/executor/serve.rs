@@ -27,7 +27,7 @@ use super::containers::ContainerArgs;
 use super::metrics::{self, ExecutorMetrics};
 use super::outputs::OutputArgs;
 use super::{files, init};
-use crate::commands::{Context, cannot_start, import};
+use crate::commands::{Context, cannot_start};
 use crate::exit::{Exit, Failure};
 use crate::logs::{self, LogFormat, Usually};
 
@@ -226,7 +226,7 @@ pub(super) fn run(context: &Context, args: ServeArgs) -> Result<(), Failure> {
         tokio::select! {
             ended = serve(executor, &args) => ended,
             never = handler.take_up(&id, &client, describe, || connected(context)) => match never {},
-            never = cron_jobs.adopt(&args.pool, import::translate_adopted) => match never {},
+            never = cron_jobs.adopt(&args.pool, belfry_import::translate_adopted) => match never {},
         }
     });
     // Do not wait for threads that are still busy after the grace period.

@@ -1,51 +1,16 @@
-//! `belfry import`: turns the entries of other schedulers into schedules. It reports differences and never
-//! guesses.
-//!
-//! ```text
-//! input ── crontab | systemd | … ─────────► drafts ── plan ──► compare ──► plans ── apply ──► report
-//!             the content of an entry, with     │ fires there      a cluster, with
-//!             remarks on lost or changed fields │ and here         --apply only
-//!                                               └ identity: the schedules of entries without names
-//! ```
-//!
-//! - IMPORT-1: without `--apply` nothing is changed and no cluster is needed.
-//! - IMPORT-2: an imported schedule starts paused, so that nothing runs twice while the other scheduler still
-//!   works. No import resumes a schedule.
-//! - IMPORT-3: importing the same input again changes nothing. A changed source changes its schedule only
-//!   with `--update`. A schedule that a user has changed is changed only with `--overwrite`.
-//! - IMPORT-4: every entry of the input becomes a plan or is rejected with a reason. Each of its fields is
-//!   carried, reported as changed in meaning, or reported as not carried.
-//! - IMPORT-5: an entry with another meaning in Belfry is created only with `--accept-changes`.
+//! `belfry import`: runs an importer of [`belfry_import`], and reports its findings.
 
-mod apply;
-mod compare;
-mod crontab;
-mod dialect;
-mod dkron;
-mod document;
-mod go_schedule;
-mod identity;
-mod input;
-mod kubernetes;
-mod mailto;
-mod plan;
 mod report;
-mod shell;
-mod systemd;
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+use belfry_import::{Found, ImportArgs, ImportError, Origin, Outcome, crontab, dkron, kubernetes, systemd};
+use clap::Subcommand;
 
-use belfry_timing::{TimeZone, parse_duration, parse_time};
-use clap::{Args, Subcommand};
-
-pub(crate) use self::kubernetes::adopted::translate as translate_adopted;
-use self::plan::{Draft, Outlooks, Plan, Rejected};
 use self::report::Report;
+use super::apply::repeatable;
+use super::common::local_user;
 use super::{Context, converse};
-use crate::exit::Failure;
+use crate::exit::{Exit, Failure};
 use crate::output::prose;
-use crate::text;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ImportCommand {
@@ -61,162 +26,72 @@ pub(crate) enum ImportCommand {
 }
 
 pub(crate) fn run(context: &Context, command: ImportCommand) -> Result<(), Failure> {
+    let namespace = &context.global.namespace;
     match command {
-        ImportCommand::Crontab(args) => crontab::run(context, &args),
-        ImportCommand::Systemd(args) => systemd::run(context, &args),
-        ImportCommand::Kubernetes(args) => kubernetes::run(context, &args),
-        ImportCommand::Dkron(args) => dkron::run(context, &args),
-    }
-}
-
-/// Flags of every import.
-#[derive(Clone, Debug, Args)]
-struct ImportArgs {
-    /// Create the schedules, paused.
-    #[arg(long)]
-    apply: bool,
-    /// Also create schedules that behave differently in Belfry.
-    #[arg(long)]
-    accept_changes: bool,
-    /// Also change schedules whose source has changed since they were imported.
-    #[arg(long, requires = "apply")]
-    update: bool,
-    /// Also change schedules that were changed in Belfry since.
-    #[arg(long, requires = "apply")]
-    overwrite: bool,
-    /// Only the schedule of this name; repeatable.
-    #[arg(long, value_name = "NAME")]
-    only: Vec<String>,
-    /// Prefix for every name.
-    #[arg(long, default_value = "")]
-    prefix: String,
-    /// Pool whose executors run them.
-    #[arg(long, default_value = "")]
-    pool: String,
-    /// Time limit for an attempt if the source sets no limit.
-    #[arg(long, value_name = "DURATION", default_value = "1d", value_parser = parse_duration)]
-    attempt_timeout: Duration,
-    /// Compare fires after this instant instead of now: 2026-11-23T02:00:00Z.
-    #[arg(long, value_name = "TIME")]
-    from: Option<String>,
-}
-
-impl ImportArgs {
-    /// The instant that fires are compared from.
-    fn now(&self) -> Result<i64, Failure> {
-        let Some(from) = &self.from else { return Ok(text::now_millis()) };
-        parse_time(from, &TimeZone::utc()).map_err(|error| Failure::usage(error.to_string()))
-    }
-
-    /// The resource name of an entry, or the reason why it cannot have one.
-    fn name(&self, namespace: &str, name: &str) -> Result<String, String> {
-        let name = format!("{}{name}", self.prefix);
-        for (part, text) in [("namespace", namespace), ("name", name.as_str())] {
-            let fits = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
-            let is_name = !text.is_empty() && text != "-" && !text.starts_with('.') && text.bytes().all(fits);
-            if !is_name || text.len() > NAME_BYTES_MAX {
-                return Err(format!(
-                    "`{text}` cannot be a {part} here: letters, digits, `-`, `_` and `.`, at most {NAME_BYTES_MAX} bytes"
-                ));
-            }
+        ImportCommand::Crontab(args) => {
+            carry_out(context, &crontab::ORIGIN, &args.import, crontab::read(namespace, &args)?)
         }
-        Ok(format!("namespaces/{namespace}/schedules/{name}"))
+        ImportCommand::Systemd(args) => {
+            carry_out(context, &systemd::ORIGIN, &args.import, systemd::read(namespace, &args)?)
+        }
+        ImportCommand::Kubernetes(args) => {
+            carry_out(context, &kubernetes::ORIGIN, &args.import, kubernetes::read(namespace, &args)?)
+        }
+        ImportCommand::Dkron(args) => {
+            carry_out(context, &dkron::ORIGIN, &args.import, dkron::read(namespace, &args)?)
+        }
     }
-}
-
-/// The highest value that a node accepts for `limits.name_bytes_max`.
-const NAME_BYTES_MAX: usize = 128;
-
-/// The source of schedules, and the fields that it decides.
-struct Origin {
-    name: &'static str,
-    /// The message about an input without a single entry.
-    nothing: &'static str,
-    /// True if its entries have names. Reports then use the names, and otherwise the places in the input.
-    has_names: bool,
-    /// Paths of the update mask. Users decide all other fields: an import neither compares nor changes them.
-    paths: &'static [&'static str],
-}
-
-/// The entries that a reader found in its input.
-#[derive(Default)]
-struct Found {
-    drafts: Vec<Draft>,
-    rejected: Vec<Rejected>,
-    /// Remarks on the input as a whole.
-    remarks: Vec<String>,
-    mailtos: mailto::Mailtos,
-}
-
-/// The remark on an entry without a time limit.
-fn unlimited(limit: Duration) -> String {
-    let limit = belfry_timing::format_duration(limit);
-    format!("no time limit there; here an attempt is killed after {limit} (--attempt-timeout)")
-}
-
-/// A zone given by a flag.
-fn zone(flag: Option<&str>) -> Result<Option<TimeZone>, Failure> {
-    flag.map(TimeZone::parse).transpose().map_err(|error| Failure::usage(error.to_string()))
 }
 
 /// Plans, compares, applies if asked to, and reports.
-fn carry_out(context: &Context, origin: &Origin, args: &ImportArgs, found: Found) -> Result<(), Failure> {
+fn carry_out(
+    context: &Context,
+    origin: &'static Origin,
+    args: &ImportArgs,
+    mut found: Found,
+) -> Result<(), Failure> {
     let now = args.now()?;
-    let Found { mut drafts, mut rejected, remarks, mailtos } = found;
-    if drafts.is_empty() && rejected.is_empty() {
+    if found.is_empty() {
         // Fail: a script that deletes the imported entries afterwards must notice.
-        remarks.iter().for_each(|remark| prose(remark));
+        found.remarks.iter().for_each(|remark| prose(remark));
         return Err(Failure::usage(format!("nothing to import: {}", origin.nothing)));
     }
     if args.apply && !origin.has_names {
         converse(async {
             let client = context.client()?;
-            Box::pin(identity::settle(&client, &context.parent(), origin, args, &mut drafts)).await
+            Ok(Box::pin(found.identify(&client, &context.parent(), origin, args)).await?)
         })?;
     }
-    let mut plans: Vec<Plan> = Vec::with_capacity(drafts.len());
-    let mut taken: BTreeMap<String, String> = BTreeMap::new();
-    let mut outlooks = Outlooks::default();
-    let drafts = chosen(&args.only, drafts, |draft| &draft.name);
-    rejected = chosen(&args.only, rejected, |rejected| &rejected.text);
-    let names: Vec<&str> = drafts.iter().map(|draft| draft.name.as_str()).collect();
-    let others = rejected.iter().map(|rejected| rejected.text.as_str());
-    let names: Vec<&str> = names.into_iter().chain(others).collect();
-    if let Some(unknown) = args.only.iter().find(|only| !names.iter().any(|name| is_called(only, name))) {
-        return Err(Failure::usage(format!("--only {unknown}: nothing in the input has this name here")));
-    }
-    for draft in drafts {
-        if let Some(first) = taken.get(&draft.name) {
-            let reason = format!("{first} has the same name here: import it with another --prefix");
-            rejected.push(Rejected { place: draft.place, text: draft.name, reason });
-            continue;
+    let mut import = found.plan(origin, args, now)?;
+    let mut result = Ok(());
+    if args.apply {
+        result = converse(async {
+            let client = context.client()?;
+            Ok(Box::pin(import.apply(&client, args, &local_user(), prose)).await?)
+        });
+        for plan in &mut import.plans {
+            plan.result.get_or_insert(Outcome::Failed);
         }
-        taken.insert(draft.name.clone(), draft.place.clone());
-        match Plan::of(draft, origin.name, now, &mut outlooks) {
-            Ok(plan) => plans.push(plan),
-            Err(refused) => rejected.push(refused),
-        }
-    }
-    let mut channels = mailto::used(mailtos, &plans);
-    let mut result = if args.apply { apply::run(context, origin, args, &mut plans) } else { Ok(()) };
-    if args.apply && result.is_ok() && !channels.is_empty() {
-        result = converse(async { mailto::apply(&context.client()?, &mut channels, &plans).await });
     }
     // Report also the work that was done before a failure.
-    let report =
-        Report { origin, plans: &plans, channels: &channels, rejected: &rejected, remarks: &remarks };
+    let report = Report(&import);
     report.write(context, now)?;
     result?;
     report.verdict(args)
 }
 
-/// The items that `--only` names, or all.
-fn chosen<T>(only: &[String], all: Vec<T>, name: impl Fn(&T) -> &str) -> Vec<T> {
-    let is_chosen = |item: &T| only.is_empty() || only.iter().any(|only| is_called(only, name(item)));
-    all.into_iter().filter(is_chosen).collect()
-}
-
-/// Returns true if `only` is the whole name, NAMESPACE/NAME, or the last part of it.
-fn is_called(only: &str, name: &str) -> bool {
-    only == name || only == text::short_name(name) || only == crate::names::with_namespace(name)
+impl From<ImportError> for Failure {
+    fn from(error: ImportError) -> Self {
+        match error {
+            ImportError::Usage(message) => Self::usage(message),
+            ImportError::Batch(error) => Self::from(&*error),
+            ImportError::Call(subject, error) => Self::from(&*error).about(&subject),
+            ImportError::Write(place, error) => {
+                let failure = repeatable(error).about(&place);
+                // Exit code 2 says that nothing was changed, but other schedules may have been.
+                if failure.exit() == Exit::Usage { failure.with_exit(Exit::Failed) } else { failure }
+            }
+            ImportError::Conflict(_) => Self::new(Exit::Conflict, error.to_string()),
+        }
+    }
 }

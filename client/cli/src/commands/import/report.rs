@@ -2,15 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use belfry_import::{Fate, Import, ImportArgs, Mailto, Outcome, Plan, Rejected, Remarks};
 use serde::Serialize;
 
-use super::apply::Outcome;
-use super::mailto::Mailto;
-use super::plan::{Plan, Rejected, Remarks};
-use super::{ImportArgs, Origin};
 use crate::commands::Context;
 use crate::exit::{Exit, Failure};
-use crate::output::{Cell, Row, Table, Tone, prose};
+use crate::output::{Cell, Row, Table, Tone, prose, warning};
 use crate::{names, text};
 
 /// Places named in one remark: the rest is counted.
@@ -46,35 +43,32 @@ impl std::fmt::Display for Summary {
     }
 }
 
-/// The findings and the results of an import.
-pub(super) struct Report<'a> {
-    pub(super) origin: &'a Origin,
-    pub(super) plans: &'a [Plan],
-    pub(super) channels: &'a [Mailto],
-    pub(super) rejected: &'a [Rejected],
-    /// Remarks on the input as a whole.
-    pub(super) remarks: &'a [String],
-}
+/// An import, to be shown.
+pub(super) struct Report<'a>(pub(super) &'a Import);
 
 impl Report<'_> {
     /// Writes everything but the verdict.
     pub(super) fn write(&self, context: &Context, now: i64) -> Result<(), Failure> {
-        for Rejected { place, text, reason } in self.rejected {
+        for Rejected { place, text, reason } in &self.0.rejected {
             prose(&format!("{place}: not imported: {text}: {reason}"));
         }
-        self.remarks.iter().for_each(|remark| prose(remark));
+        self.0.remarks.iter().for_each(|remark| prose(remark));
         for (remark, places) in self.grouped() {
             prose(&format!("{}: {remark}", shown(&places)));
         }
-        self.plans.iter().for_each(|plan| say_differences(plan, &self.called(plan)));
-        self.channels.iter().for_each(Mailto::report);
+        self.0.plans.iter().for_each(|plan| say_differences(plan, &self.called(plan)));
+        self.0.channels.iter().for_each(say_channel);
         let summary = self.summary();
-        let document =
-            Document { schedules: self.plans, channels: self.channels, not_imported: self.rejected, summary };
-        let names: Vec<&str> = self.plans.iter().map(|plan| plan.name.as_str()).collect();
+        let document = Document {
+            schedules: &self.0.plans,
+            channels: &self.0.channels,
+            not_imported: &self.0.rejected,
+            summary,
+        };
+        let names: Vec<&str> = self.0.plans.iter().map(|plan| plan.name.as_str()).collect();
         context.printer.one(&document, &names.join("\n"), |printer| {
             let is_wide = printer.is_wide();
-            let rows: Vec<_> = self.plans.iter().map(|plan| plan.cells(is_wide, now)).collect();
+            let rows: Vec<_> = self.0.plans.iter().map(|plan| plan.cells(is_wide, now)).collect();
             let mut table = Table::new(Plan::headers(is_wide));
             if rows.is_empty() { String::new() } else { printer.lay_out(&mut table, &rows) }
         })?;
@@ -84,17 +78,18 @@ impl Report<'_> {
 
     /// Fails with exit code 1 if the schedules differ from their source.
     pub(super) fn verdict(&self, args: &ImportArgs) -> Result<(), Failure> {
-        if !args.apply && !self.plans.is_empty() {
+        if !args.apply && !self.0.plans.is_empty() {
             prose("dry run: nothing was created; --apply creates these schedules, paused");
         }
-        let outcomes = |wanted: Outcome| self.plans.iter().filter(|plan| plan.result == Some(wanted)).count();
+        let outcomes =
+            |wanted: Outcome| self.0.plans.iter().filter(|plan| plan.result == Some(wanted)).count();
         let changed = match (args.apply, args.accept_changes) {
             (_, true) => 0,
             (true, false) => outcomes(Outcome::LeftOut),
             (false, false) => self.summary().changed,
         };
         let problems = [
-            (self.rejected.len(), "cannot be imported, see above"),
+            (self.0.rejected.len(), "cannot be imported, see above"),
             (changed, "with changed meaning, see above: --accept-changes creates them"),
             (outcomes(Outcome::SourceChanged), "whose source has changed since: --update changes them"),
             (
@@ -119,21 +114,25 @@ impl Report<'_> {
     }
 
     fn summary(&self) -> Summary {
-        let planned = || self.plans.iter().filter(|plan| plan.result != Some(Outcome::Failed));
+        let planned = || self.0.plans.iter().filter(|plan| plan.result != Some(Outcome::Failed));
         let (total, same) = (planned().count(), planned().filter(|plan| plan.is_same()).count());
-        Summary { same, changed: total - same, not_imported: self.rejected.len() + self.plans.len() - total }
+        Summary {
+            same,
+            changed: total - same,
+            not_imported: self.0.rejected.len() + self.0.plans.len() - total,
+        }
     }
 
     /// The name of a plan for people: that of its schedule, or its place in the input.
     fn called(&self, plan: &Plan) -> String {
-        if self.origin.has_names { names::shown(&plan.name) } else { plan.place.clone() }
+        if self.0.origin.has_names { names::shown(&plan.name) } else { plan.place.clone() }
     }
 
     /// Groups equal remarks of several plans, each with their places.
     fn grouped(&self) -> Vec<(String, Vec<String>)> {
         let mut order = Vec::new();
         let mut places: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        for plan in self.plans {
+        for plan in &self.0.plans {
             for remark in said_of(plan) {
                 if !places.contains_key(&remark) {
                     order.push(remark.clone());
@@ -179,6 +178,38 @@ fn say_differences(plan: &Plan, name: &str) {
     }
 }
 
+fn say_channel(channel: &Mailto) {
+    let subject = format!("channel {} for {}", names::shown(&channel.name), channel.to.join(", "));
+    match channel.result {
+        None => prose(&format!(
+            "{subject}: would be created, if the nodes have a mail server (`[mail]` in their configuration)"
+        )),
+        Some(Fate::Created) => prose(&format!("{subject}: created")),
+        Some(Fate::Exists) => prose(&format!("{subject}: exists, and was left as it is")),
+        Some(Fate::LeftOut) => prose(&format!("{subject}: left out, like its schedules")),
+        Some(Fate::Refused) => {
+            warning(&format!(
+                "{subject}: refused, so no mail is sent: {}; fix that, and import again",
+                channel.reason
+            ));
+        }
+    }
+}
+
+fn cell(outcome: Outcome) -> Cell {
+    match outcome {
+        Outcome::Created => Cell::new("created, paused", Tone::Good),
+        Outcome::Unchanged => Cell::new("unchanged", Tone::Faint),
+        Outcome::Updated => Cell::new("updated", Tone::Good),
+        Outcome::SourceChanged => Cell::new("source changed", Tone::Bad),
+        Outcome::ChangedHere => Cell::new("changed here", Tone::Bad),
+        Outcome::NameTaken => Cell::new("name taken", Tone::Bad),
+        Outcome::LeftOut => Cell::new("left out", Tone::Open),
+        Outcome::NotKept => Cell::new("not kept whole", Tone::Bad),
+        Outcome::Failed => Cell::new("failed", Tone::Bad),
+    }
+}
+
 impl Row for Plan {
     fn headers(is_wide: bool) -> Vec<&'static str> {
         let mut headers = vec!["WHERE", "SCHEDULE", "RESULT", "MEANING", "TIMING", "ZONE", "NEXT", "COMMAND"];
@@ -189,7 +220,7 @@ impl Row for Plan {
     }
 
     fn cells(&self, is_wide: bool, now: i64) -> Vec<Cell> {
-        let result = self.result.map_or_else(|| "would create".into(), Outcome::cell);
+        let result = self.result.map_or_else(|| "would create".into(), cell);
         let meaning =
             if self.is_same() { Cell::new("same", Tone::Good) } else { Cell::new("changed", Tone::Bad) };
         let next = self.next.first();

@@ -2,8 +2,8 @@
 
 use belfry_timing::crontab::{Cron, Crontab, CrontabEntry, Form, lacks_user};
 
-use super::super::dialect::{self, Source, vixie};
-use super::super::plan::Remarks;
+use crate::dialect::{self, Source, vixie};
+use crate::plan::Remarks;
 
 /// Advice on a line that two programs read differently.
 const SAY_WHICH: &str = "--cron debian or --cron cronie selects the cron";
@@ -43,7 +43,7 @@ pub(super) fn source(
 /// The first piece of a line that /bin/sh knows only where it is bash.
 pub(super) fn needs_bash(entry: &CrontabEntry) -> Option<&'static str> {
     let is_for_sh = entry.environment.get("SHELL").is_none_or(|shell| shell == "/bin/sh");
-    super::super::shell::needs_bash(&entry.command).filter(|_| is_for_sh)
+    crate::shell::needs_bash(&entry.command).filter(|_| is_for_sh)
 }
 
 /// Remarks on a command that depends on its shell or on its owner.

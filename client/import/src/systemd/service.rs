@@ -2,8 +2,8 @@
 
 use belfry_sdk::pb;
 
-use super::super::plan::Remarks;
 use super::units::Settings;
+use crate::plan::Remarks;
 
 /// A unit, as its specifiers such as `%i` see it.
 pub(super) struct Unit<'a> {

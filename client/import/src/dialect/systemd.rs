@@ -7,26 +7,26 @@ use jiff::Timestamp;
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::{AmbiguousOffset, TimeZone};
 
-pub(in super::super) type Values = BTreeSet<i16>;
+pub(crate) type Values = BTreeSet<i16>;
 
 const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
 /// A value of `OnCalendar=`. All of its parts must match, and `None` matches every value.
 #[derive(Clone, Debug, Default)]
-pub(in super::super) struct Event {
+pub(crate) struct Event {
     /// Monday is 0.
-    pub(in super::super) weekdays: Option<Values>,
-    pub(in super::super) years: Option<Values>,
-    pub(in super::super) months: Option<Values>,
+    pub(crate) weekdays: Option<Values>,
+    pub(crate) years: Option<Values>,
+    pub(crate) months: Option<Values>,
     /// The last day of the month is -1.
-    pub(in super::super) days: Option<Values>,
+    pub(crate) days: Option<Values>,
     /// Hours, minutes and seconds.
-    pub(in super::super) clock: [Values; 3],
-    pub(in super::super) zone: Option<String>,
+    pub(crate) clock: [Values; 3],
+    pub(crate) zone: Option<String>,
 }
 
 impl Event {
-    pub(in super::super) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         if let Some(at) = text.strip_prefix('@').and_then(|at| Timestamp::from_second(at.parse().ok()?).ok())
         {
             return Self::parse(&at.strftime("%F %T UTC").to_string());
@@ -80,7 +80,7 @@ impl Event {
     }
 
     /// The times of a day, in their order.
-    pub(in super::super) fn times(&self) -> impl Iterator<Item = Time> {
+    pub(crate) fn times(&self) -> impl Iterator<Item = Time> {
         let [hours, minutes, seconds] = self.clock.each_ref().map(|set| set.iter().map(|value| *value as i8));
         let minutes = hours.flat_map(move |hour| minutes.clone().map(move |minute| (hour, minute)));
         minutes.flat_map(move |(hour, minute)| {
@@ -157,7 +157,7 @@ fn values(list: &str, (min, max): (i16, i16), is_from_end: bool) -> Option<Optio
 }
 
 /// Reads a time span, such as `90`, `1h 30min` or `1.5d`.
-pub(in super::super) fn span(text: &str) -> Option<Duration> {
+pub(crate) fn span(text: &str) -> Option<Duration> {
     let (mut rest, mut seconds) = (text, 0.0);
     while !rest.is_empty() {
         let (number, after) =

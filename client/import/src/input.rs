@@ -2,15 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::exit::Failure;
+use crate::ImportError;
 
 /// The text of a file, or of stdin for `-`.
-pub(super) fn read(file: &str) -> Result<String, Failure> {
-    belfry_files::read(Path::new(file)).map_err(|error| Failure::usage(error.to_string()))
+pub(super) fn read(file: &str) -> Result<String, ImportError> {
+    belfry_files::read(Path::new(file)).map_err(|error| ImportError::usage(error.to_string()))
 }
 
 /// The files of a folder in order of their names, or `None` if the path is no folder.
-pub(super) fn files_of(folder: &str) -> Result<Option<Vec<PathBuf>>, Failure> {
+pub(super) fn files_of(folder: &str) -> Result<Option<Vec<PathBuf>>, ImportError> {
     let path = Path::new(folder);
     if folder == "-" || !path.is_dir() {
         return Ok(None);
@@ -19,10 +19,10 @@ pub(super) fn files_of(folder: &str) -> Result<Option<Vec<PathBuf>>, Failure> {
 }
 
 /// Everything in a folder, in order of the names.
-pub(super) fn entries_of(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
+pub(super) fn entries_of(folder: &Path) -> Result<Vec<PathBuf>, ImportError> {
     let entries = folder.read_dir().and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
     let mut entries: Vec<PathBuf> =
-        entries.map_err(|error| Failure::usage(format!("cannot read {}: {error}", folder.display())))?;
+        entries.map_err(|error| ImportError::usage(format!("cannot read {}: {error}", folder.display())))?;
     entries.sort_unstable();
     Ok(entries)
 }

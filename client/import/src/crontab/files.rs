@@ -9,10 +9,10 @@ use std::path::Path;
 use belfry_files::Shape;
 use belfry_timing::crontab::{self, Cron, Crontab, CrontabEntry, Form, Shown};
 
-use super::super::plan::{Change, Rejected, Remarks};
-use super::super::{Found, input};
-use super::{CrontabArgs, encoding, meaning};
-use crate::exit::Failure;
+use super::{CrontabArgs, encoding, semantics};
+use crate::ImportError;
+use crate::plan::{Change, Rejected, Remarks};
+use crate::{Found, input};
 
 /// A crontab with facts about its file.
 pub(super) struct CrontabFile {
@@ -40,7 +40,7 @@ impl CrontabFile {
     pub(super) fn change(&self, crontab: &Crontab, cron: Option<Cron>, has_owner: bool) -> Option<Change> {
         let meaning = if self.is_original {
             let line =
-                self.place(meaning::bad_line(crontab, self.form).filter(|_| cron != Some(Cron::Cronie))?);
+                self.place(semantics::bad_line(crontab, self.form).filter(|_| cron != Some(Cron::Cronie))?);
             format!(
                 "the cron of Debian and Ubuntu cannot read {line}, and so ignores the whole file; cronie runs the other lines"
             )
@@ -90,10 +90,10 @@ pub(super) fn read(
     args: &CrontabArgs,
     cron: Option<Cron>,
     found: &mut Found,
-) -> Result<Vec<CrontabFile>, Failure> {
+) -> Result<Vec<CrontabFile>, ImportError> {
     let path = args.file.as_str();
     if args.per_user && path == "-" {
-        return Err(Failure::usage("--per-user needs files that are named after their users, not stdin"));
+        return Err(ImportError::usage("--per-user needs files that are named after their users, not stdin"));
     }
     let known = match (args.system, args.per_user) {
         (true, _) => Some(Kind::System),
@@ -103,17 +103,17 @@ pub(super) fn read(
     let mut shape = Shape::default();
     let Some(paths) = input::files_of(path)? else {
         let place = Path::new(path);
-        let text = text_of(place, &mut shape).map_err(Failure::usage)?;
+        let text = text_of(place, &mut shape).map_err(ImportError::usage)?;
         let kind = known.or_else(|| kind_of_file(place));
         if kind.is_none() && may_be_per_user(place) {
             let name = place.file_name().unwrap_or_default().to_string_lossy();
-            return Err(Failure::usage(format!(
+            return Err(ImportError::usage(format!(
                 "{path}: whose crontab is this? --per-user reads it as that of the user {name}; if {name} is not a user, give it on stdin: `belfry import crontab - < {}`",
                 belfry_schedule::text::quoted(&place.to_string_lossy())
             )));
         }
         let kind = kind.unwrap_or(Kind::OneUser);
-        refusal(&text, kind).map_or(Ok(()), |why| Err(Failure::usage(format!("{path}: {why}"))))?;
+        refusal(&text, kind).map_or(Ok(()), |why| Err(ImportError::usage(format!("{path}: {why}"))))?;
         return Ok(vec![file(None, place, text, kind)]);
     };
     let texts: Vec<_> = paths.into_iter().map(|path| (text_of(&path, &mut shape), path)).collect();
@@ -122,7 +122,7 @@ pub(super) fn read(
     let kind =
         known.or_else(|| kind_of_folder(Path::new(path))).or_else(|| shows_users().then_some(Kind::System));
     let Some(kind) = kind else {
-        return Err(Failure::usage(format!(
+        return Err(ImportError::usage(format!(
             "{path}: whose crontabs are these? --system reads them as those of /etc/cron.d, --per-user as those of /var/spool/cron, one file per user; import others one by one"
         )));
     };

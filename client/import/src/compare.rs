@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::dialect::{self, Source};
-use crate::output::view::Instant;
+use super::plan::Instant;
 
 /// Fires that are compared from now on.
 const FIRES_COMPARED: usize = 30;
@@ -31,7 +31,8 @@ const MOVED_MILLIS: i64 = 2 * 3_600_000;
 /// A difference at one instant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
-pub(super) enum Difference {
+#[allow(missing_docs, reason = "`there` is the source, and `here` is Belfry")]
+pub enum Difference {
     /// The source fires, and Belfry does not.
     Missing { there: Instant, reason: String },
     /// Belfry fires, and the source does not.
@@ -41,7 +42,8 @@ pub(super) enum Difference {
 }
 
 impl Difference {
-    pub(super) fn reason(&self) -> &str {
+    /// The cause, in words.
+    pub fn reason(&self) -> &str {
         match self {
             Difference::Missing { reason, .. }
             | Difference::Extra { reason, .. }
@@ -165,8 +167,8 @@ mod tests {
     use belfry_timing::crontab::Cron;
     use belfry_timing::{HashSeed, NeverFiring, TimeZone, parse_time};
 
-    use super::super::dialect::{robfig, vixie};
     use super::*;
+    use crate::dialect::{robfig, vixie};
 
     /// Compares the fires of an expression in robfig with those of an expression in Belfry.
     fn robfig_against(theirs: &str, ours: &str, zone: &str, now: &str) -> Vec<String> {

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::super::dialect::systemd::span;
-use super::super::input;
-use crate::exit::Failure;
+use crate::ImportError;
+use crate::dialect::systemd::span;
+use crate::input;
 
 /// The units of an input.
 #[derive(Default)]
@@ -19,7 +19,7 @@ pub(super) struct Units {
 
 impl Units {
     /// Adds a folder, a timer with the units beside it, or the output of `systemctl cat`.
-    pub(super) fn add(&mut self, given: &str) -> Result<(), Failure> {
+    pub(super) fn add(&mut self, given: &str) -> Result<(), ImportError> {
         let path = Path::new(given);
         if path.is_dir() {
             let names = self.add_folder(path)?;
@@ -35,7 +35,7 @@ impl Units {
     }
 
     /// Returns the names of the units in a folder, and of the instances that its links enable.
-    fn add_folder(&mut self, folder: &Path) -> Result<Vec<String>, Failure> {
+    fn add_folder(&mut self, folder: &Path) -> Result<Vec<String>, ImportError> {
         let mut names = Vec::new();
         for path in input::entries_of(folder)? {
             let files = match path.extension().and_then(|end| end.to_str()) {

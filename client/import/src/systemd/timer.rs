@@ -6,11 +6,10 @@ use belfry_sdk::pb;
 use belfry_timing::{CALENDAR_TIMES_MAX, Weekday, format_duration};
 use pb::rule::Rule as Kind;
 
-use super::super::dialect::systemd::{Event, Values};
-use super::super::dialect::{self, Source};
-use super::super::plan::{Remarks, Rule, When};
 use super::units::Settings;
-use crate::text;
+use crate::dialect::systemd::{Event, Values};
+use crate::dialect::{self, Source};
+use crate::plan::{Remarks, Rule, When};
 
 /// The longest spread that a node accepts.
 const SPREAD_MAX: Duration = Duration::from_secs(86_400);
@@ -124,7 +123,7 @@ fn interval(timer: &mut Settings, seed: u64, remarks: &mut Remarks) -> Result<(W
         let phase = Duration::from_secs(seed % every.as_secs().max(1));
         ("OnUnitActiveSec", every, Rule::Every { every, phase }, "in a phase that follows from the name")
     } else if let Some(delay) = shortest("Timer.OnUnitInactiveSec")? {
-        let rule = Kind::FixedDelay(pb::FixedDelay { delay: Some(text::proto_duration(delay)) });
+        let rule = Kind::FixedDelay(pb::FixedDelay { delay: Some(belfry_schedule::duration(delay)) });
         (
             "OnUnitInactiveSec",
             delay,

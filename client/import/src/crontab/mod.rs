@@ -2,7 +2,7 @@
 
 mod encoding;
 mod files;
-mod meaning;
+mod semantics;
 
 use belfry_sdk::pb;
 use belfry_timing::crontab::{self, CrontabEntry};
@@ -12,20 +12,20 @@ use self::files::CrontabFile;
 use super::identity::{self, Identity};
 use super::mailto::{self, Mailtos};
 use super::plan::{Draft, Rejected, Remarks, Rule, When};
-use super::{Found, ImportArgs, Origin, carry_out, shell, zone};
-use crate::commands::Context;
-use crate::exit::Failure;
-use crate::text;
+use super::{Found, ImportArgs, Origin, shell, zone};
+use crate::ImportError;
 
-const ORIGIN: Origin = Origin {
+/// The origin of imported crontabs.
+pub const ORIGIN: Origin = Origin {
     name: "crontab",
     nothing: "the input has no crontab entries",
     has_names: false,
     paths: &["timing", "target", "description", "policies.attempt_timeout"],
 };
 
+/// The options of [`read`].
 #[derive(Debug, Args)]
-pub(crate) struct CrontabArgs {
+pub struct CrontabArgs {
     /// The crontab, as `crontab -l` prints it; `-` for stdin; a file or the folder of /etc/cron.d or of
     /// /var/spool/cron.
     file: String,
@@ -45,8 +45,9 @@ pub(crate) struct CrontabArgs {
     /// Owner of the crontab, if neither its path nor its lines name one.
     #[arg(long, value_name = "USER", conflicts_with_all = ["system", "per_user"])]
     user: Option<String>,
+    /// The options of every import.
     #[command(flatten)]
-    import: ImportArgs,
+    pub import: ImportArgs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -66,11 +67,12 @@ impl From<Cron> for crontab::Cron {
     }
 }
 
-pub(super) fn run(context: &Context, args: &CrontabArgs) -> Result<(), Failure> {
+/// Reads the crontabs that the options name.
+pub fn read(namespace: &str, args: &CrontabArgs) -> Result<Found, ImportError> {
     let assumed = zone(args.tz.as_deref())?;
     let reader = Reader {
         args,
-        namespace: &context.global.namespace,
+        namespace,
         cron: args.cron.map(Into::into),
         zone: assumed.as_ref().map(belfry_timing::TimeZone::name),
     };
@@ -83,7 +85,7 @@ pub(super) fn run(context: &Context, args: &CrontabArgs) -> Result<(), Failure> 
             "all: cron sets no time limit and lets runs overlap; here an attempt is killed after {limit} (--attempt-timeout) and one run waits for the other"
         ));
     }
-    carry_out(context, &ORIGIN, &args.import, found)
+    Ok(found)
 }
 
 struct Reader<'a> {
@@ -154,13 +156,13 @@ impl Reader<'_> {
         let named = |name: &str| self.args.import.name(self.namespace, name);
         let name = named(name)?;
         let mut remarks = Remarks { notes: entry.notes.clone(), ..Remarks::default() };
-        let source = meaning::source(entry, self.cron, self.zone, &mut remarks);
+        let source = semantics::source(entry, self.cron, self.zone, &mut remarks);
         file.remark_on_its_end(entry, self.cron, &mut remarks);
         shell::remark_on_templates(
             std::iter::once(&entry.command).chain(entry.environment.values()),
             &mut remarks,
         );
-        meaning::remark_on_the_command(entry, self.cron, &mut remarks);
+        semantics::remark_on_the_command(entry, self.cron, &mut remarks);
         let mut schedule = self.schedule(entry);
         let identity = Identity::of(&schedule, &self.args.import.prefix, named(&entry.own_name())?);
         schedule.labels.insert(identity::LABEL.to_owned(), identity.key.clone());
@@ -187,7 +189,7 @@ impl Reader<'_> {
     }
 
     fn schedule(&self, entry: &CrontabEntry) -> pb::Schedule {
-        let timeout = text::proto_duration(self.args.import.attempt_timeout);
+        let timeout = belfry_schedule::duration(self.args.import.attempt_timeout);
         pb::Schedule {
             description: entry.comment.clone().unwrap_or_default(),
             target: Some(pb::Target { target: Some(pb::target::Target::Command(command(entry, self.cron))) }),
@@ -211,7 +213,7 @@ fn command(entry: &CrontabEntry, cron: Option<crontab::Cron>) -> pb::CommandTarg
         ..Default::default()
     };
     match entry.environment.get("SHELL").map(String::as_str) {
-        _ if cron == Some(crontab::Cron::Cronie) && meaning::needs_bash(entry).is_some() => {
+        _ if cron == Some(crontab::Cron::Cronie) && semantics::needs_bash(entry).is_some() => {
             command.argv = ["/bin/bash", "--posix", "-c", &entry.command].map(str::to_owned).into();
         }
         None | Some("/bin/sh") => command.shell.clone_from(&entry.command),

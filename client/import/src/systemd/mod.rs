@@ -16,12 +16,11 @@ use clap::Args;
 use self::service::Unit;
 use self::units::{Settings, Units};
 use super::plan::{Draft, Rejected, Remarks};
-use super::{Found, ImportArgs, Origin, apply, carry_out, shell, unlimited, zone};
-use crate::commands::Context;
-use crate::exit::Failure;
-use crate::text;
+use super::{Found, ImportArgs, Origin, apply, shell, unlimited, zone};
+use crate::ImportError;
 
-const ORIGIN: Origin = Origin {
+/// The origin of imported timers.
+pub const ORIGIN: Origin = Origin {
     name: "systemd",
     nothing: "the input has no timer: give files NAME.timer, their folder, or what `systemctl cat NAME.timer NAME.service` prints",
     has_names: true,
@@ -38,8 +37,9 @@ const ORIGIN: Origin = Origin {
 /// The longest attempt that a node accepts.
 const LONGEST: Duration = Duration::from_secs(30 * 86_400);
 
+/// The options of [`read`].
 #[derive(Debug, Args)]
-pub(crate) struct SystemdArgs {
+pub struct SystemdArgs {
     /// Timers, folders of units, or the output of `systemctl cat`; `-` for stdin. The units and drop-ins beside a timer are
     /// read, too.
     #[arg(required = true, value_name = "PATH")]
@@ -53,17 +53,18 @@ pub(crate) struct SystemdArgs {
     /// The units are this user's own, as with `systemctl --user`.
     #[arg(long, value_name = "USER")]
     user: Option<String>,
+    /// The options of every import.
     #[command(flatten)]
-    import: ImportArgs,
+    pub import: ImportArgs,
 }
 
-pub(super) fn run(context: &Context, args: &SystemdArgs) -> Result<(), Failure> {
+/// Reads the timers that the options name.
+pub fn read(namespace: &str, args: &SystemdArgs) -> Result<Found, ImportError> {
     let assumed = zone(args.tz.as_deref())?;
     let mut units = Units::default();
     args.paths.iter().try_for_each(|path| units.add(path))?;
-    let reader =
-        Reader { args, namespace: &context.global.namespace, zone: assumed.as_ref().map(TimeZone::name) };
-    carry_out(context, &ORIGIN, &args.import, reader.read(units))
+    let reader = Reader { args, namespace, zone: assumed.as_ref().map(TimeZone::name) };
+    Ok(reader.read(units))
 }
 
 struct Reader<'a> {
@@ -140,14 +141,14 @@ impl Reader<'_> {
         }
         let misfire = if catches_up { pb::MisfirePolicy::Coalesce } else { pb::MisfirePolicy::Skip };
         let policies = pb::Policies {
-            attempt_timeout: Some(text::proto_duration(self.timeout(
+            attempt_timeout: Some(belfry_schedule::duration(self.timeout(
                 &mut service,
                 &kind,
                 programs,
                 &mut remarks,
             )?)),
             misfire_policy: misfire.into(),
-            misfire_window: defaults::misfire_window(misfire).map(text::proto_duration),
+            misfire_window: defaults::misfire_window(misfire).map(belfry_schedule::duration),
             ..Default::default()
         };
         let description =

@@ -6,11 +6,10 @@ use belfry_kube::objects::BACKOFF_LIMIT_DEFAULT;
 use belfry_sdk::pb;
 use serde_json::{Map, Value, json};
 
-use super::super::document::Node;
-use super::super::plan::Remarks;
-use super::check::{self, missing};
+use super::validate::{self, missing};
 use super::variables::Variables;
-use crate::text;
+use crate::document::Node;
+use crate::plan::Remarks;
 
 /// The longest attempt and start deadline that a node accepts: 30 days.
 pub(super) const LONGEST_SECONDS: u64 = 30 * 86_400;
@@ -38,9 +37,9 @@ impl<'a> Template<'a> {
         if containers.is_empty() {
             return Err(missing(&pod, "containers"));
         }
-        check::metadata(&template)?;
-        check::metadata(&pod_template)?;
-        check::pod(&pod, remarks)?;
+        validate::metadata(&template)?;
+        validate::metadata(&pod_template)?;
+        validate::pod(&pod, remarks)?;
         Ok(Self { template, job, pod, containers })
     }
 
@@ -193,7 +192,7 @@ impl<'a> Template<'a> {
     ) -> Result<(), String> {
         let limit = match self.job.whole("activeDeadlineSeconds")? {
             None => {
-                remarks.note(super::super::unlimited(unset));
+                remarks.note(crate::unlimited(unset));
                 unset
             }
             Some(seconds) if seconds > LONGEST_SECONDS => {
@@ -207,7 +206,7 @@ impl<'a> Template<'a> {
                 Duration::from_secs(seconds.max(1))
             }
         };
-        policies.attempt_timeout = Some(text::proto_duration(limit));
+        policies.attempt_timeout = Some(belfry_schedule::duration(limit));
         Ok(())
     }
 
@@ -223,8 +222,8 @@ impl<'a> Template<'a> {
         remarks.note("backoffLimit n starts the pod up to n times again after a failure; here the run has n+1 attempts with the same pauses between them");
         Ok(Some(pb::Retry {
             max_attempts: u32::try_from(attempts.min(ATTEMPTS_MAX)).unwrap_or(u32::MAX),
-            initial_backoff: Some(text::proto_duration(BACKOFF_FIRST)),
-            max_backoff: Some(text::proto_duration(BACKOFF_LONGEST)),
+            initial_backoff: Some(belfry_schedule::duration(BACKOFF_FIRST)),
+            max_backoff: Some(belfry_schedule::duration(BACKOFF_LONGEST)),
             non_retryable_codes: Vec::new(),
         }))
     }

@@ -6,17 +6,16 @@ use std::time::Duration;
 use belfry_sdk::pb;
 use serde_json::Value;
 
-use super::super::document::Node;
-use super::super::plan::{Remarks, Rule};
 use super::template::LONGEST_SECONDS;
 use super::{description, overlap, start_deadline, when};
-use crate::text;
+use crate::document::Node;
+use crate::plan::{Remarks, Rule};
 
 /// Time after a Job's own deadline at which its attempt times out. Kubernetes ends the Job first, and keeps it.
 const DEADLINE_MARGIN_SECONDS: u64 = 120;
 
 /// The schedule of a CronJob without name, target and pool, and remarks on meanings that change.
-pub(crate) fn translate(cron_job: &Value) -> Result<(pb::Schedule, Vec<String>), String> {
+pub fn translate(cron_job: &Value) -> Result<(pb::Schedule, Vec<String>), String> {
     let node = Node::root(cron_job);
     let (metadata, spec) =
         node.get("metadata").zip(node.get("spec")).ok_or("it has no metadata or no spec")?;
@@ -34,7 +33,7 @@ pub(crate) fn translate(cron_job: &Value) -> Result<(pb::Schedule, Vec<String>),
     let timeout = Duration::from_secs(deadline.saturating_add(DEADLINE_MARGIN_SECONDS).min(LONGEST_SECONDS));
     let mut policies = pb::Policies {
         start_deadline: start_deadline(&spec, &mut remarks)?,
-        attempt_timeout: Some(text::proto_duration(timeout)),
+        attempt_timeout: Some(belfry_schedule::duration(timeout)),
         ..Default::default()
     };
     overlap(&spec, &mut policies, &mut remarks)?;

@@ -1,11 +1,12 @@
 //! `belfry import dkron`: reads jobs of Dkron as drafts, as `/v1/jobs` of its API prints them.
 
+mod syntax;
 mod target;
-mod words;
 
 use std::collections::BTreeMap;
 
 use belfry_files::{Shape, Syntax};
+use belfry_schedule::names;
 use belfry_sdk::pb;
 use belfry_timing::TimeZone;
 use clap::Args;
@@ -16,12 +17,11 @@ use super::dialect::robfig::Seconds;
 use super::document::Node;
 use super::go_schedule::{GoSchedule, Zone, split_zone};
 use super::plan::{Draft, Rejected, Remarks, Rule, When};
-use super::{Found, ImportArgs, Origin, carry_out, input, zone};
-use crate::commands::Context;
-use crate::exit::Failure;
-use crate::text;
+use super::{Found, ImportArgs, Origin, input, zone};
+use crate::ImportError;
 
-const ORIGIN: Origin = Origin {
+/// The origin of imported jobs.
+pub const ORIGIN: Origin = Origin {
     name: "dkron",
     nothing: "the input has no job: /v1/jobs of Dkron's API prints them",
     has_names: true,
@@ -49,8 +49,9 @@ const PARENTS_MAX: usize = 100;
 /// Delay before a retry. Dkron tries again at once; a second is close enough.
 const BACKOFF: std::time::Duration = std::time::Duration::from_secs(1);
 
+/// The options of [`read`].
 #[derive(Debug, Args)]
-pub(crate) struct DkronArgs {
+pub struct DkronArgs {
     /// Jobs in JSON, as /v1/jobs of Dkron's API prints them, or a single one; `-` for stdin.
     file: String,
     /// Handler of yours for executors other than shell and http: `handler=NAME`. Its payload is the
@@ -60,8 +61,9 @@ pub(crate) struct DkronArgs {
     /// Zone of jobs without timezone: that of the Dkron servers.
     #[arg(long, visible_alias = "tz", value_name = "ZONE")]
     assume_tz: Option<String>,
+    /// The options of every import.
     #[command(flatten)]
-    import: ImportArgs,
+    pub import: ImportArgs,
 }
 
 fn handler(text: &str) -> Result<String, String> {
@@ -69,17 +71,14 @@ fn handler(text: &str) -> Result<String, String> {
     name.map(str::to_owned).ok_or_else(|| "write handler=NAME".to_owned())
 }
 
-pub(super) fn run(context: &Context, args: &DkronArgs) -> Result<(), Failure> {
+/// Reads the jobs that the options name.
+pub fn read(namespace: &str, args: &DkronArgs) -> Result<Found, ImportError> {
     let assumed = zone(args.assume_tz.as_deref())?;
-    let reader = Reader {
-        args,
-        namespace: &context.global.namespace,
-        assumed: assumed.as_ref().map(TimeZone::name),
-        now: args.import.now()?,
-    };
+    let reader =
+        Reader { args, namespace, assumed: assumed.as_ref().map(TimeZone::name), now: args.import.now()? };
     let text = input::read(&args.file)?;
-    let jobs = parse(&text).map_err(|error| Failure::usage(format!("{}: {error}", args.file)))?;
-    carry_out(context, &ORIGIN, &args.import, reader.read(&jobs))
+    let jobs = parse(&text).map_err(|error| ImportError::usage(format!("{}: {error}", args.file)))?;
+    Ok(reader.read(&jobs))
 }
 
 /// Reads jobs and lists of jobs that follow one another.
@@ -176,7 +175,7 @@ impl Reader<'_> {
         }
         // Dkron ignores the schedule of a dependent job.
         let (expression, when) = if let Some(parent) = parent {
-            let schedule = text::short_name(&parent.name).to_owned();
+            let schedule = names::last(&parent.name).to_owned();
             remarks.note(format!("a plain trigger of {schedule} does not start it"));
             if follows_fan_out {
                 remarks.change(
@@ -212,7 +211,7 @@ impl Reader<'_> {
         let pause = job.flag("disabled")?.then(|| "disabled in Dkron".to_owned());
         remarks.not_carried.extend(job.besides(&KNOWN));
         let mut policies = pb::Policies {
-            attempt_timeout: Some(text::proto_duration(attempt_timeout)),
+            attempt_timeout: Some(belfry_schedule::duration(attempt_timeout)),
             ..Default::default()
         };
         overlap(job, &mut policies, &mut remarks)?;
@@ -267,7 +266,7 @@ impl Reader<'_> {
         let named = in_text.or(given.filter(|_| !is_word));
         let zone = named.or(self.assumed).map_or(Zone::Machine, Zone::Known);
         let unknown = "without timezone, Dkron uses its servers' zone: assuming UTC; set it with --assume-tz";
-        let resolved = words::resolved(rest, name);
+        let resolved = syntax::resolved(rest, name);
         if resolved != rest {
             remarks.note(format!("`~` stands for the same value as in Dkron: `{rest}` is `{resolved}`"));
         }
@@ -359,8 +358,8 @@ fn retry(job: &Node<'_>, is_fan_out: bool, remarks: &mut Remarks) -> Result<Opti
     ));
     Ok(Some(pb::Retry {
         max_attempts: u32::try_from(attempts.min(ATTEMPTS_MAX)).unwrap_or(u32::MAX),
-        initial_backoff: Some(text::proto_duration(BACKOFF)),
-        max_backoff: Some(text::proto_duration(BACKOFF)),
+        initial_backoff: Some(belfry_schedule::duration(BACKOFF)),
+        max_backoff: Some(belfry_schedule::duration(BACKOFF)),
         non_retryable_codes: Vec::new(),
     }))
 }
@@ -453,7 +452,7 @@ mod tests {
 
     use super::*;
 
-    const JOBS: &str = include_str!("../../../../tests/data/import/dkron.json");
+    const JOBS: &str = include_str!("../../../cli/tests/data/import/dkron.json");
     /// 2026-11-25.
     const NOW: i64 = 1_795_564_800_000;
 
@@ -560,7 +559,7 @@ mod tests {
                 assert!(found.rejected[1].reason.starts_with(expected), "{:?}", found.rejected);
                 continue;
             };
-            let plan = super::super::plan::Plan::of(draft, "dkron", NOW, &mut Default::default()).unwrap();
+            let plan = crate::plan::Plan::of(draft, "dkron", NOW, &mut Default::default()).unwrap();
             let fields = plan
                 .remarks
                 .changes
@@ -609,7 +608,7 @@ mod tests {
             let found = read(&job.to_string(), &[]).unwrap();
             prop_assert_eq!(found.drafts.len() + found.rejected.len(), 1);
             for draft in found.drafts {
-                let _ = super::super::plan::Plan::of(draft, "dkron", NOW, &mut Default::default());
+                let _ = crate::plan::Plan::of(draft, "dkron", NOW, &mut Default::default());
             }
         }
     }

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belfry_schedule::{MAIL_ADDRESSES_MAX, is_mail_address};
+use belfry_schedule::{MAIL_ADDRESSES_MAX, is_mail_address, names};
 use belfry_sdk::pb::channel::{EveryRun, Mail, Receiver};
 use belfry_sdk::{Client, ClientError, pb};
 use belfry_timing::crontab::CrontabEntry;
@@ -14,33 +14,37 @@ use serde::Serialize;
 
 use super::apply::{Outcome, hash};
 use super::plan::{Plan, Remarks};
-use crate::exit::Failure;
-use crate::output::{prose, warning};
-use crate::{names, text};
+use crate::ImportError;
 
 /// The label by which a channel selects its schedules. Its value is the name of the channel.
 pub(super) const LABEL: &str = "imported-mailto";
 
 /// A planned channel.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Mailto {
-    name: String,
-    to: Vec<String>,
+pub struct Mailto {
+    /// The resource name.
+    pub name: String,
+    /// The addresses.
+    pub to: Vec<String>,
     /// The result of `--apply`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    result: Option<Fate>,
+    pub result: Option<Fate>,
     /// The reason why the cluster refuses it.
     #[serde(skip_serializing_if = "String::is_empty")]
-    reason: String,
+    pub reason: String,
     #[serde(skip)]
     runs: EveryRun,
 }
 
+/// The result for a planned channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-enum Fate {
+pub enum Fate {
+    /// It is new.
     Created,
+    /// It was left as it is.
     Exists,
+    /// The cluster does not take it.
     Refused,
     /// None of its schedules was imported.
     LeftOut,
@@ -88,16 +92,21 @@ pub(super) fn used(mut all: Mailtos, plans: &[Plan]) -> Vec<Mailto> {
 }
 
 /// Creates the channels of the schedules that are imported, and notes the results (MAILTO-2).
-pub(super) async fn apply(client: &Client, mailtos: &mut [Mailto], plans: &[Plan]) -> Result<(), Failure> {
+pub(super) async fn apply(
+    client: &Client,
+    mailtos: &mut [Mailto],
+    plans: &[Plan],
+) -> Result<(), ImportError> {
     let imported = plans
         .iter()
         .filter(|it| matches!(it.result, Some(Outcome::Created | Outcome::Updated | Outcome::Unchanged)));
     let needed: BTreeSet<&str> =
         imported.filter_map(|plan| Some(plan.definition.labels.get(LABEL)?.as_str())).collect();
     for mailto in mailtos {
-        let is_needed = needed.contains(text::short_name(&mailto.name));
+        let is_needed = needed.contains(names::last(&mailto.name));
         let result = if is_needed { mailto.create(client).await } else { Ok(Fate::LeftOut) };
-        mailto.reason = match &result {
+        let fate = *result.as_ref().unwrap_or(&Fate::Refused);
+        mailto.reason = match result {
             Ok(_) => String::new(),
             Err(error) if error.is_unknown_call() => {
                 "the nodes are older than this command, and have no channels".to_owned()
@@ -107,9 +116,9 @@ pub(super) async fn apply(client: &Client, mailtos: &mut [Mailto], plans: &[Plan
                 | ClientError::FailedPrecondition(why)
                 | ClientError::PermissionDenied(why),
             ) => why.to_string(),
-            Err(error) => return Err(Failure::from(error).about(&mailto.name)),
+            Err(error) => return Err(ImportError::Call(mailto.name.clone(), error.into())),
         };
-        mailto.result = Some(result.unwrap_or(Fate::Refused));
+        mailto.result = Some(fate);
     }
     Ok(())
 }
@@ -135,28 +144,9 @@ impl Mailto {
             name: self.name.clone(),
             description: "imported from the MAILTO of a crontab".to_owned(),
             receiver: Some(Receiver::Mail(Mail { to: self.to.clone() })),
-            selector: format!("{LABEL}={}", text::short_name(&self.name)),
+            selector: format!("{LABEL}={}", names::last(&self.name)),
             every_run: vec![self.runs.into()],
             ..Default::default()
-        }
-    }
-
-    /// Writes its line of the report.
-    pub(super) fn report(&self) {
-        let subject = format!("channel {} for {}", names::shown(&self.name), self.to.join(", "));
-        match self.result {
-            None => prose(&format!(
-                "{subject}: would be created, if the nodes have a mail server (`[mail]` in their configuration)"
-            )),
-            Some(Fate::Created) => prose(&format!("{subject}: created")),
-            Some(Fate::Exists) => prose(&format!("{subject}: exists, and was left as it is")),
-            Some(Fate::LeftOut) => prose(&format!("{subject}: left out, like its schedules")),
-            Some(Fate::Refused) => {
-                warning(&format!(
-                    "{subject}: refused, so no mail is sent: {}; fix that, and import again",
-                    self.reason
-                ));
-            }
         }
     }
 }

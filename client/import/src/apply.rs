@@ -8,19 +8,15 @@
 
 use std::collections::BTreeSet;
 
-use belfry_schedule::after;
+use belfry_apply::{in_calls, write};
+use belfry_schedule::{after, names, text};
 use belfry_sdk::{Client, ClientError, pb};
 use prost::Message as _;
 use serde::Serialize;
 
 use super::plan::Plan;
 use super::{ImportArgs, Origin, mailto};
-use crate::commands::apply::{in_calls, write};
-use crate::commands::common::local_user;
-use crate::commands::{Context, converse};
-use crate::exit::{Exit, Failure};
-use crate::output::{Cell, Tone, prose};
-use crate::text;
+use crate::ImportError;
 
 /// The label by which imported schedules are found again: `belfry schedule list -l imported-from=crontab`.
 pub(super) const ORIGIN_LABEL: &str = "imported-from";
@@ -33,7 +29,7 @@ const ATTEMPT_TIMEOUT_SECONDS: i64 = 3600;
 /// The result for a planned schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Outcome {
+pub enum Outcome {
     /// The schedule is new, and paused.
     Created,
     /// The schedule exists as planned.
@@ -55,60 +51,39 @@ pub(super) enum Outcome {
     Failed,
 }
 
-impl Outcome {
-    pub(super) fn cell(self) -> Cell {
-        match self {
-            Outcome::Created => Cell::new("created, paused", Tone::Good),
-            Outcome::Unchanged => Cell::new("unchanged", Tone::Faint),
-            Outcome::Updated => Cell::new("updated", Tone::Good),
-            Outcome::SourceChanged => Cell::new("source changed", Tone::Bad),
-            Outcome::ChangedHere => Cell::new("changed here", Tone::Bad),
-            Outcome::NameTaken => Cell::new("name taken", Tone::Bad),
-            Outcome::LeftOut => Cell::new("left out", Tone::Open),
-            Outcome::NotKept => Cell::new("not kept whole", Tone::Bad),
-            Outcome::Failed => Cell::new("failed", Tone::Bad),
-        }
-    }
-}
-
 /// Carries out the plans and notes the outcomes in them, up to the first call with a failure.
-pub(super) fn run(
-    context: &Context,
+pub(super) async fn run(
+    client: &Client,
     origin: &Origin,
     args: &ImportArgs,
+    actor: &str,
     plans: &mut [Plan],
-) -> Result<(), Failure> {
-    let result = converse(async {
-        let (client, actor) = (context.client()?, local_user());
-        let (mut done, total) = (0, plans.len());
-        let mut absent = BTreeSet::<String>::new();
-        for round in after::in_rounds(plans.iter_mut().collect(), |plan| Some(&*plan.definition)) {
-            let (held, free): (Vec<_>, Vec<_>) = round
-                .into_iter()
-                .partition(|plan| after::named(&plan.definition).any(|name| absent.contains(&name)));
-            for plan in held {
-                plan.remarks.change("parent_job", "the job that it runs after was not imported");
-                plan.result = Some(Outcome::LeftOut);
-                absent.insert(plan.name.clone());
-            }
-            for mut call in in_calls(free, |plan| plan.definition.encoded_len()) {
-                Box::pin(import(&client, origin, args, &actor, &mut call)).await?;
-                let is_absent =
-                    |plan: &&&mut Plan| matches!(plan.result, Some(Outcome::LeftOut | Outcome::NameTaken));
-                absent.extend(call.iter().filter(is_absent).map(|plan| plan.name.clone()));
-                let before = done;
-                done += call.len();
-                if done < total && done / PROGRESS_EVERY > before / PROGRESS_EVERY {
-                    prose(&format!("{done} of {total} schedules are done"));
-                }
+    say: fn(&str),
+) -> Result<(), ImportError> {
+    let (mut done, total) = (0, plans.len());
+    let mut absent = BTreeSet::<String>::new();
+    for round in after::in_rounds(plans.iter_mut().collect(), |plan| Some(&*plan.definition)) {
+        let (held, free): (Vec<_>, Vec<_>) = round
+            .into_iter()
+            .partition(|plan| after::named(&plan.definition).any(|name| absent.contains(&name)));
+        for plan in held {
+            plan.remarks.change("parent_job", "the job that it runs after was not imported");
+            plan.result = Some(Outcome::LeftOut);
+            absent.insert(plan.name.clone());
+        }
+        for mut call in in_calls(free, |plan| plan.definition.encoded_len()) {
+            Box::pin(import(client, origin, args, actor, &mut call)).await?;
+            let is_absent =
+                |plan: &&&mut Plan| matches!(plan.result, Some(Outcome::LeftOut | Outcome::NameTaken));
+            absent.extend(call.iter().filter(is_absent).map(|plan| plan.name.clone()));
+            let before = done;
+            done += call.len();
+            if done < total && done / PROGRESS_EVERY > before / PROGRESS_EVERY {
+                say(&format!("{done} of {total} schedules are done"));
             }
         }
-        Ok(())
-    });
-    for plan in plans {
-        plan.result.get_or_insert(Outcome::Failed);
     }
-    result
+    Ok(())
 }
 
 async fn import(
@@ -117,16 +92,17 @@ async fn import(
     args: &ImportArgs,
     actor: &str,
     plans: &mut [&mut Plan],
-) -> Result<(), Failure> {
+) -> Result<(), ImportError> {
     let planned: Vec<pb::Schedule> = plans.iter().map(|plan| labelled(&plan.definition, origin)).collect();
     let names = planned.iter().map(|planned| planned.name.clone()).collect();
     let (mut creations, mut updates) = (Vec::new(), Vec::new());
-    for (index, existing) in client.batch_get_schedules(names).await?.into_iter().enumerate() {
+    let stored = client.batch_get_schedules(names).await.map_err(|error| ImportError::Batch(error.into()))?;
+    for (index, existing) in stored.into_iter().enumerate() {
         let (plan, planned) = (&mut *plans[index], &planned[index]);
         let existing = match existing {
             Ok(existing) => Some(existing),
             Err(ClientError::NotFound(_)) => None,
-            Err(error) => return Err(Failure::from(error).about(&plan.place)),
+            Err(error) => return Err(ImportError::Call(plan.place.clone(), error.into())),
         };
         plan.result = left_alone(plan, existing.as_ref().map(|it| state(planned, it, origin)), args);
         match existing {
@@ -145,17 +121,10 @@ async fn import(
     for (index, after) in write(client, creations, updates).await {
         let plan = &mut *plans[index];
         let outcome = if is_new.binary_search(&index).is_ok() { Outcome::Created } else { Outcome::Updated };
-        let kept = after.and_then(|after| {
-            after
-                .ok_or_else(|| Failure::new(Exit::Conflict, "it was changed during the import: import again"))
-        });
-        match kept {
-            Ok(kept) => plan.result = Some(if_kept(&planned[index], &kept, origin, outcome)),
-            Err(error) => {
-                // Exit code 2 says that nothing was changed, but other schedules may have been.
-                let exit = if error.exit() == Exit::Usage { Exit::Failed } else { error.exit() };
-                failure.get_or_insert(error.about(&plan.place).with_exit(exit));
-            }
+        match after {
+            Ok(Some(kept)) => plan.result = Some(if_kept(&planned[index], &kept, origin, outcome)),
+            Ok(None) => _ = failure.get_or_insert(ImportError::Conflict(plan.place.clone())),
+            Err(error) => _ = failure.get_or_insert(ImportError::Write(plan.place.clone(), error)),
         }
     }
     failure.map_or(Ok(()), Err)
@@ -217,8 +186,8 @@ pub(super) fn labelled(planned: &pb::Schedule, origin: &Origin) -> pb::Schedule 
 fn creation(planned: &pb::Schedule, reason: &str, actor: String) -> pb::CreateScheduleRequest {
     let pause = pb::Pause { reason: reason.to_owned(), actor, ..Default::default() };
     pb::CreateScheduleRequest {
-        parent: format!("namespaces/{}", text::namespace_of(&planned.name)),
-        schedule_id: text::short_name(&planned.name).to_owned(),
+        parent: format!("namespaces/{}", names::namespace_of(&planned.name)),
+        schedule_id: names::last(&planned.name).to_owned(),
         schedule: Some(pb::Schedule { name: String::new(), pause: Some(pause), ..planned.clone() }),
         ..Default::default()
     }

@@ -19,7 +19,7 @@ const TURNS_MAX: usize = 20_000;
 
 /// The presence of a field for seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in super::super) enum Seconds {
+pub(crate) enum Seconds {
     /// Five fields: Kubernetes.
     None,
     /// Six fields: Dkron.
@@ -27,7 +27,7 @@ pub(in super::super) enum Seconds {
 }
 
 #[derive(Clone, Debug)]
-pub(in super::super) struct Expression {
+pub(crate) struct Expression {
     fields: [Field; 6],
 }
 
@@ -44,7 +44,7 @@ const KINDS: [&Kind; 6] = [&SECOND, &MINUTE, &HOUR, &MONTH_DAY, &MONTH, &WEEK_DA
 
 impl Expression {
     /// Reads fields, not the words that begin with `@`.
-    pub(in super::super) fn parse(text: &str, seconds: Seconds) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str, seconds: Seconds) -> Result<Self, String> {
         let mut texts: Vec<&str> = text.split_whitespace().collect();
         let expected = match seconds {
             Seconds::None => 5,
@@ -63,7 +63,7 @@ impl Expression {
     }
 
     /// The expression in Belfry's grammar. Fields that mean the same there keep their text.
-    pub(in super::super) fn in_belfry(&self, seconds: Seconds) -> String {
+    pub(crate) fn in_belfry(&self, seconds: Seconds) -> String {
         let [_, _, _, month_day, _, week_day] = &self.fields;
         let are_restricted = !month_day.is_open && !week_day.is_open;
         let skipped = match seconds {
@@ -79,11 +79,7 @@ impl Expression {
     }
 
     /// The fires strictly after `after` in their order, in seconds.
-    pub(in super::super) fn fires<'a>(
-        &'a self,
-        after: i64,
-        zone: &'a TimeZone,
-    ) -> impl Iterator<Item = i64> + 'a {
+    pub(crate) fn fires<'a>(&'a self, after: i64, zone: &'a TimeZone) -> impl Iterator<Item = i64> + 'a {
         let mut search = Search { instant: after, span: Span::at(after, zone), zone, is_reset: false };
         std::iter::from_fn(move || {
             search.instant = search.instant.checked_add(1)?;

@@ -7,7 +7,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belfry_sdk::{Client, pb};
+use belfry_schedule::{names, text};
+use belfry_sdk::{Client, ClientError, pb};
 use belfry_timing::crontab;
 use pb::target::Target;
 use prost::Message as _;
@@ -15,12 +16,11 @@ use prost::Message as _;
 use super::apply::{FINGERPRINT_LABEL, ORIGIN_LABEL, fingerprint, hash, is_untouched};
 use super::plan::{Draft, PAUSE_REASON};
 use super::{ImportArgs, Origin};
-use crate::commands::common::schedules;
-use crate::exit::Failure;
-use crate::text;
 
 /// The label by which an entry finds its schedule, even if a user has changed the command.
 pub(super) const LABEL: &str = "imported-entry";
+/// Schedules per message of a list.
+const PAGE_SIZE: i32 = 500;
 
 /// The identity of an entry.
 pub(super) struct Identity {
@@ -48,7 +48,7 @@ fn key(schedule: &pb::Schedule, prefix: &str) -> String {
 
 /// Returns true if an import with this prefix made the schedule, by its name.
 fn has_prefix(schedule: &pb::Schedule, prefix: &str) -> bool {
-    let name = text::short_name(&schedule.name).strip_prefix(prefix);
+    let name = names::last(&schedule.name).strip_prefix(prefix);
     name.is_some_and(|name| name.starts_with(&crontab::program_name(command(schedule))))
 }
 
@@ -72,11 +72,13 @@ pub(super) async fn settle(
     origin: &Origin,
     args: &ImportArgs,
     drafts: &mut [Draft],
-) -> Result<(), Failure> {
+) -> Result<(), ClientError> {
     let mut existing = Vec::new();
-    let mut pages = schedules(client, namespace);
-    while let Some(page) = pages.next().await? {
-        let imported = page.into_iter();
+    let request =
+        pb::ListSchedulesRequest { parent: namespace.to_owned(), page_size: PAGE_SIZE, ..Default::default() };
+    let mut pages = client.stream_schedules(request);
+    while let Some(page) = pages.next().await.transpose()? {
+        let imported = page.schedules.into_iter();
         existing
             .extend(imported.filter(|schedule| {
                 schedule.labels.get(ORIGIN_LABEL).is_some_and(|from| from == origin.name)
@@ -139,7 +141,7 @@ impl<'a> Existing<'a> {
     }
 
     fn short_name(&self) -> &str {
-        text::short_name(&self.schedule.name)
+        names::last(&self.schedule.name)
     }
 
     fn runs(&self) -> String {
@@ -255,9 +257,9 @@ fn timing(schedule: &pb::Schedule) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::apply::labelled;
-    use super::super::plan::{Remarks, Rule, When};
     use super::*;
+    use crate::apply::labelled;
+    use crate::plan::{Remarks, Rule, When};
 
     const ORIGIN: Origin =
         Origin { name: "crontab", nothing: "", has_names: false, paths: &["timing", "target"] };
@@ -308,7 +310,7 @@ mod tests {
 
     fn assigned(mut drafts: Vec<Draft>, existing: &[pb::Schedule]) -> Vec<String> {
         assign(&mut drafts, existing, &ORIGIN, "");
-        drafts.iter().map(|draft| text::short_name(&draft.name).to_owned()).collect()
+        drafts.iter().map(|draft| names::last(&draft.name).to_owned()).collect()
     }
 
     /// IDENTITY-1

@@ -12,7 +12,7 @@ use jiff::{Timestamp, ToSpan as _};
 use super::field::{self, Grammar, HOUR, Kind, MINUTE, MONTH, MONTH_DAY, WEEK_DAY_TO_7};
 
 #[derive(Clone, Debug)]
-pub(in super::super) struct Expression {
+pub(crate) struct Expression {
     minutes: u64,
     hours: u64,
     month_days: u64,
@@ -24,7 +24,7 @@ pub(in super::super) struct Expression {
 
 impl Expression {
     /// Reads an expression by the grammar of a cron.
-    pub(in super::super) fn parse(text: &str, cron: Cron) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str, cron: Cron) -> Result<Self, String> {
         let grammar = match cron {
             Cron::Debian => Grammar::Debian,
             Cron::Cronie => Grammar::Cronie,
@@ -61,7 +61,7 @@ impl Expression {
 
     /// The expression of an entry with a zone of its own: cronie runs it whenever the local clock shows its
     /// times.
-    pub(in super::super) fn by_the_wall(self) -> Self {
+    pub(crate) fn by_the_wall(self) -> Self {
         Self { is_wildcard: true, ..self }
     }
 
@@ -70,12 +70,7 @@ impl Expression {
     }
 
     /// The fires in `(after, until]`, in seconds.
-    pub(in super::super) fn fires(
-        &self,
-        after: i64,
-        until: i64,
-        zone: &TimeZone,
-    ) -> impl Iterator<Item = i64> {
+    pub(crate) fn fires(&self, after: i64, until: i64, zone: &TimeZone) -> impl Iterator<Item = i64> {
         let wall =
             |seconds| Timestamp::from_second(seconds).ok().map(|instant| zone.to_datetime(instant).date());
         // A gap can move a fire to the next day, so the search begins a day early.

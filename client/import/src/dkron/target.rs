@@ -8,10 +8,10 @@ use base64::prelude::BASE64_STANDARD;
 use belfry_sdk::pb;
 use pb::target::Target;
 
-use super::super::dialect::go;
-use super::super::document::Node;
-use super::super::plan::Remarks;
-use super::words;
+use super::syntax;
+use crate::dialect::go;
+use crate::document::Node;
+use crate::plan::Remarks;
 
 /// Dkron's time limit of a request.
 const HTTP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -68,7 +68,7 @@ pub(super) fn attempt_timeout(
         }
         ("shell", Some(timeout)) => go::duration(timeout).map_err(field)?,
         (_, _) => {
-            remarks.note(super::super::unlimited(unset));
+            remarks.note(crate::unlimited(unset));
             unset
         }
     };
@@ -93,13 +93,13 @@ fn shell(config: &Config, remarks: &mut Remarks) -> Result<(Target, String), Str
     };
     if has_shell {
         target.shell = command.to_owned();
-        if let Some(piece) = super::super::shell::needs_bash(command) {
+        if let Some(piece) = crate::shell::needs_bash(command) {
             let meaning =
                 format!("`{piece}` needs bash, and the executor's /bin/sh may be dash: write bash -c '…'");
             remarks.change("executor_config.command", meaning);
         }
     } else {
-        target.argv = words::split(command).map_err(|why| format!("executor_config.command: {why}"))?;
+        target.argv = syntax::split(command).map_err(|why| format!("executor_config.command: {why}"))?;
         if target.argv.is_empty() {
             return Err("executor_config.command: names no program".to_owned());
         }

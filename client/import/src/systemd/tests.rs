@@ -3,9 +3,9 @@ use std::os::unix::fs::symlink;
 use clap::Parser;
 use proptest::prelude::*;
 
-use super::super::dialect::systemd::span;
-use super::super::plan::Plan;
 use super::*;
+use crate::dialect::systemd::span;
+use crate::plan::Plan;
 
 #[derive(Parser)]
 struct Line {

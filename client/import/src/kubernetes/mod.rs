@@ -2,8 +2,8 @@
 //! cronjobs -A -o yaml`.
 
 pub(super) mod adopted;
-mod check;
 mod template;
+mod validate;
 mod variables;
 mod yaml;
 
@@ -13,19 +13,18 @@ use belfry_timing::TimeZone;
 use clap::Args;
 use serde_json::Value;
 
-use self::check::missing;
 use self::template::Template;
+use self::validate::missing;
 use self::yaml::Fault;
 use super::dialect::robfig::Seconds;
 use super::document::Node;
 use super::go_schedule::{GoSchedule, Zone, split_zone};
 use super::plan::{Draft, Rejected, Remarks};
-use super::{Found, ImportArgs, Origin, carry_out, input, zone};
-use crate::commands::Context;
-use crate::exit::Failure;
-use crate::text;
+use super::{Found, ImportArgs, Origin, input, zone};
+use crate::ImportError;
 
-const ORIGIN: Origin = Origin {
+/// The origin of imported CronJobs.
+pub const ORIGIN: Origin = Origin {
     name: "kubernetes",
     nothing: "the input has no CronJob: `kubectl get cronjobs -A -o yaml` prints them",
     has_names: true,
@@ -48,8 +47,9 @@ const RUNNING_MAX: u32 = 100;
 /// The period of the CronJob controller. A shorter deadline may pass between two of its looks.
 const CONTROLLER_PERIOD_SECONDS: u64 = 10;
 
+/// The options of [`read`].
 #[derive(Debug, Args)]
-pub(crate) struct KubernetesArgs {
+pub struct KubernetesArgs {
     /// CronJobs in YAML or JSON, also lists and several documents: files, folders of them, or `-` for stdin.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<String>,
@@ -61,8 +61,9 @@ pub(crate) struct KubernetesArgs {
     /// Zone of CronJobs without timeZone: that of the controller manager, mostly UTC.
     #[arg(long, visible_alias = "tz", value_name = "ZONE")]
     assume_tz: Option<String>,
+    /// The options of every import.
     #[command(flatten)]
-    import: ImportArgs,
+    pub import: ImportArgs,
 }
 
 /// The target for the pod of a CronJob.
@@ -84,10 +85,10 @@ impl TargetChoice {
     }
 }
 
-pub(super) fn run(context: &Context, args: &KubernetesArgs) -> Result<(), Failure> {
+/// Reads the CronJobs that the options name.
+pub fn read(namespace: &str, args: &KubernetesArgs) -> Result<Found, ImportError> {
     let assumed = zone(args.assume_tz.as_deref())?;
-    let reader =
-        Reader { args, namespace: &context.global.namespace, assumed: assumed.as_ref().map(TimeZone::name) };
+    let reader = Reader { args, namespace, assumed: assumed.as_ref().map(TimeZone::name) };
     let mut files = Vec::new();
     for given in &args.files {
         let is_manifest = |file: &String| [".yaml", ".yml", ".json"].iter().any(|end| file.ends_with(end));
@@ -102,9 +103,9 @@ pub(super) fn run(context: &Context, args: &KubernetesArgs) -> Result<(), Failur
     for file in &files {
         let of = if files == args.files[..1] { String::new() } else { format!("{file} ") };
         let read = reader.read(&input::read(file)?, &of, found);
-        found = read.map_err(|excess| Failure::usage(format!("{file}: {excess}")))?;
+        found = read.map_err(|excess| ImportError::usage(format!("{file}: {excess}")))?;
     }
-    carry_out(context, &ORIGIN, &args.import, found)
+    Ok(found)
 }
 
 struct Reader<'a> {
@@ -153,7 +154,7 @@ impl Reader<'_> {
         } else if kind == "CronJob" {
             self.cron_job(&Node::root(value), place, found);
         } else if !value.is_null() {
-            let inside = check::cron_jobs_inside(value);
+            let inside = validate::cron_jobs_inside(value);
             if inside.is_empty() {
                 found.remarks.push(passed_over(place, kind));
             }
@@ -173,7 +174,7 @@ impl Reader<'_> {
     }
 
     fn draft(&self, node: &Node<'_>, place: &str) -> Result<Draft, String> {
-        check::group(node)?;
+        validate::group(node)?;
         let metadata = node.get("metadata").ok_or_else(|| missing(node, "metadata"))?;
         let short = metadata.non_empty("name")?.ok_or_else(|| missing(&metadata, "name"))?;
         // A namespace on the command line applies to all CronJobs.
@@ -336,7 +337,7 @@ fn start_deadline(spec: &Node<'_>, remarks: &mut Remarks) -> Result<Option<prost
     if seconds > template::LONGEST_SECONDS {
         remarks.change("spec.startingDeadlineSeconds", "is longer than the 30 days possible here");
     }
-    Ok(Some(text::proto_duration(deadline)))
+    Ok(Some(belfry_schedule::duration(deadline)))
 }
 
 fn history(spec: &Node<'_>, remarks: &mut Remarks) -> Result<Option<pb::History>, String> {
@@ -365,7 +366,7 @@ mod tests {
 
     use super::*;
 
-    const CRON_JOBS: &str = include_str!("../../../../tests/data/import/cronjobs.yaml");
+    const CRON_JOBS: &str = include_str!("../../../cli/tests/data/import/cronjobs.yaml");
 
     #[derive(Parser)]
     struct Line {
@@ -579,7 +580,7 @@ mod tests {
             prop_assert_eq!(found.drafts.len() + found.rejected.len(), 1);
             for draft in found.drafts {
                 // 2026-11-25.
-                let _ = super::super::plan::Plan::of(draft, "kubernetes", 1_795_564_800_000, &mut Default::default());
+                let _ = crate::plan::Plan::of(draft, "kubernetes", 1_795_564_800_000, &mut Default::default());
             }
         }
     }

@@ -4,8 +4,8 @@
 
 use serde_json::Value;
 
-use super::super::document::Node;
-use super::super::plan::Remarks;
+use crate::document::Node;
+use crate::plan::Remarks;
 
 const OF_A_PATCH: &str = "if this is a patch, import what `kubectl kustomize FOLDER` prints";
 

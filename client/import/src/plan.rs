@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belfry_schedule::{Limits, Reader, Violations};
+use belfry_schedule::{Limits, Reader, Violations, names};
 use belfry_sdk::pb;
 use belfry_timing::{HashSeed, NeverFiring, TimeZone, Timing};
 use serde::Serialize;
@@ -11,8 +11,6 @@ use super::apply::Outcome;
 use super::compare::{Difference, Fires, compare};
 use super::dialect::Source;
 use super::identity::Identity;
-use crate::output::view::Instant;
-use crate::text;
 
 /// Fires shown per schedule in documents: enough to compare with the other scheduler's own list.
 const FIRES_SHOWN: usize = 5;
@@ -65,20 +63,22 @@ pub(super) enum Rule {
 
 /// Remarks on an entry, from bad to good.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub(super) struct Remarks {
+pub struct Remarks {
     /// Fields with another meaning in Belfry.
-    pub(super) changes: Vec<Change>,
+    pub changes: Vec<Change>,
     /// Fields that Belfry has no place for.
-    pub(super) not_carried: Vec<String>,
+    pub not_carried: Vec<String>,
     /// Notes on fields that keep their meaning in another form.
-    pub(super) notes: Vec<String>,
+    pub notes: Vec<String>,
 }
 
 /// A field with another meaning in Belfry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub(super) struct Change {
-    pub(super) field: String,
-    pub(super) meaning: String,
+pub struct Change {
+    /// Its name at the source.
+    pub field: String,
+    /// The difference, in words.
+    pub meaning: String,
 }
 
 impl Remarks {
@@ -93,31 +93,39 @@ impl Remarks {
 
 /// An entry that does not become a schedule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(super) struct Rejected {
-    pub(super) place: String,
+pub struct Rejected {
+    /// The place of the entry in the input.
+    pub place: String,
     /// The entry's text or name.
-    pub(super) text: String,
+    pub text: String,
     /// The reason, and the alternative.
-    pub(super) reason: String,
+    pub reason: String,
 }
 
 /// An entry that can become a schedule.
 #[derive(Debug, Serialize)]
-pub(super) struct Plan {
-    pub(super) place: String,
-    pub(super) name: String,
+pub struct Plan {
+    /// The place of the entry in the input.
+    pub place: String,
+    /// The resource name of the schedule.
+    pub name: String,
     pub(super) expression: String,
     /// The rule as Belfry writes it.
-    pub(super) timing: String,
-    pub(super) time_zone: String,
-    pub(super) command: String,
-    pub(super) next: Vec<Instant>,
+    pub timing: String,
+    /// The zone of the rule.
+    pub time_zone: String,
+    /// The command, for people.
+    pub command: String,
+    /// The next fires.
+    pub next: Vec<Instant>,
+    /// Remarks on its fields.
     #[serde(flatten)]
-    pub(super) remarks: Remarks,
-    pub(super) differences: Vec<Difference>,
+    pub remarks: Remarks,
+    /// The fires that differ from those of the source.
+    pub differences: Vec<Difference>,
     /// The result of `--apply`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) result: Option<Outcome>,
+    pub result: Option<Outcome>,
     #[serde(skip)]
     pub(super) definition: Box<pb::Schedule>,
     #[serde(skip)]
@@ -157,11 +165,7 @@ impl Plan {
             Reader { limits: Limits::UNKNOWN, seed, now: Some(now), stored: &pb::Schedule::default() };
         reader.schedule((*definition).clone(), &mut found);
         if let Err(refusal) = found.check() {
-            return Err(Rejected {
-                place,
-                text: text::short_name(&name).to_owned(),
-                reason: in_words(&refusal),
-            });
+            return Err(Rejected { place, text: names::last(&name).to_owned(), reason: in_words(&refusal) });
         }
         let pause_reason = match pause {
             Some(why) => format!("{PAUSE_REASON}{origin}; {why}"),
@@ -184,8 +188,24 @@ impl Plan {
     }
 
     /// Returns true if the schedule has the same meaning as its source.
-    pub(super) fn is_same(&self) -> bool {
+    pub fn is_same(&self) -> bool {
         self.remarks.changes.is_empty() && self.remarks.not_carried.is_empty() && self.differences.is_empty()
+    }
+}
+
+/// An instant in milliseconds, written as RFC 3339.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Instant(pub i64);
+
+impl std::fmt::Display for Instant {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&belfry_timing::format_time(self.0))
+    }
+}
+
+impl Serialize for Instant {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
     }
 }
 
@@ -267,9 +287,9 @@ impl When {
                 .map(|rule| pb::Rule { rule: Some(rule) })
                 .collect(),
             time_zone: self.time_zone.clone(),
-            start_time: self.start.map(text::timestamp),
-            end_time: self.end.map(text::timestamp),
-            spread: self.spread.map(text::proto_duration),
+            start_time: self.start.map(belfry_schedule::timestamp),
+            end_time: self.end.map(belfry_schedule::timestamp),
+            spread: self.spread.map(belfry_schedule::duration),
             ..Default::default()
         }
     }
@@ -298,7 +318,7 @@ fn in_words(found: &Violations) -> String {
 }
 
 fn seed(name: &str) -> HashSeed {
-    HashSeed::new(text::namespace_of(name), text::short_name(name))
+    HashSeed::new(names::namespace_of(name), names::last(name))
 }
 
 impl Rule {
@@ -313,10 +333,10 @@ impl Rule {
                 })]
             }
             Rule::Every { every, phase } => {
-                let phase = (!phase.is_zero()).then(|| text::proto_duration(*phase));
-                vec![Kind::Interval(pb::Interval { every: Some(text::proto_duration(*every)), phase })]
+                let phase = (!phase.is_zero()).then(|| belfry_schedule::duration(*phase));
+                vec![Kind::Interval(pb::Interval { every: Some(belfry_schedule::duration(*every)), phase })]
             }
-            Rule::At(at) => vec![Kind::AtTime(text::timestamp(*at))],
+            Rule::At(at) => vec![Kind::AtTime(belfry_schedule::timestamp(*at))],
             Rule::Declared(rules) => rules.clone(),
         }
     }
