@@ -5,8 +5,6 @@
 
 use belfry_sdk::pb;
 
-use crate::text;
-
 /// Interval between two instants of a schedule: the shortest that a schedule may have.
 const EVERY_MS: i64 = 1000;
 
@@ -40,7 +38,7 @@ impl Plan {
     }
 
     pub(super) fn timing(&self, number: u64) -> pb::Timing {
-        let first = text::timestamp(self.first_ms + self.offset_ms(number));
+        let first = belfry_schedule::timestamp(self.first_ms + self.offset_ms(number));
         let rule = match self.instants {
             1 => pb::rule::Rule::AtTime(first),
             _ => pb::rule::Rule::Interval(pb::Interval {
@@ -51,7 +49,7 @@ impl Plan {
         pb::Timing {
             include: vec![pb::Rule { rule: Some(rule) }],
             start_time: (self.instants > 1).then_some(first),
-            end_time: (self.instants > 1).then(|| text::timestamp(self.end_ms())),
+            end_time: (self.instants > 1).then(|| belfry_schedule::timestamp(self.end_ms())),
             ..Default::default()
         }
     }
@@ -97,7 +95,7 @@ mod tests {
         assert!(plan.has(1, 5250) && plan.has(3, 6750));
         assert!(!plan.has(1, 5000) && !plan.has(0, 7000));
         let timing = plan.timing(3);
-        assert_eq!(timing.start_time.map(|time| text::millis(&time)), Some(5750));
-        assert_eq!(timing.end_time.map(|time| text::millis(&time)), Some(7000));
+        assert_eq!(timing.start_time.map(|time| belfry_schedule::instant(&time).unwrap()), Some(5750));
+        assert_eq!(timing.end_time.map(|time| belfry_schedule::instant(&time).unwrap()), Some(7000));
     }
 }

@@ -9,17 +9,14 @@ use clap::Args;
 use serde::Serialize;
 use tokio::time::{sleep, timeout};
 
-use super::executors::{Crew, Executors, HandlerKind, now_us};
+use super::executors::{Crew, Executors, HandlerKind, now_ms, now_us};
+use super::fixture::Fixture;
 use super::plan::{Plan, Spacing};
-use super::progress::Progress;
-use super::record::{Begin, Record, Verdict};
-use super::site::Site;
+use super::recorder::{Begin, Record, Verdict};
 use super::stats::{Spread, per_second, shown_ms};
 use super::usage::Cost;
-use super::{Figures, none_wanted};
-use crate::exit::{Exit, Failure};
-use crate::output::{Cell, Printer, prose};
-use crate::text;
+use super::{Fact, Figures};
+use crate::BenchError;
 
 /// Schedules created beforehand, to estimate how long the others take.
 const PROBE: u64 = 256;
@@ -59,7 +56,7 @@ pub(super) struct LoadArgs {
 fn first_instant(text: &str) -> Result<i64, String> {
     let time: prost_types::Timestamp =
         text.parse().map_err(|_| "write it as 2026-11-23T02:00:00Z".to_owned())?;
-    if time.nanos == 0 { Ok(text::millis(&time)) } else { Err("use whole seconds".to_owned()) }
+    if time.nanos == 0 { Ok(time.seconds.saturating_mul(1000)) } else { Err("use whole seconds".to_owned()) }
 }
 
 /// The number of schedules, and of the instants of each.
@@ -72,7 +69,7 @@ pub(super) struct Shape {
 
 /// The figures of a load.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct LoadFigures {
+pub struct LoadFigures {
     #[serde(flatten)]
     pub(super) verdict: Verdict,
     /// Time from the scheduled time to the start of the handler.
@@ -98,26 +95,26 @@ pub(super) struct Carried {
 }
 
 /// Carries out a load. `meanwhile` gets the first instant, and starts right before it.
-pub(super) async fn carry_out<F: Future<Output = Result<(), Failure>>>(
-    site: &Site,
+pub(super) async fn carry_out<F: Future<Output = Result<(), BenchError>>>(
+    fixture: &Fixture,
     args: &LoadArgs,
     shape: Shape,
     meanwhile: impl FnOnce(i64) -> F,
-) -> Result<Carried, Failure> {
+) -> Result<Carried, BenchError> {
     let record = Arc::new(Record::new(shape.schedules * shape.instants));
     let crew = Crew { executors: args.executors, slots: args.slots, handler: args.handler };
-    let mut executors = Executors::start(site, crew, &record)?;
+    let mut executors = Executors::start(fixture, crew, &record)?;
     if args.at.is_none() {
         // The first instant follows from the speed of some creations, which connecting executors would slow down.
         executors.settle().await;
     }
-    let (plan, creation) = prepare(site, args, shape).await?;
+    let (plan, creation) = prepare(fixture, args, shape).await?;
 
     rest_until(plan.first_ms, MEASURED_BEFORE).await;
-    let before = site.nodes().read().await?;
-    let progress = Progress::new("begun", plan.expected());
+    let before = fixture.nodes().read().await?;
+    let progress = fixture.progress("begun", plan.expected());
     let complete = async {
-        let until_last = Duration::from_millis((plan.end_ms() - text::now_millis()).max(0).unsigned_abs());
+        let until_last = Duration::from_millis((plan.end_ms() - now_ms()).max(0).unsigned_abs());
         // Runs that have not begun by then count as missed.
         let _ = timeout(until_last + args.patience, record.complete()).await;
     };
@@ -134,7 +131,7 @@ pub(super) async fn carry_out<F: Future<Output = Result<(), Failure>>>(
     }
     executors.drain().await?;
     let completed_us = now_us();
-    let after = site.nodes().read().await?;
+    let after = fixture.nodes().read().await?;
 
     let mut begins = record.take();
     let verdict = Verdict::of(&plan, &mut begins);
@@ -148,7 +145,7 @@ pub(super) async fn carry_out<F: Future<Output = Result<(), Failure>>>(
         last_begin_ms: starts().max().map_or(0.0, since_first),
         last_completion_ms: since_first(completed_us),
         runs_per_second: per_second(verdict.begun, taken),
-        ledger: ledger(site, &plan).await?,
+        ledger: ledger(fixture, &plan).await?,
         created_per_second: per_second(shape.schedules, creation),
         cost: after.since(&before, verdict.begun),
     };
@@ -156,16 +153,16 @@ pub(super) async fn carry_out<F: Future<Output = Result<(), Failure>>>(
 }
 
 /// Creates all schedules, and returns how long the due ones took.
-async fn prepare(site: &Site, args: &LoadArgs, shape: Shape) -> Result<(Plan, Duration), Failure> {
+async fn prepare(fixture: &Fixture, args: &LoadArgs, shape: Shape) -> Result<(Plan, Duration), BenchError> {
     let probe = if args.at.is_some() { args.asleep } else { args.asleep.max(PROBE) };
-    let probed = site.create_asleep(probe).await?;
-    site.settle(args.asleep).await?;
+    let probed = fixture.create_asleep(probe).await?;
+    fixture.settle(args.asleep).await?;
     let first_ms = args.at.unwrap_or_else(|| {
         let each = probed.as_secs_f64() / probe as f64;
         // Allow half as long again: creation gets no faster as the cluster fills.
         let creation = Duration::from_secs_f64(each * shape.schedules as f64 * 1.5);
         let lead_ms = i64::try_from((creation + REST).as_millis()).unwrap_or(i64::MAX / 2);
-        ((text::now_millis() + lead_ms) / 1000 + 1) * 1000
+        ((now_ms() + lead_ms) / 1000 + 1) * 1000
     });
     let Shape { schedules, instants, spacing } = shape;
     let plan = Plan { schedules, first_ms, instants, spacing };
@@ -175,15 +172,15 @@ async fn prepare(site: &Site, args: &LoadArgs, shape: Shape) -> Result<(Plan, Du
         target: Some(target.clone()),
         ..Default::default()
     };
-    let creation = site.create_due(schedules, schedule).await?;
-    let left_ms = first_ms - text::now_millis();
+    let creation = fixture.create_due(schedules, schedule).await?;
+    let left_ms = first_ms - now_ms();
     if left_ms < i64::try_from(MEASURED_BEFORE.as_millis()).unwrap_or(i64::MAX) {
         let late = format!(
             "creating the schedules took {creation:.1?}, and they are due already: the cluster is too busy for its own pace; try again, or give them time with --at"
         );
-        return Err(Failure::new(Exit::Failed, late));
+        return Err(BenchError::Failed(late));
     }
-    prose(&format!("created {schedules} schedules in {creation:.1?}; due in {left_ms} ms"));
+    fixture.say(&format!("created {schedules} schedules in {creation:.1?}; due in {left_ms} ms"));
     Ok((plan, creation))
 }
 
@@ -197,18 +194,18 @@ pub(super) async fn rest_until(instant_ms: i64, before: Duration) {
 const DROPPED: &str = "DROPPED";
 
 /// Counts the instants of a plan by their state in the ledger.
-async fn ledger(site: &Site, plan: &Plan) -> Result<BTreeMap<&'static str, u64>, Failure> {
+async fn ledger(fixture: &Fixture, plan: &Plan) -> Result<BTreeMap<&'static str, u64>, BenchError> {
     let start = Instant::now();
     let mut request = pb::ReportRunsRequest {
-        parent: format!("{}/schedules/-", site.parent()),
-        from_time: Some(text::timestamp(plan.first_ms)),
-        to_time: Some(text::timestamp(plan.end_ms())),
+        parent: format!("{}/schedules/-", fixture.parent()),
+        from_time: Some(belfry_schedule::timestamp(plan.first_ms)),
+        to_time: Some(belfry_schedule::timestamp(plan.end_ms())),
         page_size: PAGE_SIZE,
         ..Default::default()
     };
     let mut counts = BTreeMap::new();
     loop {
-        let page = site.client().report_runs(request.clone()).await?;
+        let page = fixture.client().report_runs(request.clone()).await?;
         for report in &page.schedules {
             for state in &report.states {
                 *counts.entry(state.state().as_str_name()).or_default() += state.count;
@@ -230,18 +227,18 @@ async fn ledger(site: &Site, plan: &Plan) -> Result<BTreeMap<&'static str, u64>,
     }
 }
 
-impl LoadFigures {
-    pub(super) fn facts(&self) -> Vec<(&'static str, Cell)> {
+impl Figures for LoadFigures {
+    fn facts(&self) -> Vec<(&'static str, Fact)> {
         let Verdict { expected, begun, missed, doubled, merged, unexpected } = self.verdict;
         let ledger: Vec<_> = self.ledger.iter().map(|(state, count)| format!("{count} {state}")).collect();
         let mut facts = vec![
-            ("runs", Cell::from(format!("{begun} of {expected}"))),
-            ("missed", none_wanted(missed)),
-            ("doubled", none_wanted(doubled)),
+            ("runs", Fact::from(format!("{begun} of {expected}"))),
+            ("missed", Fact::Faults(missed)),
+            ("doubled", Fact::Faults(doubled)),
         ];
         for (name, count) in [("merged", merged), ("unexpected", unexpected)] {
             if count > 0 {
-                facts.push((name, none_wanted(count)));
+                facts.push((name, Fact::Faults(count)));
             }
         }
         facts.extend([
@@ -256,12 +253,6 @@ impl LoadFigures {
             ("created per second", format!("{:.0}", self.created_per_second).into()),
         ]);
         facts
-    }
-}
-
-impl Figures for LoadFigures {
-    fn screen(&self, printer: &Printer) -> String {
-        printer.facts(self.facts())
     }
 
     fn problem(&self) -> Option<String> {

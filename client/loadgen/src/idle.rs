@@ -6,18 +6,18 @@ use clap::Args;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
-use super::Figures;
-use super::site::Site;
+use super::fixture::Fixture;
 use super::storm::SCHEDULES_MAX;
 use super::usage::NodeUsage;
-use crate::exit::Failure;
-use crate::output::{Printer, prose};
+use super::{Fact, Figures};
+use crate::BenchError;
 
 /// Pause after the checkpoints, in which nodes drop the log before them and free its memory.
 const REST: Duration = Duration::from_secs(3);
 
+/// The options of [`run`].
 #[derive(Debug, Args)]
-pub(super) struct IdleArgs {
+pub struct IdleArgs {
     /// Schedules that are not due.
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=SCHEDULES_MAX))]
     schedules: u64,
@@ -28,7 +28,7 @@ pub(super) struct IdleArgs {
 
 /// All figures are averages per node.
 #[derive(Debug, Serialize)]
-pub(super) struct IdleFigures {
+pub struct IdleFigures {
     schedules: u64,
     /// Percent of one core.
     empty_cpu_percent: f64,
@@ -38,15 +38,16 @@ pub(super) struct IdleFigures {
     memory_bytes_per_schedule: f64,
 }
 
-pub(super) async fn run(site: &Site, args: &IdleArgs) -> Result<IdleFigures, Failure> {
-    nodes(site).await?;
-    prose(&format!("measuring the cluster without them for {:?}", args.length));
-    let empty = look(site, args.length).await?;
-    site.create_asleep(args.schedules).await?;
-    site.wait_until_stored().await?;
+/// Runs the scenario.
+pub async fn run(fixture: &Fixture, args: &IdleArgs) -> Result<IdleFigures, BenchError> {
+    nodes(fixture).await?;
+    fixture.say(&format!("measuring the cluster without them for {:?}", args.length));
+    let empty = look(fixture, args.length).await?;
+    fixture.create_asleep(args.schedules).await?;
+    fixture.wait_until_stored().await?;
     sleep(REST).await;
-    prose(&format!("measuring {} schedules for {:?}", args.schedules, args.length));
-    let full = look(site, args.length).await?;
+    fixture.say(&format!("measuring {} schedules for {:?}", args.schedules, args.length));
+    let full = look(fixture, args.length).await?;
     Ok(IdleFigures {
         schedules: args.schedules,
         empty_cpu_percent: empty.cpu_percent,
@@ -62,11 +63,11 @@ struct Look {
     memory_bytes: f64,
 }
 
-async fn look(site: &Site, length: Duration) -> Result<Look, Failure> {
+async fn look(fixture: &Fixture, length: Duration) -> Result<Look, BenchError> {
     let start = Instant::now();
-    let before = nodes(site).await?;
+    let before = nodes(fixture).await?;
     sleep(length).await;
-    let after = nodes(site).await?;
+    let after = nodes(fixture).await?;
     let count = after.count.max(1) as f64;
     Ok(Look {
         cpu_percent: (after.cpu_s - before.cpu_s) / start.elapsed().as_secs_f64() / count * 100.0,
@@ -74,15 +75,16 @@ async fn look(site: &Site, length: Duration) -> Result<Look, Failure> {
     })
 }
 
-async fn nodes(site: &Site) -> Result<NodeUsage, Failure> {
-    let unknown = || Failure::usage("this benchmark measures the nodes: give their admin ports with --admin");
-    site.nodes().read().await?.nodes().ok_or_else(unknown)
+async fn nodes(fixture: &Fixture) -> Result<NodeUsage, BenchError> {
+    let unknown =
+        || BenchError::usage("this benchmark measures the nodes: give their admin ports with --admin");
+    fixture.nodes().read().await?.nodes().ok_or_else(unknown)
 }
 
 impl Figures for IdleFigures {
-    fn screen(&self, printer: &Printer) -> String {
+    fn facts(&self) -> Vec<(&'static str, Fact)> {
         let mib = |bytes: f64| format!("{:.1} MiB", bytes / f64::from(1 << 20));
-        printer.facts(vec![
+        vec![
             ("schedules", self.schedules.to_string().into()),
             (
                 "CPU of a node",
@@ -94,7 +96,7 @@ impl Figures for IdleFigures {
                 format!("{}; {} without them", mib(self.memory_bytes), mib(self.empty_memory_bytes)).into(),
             ),
             ("memory of a schedule", format!("{:.0} B", self.memory_bytes_per_schedule).into()),
-        ])
+        ]
     }
 
     fn problem(&self) -> Option<String> {

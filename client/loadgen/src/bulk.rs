@@ -3,16 +3,16 @@
 use clap::Args;
 use serde::Serialize;
 
-use super::Figures;
-use super::site::Site;
+use super::fixture::Fixture;
 use super::stats::per_second;
 use super::storm::SCHEDULES_MAX;
 use super::usage::Cost;
-use crate::exit::Failure;
-use crate::output::Printer;
+use super::{Fact, Figures};
+use crate::BenchError;
 
+/// The options of [`run`].
 #[derive(Debug, Args)]
-pub(super) struct ChangeArgs {
+pub struct ChangeArgs {
     /// Schedules to delete, or to move.
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=SCHEDULES_MAX))]
     schedules: u64,
@@ -20,30 +20,32 @@ pub(super) struct ChangeArgs {
 
 /// The change that is made to each schedule, in batches.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Change {
+pub enum Change {
     /// The schedule gets another next instant.
     Reschedule,
     /// The schedule is deleted.
     Remove,
 }
 
+/// The result of [`run`].
 #[derive(Debug, Serialize)]
-pub(super) struct ChangeFigures {
+pub struct ChangeFigures {
     schedules: u64,
     created_per_second: f64,
     schedules_per_second: f64,
     cost: Cost,
 }
 
-pub(super) async fn run(site: &Site, args: &ChangeArgs, change: Change) -> Result<ChangeFigures, Failure> {
-    let creation = site.create_asleep(args.schedules).await?;
-    site.settle(args.schedules).await?;
-    let before = site.nodes().read().await?;
+/// Runs the scenario.
+pub async fn run(fixture: &Fixture, args: &ChangeArgs, change: Change) -> Result<ChangeFigures, BenchError> {
+    let creation = fixture.create_asleep(args.schedules).await?;
+    fixture.settle(args.schedules).await?;
+    let before = fixture.nodes().read().await?;
     let taken = match change {
-        Change::Reschedule => site.reschedule_asleep(args.schedules).await?,
-        Change::Remove => site.delete_asleep(args.schedules).await?,
+        Change::Reschedule => fixture.reschedule_asleep(args.schedules).await?,
+        Change::Remove => fixture.delete_asleep(args.schedules).await?,
     };
-    let after = site.nodes().read().await?;
+    let after = fixture.nodes().read().await?;
     Ok(ChangeFigures {
         schedules: args.schedules,
         created_per_second: per_second(args.schedules, creation),
@@ -53,14 +55,14 @@ pub(super) async fn run(site: &Site, args: &ChangeArgs, change: Change) -> Resul
 }
 
 impl Figures for ChangeFigures {
-    fn screen(&self, printer: &Printer) -> String {
-        printer.facts(vec![
+    fn facts(&self) -> Vec<(&'static str, Fact)> {
+        vec![
             ("schedules", self.schedules.to_string().into()),
             ("created per second", format!("{:.0}", self.created_per_second).into()),
             ("schedules per second", format!("{:.0}", self.schedules_per_second).into()),
             ("CPU", self.cost.cpu_text("schedule").into()),
             ("log", self.cost.log_text("schedule").into()),
-        ])
+        ]
     }
 
     /// Returns `None`: a failed call has ended the benchmark already.

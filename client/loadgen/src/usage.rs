@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::exit::{Exit, Failure};
+use crate::BenchError;
 
 /// Time limit for the metrics of one node, which may be busy.
 const SCRAPE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -91,11 +91,11 @@ impl Nodes {
     }
 
     /// Fails at the start if a node's metrics cannot be read at the end.
-    pub(super) async fn require_all(&self) -> Result<(), Failure> {
+    pub(super) async fn require_all(&self) -> Result<(), BenchError> {
         self.read().await.map(drop)
     }
 
-    pub(super) async fn read(&self) -> Result<Usage, Failure> {
+    pub(super) async fn read(&self) -> Result<Usage, BenchError> {
         let own_cpu_s = own_cpu_s();
         if !self.is_known() {
             return Ok(Usage { nodes: None, own_cpu_s });
@@ -115,7 +115,7 @@ impl Nodes {
                     let what = format!(
                         "{address} exports no {name}: is it the admin port of a node of this release?"
                     );
-                    Failure::new(Exit::Failed, what)
+                    BenchError::Failed(what)
                 })
             };
             sum.count += 1;
@@ -193,9 +193,9 @@ async fn ask(address: &str, path: &str) -> std::io::Result<String> {
     Ok(text)
 }
 
-async fn scrape(address: &str) -> Result<String, Failure> {
+async fn scrape(address: &str) -> Result<String, BenchError> {
     let failed = |why: String| {
-        Failure::new(Exit::Failed, format!("cannot read the metrics of {address} ({why}): check --admin"))
+        BenchError::Failed(format!("cannot read the metrics of {address} ({why}): check --admin"))
     };
     match timeout(SCRAPE_TIMEOUT, ask(address, "/metrics")).await {
         Ok(Ok(text)) => Ok(text),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::exit::{Exit, Failure};
+use crate::BenchError;
 
 /// Runs a shell command with an additional variable. Its stdout is discarded, its stderr is shown. It is
 /// killed if it takes longer than `patience`.
@@ -14,10 +14,10 @@ pub(super) async fn run(
     command: &str,
     (name, value): (&str, &str),
     patience: Duration,
-) -> Result<(), Failure> {
+) -> Result<(), BenchError> {
     let mut shell = Command::new("sh");
     shell.args(["-c", command]).env(name, value).stdin(Stdio::null()).stdout(Stdio::null());
-    let failed = |why: String| Failure::new(Exit::Failed, format!("`{command}` failed: {why}"));
+    let failed = |why: String| BenchError::Failed(format!("`{command}` failed: {why}"));
     let ended = timeout(patience, shell.kill_on_drop(true).status()).await;
     let ended = ended.map_err(|_| failed(format!("it has not ended within {patience:?}")))?;
     let status = ended.map_err(|error| failed(error.to_string()))?;

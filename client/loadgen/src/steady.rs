@@ -5,22 +5,22 @@ use std::time::Duration;
 use clap::Args;
 use serde::Serialize;
 
-use super::Figures;
+use super::fixture::Fixture;
 use super::load::{self, LoadArgs, LoadFigures, Shape};
 use super::plan::{Plan, Spacing};
-use super::record::Begin;
-use super::site::Site;
+use super::recorder::Begin;
 use super::stats::{Spread, shown_ms};
-use crate::exit::Failure;
-use crate::output::{Cell, Printer, Table};
+use super::{Fact, Figures, Table};
+use crate::BenchError;
 
 /// Intervals in which the lag is shown: as many as fit on a screen.
 const INTERVALS: u64 = 10;
 /// Most runs of one benchmark: each takes 40 bytes of memory until the end.
 const RUNS_MAX: u64 = 20_000_000;
 
+/// The options of [`run`].
 #[derive(Debug, Args)]
-pub(super) struct SteadyArgs {
+pub struct SteadyArgs {
     /// Runs per second: as many schedules, each due every second.
     #[arg(long, value_name = "R", default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     rate: u64,
@@ -31,8 +31,9 @@ pub(super) struct SteadyArgs {
     load: LoadArgs,
 }
 
+/// The result of [`run`].
 #[derive(Debug, Serialize)]
-pub(super) struct SteadyFigures {
+pub struct SteadyFigures {
     rate: u64,
     #[serde(flatten)]
     load: LoadFigures,
@@ -49,14 +50,15 @@ struct Interval {
     lag: Spread,
 }
 
-pub(super) async fn run(site: &Site, args: &SteadyArgs) -> Result<SteadyFigures, Failure> {
+/// Runs the scenario.
+pub async fn run(fixture: &Fixture, args: &SteadyArgs) -> Result<SteadyFigures, BenchError> {
     let instants = args.length.as_secs();
     if instants == 0 || args.length.subsec_nanos() != 0 || args.rate.saturating_mul(instants) > RUNS_MAX {
         let limits = format!("--for takes whole seconds, and no more than {RUNS_MAX} runs in all");
-        return Err(Failure::usage(limits));
+        return Err(BenchError::usage(limits));
     }
     let shape = Shape { schedules: args.rate, instants, spacing: Spacing::Even };
-    let carried = load::carry_out(site, &args.load, shape, |_| async { Ok(()) }).await?;
+    let carried = load::carry_out(fixture, &args.load, shape, |_| async { Ok(()) }).await?;
     let intervals = intervals(&carried.plan, &carried.begins);
     Ok(SteadyFigures { rate: args.rate, load: carried.figures, intervals })
 }
@@ -80,23 +82,26 @@ fn intervals(plan: &Plan, begins: &[Begin]) -> Vec<Interval> {
 }
 
 impl Figures for SteadyFigures {
-    fn screen(&self, printer: &Printer) -> String {
-        let rows: Vec<Vec<Cell>> = self
+    fn facts(&self) -> Vec<(&'static str, Fact)> {
+        self.load.facts()
+    }
+
+    fn table(&self) -> Option<Table> {
+        let rows: Vec<Vec<String>> = self
             .intervals
             .iter()
             .map(|interval| {
                 let Spread { p50_ms, p99_ms, max_ms } = interval.lag;
                 vec![
-                    format!("{} s to {} s", interval.from_s, interval.to_s).into(),
-                    interval.begun.to_string().into(),
-                    shown_ms(p50_ms).into(),
-                    shown_ms(p99_ms).into(),
-                    shown_ms(max_ms).into(),
+                    format!("{} s to {} s", interval.from_s, interval.to_s),
+                    interval.begun.to_string(),
+                    shown_ms(p50_ms),
+                    shown_ms(p99_ms),
+                    shown_ms(max_ms),
                 ]
             })
             .collect();
-        let mut table = Table::new(vec!["INTERVAL", "BEGUN", "P50", "P99", "MAX"]);
-        format!("{}\n{}", printer.facts(self.load.facts()), printer.lay_out(&mut table, &rows))
+        Some(Table { headers: vec!["INTERVAL", "BEGUN", "P50", "P99", "MAX"], rows })
     }
 
     fn problem(&self) -> Option<String> {

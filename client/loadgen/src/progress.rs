@@ -1,10 +1,8 @@
-//! The progress of a benchmark on stderr: at most one line per second.
+//! The progress of a benchmark: at most one line per second.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-
-use crate::output::prose;
 
 const PERIOD: Duration = Duration::from_secs(1);
 
@@ -13,13 +11,14 @@ const PERIOD: Duration = Duration::from_secs(1);
 pub(super) struct Progress {
     what: &'static str,
     total: u64,
+    print: fn(&str),
     done: AtomicU64,
     said_at: Mutex<Instant>,
 }
 
 impl Progress {
-    pub(super) fn new(what: &'static str, total: u64) -> Self {
-        Self { what, total, done: AtomicU64::new(0), said_at: Mutex::new(Instant::now()) }
+    pub(super) fn new(what: &'static str, total: u64, print: fn(&str)) -> Self {
+        Self { what, total, print, done: AtomicU64::new(0), said_at: Mutex::new(Instant::now()) }
     }
 
     pub(super) fn step_by(&self, count: u64) {
@@ -34,7 +33,7 @@ impl Progress {
             && said_at.elapsed() >= PERIOD
         {
             *said_at = Instant::now();
-            prose(&format!("{}: {done} of {}", self.what, self.total));
+            (self.print)(&format!("{}: {done} of {}", self.what, self.total));
         }
     }
 }

@@ -5,16 +5,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use belfry_sdk::executor::ExecutorBuilder;
-use belfry_sdk::{Client, Credentials, pb};
+use belfry_sdk::{Client, pb};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use tokio::time::sleep;
 
-use super::super::{Context, executor_of};
+use super::executors::now_ms;
 use super::progress::Progress;
 use super::usage::Nodes;
-use crate::exit::Failure;
-use crate::output::prose;
-use crate::text;
+use crate::BenchError;
 
 /// Schedules per call: the most that a node takes.
 pub(super) const BATCH: u64 = 1000;
@@ -34,26 +32,63 @@ const ASLEEP: &str = "asleep-";
 /// Time until sleeping schedules are due: longer than any benchmark.
 const ASLEEP_FOR: Duration = Duration::from_secs(5 * 366 * 86_400);
 
-pub(super) struct Site {
+/// The cluster under test, and the schedules that a benchmark has in it.
+pub struct Fixture {
     client: Client,
-    endpoints: Vec<String>,
-    credentials: Option<Credentials>,
+    executor: Box<dyn Fn() -> ExecutorBuilder>,
+    say: fn(&str),
     namespace: String,
     nodes: Nodes,
     is_used: AtomicBool,
 }
 
-impl Site {
-    pub(super) fn new(context: &Context, nodes: Nodes) -> Result<Self, Failure> {
-        Ok(Self {
-            client: context.client()?,
-            endpoints: context.global.endpoint.clone(),
-            credentials: context.credentials()?,
-            // The name is unique, because a process makes only one site.
-            namespace: format!("bench-{}-{}", text::now_millis(), std::process::id()),
-            nodes,
+impl Fixture {
+    /// `executor` begins an executor of the cluster, `admin` has the admin addresses of its nodes, and `say` gets lines
+    /// of progress.
+    pub fn new(
+        client: Client,
+        executor: Box<dyn Fn() -> ExecutorBuilder>,
+        admin: Vec<String>,
+        say: fn(&str),
+    ) -> Self {
+        Self {
+            client,
+            executor,
+            say,
+            // The name is unique, because a process makes only one fixture.
+            namespace: format!("bench-{}-{}", now_ms(), std::process::id()),
+            nodes: Nodes::new(admin),
             is_used: AtomicBool::new(false),
-        })
+        }
+    }
+
+    /// Checks the cluster before a scenario. With `yes` it may have schedules.
+    pub async fn check(&self, yes: bool) -> Result<(), BenchError> {
+        self.require_empty(yes).await?;
+        self.nodes.require_all().await
+    }
+
+    /// Refuses a cluster that has schedules, unless `yes` is set (BENCH-2).
+    async fn require_empty(&self, yes: bool) -> Result<(), BenchError> {
+        let status = self.client.get_cluster_status(pb::GetClusterStatusRequest {}).await?;
+        match status.schedule_count {
+            0 => Ok(()),
+            count if yes => {
+                self.say(&format!("this cluster has schedules ({count}): they affect the measurement"));
+                Ok(())
+            }
+            count => Err(BenchError::usage(format!(
+                "this cluster has schedules ({count}), and a benchmark would make them late: use another cluster, or add --yes"
+            ))),
+        }
+    }
+
+    pub(super) fn say(&self, line: &str) {
+        (self.say)(line);
+    }
+
+    pub(super) fn progress(&self, what: &'static str, total: u64) -> Progress {
+        Progress::new(what, total, self.say)
     }
 
     pub(super) fn client(&self) -> &Client {
@@ -62,14 +97,15 @@ impl Site {
 
     /// An executor of this cluster, still without handlers.
     pub(super) fn executor(&self) -> ExecutorBuilder {
-        executor_of(&self.endpoints, self.credentials.clone())
+        (self.executor)()
     }
 
     pub(super) fn nodes(&self) -> &Nodes {
         &self.nodes
     }
 
-    pub(super) fn namespace(&self) -> &str {
+    /// The namespace of its schedules.
+    pub fn namespace(&self) -> &str {
         &self.namespace
     }
 
@@ -86,7 +122,7 @@ impl Site {
         format!("namespaces/{}/schedules/{id}", self.namespace)
     }
 
-    pub(super) async fn create(&self, id: String, schedule: pb::Schedule) -> Result<(), Failure> {
+    pub(super) async fn create(&self, id: String, schedule: pb::Schedule) -> Result<(), BenchError> {
         // Box the calls: there are many at once, and they are large.
         Ok(Box::pin(self.client.create_schedule(self.creation(id, schedule))).await.map(drop)?)
     }
@@ -105,26 +141,29 @@ impl Site {
     pub(super) async fn create_batch(
         &self,
         schedules: impl Iterator<Item = (String, pb::Schedule)>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), BenchError> {
         let requests = schedules.map(|(id, schedule)| self.creation(id, schedule)).collect();
         let results = self.client.batch_create_schedules(requests).await?;
         Ok(results.into_iter().try_for_each(|result| result.map(drop))?)
     }
 
     /// Changes schedules in one call.
-    pub(super) async fn update_batch(&self, requests: Vec<pb::UpdateScheduleRequest>) -> Result<(), Failure> {
+    pub(super) async fn update_batch(
+        &self,
+        requests: Vec<pb::UpdateScheduleRequest>,
+    ) -> Result<(), BenchError> {
         let results = self.client.batch_update_schedules(requests).await?;
         Ok(results.into_iter().try_for_each(|result| result.map(drop))?)
     }
 
     /// Deletes schedules in one call.
-    pub(super) async fn delete_batch(&self, names: Vec<String>) -> Result<(), Failure> {
+    pub(super) async fn delete_batch(&self, names: Vec<String>) -> Result<(), BenchError> {
         let request = |name| pb::DeleteScheduleRequest { name, allow_missing: true, ..Default::default() };
         let results = self.client.batch_delete_schedules(names.into_iter().map(request).collect()).await?;
         Ok(results.into_iter().collect::<Result<(), _>>()?)
     }
 
-    pub(super) async fn delete(&self, id: String) -> Result<(), Failure> {
+    pub(super) async fn delete(&self, id: String) -> Result<(), BenchError> {
         let request = pb::DeleteScheduleRequest { name: self.schedule_name(&id), ..Default::default() };
         Ok(self.client.delete_schedule(request).await?)
     }
@@ -134,7 +173,7 @@ impl Site {
         &self,
         count: u64,
         schedule: impl Fn(u64) -> pb::Schedule,
-    ) -> Result<Duration, Failure> {
+    ) -> Result<Duration, BenchError> {
         let create = |numbers: Range<u64>| {
             self.create_batch(
                 numbers.map(|number| (due(number), schedule(number))).collect::<Vec<_>>().into_iter(),
@@ -144,7 +183,7 @@ impl Site {
     }
 
     /// Creates schedules that are not due for years, and returns how long it took.
-    pub(super) async fn create_asleep(&self, count: u64) -> Result<Duration, Failure> {
+    pub(super) async fn create_asleep(&self, count: u64) -> Result<Duration, BenchError> {
         let create = |numbers: Range<u64>| {
             self.create_batch(numbers.map(|number| (asleep(number), asleep_schedule())))
         };
@@ -153,20 +192,20 @@ impl Site {
 
     /// Waits after the creation of many schedules until the nodes have stored them, so that this work does
     /// not distort the measurement.
-    pub(super) async fn settle(&self, created: u64) -> Result<(), Failure> {
+    pub(super) async fn settle(&self, created: u64) -> Result<(), BenchError> {
         if created > FEW { self.wait_until_stored().await } else { Ok(()) }
     }
 
     /// Waits until every node has stored all schedules. Without the nodes' admin ports it returns at once.
-    pub(super) async fn wait_until_stored(&self) -> Result<(), Failure> {
+    pub(super) async fn wait_until_stored(&self) -> Result<(), BenchError> {
         let Some(created) = self.nodes.read().await?.nodes() else { return Ok(()) };
-        prose("waiting until the nodes have stored them");
+        self.say("waiting until the nodes have stored them");
         let start = Instant::now();
         while let Some(nodes) = self.nodes.read().await?.nodes()
             && nodes.checkpoint_index < created.applied_index
         {
             if start.elapsed() > CHECKPOINT_WAIT {
-                prose(
+                self.say(
                     "they are not stored yet (raft.checkpoint_interval): the measurement includes that work",
                 );
                 break;
@@ -177,7 +216,7 @@ impl Site {
     }
 
     /// Gives each sleeping schedule another next instant, and returns how long it took.
-    pub(super) async fn reschedule_asleep(&self, count: u64) -> Result<Duration, Failure> {
+    pub(super) async fn reschedule_asleep(&self, count: u64) -> Result<Duration, BenchError> {
         let request = |number| {
             // Move each schedule to a later instant of its own: one instant for all would be an unusual due
             // index.
@@ -190,7 +229,7 @@ impl Site {
     }
 
     /// Deletes the sleeping schedules, and returns how long it took.
-    pub(super) async fn delete_asleep(&self, count: u64) -> Result<Duration, Failure> {
+    pub(super) async fn delete_asleep(&self, count: u64) -> Result<Duration, BenchError> {
         let delete = |numbers: Range<u64>| {
             self.delete_batch(numbers.map(|number| self.schedule_name(&asleep(number))).collect())
         };
@@ -198,19 +237,19 @@ impl Site {
     }
 
     /// Calls `act` for `0..count` in batches, some at once, and returns how long it took.
-    async fn each<F: Future<Output = Result<(), Failure>>>(
+    async fn each<F: Future<Output = Result<(), BenchError>>>(
         &self,
         what: &'static str,
         count: u64,
         act: impl Fn(Range<u64>) -> F,
-    ) -> Result<Duration, Failure> {
-        let (start, progress) = (Instant::now(), Progress::new(what, count));
+    ) -> Result<Duration, BenchError> {
+        let (start, progress) = (Instant::now(), self.progress(what, count));
         let one = |numbers: Range<u64>| {
             let (acted, batch, progress) = (act(numbers.clone()), numbers.end - numbers.start, &progress);
             async move {
                 acted.await?;
                 progress.step_by(batch);
-                Ok::<_, Failure>(())
+                Ok::<_, BenchError>(())
             }
         };
         let acts = futures_util::stream::iter(batches(count)).map(one).buffer_unordered(IN_FLIGHT);
@@ -219,20 +258,10 @@ impl Site {
     }
 
     /// Deletes every schedule of the namespace.
-    pub(super) async fn clean_up(&self) -> Result<(), Failure> {
+    pub async fn clean_up(&self) -> Result<(), BenchError> {
         if !self.is_used.load(Ordering::Relaxed) {
             return Ok(());
         }
-        let left = |failure: Failure| {
-            failure.about(&format!(
-                "cannot clean up; delete what is left (`belfry schedule list -N {}`)",
-                self.namespace
-            ))
-        };
-        self.delete_all().await.map_err(left)
-    }
-
-    async fn delete_all(&self) -> Result<(), Failure> {
         let mut deleted = 0;
         loop {
             let request = pb::ListSchedulesRequest {
@@ -248,7 +277,7 @@ impl Site {
             self.delete_batch(page.into_iter().map(|schedule| schedule.name).collect()).await?;
             // Print one line per 100 batches.
             if deleted.is_multiple_of(100 * BATCH) {
-                prose(&format!("cleaning up: {deleted} schedules deleted"));
+                self.say(&format!("cleaning up: {deleted} schedules deleted"));
             }
         }
     }
@@ -284,9 +313,8 @@ pub(super) fn asleep_schedule() -> pb::Schedule {
 
 /// A timing with one instant, `from_now` ahead.
 fn at_time(from_now: Duration) -> pb::Timing {
-    let at = text::timestamp(
-        text::now_millis()
-            + i64::try_from(from_now.as_millis()).expect("schedules sleep for years, not for ages"),
+    let at = belfry_schedule::timestamp(
+        now_ms() + i64::try_from(from_now.as_millis()).expect("schedules sleep for years, not for ages"),
     );
     pb::Timing { include: vec![pb::Rule { rule: Some(pb::rule::Rule::AtTime(at)) }], ..Default::default() }
 }

@@ -9,21 +9,21 @@ use serde::Serialize;
 use tokio::sync::OnceCell;
 use tokio::time::sleep;
 
+use super::fixture::Fixture;
 use super::load::{self, LOOK_PERIOD, LoadArgs, LoadFigures, Shape, rest_until};
 use super::plan::Spacing;
-use super::site::Site;
 use super::stats::shown_ms;
 use super::storm::SCHEDULES_MAX;
-use super::{Figures, shell};
-use crate::exit::{Exit, Failure};
-use crate::output::Printer;
+use super::{Fact, Figures, shell};
+use crate::BenchError;
 
 /// Longest time between the hand-over and the instant after it: the measurement begins half a second before
 /// the instant.
 const BEFORE_MAX_MS: i64 = 400;
 
+/// The options of [`run`].
 #[derive(Debug, Args)]
-pub(super) struct FailoverArgs {
+pub struct FailoverArgs {
     /// Schedules that are due at once.
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=SCHEDULES_MAX))]
     due: u64,
@@ -38,8 +38,9 @@ pub(super) struct FailoverArgs {
     load: LoadArgs,
 }
 
+/// The result of [`run`].
 #[derive(Debug, Serialize)]
-pub(super) struct FailoverFigures {
+pub struct FailoverFigures {
     former_leader: u64,
     new_leader: u64,
     /// Duration of the call that handed leadership over, or `None` if the leader was killed.
@@ -48,14 +49,15 @@ pub(super) struct FailoverFigures {
     load: LoadFigures,
 }
 
-pub(super) async fn run(site: &Site, args: &FailoverArgs) -> Result<FailoverFigures, Failure> {
-    if args.kill.is_some() && site.nodes().is_known() {
-        return Err(Failure::usage("a killed node cannot report its usage: omit --admin"));
+/// Runs the scenario.
+pub async fn run(fixture: &Fixture, args: &FailoverArgs) -> Result<FailoverFigures, BenchError> {
+    if args.kill.is_some() && fixture.nodes().is_known() {
+        return Err(BenchError::usage("a killed node cannot report its usage: omit --admin"));
     }
     let shape = Shape { schedules: args.due, instants: 1, spacing: Spacing::AtOnce };
     let over = OnceCell::new();
     let fail_over = async |first_ms: i64| {
-        let former_leader = leader_of(site, args.load.patience).await?;
+        let former_leader = leader_of(fixture, args.load.patience).await?;
         rest_until(first_ms + args.offset_ms, Duration::ZERO).await;
         let start = Instant::now();
         let handed_over_ms = match &args.kill {
@@ -65,7 +67,7 @@ pub(super) async fn run(site: &Site, args: &FailoverArgs) -> Result<FailoverFigu
                 None
             }
             None => {
-                site.client().transfer_leadership(pb::TransferLeadershipRequest::default()).await?;
+                fixture.client().transfer_leadership(pb::TransferLeadershipRequest::default()).await?;
                 Some(start.elapsed().as_secs_f64() * 1e3)
             }
         };
@@ -73,20 +75,20 @@ pub(super) async fn run(site: &Site, args: &FailoverArgs) -> Result<FailoverFigu
         let _ = over.set((former_leader, handed_over_ms));
         Ok(())
     };
-    let carried = load::carry_out(site, &args.load, shape, fail_over).await?;
+    let carried = load::carry_out(fixture, &args.load, shape, fail_over).await?;
     let (former_leader, handed_over_ms) = over.get().copied().unwrap_or_default();
-    let new_leader = leader_of(site, args.load.patience).await?;
+    let new_leader = leader_of(fixture, args.load.patience).await?;
     Ok(FailoverFigures { former_leader, new_leader, handed_over_ms, load: carried.figures })
 }
 
 /// The id of the leader. A node that has just restarted reports 0 until it hears from the leader.
-async fn leader_of(site: &Site, patience: Duration) -> Result<u64, Failure> {
+async fn leader_of(fixture: &Fixture, patience: Duration) -> Result<u64, BenchError> {
     let start = Instant::now();
     loop {
-        match site.client().get_cluster_status(pb::GetClusterStatusRequest {}).await?.leader_id {
+        match fixture.client().get_cluster_status(pb::GetClusterStatusRequest {}).await?.leader_id {
             0 if start.elapsed() < patience => sleep(LOOK_PERIOD).await,
             0 => {
-                return Err(Failure::new(Exit::Failed, format!("there has been no leader for {patience:?}")));
+                return Err(BenchError::Failed(format!("there has been no leader for {patience:?}")));
             }
             leader => return Ok(leader),
         }
@@ -94,14 +96,14 @@ async fn leader_of(site: &Site, patience: Duration) -> Result<u64, Failure> {
 }
 
 impl Figures for FailoverFigures {
-    fn screen(&self, printer: &Printer) -> String {
+    fn facts(&self) -> Vec<(&'static str, Fact)> {
         let mut facts = self.load.facts();
         let text = match self.handed_over_ms {
             Some(millis) => format!("handed over to node {} in {}", self.new_leader, shown_ms(millis)),
             None => format!("node {} was killed, node {} leads", self.former_leader, self.new_leader),
         };
         facts.push(("leadership", text.into()));
-        printer.facts(facts)
+        facts
     }
 
     fn problem(&self) -> Option<String> {

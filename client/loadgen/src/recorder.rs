@@ -55,7 +55,8 @@ impl Record {
 
     /// Records that the handler of a run has begun.
     pub(super) fn began(&self, run: &RunContext, at_us: i64) {
-        let number = run.run.schedule().strip_prefix(super::site::DUE).and_then(|digits| digits.parse().ok());
+        let number =
+            run.run.schedule().strip_prefix(super::fixture::DUE).and_then(|digits| digits.parse().ok());
         let begin = Begin {
             // An unknown schedule gets a number that no plan has, so it counts as unexpected.
             number: number.unwrap_or(u64::MAX),

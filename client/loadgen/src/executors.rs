@@ -12,9 +12,9 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::record::Record;
-use super::site::{Site, handler_target};
-use crate::exit::{Exit, Failure};
+use super::fixture::{Fixture, handler_target};
+use super::recorder::Record;
+use crate::BenchError;
 
 /// The handler that does nothing.
 const NOOP: &str = "bench";
@@ -72,13 +72,13 @@ pub(super) struct Executors {
 }
 
 impl Executors {
-    pub(super) fn start(site: &Site, crew: Crew, record: &Arc<Record>) -> Result<Self, Failure> {
+    pub(super) fn start(fixture: &Fixture, crew: Crew, record: &Arc<Record>) -> Result<Self, BenchError> {
         let shutdown = CancellationToken::new();
         let mut executors = Self { shutdown: shutdown.clone(), running: Vec::new(), probes: Vec::new() };
         for number in 1..=crew.executors {
-            let builder = site
+            let builder = fixture
                 .executor()
-                .pool(site.pool())
+                .pool(fixture.pool())
                 .display_name(format!("bench-{number}"))
                 .slots(crew.slots.unwrap_or(crew.handler.slots()));
             let record = record.clone();
@@ -88,7 +88,7 @@ impl Executors {
                     builder.handler(COMMAND, Recorded { record, then: CommandHandler::new() })
                 }
             };
-            let executor = builder.build().map_err(|error| Failure::usage(error.to_string()))?;
+            let executor = builder.build().map_err(|error| BenchError::usage(error.to_string()))?;
             executors.probes.push(executor.probe());
             executors.running.push(tokio::spawn(executor.run(shutdown.clone().cancelled_owned())));
         }
@@ -107,18 +107,18 @@ impl Executors {
     }
 
     /// Waits until an executor ends by itself, which is a failure.
-    pub(super) async fn failure(&mut self) -> Failure {
+    pub(super) async fn failure(&mut self) -> BenchError {
         let (ended, index, _) = futures_util::future::select_all(self.running.iter_mut()).await;
         self.running.swap_remove(index);
-        Failure::new(Exit::Failed, format!("a benchmark executor exited unexpectedly: {ended:?}"))
+        BenchError::Failed(format!("a benchmark executor exited unexpectedly: {ended:?}"))
     }
 
     /// Takes no more runs, and ends once the cluster has acknowledged every completion.
-    pub(super) async fn drain(mut self) -> Result<(), Failure> {
+    pub(super) async fn drain(mut self) -> Result<(), BenchError> {
         self.shutdown.cancel();
         let mut undelivered = 0;
         for running in std::mem::take(&mut self.running) {
-            let failed = |what: String| Failure::new(Exit::Failed, format!("an executor failed: {what}"));
+            let failed = |what: String| BenchError::Failed(format!("an executor failed: {what}"));
             let summary = running.await.map_err(|error| failed(error.to_string()))?;
             undelivered += summary.map_err(|error| failed(error.to_string()))?.undelivered;
         }
@@ -126,7 +126,7 @@ impl Executors {
             0 => Ok(()),
             some => {
                 let what = format!("{some} completions were not acknowledged by the cluster in time");
-                Err(Failure::new(Exit::Failed, what))
+                Err(BenchError::Failed(what))
             }
         }
     }
@@ -157,6 +157,10 @@ impl Handler for Noop {
     async fn run(&self, _: RunContext) -> Outcome {
         Outcome::Succeeded
     }
+}
+
+pub(super) fn now_ms() -> i64 {
+    now_us() / 1000
 }
 
 pub(super) fn now_us() -> i64 {

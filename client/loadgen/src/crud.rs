@@ -11,19 +11,18 @@ use clap::Args;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use serde::Serialize;
 
-use super::Figures;
-use super::progress::Progress;
-use super::site::{BATCH, Site, asleep_schedule, batches, update};
+use super::fixture::{BATCH, Fixture, asleep_schedule, batches, update};
 use super::stats::{Spread, per_second, shown_ms};
 use super::storm::SCHEDULES_MAX;
-use crate::exit::Failure;
-use crate::output::{Cell, Printer, Table};
+use super::{Figures, Table};
+use crate::BenchError;
 
 /// Schedules per page of a list.
 const PAGE_SIZE: u64 = 100;
 
+/// The options of [`run`].
 #[derive(Debug, Args)]
-pub(super) struct CrudArgs {
+pub struct CrudArgs {
     /// Number of schedules for each level of concurrency.
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=SCHEDULES_MAX))]
     count: u64,
@@ -38,8 +37,9 @@ pub(super) struct CrudArgs {
 /// Concurrent batches: while one is synced the next one is decoded.
 const BATCHES_IN_FLIGHT: u32 = 4;
 
+/// The result of [`run`].
 #[derive(Debug, Serialize)]
-pub(super) struct CrudFigures {
+pub struct CrudFigures {
     count: u64,
     operations: Vec<Operation>,
 }
@@ -91,62 +91,65 @@ impl Call {
     }
 
     /// Makes one call for a batch of schedules.
-    async fn make_batch(self, site: &Site, numbers: Range<u64>) -> Result<(), Failure> {
+    async fn make_batch(self, fixture: &Fixture, numbers: Range<u64>) -> Result<(), BenchError> {
         let id = |number| format!("bulk-{number}");
-        let name = |number| site.schedule_name(&id(number));
+        let name = |number| fixture.schedule_name(&id(number));
         match self {
-            Self::Create => site.create_batch(numbers.map(|number| (id(number), asleep_schedule()))).await,
+            Self::Create => fixture.create_batch(numbers.map(|number| (id(number), asleep_schedule()))).await,
             Self::Get => {
-                let read = site.client().batch_get_schedules(numbers.map(name).collect()).await?;
+                let read = fixture.client().batch_get_schedules(numbers.map(name).collect()).await?;
                 Ok(read.into_iter().try_for_each(|result| result.map(drop))?)
             }
-            Self::Update => site.update_batch(numbers.map(|number| described(name(number))).collect()).await,
+            Self::Update => {
+                fixture.update_batch(numbers.map(|number| described(name(number))).collect()).await
+            }
             Self::List => {
                 let request = pb::ListSchedulesRequest {
-                    parent: site.parent(),
+                    parent: fixture.parent(),
                     page_size: BATCH as i32,
                     ..Default::default()
                 };
-                let mut pages = site.client().stream_schedules(request);
+                let mut pages = fixture.client().stream_schedules(request);
                 while pages.next().await.transpose()?.is_some() {}
                 Ok(())
             }
-            Self::Delete => site.delete_batch(numbers.map(name).collect()).await,
+            Self::Delete => fixture.delete_batch(numbers.map(name).collect()).await,
         }
     }
 
-    async fn make(self, site: &Site, number: u64) -> Result<(), Failure> {
+    async fn make(self, fixture: &Fixture, number: u64) -> Result<(), BenchError> {
         let id = format!("crud-{number}");
         match self {
-            Self::Create => site.create(id, asleep_schedule()).await,
+            Self::Create => fixture.create(id, asleep_schedule()).await,
             Self::Get => {
-                let request = pb::GetScheduleRequest { name: site.schedule_name(&id) };
-                Ok(site.client().get_schedule(request).await.map(drop)?)
+                let request = pb::GetScheduleRequest { name: fixture.schedule_name(&id) };
+                Ok(fixture.client().get_schedule(request).await.map(drop)?)
             }
             Self::Update => {
-                let request = described(site.schedule_name(&id));
-                Ok(Box::pin(site.client().update_schedule(request)).await.map(drop)?)
+                let request = described(fixture.schedule_name(&id));
+                Ok(Box::pin(fixture.client().update_schedule(request)).await.map(drop)?)
             }
             Self::List => {
                 let request = pb::ListSchedulesRequest {
-                    parent: site.parent(),
+                    parent: fixture.parent(),
                     page_size: i32::try_from(PAGE_SIZE).unwrap_or(i32::MAX),
                     ..Default::default()
                 };
-                Ok(site.client().list_schedules(request).await.map(drop)?)
+                Ok(fixture.client().list_schedules(request).await.map(drop)?)
             }
-            Self::Delete => site.delete(id).await,
+            Self::Delete => fixture.delete(id).await,
         }
     }
 }
 
-pub(super) async fn run(site: &Site, args: &CrudArgs) -> Result<CrudFigures, Failure> {
+/// Runs the scenario.
+pub async fn run(fixture: &Fixture, args: &CrudArgs) -> Result<CrudFigures, BenchError> {
     let mut operations = Vec::new();
     for in_flight in &args.concurrency {
         for call in Call::ALL {
             let numbers = (0..call.calls(args.count)).map(|number| number..number + 1).collect();
-            let make = |numbers: Range<u64>| call.make(site, numbers.start);
-            operations.push(measure(call.name(), numbers, *in_flight, make).await?);
+            let make = |numbers: Range<u64>| call.make(fixture, numbers.start);
+            operations.push(measure(fixture, call.name(), numbers, *in_flight, make).await?);
         }
     }
     if args.bulk > 0 {
@@ -156,24 +159,25 @@ pub(super) async fn run(site: &Site, args: &CrudArgs) -> Result<CrudFigures, Fai
                 Call::List => std::iter::once(0..args.bulk).collect(),
                 _ => batches(args.bulk).collect(),
             };
-            let make = |numbers: Range<u64>| call.make_batch(site, numbers);
-            operations.push(measure(call.name(), numbers, BATCHES_IN_FLIGHT, make).await?);
+            let make = |numbers: Range<u64>| call.make_batch(fixture, numbers);
+            operations.push(measure(fixture, call.name(), numbers, BATCHES_IN_FLIGHT, make).await?);
         }
     }
     Ok(CrudFigures { count: args.count, operations })
 }
 
 /// Makes a call for each range, `in_flight` of them at once, and measures them.
-async fn measure<F: Future<Output = Result<(), Failure>>>(
+async fn measure<F: Future<Output = Result<(), BenchError>>>(
+    fixture: &Fixture,
     operation: &'static str,
     numbers: Vec<Range<u64>>,
     in_flight: u32,
     make: impl Fn(Range<u64>) -> F,
-) -> Result<Operation, Failure> {
+) -> Result<Operation, BenchError> {
     let calls = numbers.len() as u64;
     let schedules = numbers.iter().map(|numbers| numbers.end - numbers.start).sum();
     let batch = numbers.first().map_or(0, |numbers| numbers.end - numbers.start);
-    let progress = Progress::new(operation, schedules);
+    let progress = fixture.progress(operation, schedules);
     let taken: Mutex<Vec<Duration>> = Mutex::default();
     let start = Instant::now();
     let timed = |numbers: Range<u64>| {
@@ -185,7 +189,7 @@ async fn measure<F: Future<Output = Result<(), Failure>>>(
             made.await?;
             taken.lock().unwrap_or_else(PoisonError::into_inner).push(asked_at.elapsed());
             progress.step_by(count);
-            Ok::<_, Failure>(())
+            Ok::<_, BenchError>(())
         }
     };
     let all = futures_util::stream::iter(numbers).map(timed).buffer_unordered(in_flight as usize);
@@ -209,23 +213,23 @@ fn described(name: String) -> pb::UpdateScheduleRequest {
 }
 
 impl Figures for CrudFigures {
-    fn screen(&self, printer: &Printer) -> String {
-        let row = |operation: &Operation| -> Vec<Cell> {
+    fn table(&self) -> Option<Table> {
+        let row = |operation: &Operation| -> Vec<String> {
             let Spread { p50_ms, p99_ms, max_ms } = operation.latency;
             vec![
                 operation.operation.into(),
-                operation.in_flight.to_string().into(),
-                operation.batch.to_string().into(),
-                operation.calls.to_string().into(),
-                format!("{:.0}", operation.schedules_per_second).into(),
-                shown_ms(p50_ms).into(),
-                shown_ms(p99_ms).into(),
-                shown_ms(max_ms).into(),
+                operation.in_flight.to_string(),
+                operation.batch.to_string(),
+                operation.calls.to_string(),
+                format!("{:.0}", operation.schedules_per_second),
+                shown_ms(p50_ms),
+                shown_ms(p99_ms),
+                shown_ms(max_ms),
             ]
         };
         let rows: Vec<_> = self.operations.iter().map(row).collect();
         let headers = vec!["OPERATION", "AT ONCE", "BATCH", "CALLS", "PER SECOND", "P50", "P99", "MAX"];
-        printer.lay_out(&mut Table::new(headers), &rows)
+        Some(Table { headers, rows })
     }
 
     /// Returns `None`: a failed call has ended the benchmark already.
