@@ -394,6 +394,12 @@ fn an_outage_is_reckoned_from_the_schedules_of_the_cluster() {
     }
     let names = ok(&node, &[&outage[..], &["-l", "kind=hourly", "-N", "-", "-o", "name"]].concat());
     assert_eq!(names, "namespaces/default/schedules/hourly\n");
+    node.raise_feature_level(7);
+    ok(&node, &["schedule", "create", "load", "--after", "hourly", "--label", "kind=load", "--command", "x"]);
+    let screen = ok(&node, &[&outage[..], &["-l", "kind=load"]].concat());
+    for part in ["1 of 1 miss instants", "13 missed: 1 run, 12 merged", "the last after 10s"] {
+        assert!(screen.contains(part), "{part} in {screen}");
+    }
     for wrong in ["0s", "32d", "x"] {
         assert_eq!(run(&node, &["simulate", "--outage", wrong]).code, Some(2), "{wrong}");
     }

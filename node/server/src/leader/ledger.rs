@@ -39,6 +39,11 @@ const RECENT_ROWS_MAX: usize = 16_384;
 /// Approximate size of a grant without its payload: names of up to 128 bytes, numbers, the idempotency key.
 const GRANT_BYTES: usize = 512;
 
+/// Returns true if a run of the timing counts against the catch-up budget.
+pub fn is_recovery(run: &Run) -> bool {
+    run.created_at.since(run.scheduled_at) >= RECOVERY_AFTER
+}
+
 /// A cache of the needs of runs. Equal needs share their texts, so that the dispatcher compares them quickly.
 #[derive(Default)]
 pub(super) struct Needs {
@@ -215,9 +220,8 @@ pub(super) fn ready_run(state: &State, now: UnixMillis, id: RunId, needs: &mut N
     let schedule = state.schedule(run.schedule)?;
     let definition = schedule.definition_of(run.generation);
     let class = match run.trigger {
-        Trigger::Timer | Trigger::Manual => Class::OnTime,
-        Trigger::CatchUp if run.created_at.since(run.scheduled_at) < RECOVERY_AFTER => Class::OnTime,
-        Trigger::CatchUp => Class::CatchUp,
+        Trigger::CatchUp if is_recovery(run) => Class::CatchUp,
+        Trigger::Timer | Trigger::Manual | Trigger::CatchUp => Class::OnTime,
         // The timing does not wait for it. In a lower class it would starve beside a busy one.
         Trigger::Resume | Trigger::Repeat if state.waits_elsewhere(run) => Class::OnTime,
         Trigger::Backfill(_) | Trigger::Resume | Trigger::Repeat => Class::Backfill,

@@ -68,6 +68,7 @@ use crate::tasks::{Owner, RESTART_AFTER};
 use crate::timings::Timings;
 use crate::traces::Traces;
 
+pub use ledger::is_recovery;
 pub use session::ExecutorSessions;
 pub(crate) use tails::{NotAsked, Question, Tails};
 pub use watchdog::Watchdog;

@@ -1,7 +1,7 @@
 //! `belfry schedule`: creates, shows and changes schedules.
 
 mod coverage;
-mod definition;
+pub(super) mod definition;
 pub(crate) mod deletion;
 mod describe;
 mod edit;

@@ -1,88 +1,303 @@
-//! The effect of an outage, as arithmetic without a cluster or a clock.
-//!
-//! The rules are those of the state machine and of the dispatcher:
-//!
-//! - SIM-1: a missed instant is merged, skipped, expired or run, and never lost: the four numbers add up to
-//!   the missed instants.
-//! - SIM-2: a schedule makes up for missed instants one at a time.
-//! - SIM-3: recovery starts at most `budget` runs in a second. Runs less than [`RECOVERY_AFTER`] late start
-//!   at once, beside the budget.
-//! - SIM-4: a schedule begins at most the runs that its `max_runs` leaves. Further waiting runs are skipped.
-//!
-//! The result assumes that executors are there and pools have room: it shows the demand of the schedules.
+//! Copies schedules into a state of their own, fires their missed instants, and counts the endings of the rows.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
 
-/// A run that starts less than this late counts as on time. The leader has a constant of this name and value.
-pub(super) const RECOVERY_AFTER: i64 = 60_000;
+use belfry_core::command::{Fire, FireGroup, Freeze};
+use belfry_core::definition::MisfirePolicy;
+use belfry_core::run::Ending;
+use belfry_core::{
+    Action, Definition, FEATURE_LEVEL, Outcome, Rejection, Revision, ScheduleId, ScheduleKey, UnixMillis,
+};
+use belfry_schedule::{Limits, Reader, Violations, after};
+use belfry_sdk::pb;
+use belfry_server::codec::definition::define;
+use belfry_server::leader::is_recovery;
+use belfry_timing::{HashSeed, Timing};
+use serde::Serialize;
 
-const SECOND: i64 = 1000;
-const MINUTE: i64 = 60 * SECOND;
+use super::Span;
+use super::instants::{Bundle, Detail};
+use super::recovery::Cluster;
+use crate::commands::timings::{Timings, lacks_instants, scheduled};
+use crate::exit::Failure;
+use crate::text;
 
-/// The treatment of missed instants.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Misfire {
-    /// The newest instant runs and stands for all.
-    Coalesce,
-    /// Instants older than the window are skipped. Of the others, `waiting_max` wait.
-    Skip { window: i64, waiting_max: usize },
-    /// The newest `limit` instants of the window run.
-    FireAll { window: i64, limit: usize },
+/// Most rows of a simulation: enough for a million schedules with the default policies.
+const ROWS_MAX: usize = 5_000_000;
+/// The instant after the missed ones, in the year 9999. Without one a schedule would be completed.
+const NEVER: UnixMillis = UnixMillis(253_370_764_800_000);
+
+/// An outage of some schedules.
+pub(super) struct Outage {
+    pub(super) cluster: Cluster,
+    span: Span,
+    /// The names of the schedules that others wait for.
+    upstream: BTreeSet<String>,
+    declared: BTreeMap<ScheduleId, Declared>,
+    /// The real uids of schedules and items whose runs are spread. The offsets follow from them.
+    uids: HashMap<ScheduleId, String>,
+    /// By namespace, timing and detail, which many schedules share.
+    bundles: HashMap<(String, String, Detail), Rc<[Bundle]>>,
+    rows: usize,
 }
 
-impl Misfire {
-    /// The number of newest instants that can lead to runs.
-    pub(super) fn interesting(self) -> usize {
-        match self {
-            Misfire::Coalesce => 1,
-            Misfire::Skip { waiting_max, .. } => waiting_max,
-            Misfire::FireAll { limit, .. } => limit,
-        }
-    }
-
-    fn window(self) -> Option<i64> {
-        match self {
-            Misfire::Coalesce => None,
-            Misfire::Skip { window, .. } | Misfire::FireAll { window, .. } => Some(window),
-        }
-    }
+/// A declared schedule. Its items have the same instants.
+struct Declared {
+    name: String,
+    is_selected: bool,
+    /// `None` without instants of its own.
+    timing: Option<Timing>,
+    spread_ms: i64,
+    bundles: Rc<[Bundle]>,
 }
 
-/// A schedule that misses instants.
-#[derive(Clone, Debug)]
+/// The result of a simulated outage.
+#[derive(Default)]
+pub(super) struct Simulated {
+    pub(super) affected: Vec<Affected>,
+    /// Starts of recovery in each minute after the cluster is back, up to the last one with any.
+    pub(super) starts: Vec<u64>,
+    /// The last start of recovery, after the cluster is back.
+    pub(super) last_start: Option<Duration>,
+}
+
+/// A selected schedule that misses instants.
 pub(super) struct Affected {
     pub(super) name: String,
     pub(super) pool: String,
-    pub(super) misfire: Misfire,
-    /// Latest begin after the scheduled time, in milliseconds.
-    pub(super) start_deadline: Option<i64>,
-    /// The number of runs that may still begin, if it is limited.
-    pub(super) begins_left: Option<u64>,
-    /// Missed instants.
-    pub(super) missed: u64,
-    /// Missed instants that a freeze or a pause skips in any case.
-    pub(super) barred: u64,
-    /// The other missed instants, if they lie within the window of the misfire policy or it has none.
-    pub(super) in_window: u64,
-    /// The scheduled times of the newest of these, oldest first: at least [`Misfire::interesting`], if there
-    /// are as many.
-    pub(super) newest: Vec<i64>,
+    pub(super) misfire: MisfirePolicy,
+    pub(super) fate: Fate,
 }
 
-/// The result for the instants of one or several schedules.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// The result for the instants of one or several schedules. Each item counts by itself.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(super) struct Fate {
     pub(super) schedules: u64,
     pub(super) missed: u64,
-    /// Instants that run. Of these, `on_time` are less than a minute late and no recovery.
+    /// Instants that run. Of these, `on_time` are no recovery.
     pub(super) run: u64,
     pub(super) on_time: u64,
     pub(super) merged: u64,
     pub(super) skipped: u64,
     pub(super) expired: u64,
+    /// Instants that wait for work which another schedule has skipped.
+    #[serde(skip_serializing_if = "super::report::is_zero")]
+    pub(super) waiting: u64,
+}
+
+impl Outage {
+    pub(super) fn new(span: Span, upstream: BTreeSet<String>) -> Self {
+        Self {
+            cluster: Cluster::new(UnixMillis(span.from - 1)),
+            span,
+            upstream,
+            declared: BTreeMap::new(),
+            uids: HashMap::new(),
+            bundles: HashMap::new(),
+            rows: 0,
+        }
+    }
+
+    /// Creates a schedule right before the outage. The schedules that it names must be there.
+    pub(super) fn add(
+        &mut self,
+        schedule: &pb::Schedule,
+        items: &[&pb::Schedule],
+        is_selected: bool,
+        timings: &mut Timings,
+    ) -> Result<(), Failure> {
+        let definition = definition(schedule, items).map_err(|failure| failure.about(&schedule.name))?;
+        let members = if items.is_empty() { &[schedule] } else { items };
+        let timing = if lacks_instants(schedule) || is_completed(schedule) {
+            None
+        } else {
+            Some(timings.compile(schedule)?)
+        };
+        let bundles = match &timing {
+            Some(timing) => self.bundles_of(schedule, members, timing, definition.policies.misfire),
+            None => self.delayed(schedule),
+        };
+        let next_fire_at = Some(bundles.first().map_or(NEVER, |first| UnixMillis(first.at)));
+        let refused = |rejection: Rejection| Failure::usage(rejection.to_string());
+        let creation = Action::CreateSchedule {
+            key: key(schedule),
+            uid: schedule.uid.as_str().into(),
+            definition,
+            next_fire_at,
+            calendars: Revision::default(),
+            pause: None,
+        };
+        let Outcome::Schedule(created) = self.cluster.try_apply(creation).map_err(refused)? else {
+            unreachable!("a creation answers with its schedule")
+        };
+        // A follower has the instants of the head of its chain.
+        let head = self.declared.get(&self.cluster.state.timed_by(&created).id);
+        let bundles = head.map_or(bundles, |head| head.bundles.clone());
+        self.rows += bundles.len() * members.len();
+        let spread_ms = timings.spread_of(schedule);
+        self.declared.insert(
+            created.id,
+            Declared { name: schedule.name.clone(), is_selected, timing, spread_ms, bundles },
+        );
+        for member in members {
+            if spread_ms > 0
+                && let Some(copy) = self.cluster.state.schedule_named(&key(member))
+            {
+                self.uids.insert(copy.id, member.uid.clone());
+            }
+            let until = pause_end(member).map(UnixMillis);
+            if member.pause.is_some() && until.is_none_or(|until| until > self.cluster.now) {
+                self.cluster.apply(Action::PauseSchedule {
+                    key: key(member),
+                    expected: None,
+                    reason: String::new(),
+                    actor: String::new(),
+                    until,
+                });
+            }
+        }
+        Ok(())
+    }
+
+    fn bundles_of(
+        &mut self,
+        schedule: &pb::Schedule,
+        members: &[&pb::Schedule],
+        timing: &Timing,
+        misfire: MisfirePolicy,
+    ) -> Rc<[Bundle]> {
+        let detail = if schedule.after.is_empty() && !self.upstream.contains(&schedule.name) {
+            Detail::of(misfire, members.iter().copied().filter_map(pause_end).collect())
+        } else {
+            Detail::FULL
+        };
+        // Names of calendars are valid only within their namespace.
+        let has_calendars = schedule.timing.as_ref().is_some_and(|timing| !timing.calendars.is_empty());
+        let scope = if has_calendars { text::namespace_of(&schedule.name) } else { "" };
+        let known = self.bundles.entry((scope.to_owned(), timing.canonical().to_owned(), detail));
+        known.or_insert_with_key(|(.., detail)| detail.bundles(timing, self.span).into()).clone()
+    }
+
+    /// A fixed delay counts from the end of a run, so at most its next instant is missed.
+    fn delayed(&self, schedule: &pb::Schedule) -> Rc<[Bundle]> {
+        match schedule.status.as_ref().and_then(|status| status.next_times.first()).map(text::millis) {
+            Some(at) if (self.span.from..self.span.until).contains(&at) => [Bundle { at, count: 1 }].into(),
+            _ => Rc::default(),
+        }
+    }
+
+    /// Refuses a simulation that would take too much memory.
+    pub(super) fn check_size(&self) -> Result<(), Failure> {
+        if self.rows > ROWS_MAX {
+            return Err(Failure::usage(format!(
+                "this outage needs more than {ROWS_MAX} simulated runs: choose fewer schedules with -l or -N, or a shorter --outage"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Ends the outage, and fires the missed instants in their order.
+    pub(super) fn fire(&mut self) {
+        let now = UnixMillis(self.span.until);
+        self.cluster.now = now;
+        while let Some(group) = self.next_fires() {
+            let fired = self.cluster.apply(Action::Fire(vec![group]));
+            assert!(matches!(fired, Outcome::Fired(tally) if tally.stale == 0), "each fire is taken");
+        }
+        let ended = self.cluster.state.pause_ends().take_while(|(end, _)| *end <= now);
+        let ended = ended.map(|(_, id)| id).collect();
+        self.cluster.apply(Action::EndPauses(ended));
+    }
+
+    fn next_fires(&self) -> Option<FireGroup> {
+        let due = self.cluster.state.due();
+        let (nominal_at, _) = due.until(self.cluster.now).next()?;
+        let fires = due.until(nominal_at).map(|(at, id)| self.fire_of(id, at.0)).collect();
+        Some(FireGroup { nominal_at, fires })
+    }
+
+    fn fire_of(&self, id: ScheduleId, at: i64) -> Fire {
+        let state = &self.cluster.state;
+        let declared = &self.declared[&state.declared(id)];
+        let next = declared.bundle_from(at + 1).map_or(NEVER, |next| UnixMillis(next.at));
+        let mut fire = Fire::new(id, state.schedule(id).expect("it is due").generation, Some(next));
+        let Some(timing) = &declared.timing else { return fire };
+        if timing.frozen_by(at).is_some() {
+            fire.freeze = Freeze::Frozen;
+        }
+        if let Some(uid) = self.uids.get(&id) {
+            fire.spread_for =
+                Duration::from_millis(scheduled(uid, timing, declared.spread_ms, at).abs_diff(at));
+        }
+        fire
+    }
+
+    /// Counts the rows of the selected schedules (SIM-1).
+    pub(super) fn count(&self) -> Simulated {
+        let state = &self.cluster.state;
+        let mut simulated = Simulated::default();
+        for (id, declared) in self.declared.iter().filter(|(_, declared)| declared.is_selected) {
+            let schedule = state.schedule(*id).expect("no copy is deleted");
+            let mut fate = Fate { schedules: 1, ..Fate::default() };
+            for run in state.items_under(schedule).chain([schedule]).flat_map(|it| state.rows(it.id)) {
+                let count = declared.bundle_from(run.nominal_at.0).map_or(1, |bundle| bundle.count);
+                fate.note(run.state.ending(), count);
+                match run.state.lease() {
+                    Some(lease) if is_recovery(run) => {
+                        simulated.note_start(lease.begun_at.since(UnixMillis(self.span.until)))
+                    }
+                    Some(_) => fate.on_time += 1,
+                    None => {}
+                }
+            }
+            if fate.missed > 0 {
+                let Definition { pool, policies, .. } = &*schedule.definition;
+                simulated.affected.push(Affected {
+                    name: declared.name.clone(),
+                    pool: pool.clone(),
+                    misfire: policies.misfire,
+                    fate,
+                });
+            }
+        }
+        simulated
+    }
+}
+
+impl Declared {
+    fn bundle_from(&self, at: i64) -> Option<&Bundle> {
+        self.bundles.get(self.bundles.partition_point(|bundle| bundle.at < at))
+    }
+}
+
+impl Simulated {
+    fn note_start(&mut self, after: Duration) {
+        let minute = usize::try_from(after.as_secs() / 60).expect("a recovery has a limit");
+        if self.starts.len() <= minute {
+            self.starts.resize(minute + 1, 0);
+        }
+        self.starts[minute] += 1;
+        self.last_start = self.last_start.max(Some(after));
+    }
 }
 
 impl Fate {
+    fn note(&mut self, ending: Option<Ending>, count: u64) {
+        self.missed += count;
+        match ending {
+            Some(Ending::Succeeded | Ending::Failed(_) | Ending::TimedOut | Ending::Unknown(_)) => {
+                self.run += count
+            }
+            Some(Ending::Merged { .. }) => self.merged += count,
+            Some(Ending::Skipped(_) | Ending::Cancelled(_)) => self.skipped += count,
+            Some(Ending::Expired) => self.expired += count,
+            None => self.waiting += count,
+        }
+    }
+
     pub(super) fn add(&mut self, other: Fate) {
         self.schedules += other.schedules;
         self.missed += other.missed;
@@ -91,255 +306,57 @@ impl Fate {
         self.merged += other.merged;
         self.skipped += other.skipped;
         self.expired += other.expired;
+        self.waiting += other.waiting;
     }
 }
 
-/// The conditions after the outage.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Recovery {
-    /// The end of the outage.
-    pub(super) at: i64,
-    /// Most starts of recovery in a second.
-    pub(super) budget: u32,
-    /// The assumed duration of a run, in milliseconds.
-    pub(super) run_for: i64,
-}
-
-/// The result of a simulated outage.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Simulated {
-    /// The result of each schedule, in their order.
-    pub(super) fates: Vec<Fate>,
-    pub(super) pools: BTreeMap<String, Fate>,
-    pub(super) total: Fate,
-    /// Starts of recovery in each minute after the cluster is back, up to the last one with any.
-    pub(super) starts: Vec<u64>,
-    /// The last start of recovery, in milliseconds after the cluster is back.
-    pub(super) last_start: Option<i64>,
-}
-
-/// Simulates the recovery of schedules from an outage.
-pub(super) fn simulate(schedules: &[Affected], recovery: Recovery) -> Simulated {
-    let mut simulated = Simulated { fates: schedules.iter().map(judge).collect(), ..Simulated::default() };
-    start_all(schedules, recovery, &mut simulated);
-    for (schedule, fate) in schedules.iter().zip(&simulated.fates) {
-        debug_assert_eq!(fate.missed, fate.run + fate.merged + fate.skipped + fate.expired, "SIM-1");
-        simulated.pools.entry(schedule.pool.clone()).or_default().add(*fate);
-        simulated.total.add(*fate);
-    }
-    simulated
-}
-
-/// The result by the policies alone, before any run has expired or started.
-fn judge(schedule: &Affected) -> Fate {
-    let run = schedule.in_window.min(schedule.misfire.interesting() as u64);
-    let in_time = schedule.in_window - run;
-    let too_old = schedule.missed - schedule.barred - schedule.in_window;
-    let (merged, skipped) = match schedule.misfire {
-        Misfire::Coalesce => (in_time, schedule.barred + too_old),
-        // If one run may wait, older ones merge into it. A full buffer skips them.
-        Misfire::Skip { waiting_max: 1, .. } => (in_time, schedule.barred + too_old),
-        Misfire::Skip { .. } | Misfire::FireAll { .. } => (0, schedule.barred + too_old + in_time),
+/// The definition of a copy. Any timing and target will do: it is told its instants, and runs nothing.
+fn definition(schedule: &pb::Schedule, items: &[&pb::Schedule]) -> Result<Arc<Definition>, Failure> {
+    let handler = pb::HandlerTarget { handler: "simulated".to_owned(), ..Default::default() };
+    let begun = schedule.status.as_ref().map_or(0, |status| status.begun_count);
+    let mut copy = pb::Schedule {
+        timing: None,
+        target: Some(pb::Target { target: Some(pb::target::Target::Handler(handler)) }),
+        params: Vec::new(),
+        labels: BTreeMap::new(),
+        description: String::new(),
+        max_runs: schedule.max_runs.saturating_sub(begun),
+        completion_action: pb::CompletionAction::Keep.into(),
+        ..schedule.clone()
     };
-    Fate { schedules: 1, missed: schedule.missed, run, merged, skipped, ..Fate::default() }
+    if after::leader(schedule).is_none() || is_completed(schedule) {
+        let hourly =
+            pb::Interval { every: Some(text::proto_duration(Duration::from_secs(3600))), phase: None };
+        let include = vec![pb::Rule { rule: Some(pb::rule::Rule::Interval(hourly)) }];
+        copy.timing = Some(pb::Timing { include, ..Default::default() });
+    }
+    let reader = Reader {
+        limits: Limits::UNKNOWN,
+        seed: HashSeed::new("", ""),
+        now: None,
+        stored: &pb::Schedule::default(),
+    };
+    let mut found = Violations::default();
+    let mut copy = reader.schedule(copy, &mut found);
+    found.check()?;
+    if let Some(each) = &mut copy.each
+        && !items.is_empty()
+    {
+        // A roster becomes the list of its present executors.
+        each.executors = false;
+        each.items = items.iter().filter_map(|item| Some(key(item).item()?.to_owned())).collect();
+    }
+    Ok(define(copy, FEATURE_LEVEL).expect("this release knows its own fields"))
 }
 
-/// The waiting runs of one schedule, the next one first.
-struct Waiting<'a> {
-    schedule: usize,
-    scheduled: &'a [i64],
-    /// The earliest start of the next run, in milliseconds after the recovery began.
-    ready_after: i64,
-    begins_left: Option<u64>,
+fn key(schedule: &pb::Schedule) -> ScheduleKey {
+    ScheduleKey::new(text::namespace_of(&schedule.name), text::short_name(&schedule.name))
 }
 
-/// Starts the runs, second by second. All runs take equally long, so schedules become ready in the order of
-/// their starts, and a queue is enough.
-fn start_all(schedules: &[Affected], recovery: Recovery, simulated: &mut Simulated) {
-    let waiting = schedules.iter().zip(&simulated.fates).enumerate().map(|(index, (schedule, fate))| {
-        let skipped = schedule.newest.len().saturating_sub(usize::try_from(fate.run).unwrap_or(usize::MAX));
-        Waiting {
-            schedule: index,
-            scheduled: &schedule.newest[skipped..],
-            ready_after: 0,
-            begins_left: schedule.begins_left,
-        }
-    });
-    let mut queue: VecDeque<Waiting<'_>> = waiting.filter(|waiting| !waiting.scheduled.is_empty()).collect();
-    let (mut after, mut left) = (0, recovery.budget);
-    while let Some(mut next) = queue.pop_front() {
-        if next.ready_after > after {
-            (after, left) = ((next.ready_after + SECOND - 1) / SECOND * SECOND, recovery.budget);
-        }
-        let (Some((scheduled_at, rest)), fate) =
-            (next.scheduled.split_first(), &mut simulated.fates[next.schedule])
-        else {
-            continue;
-        };
-        if next.begins_left == Some(0) {
-            // SIM-4
-            let surplus = next.scheduled.len() as u64;
-            (fate.run, fate.skipped) = (fate.run - surplus, fate.skipped + surplus);
-            continue;
-        }
-        let is_recovery = recovery.at - scheduled_at >= RECOVERY_AFTER;
-        if is_recovery && left == 0 {
-            (after, left) = (after + SECOND, recovery.budget);
-        }
-        next.scheduled = rest;
-        let late = recovery.at + after - scheduled_at;
-        if schedules[next.schedule].start_deadline.is_some_and(|deadline| late > deadline) {
-            (fate.run, fate.expired) = (fate.run - 1, fate.expired + 1);
-            // An expired run takes no time, so the next one of the schedule follows at once.
-            queue.push_front(next);
-            continue;
-        }
-        if is_recovery {
-            left -= 1;
-            let minute = usize::try_from(after / MINUTE).expect("it is after the recovery began");
-            if simulated.starts.len() <= minute {
-                simulated.starts.resize(minute + 1, 0);
-            }
-            simulated.starts[minute] += 1;
-            simulated.last_start = Some(after);
-        } else {
-            fate.on_time += 1;
-        }
-        next.begins_left = next.begins_left.map(|left| left - 1);
-        next.ready_after = after + recovery.run_for;
-        queue.push_back(next);
-    }
+fn is_completed(schedule: &pb::Schedule) -> bool {
+    schedule.state() == pb::schedule::State::Completed
 }
 
-/// Returns true if an instant lies within the window of the policy.
-pub(super) fn in_window(misfire: Misfire, scheduled_at: i64, recovered_at: i64) -> bool {
-    misfire.window().is_none_or(|window| recovered_at - scheduled_at <= window)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const HOUR: i64 = 60 * MINUTE;
-    const BACK: i64 = 100 * HOUR;
-    const FIRE_ALL: Misfire = Misfire::FireAll { window: 24 * HOUR, limit: 100 };
-
-    fn recovery(budget: u32, run_for: i64) -> Recovery {
-        Recovery { at: BACK, budget, run_for }
-    }
-
-    /// A schedule with an instant each `every` before the recovery, the newest `newest_late` before it.
-    fn affected(misfire: Misfire, missed: i64, every: i64, newest_late: i64) -> Affected {
-        let scheduled: Vec<i64> = (0..missed).rev().map(|n| BACK - newest_late - n * every).collect();
-        let open: Vec<i64> = scheduled.into_iter().filter(|at| in_window(misfire, *at, BACK)).collect();
-        Affected {
-            name: "s".into(),
-            pool: "default".into(),
-            misfire,
-            start_deadline: None,
-            begins_left: None,
-            missed: missed.unsigned_abs(),
-            barred: 0,
-            in_window: open.len() as u64,
-            newest: open,
-        }
-    }
-
-    fn one(schedule: Affected) -> Fate {
-        let simulated = simulate(&[schedule], recovery(50, 10 * SECOND));
-        let fate = simulated.fates[0];
-        assert_eq!(fate.missed, fate.run + fate.merged + fate.skipped + fate.expired, "SIM-1");
-        assert_eq!(fate.run - fate.on_time, simulated.starts.iter().sum::<u64>());
-        Fate { schedules: 0, ..fate }
-    }
-
-    #[test]
-    fn policies_make_of_thirteen_hours_what_they_say() {
-        let fate = |run, merged, skipped| Fate { missed: 780, run, merged, skipped, ..Fate::default() };
-        let minutely = |misfire| affected(misfire, 780, MINUTE, 2 * MINUTE);
-        assert_eq!(one(minutely(Misfire::Coalesce)), fate(1, 779, 0));
-        let skip = |window, waiting_max| Misfire::Skip { window, waiting_max };
-        assert_eq!(one(minutely(skip(MINUTE, 1))), fate(0, 0, 780));
-        assert_eq!(one(minutely(skip(11 * MINUTE, 1))), fate(1, 9, 770));
-        assert_eq!(one(minutely(skip(11 * MINUTE, 4))), fate(4, 0, 776));
-        assert_eq!(one(minutely(FIRE_ALL)), fate(100, 0, 680));
-        assert_eq!(one(minutely(Misfire::FireAll { window: 11 * MINUTE, limit: 100 })), fate(10, 0, 770));
-    }
-
-    #[test]
-    fn less_than_a_minute_late_is_no_recovery() {
-        let simulated = simulate(
-            &[
-                affected(Misfire::Coalesce, 3, MINUTE, RECOVERY_AFTER - 1),
-                affected(FIRE_ALL, 3, 30 * SECOND, SECOND),
-            ],
-            recovery(50, SECOND),
-        );
-        assert_eq!((simulated.fates[0].run, simulated.fates[0].on_time), (1, 1));
-        assert_eq!((simulated.fates[1].run, simulated.fates[1].on_time), (3, 2));
-        assert_eq!(simulated.starts, [1]);
-    }
-
-    #[test]
-    fn the_budget_bounds_every_second() {
-        let schedules = vec![affected(Misfire::Coalesce, 13, HOUR, HOUR); 10_000];
-        let simulated = simulate(&schedules, recovery(50, 10 * SECOND));
-        assert_eq!(simulated.starts, [3000, 3000, 3000, 1000]);
-        assert_eq!(simulated.last_start, Some(199 * SECOND));
-        assert_eq!(
-            simulated.total,
-            Fate { schedules: 10_000, missed: 130_000, run: 10_000, merged: 120_000, ..Fate::default() }
-        );
-    }
-
-    #[test]
-    fn a_schedule_recovers_one_at_a_time() {
-        let simulated = simulate(&[affected(FIRE_ALL, 13, HOUR, HOUR)], recovery(50, 20 * SECOND));
-        assert_eq!(simulated.starts, [3, 3, 3, 3, 1]);
-        assert_eq!(simulated.last_start, Some(12 * 20 * SECOND));
-        let instant = simulate(&[affected(FIRE_ALL, 100, MINUTE, HOUR)], recovery(50, 0));
-        assert_eq!((instant.starts, instant.last_start), (vec![100], Some(SECOND)));
-    }
-
-    #[test]
-    fn deadlines_pass_before_the_recovery_and_in_its_queue() {
-        let with = |deadline, schedule| Affected { start_deadline: Some(deadline), ..schedule };
-        let late = one(with(HOUR - 1, affected(Misfire::Coalesce, 5, HOUR, HOUR)));
-        assert_eq!((late.run, late.merged, late.expired), (0, 4, 1));
-        // The runs before it take the budget of ten seconds.
-        let mut schedules = vec![affected(Misfire::Coalesce, 1, HOUR, HOUR); 10];
-        schedules.push(with(HOUR + 9 * SECOND, affected(Misfire::Coalesce, 1, HOUR, HOUR)));
-        let simulated = simulate(&schedules, recovery(1, SECOND));
-        assert_eq!((simulated.total.run, simulated.total.expired), (10, 1));
-        // The oldest runs of a backlog are past their deadline, the others are not.
-        let partly = one(with(3 * HOUR - SECOND, affected(FIRE_ALL, 13, HOUR, HOUR)));
-        assert_eq!((partly.run, partly.expired), (2, 11));
-    }
-
-    #[test]
-    fn sim_4_what_max_runs_leaves_is_all_that_begins() {
-        let with = |left, schedule| Affected { begins_left: Some(left), ..schedule };
-        let fate = one(with(3, affected(FIRE_ALL, 13, HOUR, HOUR)));
-        assert_eq!((fate.run, fate.skipped, fate.expired), (3, 10, 0));
-        // An expired run has not begun, so it does not count.
-        let deadline = Affected { start_deadline: Some(5 * HOUR), ..affected(FIRE_ALL, 13, HOUR, HOUR) };
-        let fate = one(with(3, deadline));
-        assert_eq!((fate.run, fate.skipped, fate.expired), (3, 2, 8));
-        assert_eq!(one(with(1, affected(Misfire::Coalesce, 13, HOUR, HOUR))).run, 1);
-    }
-
-    #[test]
-    fn what_a_pause_or_a_freeze_bars_is_skipped() {
-        let paused =
-            Affected { barred: 13, in_window: 0, newest: Vec::new(), ..affected(FIRE_ALL, 13, HOUR, HOUR) };
-        assert_eq!(one(paused), Fate { missed: 13, skipped: 13, ..Fate::default() });
-    }
-
-    #[test]
-    fn pools_add_up() {
-        let other = Affected { pool: "gpu".into(), ..affected(FIRE_ALL, 3, HOUR, HOUR) };
-        let simulated = simulate(&[affected(Misfire::Coalesce, 5, HOUR, HOUR), other], recovery(50, SECOND));
-        let runs: Vec<_> = simulated.pools.iter().map(|(pool, fate)| (pool.as_str(), fate.run)).collect();
-        assert_eq!(runs, [("default", 1), ("gpu", 3)]);
-    }
+fn pause_end(schedule: &pb::Schedule) -> Option<i64> {
+    schedule.pause.as_ref()?.until.as_ref().map(text::millis)
 }

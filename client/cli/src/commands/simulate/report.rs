@@ -1,12 +1,14 @@
 //! The report on a simulated outage, as a document and on one screen.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use belfry_core::definition::MisfirePolicy;
 use belfry_timing::format_duration;
 use serde::Serialize;
 
 use super::Span;
-use super::outage::{Affected, Fate, Misfire, Simulated};
+use super::outage::{Affected, Fate, Simulated};
 use crate::names;
 use crate::output::view::Instant;
 use crate::output::{Cell, Printer, Table, Tone};
@@ -27,28 +29,17 @@ pub(super) struct Report {
     run_time: Duration,
     /// The number of schedules that were read.
     schedule_count: u64,
-    total: FateView,
+    total: Fate,
     pools: Vec<Pool>,
     recovery: RecoveryView,
     schedules: Vec<Schedule>,
 }
 
 #[derive(Debug, Serialize)]
-struct FateView {
-    schedules: u64,
-    missed: u64,
-    run: u64,
-    on_time: u64,
-    merged: u64,
-    skipped: u64,
-    expired: u64,
-}
-
-#[derive(Debug, Serialize)]
 struct Pool {
     pool: String,
     #[serde(flatten)]
-    fate: FateView,
+    fate: Fate,
 }
 
 #[derive(Debug, Serialize)]
@@ -61,6 +52,8 @@ struct Schedule {
     merged: u64,
     skipped: u64,
     expired: u64,
+    #[serde(skip_serializing_if = "is_zero")]
+    waiting: u64,
 }
 
 #[derive(Debug, Serialize)]
@@ -72,32 +65,31 @@ struct RecoveryView {
     starts_per_minute: Vec<u64>,
 }
 
-impl From<Fate> for FateView {
-    fn from(fate: Fate) -> Self {
-        let Fate { schedules, missed, run, on_time, merged, skipped, expired } = fate;
-        Self { schedules, missed, run, on_time, merged, skipped, expired }
-    }
-}
-
 impl Report {
     pub(super) fn new(
         span: Span,
         (budget, run_time): (u32, Duration),
         schedule_count: u64,
-        affected: Vec<Affected>,
         simulated: Simulated,
     ) -> Self {
-        let schedule = |(affected, fate): (Affected, &Fate)| Schedule {
-            misfire: in_words(affected.misfire),
-            name: affected.name,
-            pool: affected.pool,
+        let mut total = Fate::default();
+        let mut pools = BTreeMap::<String, Fate>::new();
+        for affected in &simulated.affected {
+            total.add(affected.fate);
+            pools.entry(affected.pool.clone()).or_default().add(affected.fate);
+        }
+        let schedule = |Affected { name, pool, misfire, fate }| Schedule {
+            misfire: in_words(misfire),
+            name,
+            pool,
             missed: fate.missed,
             run: fate.run,
             merged: fate.merged,
             skipped: fate.skipped,
             expired: fate.expired,
+            waiting: fate.waiting,
         };
-        let mut schedules: Vec<_> = affected.into_iter().zip(&simulated.fates).map(schedule).collect();
+        let mut schedules: Vec<_> = simulated.affected.into_iter().map(schedule).collect();
         // Show the schedules with most runs first.
         schedules.sort_by(|a, b| (b.run, b.missed, &a.name).cmp(&(a.run, a.missed, &b.name)));
         Self {
@@ -106,11 +98,11 @@ impl Report {
             budget,
             run_time,
             schedule_count,
-            total: simulated.total.into(),
-            pools: simulated.pools.into_iter().map(|(pool, fate)| Pool { pool, fate: fate.into() }).collect(),
+            total,
+            pools: pools.into_iter().map(|(pool, fate)| Pool { pool, fate }).collect(),
             recovery: RecoveryView {
                 starts: simulated.starts.iter().sum(),
-                last_start_after: simulated.last_start.map(|after| long(after.unsigned_abs())),
+                last_start_after: simulated.last_start.map(format_duration),
                 starts_per_minute: simulated.starts,
             },
             schedules,
@@ -169,6 +161,10 @@ impl Report {
                 format!("{} other start(s), less than a minute late", total.on_time).into(),
             ));
         }
+        if total.waiting > 0 {
+            let waiting = format!("{} run(s), for work that another schedule has not done", total.waiting);
+            facts.push(("Still waiting", waiting.into()));
+        }
         let run_time = format_duration(self.run_time);
         let assumed = format!("enough executors and free slots in every pool; a run takes {run_time}");
         facts.push(("Assumed", assumed.into()));
@@ -220,13 +216,18 @@ impl Report {
     }
 }
 
-fn in_words(misfire: Misfire) -> String {
-    let window = |millis: i64| long(millis.unsigned_abs());
+fn in_words(misfire: MisfirePolicy) -> String {
     match misfire {
-        Misfire::Coalesce => "COALESCE".to_owned(),
-        Misfire::Skip { window: millis, .. } => format!("SKIP after {}", window(millis)),
-        Misfire::FireAll { window: millis, limit } => format!("FIRE_ALL {limit} of {}", window(millis)),
+        MisfirePolicy::Coalesce => "COALESCE".to_owned(),
+        MisfirePolicy::Skip { window } => format!("SKIP after {}", format_duration(window)),
+        MisfirePolicy::FireAll { window, count_max } => {
+            format!("FIRE_ALL {count_max} of {}", format_duration(window))
+        }
     }
+}
+
+pub(super) fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 fn long(millis: u64) -> String {
