@@ -1,0 +1,129 @@
+"""The CLI, REST and each SDK get the same dangerous questions, and must answer alike.
+
+A client takes a question and a name, and answers with one word:
+
+    repeat RUN         repeats it unless its work may be done: the reason of the refusal, or REPEATED
+    trigger SCHEDULE   triggers it and waits for all items: SUCCEEDED or FAILED
+    report SCHEDULE    its discrepancies and the verdict, once that is complete: 1,NOT_CLEAN
+"""
+
+import json
+import subprocess
+import time
+import urllib.error
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import belfry
+from conftest import BELFRY, Cluster, until
+
+ASK_TYPESCRIPT = Path(__file__).parents[2] / "target/typescript/build/tests/ask.mjs"
+
+
+def by_cli(cluster: Cluster, question: str, name: str) -> str:
+    if question == "repeat":
+        done = cluster.run("run", "repeat", name, "--unless-served", "--reason", "check")
+        if done.returncode == 0:
+            return "REPEATED"
+        reasons = {"is UNKNOWN": "RUN_UNKNOWN", "served": "NOT_OWED"}
+        return next((reason for words, reason in reasons.items() if words in done.stderr), done.stderr)
+    if question == "trigger":
+        return {0: "SUCCEEDED", 8: "FAILED"}[cluster.run("schedule", "trigger", name, "--wait").returncode]
+    done = cluster.run("-o", "json", "report", name)
+    report = json.loads(done.stdout)
+    assert "incomplete" not in report
+    return f"{report['schedules'][0]['discrepancy_count']},{['CLEAN', 'NOT_CLEAN'][done.returncode]}"
+
+
+def by_rest(cluster: Cluster, question: str, name: str) -> str:
+    def call(path: str, body: object = None) -> Any:
+        data = None if body is None else json.dumps(body).encode()
+        headers = {"content-type": "application/json", "belfry-level": "8"}
+        request = urllib.request.Request(f"http://{cluster.web}/v1/{path}", data, headers)
+        try:
+            with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as answer:
+                return json.load(answer)
+        except urllib.error.HTTPError as refusal:
+            return json.load(refusal)
+
+    if question == "repeat":
+        answer = call(f"{name}:repeat", {"reason": "check", "unless_served": True, "unless_unknown": True})
+        return str(answer["error"]["reason"]) if "error" in answer else "REPEATED"
+    if question == "trigger":
+        runs = call(f"{name}:trigger", {})["item_runs"]
+        until(lambda: all(call(run)["state"] not in ("DUE", "RUNNING") for run in runs))
+        return "SUCCEEDED" if all(call(run)["state"] == "SUCCEEDED" for run in runs) else "FAILED"
+    while (report := call(f"{name}:report?summarize=true")).get("verdict") in (None, "INCOMPLETE"):
+        time.sleep(0.2)
+    return f"{report['schedules'][0].get('discrepancy_count', 0)},{report['verdict']}"
+
+
+def by_python(cluster: Cluster, question: str, name: str) -> str:
+    client = belfry.Client(cluster.endpoint)
+    if question == "trigger":
+        return str(client.trigger(name).wait().state)
+    try:
+        client.repeat(name, reason="check")
+    except belfry.FailedPrecondition as refusal:
+        return str(refusal.reason)
+    return "REPEATED"
+
+
+def by_rust(cluster: Cluster, question: str, name: str) -> str:
+    return subprocess.check_output([Path(BELFRY).with_name("ask"), cluster.endpoint, question, name], text=True).strip()
+
+
+def by_typescript(cluster: Cluster, question: str, name: str) -> str:
+    return subprocess.check_output(["node", ASK_TYPESCRIPT, cluster.endpoint, question, name], text=True).strip()
+
+
+def check(cluster: Cluster, question: str, name: str, expected: str) -> None:
+    """Asks all clients at once. The Python SDK has no report."""
+    clients = [by_cli, by_rest, by_rust, by_typescript] + ([] if question == "report" else [by_python])
+    with ThreadPoolExecutor(len(clients)) as pool:
+        answers = dict(pool.map(lambda client: (client.__name__, client(cluster, question, name)), clients))
+    assert answers == dict.fromkeys(answers, expected)
+    assert all(client["level"] >= 8 for client in cluster("cluster", "status")["clients"])
+
+
+def create(cluster: Cluster, name: str, *flags: str) -> str:
+    return str(cluster("schedule", "create", name, "--at", "2099-01-01T00:00:00Z", *flags)["name"])
+
+
+def test_no_client_pays_twice(cluster: Cluster, tmp_path: Path) -> None:
+    witness = tmp_path / "paid"
+    executor = [BELFRY, "--endpoint", cluster.endpoint, "executor", "--pool", "bank"]
+    with subprocess.Popen(executor) as first:
+        try:
+            # The payment is made, and its executor dies before it can report that.
+            command = f"echo paid >> {witness}; kill -9 {first.pid}"
+            flags = ["--at", "2020-01-01T00:00:00Z", "--allow-past", "--pool", "bank", "--lease", "5s"]
+            cluster("schedule", "create", "pay", *flags, "--command", command)
+            until(lambda: cluster("run", "list", "pay", "--state", "unknown")["runs"])
+        finally:
+            first.kill()
+    [run] = cluster("run", "list", "pay")["runs"]
+    check(cluster, "repeat", run["name"], "RUN_UNKNOWN")
+    belfry.Client(cluster.endpoint).resolve(run["name"], "succeeded", reason="the bank has it")
+    check(cluster, "repeat", run["name"], "NOT_OWED")
+    assert len(cluster("run", "list", "pay")["runs"]) == 1
+    assert witness.read_text() == "paid\n"
+
+
+def test_no_client_overlooks_an_item(cluster: Cluster) -> None:
+    flags = ["--each", "a,b,c", "--command", '[ "$BELFRY_ITEM" != b ]']
+    check(cluster, "trigger", create(cluster, "shards", *flags), "FAILED")
+    name = cluster("schedule", "create", "once", "--at", "2020-01-01T00:00:00Z", "--allow-past", *flags)["name"]
+    until(lambda: sorted(run["state"] for run in cluster("run", "list", name)["runs"]) == ["FAILED", "SUCCEEDED", "SUCCEEDED"])
+    check(cluster, "report", name, "1,NOT_CLEAN")
+
+
+def test_no_client_calls_the_incomplete_answer_of_a_new_leader_clean(cluster: Cluster) -> None:
+    name = create(cluster, "payout", "--pool", "nobody", "--start-grace", "1h", "--command", "true")
+    check(cluster, "report", name, "0,CLEAN")
+    cluster("schedule", "trigger", name)
+    until(lambda: cluster.run("report", name).returncode == 1)
+    cluster("cluster", "transfer-leader")
+    check(cluster, "report", name, "0,NOT_CLEAN")

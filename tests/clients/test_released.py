@@ -1,0 +1,87 @@
+"""Released CLIs edit schedules that together have every field. No setting may get lost unsaid."""
+
+import os
+import shlex
+from pathlib import Path
+from typing import Any
+
+import pytest
+from conftest import Cluster
+
+LINES = (Path(__file__).parents[2] / "client/every-field.txt").read_text().splitlines()
+SCHEDULES = dict(line.split(": ", 1) for line in LINES if line and not line.startswith("#"))
+PROGRAMS = os.environ["BELFRY_RELEASED"].splitlines()
+
+# An edit of each message that a CLI writes back whole, and the name of the field that it changes.
+EDITS = {
+    "--end 2098-06-01T00:00:00Z": "end_time",
+    "--start-grace 7m": "start_grace",
+    "--cancel-grace 7s": "cancel_grace",
+    "--env NEW=1": "NEW",
+    "--header X-New:1": "X-New",
+    "--label new=1": "new",
+}
+
+
+def without(value: Any, *names: str) -> Any:
+    if isinstance(value, dict):
+        return {key: without(inner, *names) for key, inner in value.items() if key not in names}
+    return value
+
+
+def declared(cluster: Cluster, name: str) -> Any:
+    return without(cluster("schedule", "get", name), "status", "state", "etag", "generation", "update_time")
+
+
+@pytest.fixture(scope="module", params=PROGRAMS, ids=os.path.basename)
+def program(request: pytest.FixtureRequest, cluster: Cluster) -> str:
+    namespace = f"of-{PROGRAMS.index(request.param)}"
+    for name in ("open", "closed", "frozen"):
+        cluster("calendar", "set", f"{namespace}/{name}", "--add-day", "*-02-01" if name == "open" else "*-03-01")
+    for name in ("extract", "rates", "load"):
+        cluster("schedule", "create", f"{namespace}/{name}", "--cron", "@yearly", "--handler", "h")
+    return str(request.param)
+
+
+@pytest.mark.parametrize("schedule", SCHEDULES)
+def test_an_edit_keeps_newer_settings_or_says_that_it_does_not(
+    cluster: Cluster, program: str, schedule: str, tmp_path: Path
+) -> None:
+    namespace = f"of-{PROGRAMS.index(program)}"
+    name = f"{namespace}/{schedule}"
+    cluster("schedule", "create", name, "--label", f"only={schedule}", *shlex.split(SCHEDULES[schedule]))
+    changed = 0
+    for flags, field in EDITS.items():
+        before = declared(cluster, name)
+        done = cluster.run("schedule", "set", name, *flags.split(), program=program)
+        after = declared(cluster, name)
+        assert without(after, field) == without(before, field), flags
+        assert (after != before) == (done.returncode == 0), done.stderr
+        changed += after != before
+    assert changed >= 3
+
+    before, file = declared(cluster, name), tmp_path / "export.yaml"
+    export = cluster.run("export", "-N", namespace, "-l", f"only={schedule}", program=program)
+    file.write_text(export.stdout.replace(f"only: {schedule}", "only: applied"))
+
+    def keeps_all(is_strict: str) -> bool:
+        cluster("namespace", "set", namespace, f"--strict-clients={is_strict}")
+        cluster.run("apply", "-f", str(file), program=program)
+        return bool(without(declared(cluster, name), "only") == without(before, "only"))
+
+    assert keeps_all(is_strict="true")
+    if not keeps_all(is_strict="false"):
+        [warning] = [it for it in cluster("schedule", "get", name)["status"]["warnings"] if "lost settings" in it]
+        cluster(*warning.split("`")[1].split()[1:])
+        assert declared(cluster, name) == before
+
+
+def test_a_strict_namespace_keeps_its_settings_and_those_of_its_calendars(cluster: Cluster, program: str) -> None:
+    cluster("namespace", "set", "strict", "--strict-clients", "--pools", "bank")
+    cluster("calendar", "set", "strict/holidays", "--add-day", "*-01-01", "--until", "2099-12-31")
+    for edit in (["namespace", "set", "strict"], ["calendar", "set", "strict/holidays"]):
+        done = cluster.run(*edit, "--description", "edited", program=program)
+        assert done.returncode == 0 or "strict_clients" in done.stderr, done.stderr
+    namespace = cluster("namespace", "get", "strict")
+    assert (namespace["strict_clients"], namespace["pools"]) == (True, ["bank"])
+    assert cluster("calendar", "get", "strict/holidays")["complete_until"] == "2099-12-31"
