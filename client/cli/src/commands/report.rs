@@ -235,8 +235,17 @@ async fn read(
     let mut last: Option<ScheduleReportView> = None;
     // Schedules with items come last. An older node reports on each item, some time after its schedule.
     let mut groups = BTreeMap::<String, ScheduleReportView>::new();
+    let mut has_restarted = false;
     let end = loop {
-        let mut page = client.report_runs(request.clone()).await?;
+        let mut page = match client.report_runs(request.clone()).await {
+            // During an upgrade, a leader of the other release cannot go on with the report.
+            Err(error) if error.reason() == Some("INVALID_PAGE_TOKEN") && !has_restarted => {
+                has_restarted = true;
+                (report, last, groups, request.page_token) = Default::default();
+                continue;
+            }
+            page => page?,
+        };
         report.from_time = Instant::of(page.from_time.as_ref());
         report.to_time = Instant::of(page.to_time.as_ref());
         for mut next in std::mem::take(&mut page.schedules) {

@@ -5,6 +5,8 @@ use std::ops::{Bound, RangeBounds};
 /// The outcome of a run that was UNKNOWN: it did its work, it began and failed, or it did nothing at all.
 pub use pb::resolve_run_request::Outcome as Resolution;
 
+use super::call::Repeat;
+use super::unary::Method;
 use super::{Call, Client};
 use crate::error::ClientError;
 use crate::run::{Run, RunState};
@@ -72,6 +74,14 @@ impl Client {
             return Err(ClientError::precondition("RUN_UNKNOWN", why));
         }
         Ok(())
+    }
+
+    /// Sends a repeat even if the leader may be too old for its conditions. `belfry run repeat -l` works in such a cluster, and
+    /// an upgraded leader follows them there.
+    #[doc(hidden)]
+    pub fn repeat_at_any_level(&self, request: pb::RepeatRunRequest) -> Call<'_, pb::Run> {
+        let (request, repeat) = Repeat::mutation(request);
+        self.unary(Method { service: "RunService", name: "repeat_run" }, &request, None, repeat)
     }
 
     /// Makes a run again, even if its work is then done twice.

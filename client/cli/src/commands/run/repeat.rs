@@ -75,7 +75,7 @@ impl RepeatArgs {
                 if self.unless_served && !self.runs.is_empty() {
                     request = client.unless_done(request, "leave out --unless-served").await?;
                 }
-                client.repeat_run(request).await?
+                client.repeat_at_any_level(request).await?
             }
         };
         if let Some(doubt) =

@@ -189,16 +189,16 @@ impl Selected {
     async fn add_run(&mut self, client: &Client, run: pb::Run, has_accounts: bool) -> Result<(), Failure> {
         use pb::run::State::{Expired, Failed, Succeeded, TimedOut, Unknown};
         let state = run.state();
-        let again = Again::Run { name: run.name.clone(), unless_served: has_accounts && state != Succeeded };
+        let again = Again::Run { name: run.name.clone(), unless_served: state != Succeeded };
         let has_window = run.window_start_time != run.nominal_time;
         if self.chosen.contains_key(&place_of(&again, run.nominal_time)) {
             return Ok(());
         }
         let is_left = match state {
             Failed | TimedOut | Expired if has_accounts && has_window => false,
-            // An older cluster cannot tell which work is served.
-            _ if !has_accounts => run.repeated_by.is_empty(),
-            Succeeded => run.repeated_by.is_empty() && is_left(client, &run).await?,
+            _ if state == Succeeded || !has_accounts => {
+                run.repeated_by.is_empty() && is_left(client, &run).await?
+            }
             _ => is_left(client, &run).await?,
         };
         if is_left {
@@ -258,7 +258,7 @@ async fn is_left(client: &Client, run: &pb::Run) -> Result<bool, ClientError> {
         unless_served: run.state() != pb::run::State::Succeeded,
         ..Default::default()
     };
-    match client.repeat_run(request).await {
+    match client.repeat_at_any_level(request).await {
         Err(error) if error.reason().is_none() => Err(error),
         answer => Ok(!answer.is_err_and(|error| error.reason() == Some(NOT_OWED))),
     }
