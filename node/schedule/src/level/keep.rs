@@ -18,8 +18,10 @@ use prost_reflect::{DynamicMessage, FieldDescriptor, ReflectMessage as _, Value}
 pub struct Hidden {
     /// The settings that were put back.
     pub kept: BTreeSet<String>,
-    /// The settings of edited elements, which could not be put back (KEEP-2).
+    /// The settings that could not be put back: those of edited elements (KEEP-2), and a hidden choice that was replaced.
     pub lost: BTreeSet<String>,
+    /// The settings of elements that were removed, or replaced by another kind.
+    pub removed: BTreeSet<String>,
 }
 
 /// Returns `written` with the settings of `stored` above `level`. `message` is their type, such as `Schedule`, and `mask` has the
@@ -54,6 +56,10 @@ impl Keeper<'_> {
         for (field, value) in stored.fields() {
             let path = format!("{within}{}.", field.name());
             if is_replaced(&field, written) {
+                // A client that cannot see a container would move its command to the host.
+                if self.hides(&field, value) {
+                    self.hidden.lost.insert(field.name().to_owned());
+                }
                 continue;
             }
             if self.hides(&field, value) {
@@ -97,6 +103,8 @@ impl Keeper<'_> {
                 self.message(path, stored[index], written[place]);
             } else if !places.is_empty() || returned.iter().any(is_edit) {
                 self.hidden.lost.extend(hidden);
+            } else {
+                self.hidden.removed.extend(hidden);
             }
         }
     }
@@ -185,6 +193,16 @@ mod tests {
         check(&[tenth], &[first], Some(&[first]));
         check(&[tenth], &["times=10:00"], None);
         check(&[first, tenth], &[daily], None);
+    }
+
+    #[test]
+    fn a_hidden_target_cannot_be_replaced() {
+        let with =
+            |target| pb::Schedule { target: Some(pb::Target { target: Some(target) }), ..Default::default() };
+        let container = with(pb::target::Target::Container(Default::default()));
+        let command = with(pb::target::Target::Command(Default::default()));
+        assert_eq!(keep("Schedule", &container, &command, 5, &[]).1.lost, ["container".to_owned()].into());
+        assert_eq!(keep("Schedule", &container, &command, 6, &[]), (command, Hidden::default()));
     }
 
     #[test]

@@ -87,8 +87,12 @@ impl Sender {
         if !hidden.lost.is_empty() {
             return Err(ApiError::ClientTooOld { parts: Vec::from_iter(hidden.lost).join(", ") });
         }
-        let (_, Hidden { kept, lost }) = level::keep(message, stored, &written, self.least, &self.mask);
-        Ok((written, Vec::from_iter(&kept | &lost).join(", ")))
+        if self.least == self.most {
+            return Ok((written, String::new()));
+        }
+        let (_, Hidden { kept, lost, removed }) =
+            level::keep(message, stored, &written, self.least, &self.mask);
+        Ok((written, Vec::from_iter(&(&kept | &lost) | &removed).join(", ")))
     }
 }
 

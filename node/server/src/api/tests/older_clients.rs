@@ -165,6 +165,8 @@ async fn sender_3_a_strict_namespace_refuses_such_a_loss() {
     assert!(put_namespace(&alone, None, false).await, "a client without the header cannot know the setting");
     write(&alone, None, payday()).await.unwrap();
     assert_eq!(told(&write(&alone, None, as_read_by(6, &payday())).await.unwrap_err()).1, "CLIENT_TOO_OLD");
+    let by_cron = pb::Schedule { timing: Some(yearly()), ..as_read_by(6, &payday()) };
+    assert_eq!(metadata(&write(&alone, None, by_cron).await.unwrap_err())["parts"], "owes, workdays");
     write(&alone, Some("7"), as_read_by(6, &payday())).await.unwrap();
     calendar(None, "2099-12-31").await;
     assert_eq!(calendar(None, "").await, "CLIENT_TOO_OLD");
