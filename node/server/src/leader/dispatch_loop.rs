@@ -381,10 +381,9 @@ impl DispatchLoop {
         let Some(from) = self.reconcile.cursor(now) else { return };
         let ready: Vec<_> =
             self.shared.replica.read(|state| state.ready().range(from..).take(reconcile::SLICE).collect());
-        if self.dispatch.budget_left(now) > 0 {
-            let blockers = self.shared.replica.read(|state| blockers(state, &self.dispatch, &ready));
-            self.dispatch.promote(&blockers);
-        }
+
+        let blockers = self.shared.replica.read(|state| blockers(state, &self.dispatch, &ready));
+        self.dispatch.promote(&blockers, now);
         let knows =
             |id| self.dispatch.knows(id) || self.frozen.contains(id) || self.rolling.borrow().is_parked(id);
         let lost = self.reconcile.look(&ready, knows, now, self.shared.limits.offer_timeout);

@@ -152,7 +152,8 @@ impl World {
         }
         let ready = offered.into_iter().filter_map(|run| ready_run(state, self.now, run, &mut needs));
         dispatch.offer_all(ready.collect(), Instant::now());
-        dispatch.promote(&blockers(state, dispatch, &state.ready().iter().collect::<Vec<_>>()));
+        dispatch
+            .promote(&blockers(state, dispatch, &state.ready().iter().collect::<Vec<_>>()), Instant::now());
         let timings = Timings::default();
         let ledger = Ledgered::new(state, &timings, self.now, &self.rolling);
         dispatch.assign(Instant::now(), usize::MAX, &ledger, |_| usize::MAX)

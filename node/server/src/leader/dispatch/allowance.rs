@@ -46,6 +46,11 @@ impl Allowance {
         self.rate = rate;
     }
 
+    /// The number of draws in a whole period.
+    pub(super) fn count(&self) -> u32 {
+        self.rate.count
+    }
+
     /// The number of draws allowed now.
     pub(super) fn left(&self, now: Instant) -> u32 {
         let drawn = self.counting(now).map(|draw| draw.count).sum();

@@ -135,7 +135,7 @@ impl Dispatch {
         while !pools.is_empty() {
             let before = round.left;
             for (position, pool) in pools.iter().enumerate() {
-                let tokens = self.budget.left(round.now) as usize;
+                let tokens = self.open_budget(round.now) as usize;
                 if tokens == 0 {
                     self.wake_for_token(self.budget.next_at(round.now));
                     return;

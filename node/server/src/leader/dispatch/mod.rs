@@ -144,6 +144,8 @@ pub(crate) struct Dispatch {
     delayed: BTreeSet<(Instant, RunId)>,
     /// The allowance for starts of catch-up and backfill runs.
     budget: Allowance,
+    /// The time until which one start of the budget is kept for promoted runs.
+    reserved_until: Option<Instant>,
     /// The time at which the next token comes back that runs wait for.
     token_at: Option<Instant>,
     /// Rotates the pool that goes first.
@@ -164,6 +166,7 @@ impl Dispatch {
             offers: Offers::default(),
             delayed: BTreeSet::new(),
             budget: Allowance::new(catch_up),
+            reserved_until: None,
             token_at: None,
             turn: 0,
             looked_at: None,
@@ -523,7 +526,7 @@ impl Dispatch {
 
     /// Catch-up and backfill runs that the budget allows now.
     pub(crate) fn budget_left(&self, now: Instant) -> u32 {
-        self.budget.left(now)
+        self.open_budget(now)
     }
 }
 

@@ -122,11 +122,24 @@ fn promote_1_promoted_runs_keep_to_the_budget_and_hold_up_no_other() {
     let mut dispatch = with_executors(&[10]);
     (1..=5).for_each(|id| dispatch.offer(with_class(Class::CatchUp, id), now));
     dispatch.offer(run(6), now);
-    dispatch.promote(&[1, 2, 3, 4, 5].map(RunId));
+    dispatch.promote(&[1, 2, 3, 4, 5].map(RunId), now);
     assert_eq!(given(&mut dispatch, now), [1, 2, 3, 6]);
     assert_eq!(dispatch.next_wake(10 * SECOND), Some(now + SECOND));
     assert_eq!(given(&mut dispatch, now + SECOND), [4, 5]);
     assert_eq!(dispatch.backlog(), 0);
+}
+
+#[test]
+fn promote_2_a_backlog_leaves_a_start_for_a_promoted_run() {
+    let now = Instant::now();
+    let mut dispatch = with_executors(&[10]);
+    (1..=5).for_each(|id| dispatch.offer(with_class(Class::CatchUp, id), now));
+    dispatch.offer(ReadyRun { need: need("default", "rare"), ..with_class(Class::Backfill, 6) }, now);
+    dispatch.promote(&[RunId(6)], now);
+    assert_eq!(given(&mut dispatch, now), [1, 2]);
+    dispatch.join(SessionId(1), executor(1, "rare"));
+    dispatch.credit(SessionId(1), 1);
+    assert_eq!(given(&mut dispatch, now), [6]);
 }
 
 #[test]

@@ -165,7 +165,7 @@ impl Dispatch {
             Stage::Beginning => return None,
             Stage::Queued => {}
         }
-        if lane.class.is_recovery() && self.budget.left(now) == 0 {
+        if lane.class.is_recovery() && self.open_budget(now) == 0 {
             return Some(Waiting::Budget { until: self.budget.next_at(now) });
         }
         let pool = &self.lanes.pools[lane.pool];
