@@ -13,6 +13,7 @@
 mod account;
 mod causes;
 pub mod dropped;
+pub mod fit;
 pub mod items;
 pub mod names;
 pub mod now;

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use arcstr::ArcStr;
 
 use belfry_core::RunId;
+use belfry_diagnosis::fit::{Abilities, Fit, Wanted};
 use belfry_proto::v1 as pb;
 
 use super::lanes::Demand;
 use super::offers::MessageNo;
-use super::ready::Need;
+use super::ready::{Extras, Need};
 
 /// One stream of one executor. A new stream is a new session.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -22,12 +23,12 @@ pub(crate) struct Executor {
     pub(crate) display_name: String,
     pub(crate) version: String,
     pub(crate) pool: ArcStr,
-    pub(crate) handlers: BTreeSet<ArcStr>,
+    pub(crate) handlers: Vec<ArcStr>,
     pub(crate) labels: BTreeMap<ArcStr, ArcStr>,
     /// True if it passes parameters on to its handlers.
     pub(crate) takes_params: bool,
     /// The namespaces whose runs it takes. Empty: all.
-    pub(crate) namespaces: BTreeSet<ArcStr>,
+    pub(crate) namespaces: Vec<ArcStr>,
     pub(crate) knows_items: bool,
     pub(crate) has_fixed_name: bool,
     /// The reason why it may begin no runs. Empty if it may.
@@ -64,10 +65,10 @@ impl Executor {
             display_name,
             version,
             pool,
-            handlers,
+            handlers: handlers.into_iter().collect(),
             labels: BTreeMap::new(),
             takes_params: false,
-            namespaces: BTreeSet::new(),
+            namespaces: Vec::new(),
             knows_items: false,
             has_fixed_name: false,
             refusal: String::new(),
@@ -88,7 +89,7 @@ impl Executor {
 
     /// Limits the executor to the runs of these namespaces, if there are any.
     pub(crate) fn with_namespaces(mut self, namespaces: BTreeSet<ArcStr>) -> Self {
-        self.namespaces = namespaces;
+        self.namespaces = namespaces.into_iter().collect();
         self
     }
 
@@ -136,28 +137,25 @@ impl Executor {
         self.credits.min(free)
     }
 
-    pub(super) fn has_handler(&self, need: &Need) -> bool {
-        !self.draining
-            && self.pool == need.pool
-            && self.handlers.contains(&need.handler)
-            && (self.takes_params || !need.extras.has_params)
-    }
-
-    pub(super) fn has_labels(&self, need: &Need) -> bool {
-        need.extras.selector.iter().all(|(key, value)| self.labels.get(key) == Some(value))
-            && need.extras.taker.admits(self.knows_items, self.has_fixed_name.then_some(&self.display_name))
-    }
-
-    /// True if the executor takes the runs of a namespace. `None` stands for those that no executor names.
-    pub(super) fn takes(&self, namespace: Option<&ArcStr>) -> bool {
-        self.namespaces.is_empty() || namespace.is_some_and(|namespace| self.namespaces.contains(namespace))
+    /// Compares the executor with the runs of a need. `None` stands for the namespaces that no executor names.
+    pub(super) fn fit(&self, need: &Need, namespace: Option<&str>) -> Fit {
+        let abilities = Abilities {
+            pool: &self.pool,
+            handlers: &self.handlers,
+            labels: &self.labels,
+            namespaces: &self.namespaces,
+            takes_params: self.takes_params,
+            knows_items: self.knows_items,
+            fixed_name: self.has_fixed_name.then_some(&self.display_name),
+        };
+        let Need { pool, handler, extras } = need;
+        let Extras { selector: labels, has_params, taker } = &**extras;
+        abilities.fit(&Wanted { pool, handler, labels, namespace, has_params: *has_params, taker })
     }
 
     /// True if the executor can run this demand, regardless of free slots.
     pub(super) fn fits(&self, demand: &Demand) -> bool {
-        self.takes(demand.namespace.as_ref())
-            && self.has_handler(&demand.need)
-            && self.has_labels(&demand.need)
+        !self.draining && self.fit(&demand.need, demand.namespace.as_deref()) == Fit::Fits
     }
 
     /// Counts an offered run against the slots of its handler, if it has slots of its own.

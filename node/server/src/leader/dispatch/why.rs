@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use belfry_core::RunId;
 use belfry_core::each::Taker;
+use belfry_diagnosis::fit::Fit;
 use belfry_proto::v1::fact::Wait;
 use tokio::time::Instant;
 
@@ -178,17 +179,16 @@ impl Dispatch {
             return Some(why);
         }
         let need = &self.lanes.demands[lane.demand].need;
-        let with_handler = || self.executors.values().filter(|executor| executor.has_handler(need));
-        let with_labels = || with_handler().filter(|executor| executor.has_labels(need));
         let namespace = self.lanes.namespaces.key(lane.namespace);
-        Some(if with_handler().next().is_none() {
-            Waiting::NoExecutorWithHandler
-        } else if with_labels().next().is_none() {
-            Waiting::NoExecutorWithLabels { others: with_handler().count() }
-        } else if !with_labels().any(|executor| executor.takes(Some(namespace))) {
-            Waiting::NoExecutorOfNamespace { others: with_labels().count() }
-        } else {
-            Waiting::NoCredit { ahead: lane.queue.ahead_of(id, run.priority, run.since) }
+        let fits =
+            || self.executors.values().filter(|it| !it.draining).map(|it| it.fit(need, Some(namespace)));
+        let best = fits().max().unwrap_or(Fit::OtherHandler);
+        let others = fits().filter(|fit| *fit == best).count();
+        Some(match best {
+            Fit::OtherHandler => Waiting::NoExecutorWithHandler,
+            Fit::OtherLabels => Waiting::NoExecutorWithLabels { others },
+            Fit::OtherNamespace => Waiting::NoExecutorOfNamespace { others },
+            Fit::Fits => Waiting::NoCredit { ahead: lane.queue.ahead_of(id, run.priority, run.since) },
         })
     }
 }

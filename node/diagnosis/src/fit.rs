@@ -1,0 +1,77 @@
+//! Decides whether an executor fits a run. The dispatcher and the judge both ask here, so a cause never contradicts an offer.
+
+use std::collections::BTreeMap;
+use std::ops::Deref;
+
+use belfry_core::each::Taker;
+
+/// The abilities that an executor has declared. `T` is its holder's type of text.
+pub struct Abilities<'a, T> {
+    /// Its pool.
+    pub pool: &'a T,
+    /// Its handlers, sorted.
+    pub handlers: &'a [T],
+    /// Its labels.
+    pub labels: &'a BTreeMap<T, T>,
+    /// The namespaces whose runs it takes, sorted. Empty: all.
+    pub namespaces: &'a [T],
+    /// True if it passes parameters on to its handlers.
+    pub takes_params: bool,
+    /// True if it passes items on to its handlers.
+    pub knows_items: bool,
+    /// Its name, if that stays the same across restarts.
+    pub fixed_name: Option<&'a str>,
+}
+
+/// The abilities that a run asks for.
+pub struct Wanted<'a, T> {
+    /// Its pool.
+    pub pool: &'a T,
+    /// Its handler.
+    pub handler: &'a T,
+    /// The labels that an executor must have.
+    pub labels: &'a BTreeMap<T, T>,
+    /// Its namespace. `None` stands for one that no executor names.
+    pub namespace: Option<&'a str>,
+    /// True if it has parameters.
+    pub has_params: bool,
+    /// The executors that its item allows.
+    pub taker: &'a Taker,
+}
+
+/// The first thing that an executor lacks. A greater value is nearer to a fit.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Fit {
+    /// It is of another pool, lacks the handler, or cannot pass parameters to it.
+    OtherHandler,
+    /// It lacks a label, or may not take the item.
+    OtherLabels,
+    /// It takes only runs of other namespaces.
+    OtherNamespace,
+    /// It can take the run.
+    Fits,
+}
+
+impl<T: Ord + Deref<Target = str>> Abilities<'_, T> {
+    /// Compares the executor with a run, regardless of its free slots.
+    pub fn fit(&self, run: &Wanted<'_, T>) -> Fit {
+        let has_labels = || run.labels.iter().all(|(key, value)| self.labels.get(key) == Some(value));
+        if self.pool != run.pool
+            || self.handlers.binary_search(run.handler).is_err()
+            || (run.has_params && !self.takes_params)
+        {
+            Fit::OtherHandler
+        } else if !has_labels() || !run.taker.admits(self.knows_items, self.fixed_name) {
+            Fit::OtherLabels
+        } else if !self.takes(run.namespace) {
+            Fit::OtherNamespace
+        } else {
+            Fit::Fits
+        }
+    }
+
+    pub(crate) fn takes(&self, namespace: Option<&str>) -> bool {
+        self.namespaces.is_empty()
+            || self.namespaces.binary_search_by_key(&namespace, |named| Some(named)).is_ok()
+    }
+}
