@@ -63,6 +63,13 @@ mod tests {
         if *level == 0 { format!(" {number}") } else { format!(" {number}@{level}") }
     }
 
+    /// prost writes a list of numbers unpacked once its field has any option. That would change stored declarations.
+    #[test]
+    fn a_marked_list_of_numbers_stays_packed() {
+        let generated = include_str!(concat!(env!("OUT_DIR"), "/belfry.v1.rs"));
+        assert!(!generated.contains(r#"packed = "false""#), "add `packed = true` to the options of the list");
+    }
+
     /// `released.txt` has a line for each released type. With `BLESS=release` this test writes it anew.
     #[test]
     fn an_addition_to_a_released_type_is_marked_with_the_open_level() {

@@ -93,6 +93,7 @@ fn a_namespace_has_limits_and_a_share() {
 #[test]
 fn deleting_a_namespace_says_which_pools_open_up() {
     let node = StandIn::start();
+    node.raise_feature_level(6);
     ok(&node, &["namespace", "set", "billing", "--pools", "reports,billing"]);
     for flags in [&["--dry-run"][..], &[]] {
         let said = run(&node, &[&["namespace", "delete", "billing"], flags].concat()).stderr;

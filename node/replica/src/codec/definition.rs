@@ -49,9 +49,10 @@ pub struct TooNew {
 /// Defines a schedule by its normal form. Refuses a field that members at this feature level do not know.
 pub fn define(schedule: pb::Schedule, level: u32) -> Result<Arc<Definition>, TooNew> {
     let bytes = schedule.encode_to_vec();
+    // The former form decides by itself which parts of the next level it can hold.
     if level < FEATURE_LEVEL
         && let Some(part) = belfry_schedule::level::newest("Schedule", &bytes)
-        && part.needed > level
+        && part.needed > level.max(Feature::Declarations.level())
     {
         return Err(TooNew { what: part.name, needed: part.needed });
     }
