@@ -42,7 +42,7 @@ fn imports(source: &str) -> Vec<&str> {
 #[test]
 fn layer_1_no_module_imports_from_one_that_stands_left_of_it() {
     let places = places();
-    assert!(places["node"] < places["store"], "the picture reads from left to right: {places:?}");
+    assert!(places["node"] < places["errors"], "the picture reads from left to right: {places:?}");
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let mut wrong = Vec::new();
     for file in files(&root) {

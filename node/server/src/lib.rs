@@ -1,11 +1,10 @@
 //! The daemon around the core.
 //!
 //! ```text
-//!   { node, offline } ──► web ──► { api, admin } ──► notify ──► inquiry ──► { leader, liveness } ──► access ──► { errors, clock_guard } ──► raft ──► store
+//!   { node, offline } ──► web ──► { api, admin } ──► notify ──► inquiry ──► { leader, liveness } ──► access ──► { errors, clock_guard }
 //! ```
-//! `leader` and what stands left of it see only [`raft::Replica`]: propose, read, watch leadership. The other
-//! modules stand beside the picture: all may use them, and they use nothing in it. `raft` and `store` come from
-//! `belfry-replica`.
+//! The other modules stand beside the picture: all may use them, and they use nothing in it. Below all of them lies the
+//! crate `belfry-replica`, with [`raft::Replica`]: propose, read, watch leadership.
 //!
 //! - LAYER-1: no module imports from one that stands left of it.
 

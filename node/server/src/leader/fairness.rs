@@ -347,7 +347,9 @@ fn due_2_a_repeat_does_not_starve_its_schedule() {
 fn due_2_a_buffered_catch_up_run_does_not_starve_its_schedule() {
     let mut world = World::new(1, 1);
     world.create("default", "held", |it| {
-        it.policies.as_mut().unwrap().overlap_policy = pb::OverlapPolicy::BufferAll.into()
+        let policies = it.policies.as_mut().unwrap();
+        policies.overlap_policy = pb::OverlapPolicy::BufferAll.into();
+        policies.overlap_limit = OVERLAP_LIMIT;
     });
     let (nominal_at, id) = world.state.due().all().next().unwrap();
     world.now = world.now.plus(600 * SECOND);

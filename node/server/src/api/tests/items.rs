@@ -314,17 +314,17 @@ async fn a_rolling_schedule_passes_an_executor_that_is_away_and_forgets_it() {
 
 #[tokio::test]
 async fn a_host_that_a_quota_keeps_off_a_roster_needs_attention() {
-    let alone =
-        Alone::start_by(Arc::new(SystemClock), |config| config.limits.namespace_bytes_max = 100_000).await;
-    let large = pb::HandlerTarget { handler: "bill".into(), payload: vec![b'x'; 100_000].into() };
-    let target = Some(pb::Target { target: Some(pb::target::Target::Handler(large)) });
-    let roster = hourly(pb::Each { executors: true, ..Default::default() });
-    put(&alone, pb::Schedule { target, timing: Some(yearly()), ..roster }).await.unwrap();
+    let alone = still().await;
+    let namespace =
+        Some(pb::Namespace { name: "namespaces/ops".into(), schedules_max: 1, ..Default::default() });
+    let mut namespaces = pb::namespace_service_client::NamespaceServiceClient::new(alone.channel.clone());
+    namespaces.put_namespace(pb::PutNamespaceRequest { namespace, ..Default::default() }).await.unwrap();
+    put(&alone, hourly(pb::Each { executors: true, ..Default::default() })).await.unwrap();
     let _host = dial(&alone, hello("web-1")).await;
     let attention = loop {
         let request = pb::GetAttentionRequest { parent: GROUP.into(), ..Default::default() };
         let attention = alone.runs().get_attention(request).await.unwrap().into_inner();
-        if !attention.concerns.is_empty() {
+        if attention.unjudged.is_empty() {
             break attention;
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
