@@ -25,7 +25,7 @@ use crate::commands::timings::{Timings, lacks_instants, scheduled};
 use crate::exit::Failure;
 use crate::text;
 
-/// Most rows of a simulation: enough for a million schedules with the default policies.
+/// Most rows of chains and items, which multiply: about a gigabyte. The misfire policy bounds those of any other schedule.
 const ROWS_MAX: usize = 5_000_000;
 /// The instant after the missed ones, in the year 9999. Without one a schedule would be completed.
 const NEVER: UnixMillis = UnixMillis(253_370_764_800_000);
@@ -41,6 +41,7 @@ pub(super) struct Outage {
     uids: HashMap<ScheduleId, String>,
     /// By namespace, timing and detail, which many schedules share.
     bundles: HashMap<(String, String, Detail), Rc<[Bundle]>>,
+    /// The rows of chains and items.
     rows: usize,
 }
 
@@ -136,7 +137,9 @@ impl Outage {
         // A follower has the instants of the head of its chain.
         let head = self.declared.get(&self.cluster.state.timed_by(&created).id);
         let bundles = head.map_or(bundles, |head| head.bundles.clone());
-        self.rows += bundles.len() * members.len();
+        if !items.is_empty() || self.is_linked(schedule) {
+            self.rows += bundles.len() * members.len();
+        }
         let spread_ms = timings.spread_of(schedule);
         self.declared.insert(
             created.id,
@@ -162,6 +165,10 @@ impl Outage {
         Ok(())
     }
 
+    fn is_linked(&self, schedule: &pb::Schedule) -> bool {
+        !schedule.after.is_empty() || self.upstream.contains(&schedule.name)
+    }
+
     fn bundles_of(
         &mut self,
         schedule: &pb::Schedule,
@@ -169,7 +176,7 @@ impl Outage {
         timing: &Timing,
         misfire: MisfirePolicy,
     ) -> Rc<[Bundle]> {
-        let detail = if schedule.after.is_empty() && !self.upstream.contains(&schedule.name) {
+        let detail = if !self.is_linked(schedule) {
             Detail::of(misfire, members.iter().copied().filter_map(pause_end).collect())
         } else {
             Detail::FULL

@@ -135,7 +135,20 @@ impl Recovery<'_> {
         if !self.queue.is_empty() {
             return Some(self.cluster.now.next());
         }
-        self.running.front().into_iter().chain(self.cluster.offers.first()).map(|(at, _)| *at).min()
+        let expiry = self
+            .cluster
+            .state
+            .start_deadlines()
+            .next()
+            .map(|(at, _)| at.next())
+            .filter(|at| *at > self.cluster.now);
+        self.running
+            .front()
+            .into_iter()
+            .chain(self.cluster.offers.first())
+            .map(|(at, _)| *at)
+            .chain(expiry)
+            .min()
     }
 
     /// Returns true if the run has begun.

@@ -112,6 +112,7 @@ fn a_chain_recovers_link_by_link() {
         ("--every 1h --each-max 1", "--after hosts", "13 missed, 1 run, 12 merged, 30s"),
         ("--every 1d", "--after hosts --every 1h", "13 missed, 1 run, 12 merged, 0s"),
         ("--every 1h --misfire skip", "--after hosts", "13 missed, 11 merged, 2 waiting"),
+        ("--every 1h --misfire skip", "--after hosts --start-deadline 1d", "13 missed, 11 merged, 2 expired"),
     ] {
         let chain = [vec![schedule("load", downstream)], hosts(3, upstream)].concat();
         assert_eq!(totals(chain, "-l name=load"), expected, "{upstream}, {downstream}");
