@@ -106,7 +106,7 @@ def test_no_client_pays_twice(cluster: Cluster, tmp_path: Path) -> None:
             first.kill()
     [run] = cluster("run", "list", "pay")["runs"]
     check(cluster, "repeat", run["name"], "RUN_UNKNOWN")
-    belfry.Client(cluster.endpoint).resolve(run["name"], "succeeded", reason="the bank has it")
+    belfry.Client(cluster.endpoint).resolve(run["name"], "did-run", reason="the bank has it")
     check(cluster, "repeat", run["name"], "NOT_OWED")
     assert len(cluster("run", "list", "pay")["runs"]) == 1
     assert witness.read_text() == "paid\n"
@@ -116,7 +116,11 @@ def test_no_client_overlooks_an_item(cluster: Cluster) -> None:
     flags = ["--each", "a,b,c", "--command", '[ "$BELFRY_ITEM" != b ]']
     check(cluster, "trigger", create(cluster, "shards", *flags), "FAILED")
     name = cluster("schedule", "create", "once", "--at", "2020-01-01T00:00:00Z", "--allow-past", *flags)["name"]
-    until(lambda: sorted(run["state"] for run in cluster("run", "list", name)["runs"]) == ["FAILED", "SUCCEEDED", "SUCCEEDED"])
+    until(
+        lambda: (
+            sorted(run["state"] for run in cluster("run", "list", name)["runs"]) == ["FAILED", "SUCCEEDED", "SUCCEEDED"]
+        )
+    )
     check(cluster, "report", name, "1,NOT_CLEAN")
 
 

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+
 from conftest import Cluster
 
 LINES = (Path(__file__).parents[2] / "client/every-field.txt").read_text().splitlines()

@@ -84,7 +84,8 @@ export class Caller {
     if (seen >= needed) return;
     // That node may lag. The leader answers this call. A cluster below level 5 is forming, and will have its members' level.
     const { featureLevel, members } = (await this.call("ListMembers", {})) as api.ListMembersResponse;
-    const level = featureLevel < OLDEST_LEVEL ? Math.min(needed, ...members.map((member) => member.featureLevel ?? needed)) : featureLevel;
+    const ofMembers = Math.min(needed, ...members.map((member) => member.featureLevel ?? needed));
+    const level = featureLevel < OLDEST_LEVEL ? ofMembers : featureLevel;
     if (level < needed) {
       const why = `${name} needs feature level ${String(needed)}, and the cluster has ${String(level)}: upgrade all nodes`;
       throw Object.assign(new errors.FailedPrecondition(why), { reason: "FEATURE_LEVEL" });

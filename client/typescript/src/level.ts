@@ -27,6 +27,7 @@ export function newestPart(type: Type, message: object): Part {
 }
 
 function levelOf(field: Field, value: unknown): number {
-  const ofValue: unknown = field.resolvedType instanceof Enum ? field.resolvedType.getOption(`level of ${String(value)}`) : undefined;
+  const type = field.resolvedType;
+  const ofValue: unknown = type instanceof Enum ? type.getOption(`level of ${String(value)}`) : undefined;
   return Number(ofValue ?? field.getOption("(field).level") ?? 0);
 }

@@ -13,9 +13,10 @@ async function answer(): Promise<string | undefined> {
       throw error;
     });
   }
-  for (; ; await sleep(200)) {
+  for (;;) {
     const { schedules, verdict } = await client.call("ReportRuns", { parent: name, summarize: true });
     if (verdict !== "INCOMPLETE") return `${String(schedules[0]?.discrepancyCount)},${verdict}`;
+    await sleep(200);
   }
 }
 

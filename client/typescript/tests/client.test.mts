@@ -181,6 +181,8 @@ test("a cluster of feature level 6 gets no request with a field that it would dr
   await assert.rejects(older.ensure("pay", payday), { reason: "FEATURE_LEVEL", message: /^workdays needs feature level 7/ });
   await assert.rejects(older.trigger("pay", { params: { dry_run: "true" } }), { reason: "FEATURE_LEVEL" });
   calls.length = 0;
-  await older.ensure("pay", { cron: "@daily", handler: "pay", labels: { after: "lunch" }, params: [], liveness: { owes: "LATEST" } });
+  await older.ensure("pay", {
+    cron: "@daily", handler: "pay", labels: { after: "lunch" }, params: [], liveness: { owes: "LATEST" },
+  });
   assert.deepEqual(calls, ["ScheduleService/UpdateSchedule"]);
 });
