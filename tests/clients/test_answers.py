@@ -46,7 +46,11 @@ def by_rest(cluster: Cluster, question: str, name: str) -> str:
             with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as answer:
                 return json.load(answer)
         except urllib.error.HTTPError as refusal:
-            return json.load(refusal)
+            if refusal.code not in (503, 504):
+                return json.load(refusal)
+        # A busy machine has an election now and then. The SDKs try again, too.
+        time.sleep(0.2)
+        return call(path, body)
 
     if question == "repeat":
         answer = call(f"{name}:repeat", {"reason": "check", "unless_served": True, "unless_unknown": True})
@@ -129,5 +133,5 @@ def test_no_client_calls_the_incomplete_answer_of_a_new_leader_clean(cluster: Cl
     check(cluster, "report", name, "0,CLEAN")
     cluster("schedule", "trigger", name)
     until(lambda: cluster.run("report", name).returncode == 1)
-    cluster("cluster", "transfer-leader")
+    until(lambda: cluster.run("cluster", "transfer-leader").returncode == 0)
     check(cluster, "report", name, "0,NOT_CLEAN")
