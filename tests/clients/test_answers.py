@@ -110,6 +110,10 @@ def test_no_client_pays_twice(cluster: Cluster, tmp_path: Path) -> None:
             first.kill()
     [run] = cluster("run", "list", "pay")["runs"]
     check(cluster, "repeat", run["name"], "RUN_UNKNOWN")
+    # One UNKNOWN run among several stops the whole command.
+    other = belfry.Client(cluster.endpoint).trigger(create(cluster, "other", "--command", "false")).wait()
+    assert cluster.run("run", "repeat", other.name, run["name"], "--unless-served", "--reason", "both").returncode == 1
+    assert len(cluster("run", "list", "other")["runs"]) == 1
     belfry.Client(cluster.endpoint).resolve(run["name"], "did-run", reason="the bank has it")
     check(cluster, "repeat", run["name"], "NOT_OWED")
     assert len(cluster("run", "list", "pay")["runs"]) == 1

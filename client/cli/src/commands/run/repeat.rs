@@ -120,6 +120,10 @@ pub(super) async fn repeat(context: &Context, args: &RepeatArgs) -> Result<(), F
     }
     let mut named = Vec::with_capacity(names.len());
     for name in names {
+        // One UNKNOWN run stops the command before any other run is repeated.
+        if args.unless_served {
+            client.check_repeat(&name, "leave out --unless-served").await?;
+        }
         named.push(args.named(&client, name).await?);
     }
     repeat_each(context, &client, args, named).await
