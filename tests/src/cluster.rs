@@ -598,28 +598,30 @@ impl Cluster {
     /// Waits until every running node has applied the same log, and returns the digest of each.
     pub async fn settled_digests(&self) -> anyhow::Result<BTreeMap<u64, String>> {
         let start = Instant::now();
-        while start.elapsed() < PATIENCE {
-            let mut indexes = BTreeSet::new();
-            for id in self.nodes.keys() {
-                indexes.insert(self.status(*id).await.map(|status| status.applied_index));
-            }
-            // Ask all nodes at once. Whole digests take their time, and paused schedules go on writing rows,
-            // so the last of several calls would see a later state each time.
-            if let (1, Some(Some(_))) = (indexes.len(), indexes.first()) {
-                let asked = self.nodes.keys().map(|id| self.whole_digest(*id));
-                let digests = futures_util::future::try_join_all(asked).await?;
-                if digests.iter().all(|(index, _)| *index == digests[0].0) {
-                    let digests = digests.into_iter().map(|(_, digest)| digest);
+        // The digest of a large state holds up its node, so it is forced only once the indexes were equal.
+        let mut is_forced = false;
+        loop {
+            // Ask all nodes at once: while anything writes, the last of several calls would see a later state.
+            let asked = self.nodes.keys().map(|id| self.digest(*id, is_forced));
+            let answers = futures_util::future::try_join_all(asked).await;
+            if let Ok(answers) = &answers
+                && answers.iter().all(|(index, _)| *index == answers[0].0)
+            {
+                if answers.iter().all(|(_, digest)| !digest.is_empty()) {
+                    let digests = answers.iter().map(|(_, digest)| digest.clone());
                     return Ok(self.nodes.keys().copied().zip(digests).collect());
                 }
+                is_forced = true;
+            }
+            if start.elapsed() > PATIENCE {
+                bail!("the nodes did not settle within {PATIENCE:?}: {answers:?}\n{}", self.logs());
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        bail!("the nodes did not settle within {PATIENCE:?}\n{}", self.logs())
     }
 
-    /// The digest of the whole state of a node, with its log index.
-    async fn whole_digest(&self, id: u64) -> anyhow::Result<(u64, String)> {
+    /// The log index of a node, and the digest of its whole state. That of a large state is empty unless forced.
+    async fn digest(&self, id: u64, is_forced: bool) -> anyhow::Result<(u64, String)> {
         let ask = async {
             let (mut client, mut request) = match self.shown_key() {
                 Some(key) => (
@@ -631,11 +633,12 @@ impl Cluster {
                     tonic::Request::new(pb::GetClusterStatusRequest {}),
                 ),
             };
-            request.metadata_mut().insert("belfry-digest", "full".parse()?);
+            if is_forced {
+                request.metadata_mut().insert("belfry-digest", "full".parse()?);
+            }
             anyhow::Ok(client.get_cluster_status(request).await?.into_inner())
         };
         let status = tokio::time::timeout(PATIENCE, ask).await??;
-        ensure!(!status.state_digest.is_empty(), "node {id} says no digest");
         Ok((status.applied_index, status.state_digest))
     }
 

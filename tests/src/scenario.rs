@@ -12,7 +12,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use anyhow::{bail, ensure};
 use belfry_sdk::{Client, pb};
 use futures_util::{StreamExt as _, TryStreamExt as _};
-use prost_types::{Duration as WireDuration, Timestamp};
+use prost_types::{Duration as WireDuration, FieldMask, Timestamp};
 
 use crate::cluster::{Cluster, PATIENCE};
 use crate::journal::Journal;
@@ -104,7 +104,7 @@ impl Scenario {
         judge_part(&self.client, &self.journal, &self.schedules, seconds).await
     }
 
-    /// Pauses all schedules, waits until nothing runs, and compares the replicas (APPLY-1).
+    /// Stops all schedules, waits until nothing runs, and compares the replicas (APPLY-1).
     pub async fn rest(&mut self) -> anyhow::Result<()> {
         let names: Vec<_> = self.schedules.iter().map(|schedule| schedule.name.clone()).collect();
         let pauses = names.iter().map(|name| pause(&self.client, name));
@@ -113,6 +113,12 @@ impl Scenario {
             schedule.from_ms += self.clocks_out_by_ms;
             schedule.until_ms = until_ms - self.clocks_out_by_ms;
         }
+        // A paused schedule still writes a row each second, and slow replicas would never be at one index.
+        let mut options = self.cluster.options(self.cluster.endpoints())?;
+        options.timeout = PATIENCE;
+        let patient = Client::connect(options)?;
+        let ends = names.iter().map(|name| end_timing(&patient, name));
+        futures_util::stream::iter(ends).buffered(CALLS).try_collect::<()>().await?;
         ledger::wait_until_ended(&self.client).await?;
         let digests = self.cluster.settled_digests().await?;
         let distinct: BTreeSet<_> = digests.values().collect();
@@ -165,6 +171,26 @@ async fn pause(client: &Client, name: &str) -> anyhow::Result<i64> {
     };
     client.pause_schedule(request).await?;
     Ok(began)
+}
+
+/// Leaves a schedule without further instants. Those up to now get their rows first (LEDGER-2).
+async fn end_timing(client: &Client, name: &str) -> anyhow::Result<()> {
+    let never = pb::Cron { expression: "0 0 30 2 *".into(), allow_never: true, ..Default::default() };
+    let schedule = pb::Schedule {
+        name: format!("namespaces/default/schedules/{name}"),
+        timing: Some(pb::Timing {
+            include: vec![pb::Rule { rule: Some(pb::rule::Rule::Cron(never)) }],
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    let request = pb::UpdateScheduleRequest {
+        schedule: Some(schedule),
+        update_mask: Some(FieldMask { paths: vec!["timing".into()] }),
+        ..Default::default()
+    };
+    client.update_schedule(request).await?;
+    Ok(())
 }
 
 /// The time on this machine's clock.

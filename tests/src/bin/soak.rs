@@ -127,7 +127,7 @@ async fn soak(options: &Options) -> anyhow::Result<()> {
         let fault = faults[soak.random.below(faults.len() as u32) as usize];
         Box::pin(soak.inflict(fault)).await?;
         soak.scenario.wait_for_runs(2).await?;
-        soak.judge_what_has_settled(SETTLED_S).await?;
+        soak.judge_until(now_ms() / 1000 - SETTLED_S, PART_S).await?;
         if clock.elapsed() > sample_at {
             soak.sample(&format!("after {} min", clock.elapsed().as_secs() / 60))?;
             sample_at += SAMPLE_EVERY;
@@ -136,9 +136,10 @@ async fn soak(options: &Options) -> anyhow::Result<()> {
     let mut record = writes.stop().await?;
     record.extend(read_all(soak.scenario.client.clone(), manner, 3, clock).await);
     soak.scenario.wait_for_runs(3).await?;
+    let stopped_s = now_ms() / 1000;
     soak.scenario.rest().await?;
     soak.sample("end")?;
-    soak.judge_what_has_settled(2).await?;
+    soak.judge_until(stopped_s - 1, 1).await?;
 
     println!("{record}");
     println!("{}", soak.counts);
@@ -279,12 +280,11 @@ impl Soak {
         Ok(())
     }
 
-    /// Judges the seconds that are older than `settled_s` and have not been judged yet.
-    async fn judge_what_has_settled(&mut self, settled_s: i64) -> anyhow::Result<()> {
-        let until = now_ms() / 1000 - settled_s;
+    /// Judges the seconds before `until` that have not been judged yet, in parts of at least `part_s_min`.
+    async fn judge_until(&mut self, until: i64, part_s_min: i64) -> anyhow::Result<()> {
         while self.judged_until < until {
             let seconds = self.judged_until..until.min(self.judged_until + PART_S);
-            if settled_s == SETTLED_S && seconds.end - seconds.start < PART_S {
+            if seconds.end - seconds.start < part_s_min {
                 return Ok(());
             }
             let verdict = self.scenario.judge_part(seconds.clone()).await?;
