@@ -18,6 +18,7 @@ use belfry_tests::browser::{self, Browser};
 use belfry_tests::cluster::{Cluster, Ended, PATIENCE, Setup};
 use belfry_tests::prefix::PrefixProxy;
 use belfry_tests::{needs, secured};
+use prost_types::Timestamp;
 use serde_json::{Value, json};
 
 /// The settings of nodes that serve the dashboard on a free port. They continue the section `[listen]`.
@@ -148,11 +149,14 @@ impl Site {
         for margin in [2, 10, 50] {
             let at = seconds() + margin;
             let cron = format!("{} {} {} * * *", at % 60, at / 60 % 60, at / 3600 % 24);
-            self.schedule(name, &[&["--cron", &cron], flags].concat()).await;
-            if seconds() < at {
+            let create = [&["schedule", "create", name, "-o", "json", "--cron", &cron], flags].concat();
+            let created: Value = serde_json::from_str(&self.cli(&create).await.ok().unwrap()).unwrap();
+            // The answer may come after the instant has fired. That run would outlive a deletion.
+            let created_at: Timestamp = created["create_time"].as_str().unwrap().parse().unwrap();
+            if created_at.seconds < at.cast_signed() {
                 break;
             }
-            // The machine was slow, and the instant may have been missed.
+            // The machine was slow, and the instant was missed.
             self.cli(&["schedule", "delete", name, "--yes"]).await.ok().unwrap();
         }
         self.run_in(name, state).await
