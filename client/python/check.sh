@@ -47,8 +47,9 @@ tests() (
     # The tests start many programs, and each would compile its imports again.
     unset PYTHONDONTWRITEBYTECODE
     export PYTHONPYCACHEPREFIX=$pythons/bytecode
-    # A test that hangs would keep the gate.
-    timeout --kill-after 10 900 "$bin/pytest" -c "$here/pyproject.toml" --rootdir "$here" "$here/tests" "${@:2}" >"$1.log" 2>&1 || status=$?
+    # A test that hangs would keep the gate. Beside the gate's other steps, two processors need over 15 minutes.
+    timeout --kill-after 10 2400 "$bin/pytest" --durations=5 \
+        -c "$here/pyproject.toml" --rootdir "$here" "$here/tests" "${@:2}" >"$1.log" 2>&1 || status=$?
     printf '%s\n%s\n' "$("$bin/python" -V)" "$(cat "$1.log")"
     exit "$status"
 )
