@@ -143,6 +143,12 @@ impl Schedule {
         self.definition.each.as_ref().and_then(|_| self.key.item())
     }
 
+    /// Reports whether it is a removed item that is kept for its unfinished periods (EACH-7).
+    #[inline]
+    pub fn is_removed(&self) -> bool {
+        self.rare().is_removed
+    }
+
     /// Number of runs that may run at once in the group of this item.
     #[inline]
     pub fn items_running_max(&self) -> Option<u32> {

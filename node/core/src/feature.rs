@@ -116,6 +116,8 @@ features! {
     Chores = 8,
     /// Checkpoints, snapshots and quotas have one definition for all items of a schedule.
     SharedDefinitions = 8,
+    /// A removed item keeps its unfinished periods, and a name that returns continues at its last window.
+    KeptItems = 8,
     /// In a namespace where very many rows wait for other schedules, each schedule keeps fewer of them.
     HeldRowsLimit = 8,
     /// The late success of a chained run hides no failure of a newer one.

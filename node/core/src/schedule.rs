@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use arcstr::ArcStr;
+
 use crate::chain::Judgement;
 use crate::coverage::Coverage;
 use crate::definition::Definition;
@@ -66,6 +68,10 @@ pub struct Rare {
     pub pruned_until: Option<UnixMillis>,
     /// The time that an expired or pushed-out run had waited in the queue. The next run counts it as its own.
     pub kept_wait_ms: i64,
+    /// The item is off its list or roster, and is kept for its unfinished periods (EACH-7).
+    pub is_removed: bool,
+    /// The items of a group that were deleted since its last instant, each with the end of its last window (EACH-8).
+    pub departed: BTreeMap<ArcStr, UnixMillis>,
     /// Instant of its deletion. It stays for the rows and answers that name it.
     pub deleted_at: Option<UnixMillis>,
     /// Below feature level 7: the end of the time that successful runs stand for, under
@@ -115,6 +121,8 @@ impl Schedule {
             took_ms: Vec::new(),
             pruned_until: None,
             kept_wait_ms: 0,
+            is_removed: false,
+            departed: BTreeMap::new(),
             deleted_at: None,
             covered_until: None,
         };

@@ -25,7 +25,10 @@ pub(crate) const APART_SCARCE: usize = 2;
 /// A schedule without its definitions.
 pub(crate) fn of_schedule(schedule: &Schedule) -> u64 {
     let retired = schedule.rare().retired.len() as u64 * RETIRED_BYTES;
-    of_new_schedule(schedule.key.name.len(), &schedule.definition, schedule.pause.as_deref()) + retired
+    let departed = of_texts(schedule.rare().departed.keys());
+    of_new_schedule(schedule.key.name.len(), &schedule.definition, schedule.pause.as_deref())
+        + retired
+        + departed
 }
 
 /// A new schedule without its definition.

@@ -18,6 +18,9 @@ fn chore_1_reads_of_removed_items_count_against_the_batch() {
         }
         world.fire_due(10, 20);
         world.step("11 update up each=0");
+        for item in &items[1..] {
+            world.step(&format!("11 delete up@{item}"));
+        }
         world.step("11 chores 4096");
         world.step("11 chores 8");
         world.execute(12, world.queue("up")[0], "succeeded");

@@ -102,7 +102,8 @@ fn chains_of_level_7_give_the_same_rows_in_batches() {
     let scripts = scripts.filter(|it| !it.contains("one command fires a join"));
     let scripts: Vec<_> = scripts.filter(|it| it.contains(" raise 7") && it.contains(" after=")).collect();
     assert!(scripts.len() > 20);
-    for script in scripts {
+    // Level 8 keeps the unfinished periods of a removed item.
+    for script in scripts.iter().filter(|it| !it.contains(" update s each=")) {
         // Level 7 refuses the command, so it repeats its raise to keep the revisions equal.
         let former = rows(&script.replace(" raise 7", " raise 7\n> 0 raise 7"));
         let batched = rows(&script.replace(" raise 7", " raise 8\n> 0 chores 65536"));

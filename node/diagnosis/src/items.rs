@@ -43,12 +43,19 @@ fn standing(state: &State, item: &Schedule) -> Standing {
     }
 }
 
+/// The items of a group. A removed one counts only while it has work left.
+fn counted<'a>(state: &'a State, group: &Schedule) -> impl Iterator<Item = &'a Schedule> + use<'a> {
+    state
+        .items_under(group)
+        .filter(move |item| !item.is_removed() || standing(state, item) <= Standing::Running)
+}
+
 /// Counts the items of a schedule. `None` unless it is a group.
 pub fn counts(state: &State, group: &Schedule) -> Option<pb::ItemCounts> {
     if !group.is_group() || group.is_deleted() {
         return None;
     }
-    let all: Vec<_> = state.items_under(group).map(|item| (standing(state, item), item)).collect();
+    let all: Vec<_> = counted(state, group).map(|item| (standing(state, item), item)).collect();
     let of = |wanted: Standing| all.iter().filter(move |(standing, _)| *standing == wanted);
     let count = |wanted| u32::try_from(of(wanted).count()).unwrap_or(u32::MAX);
     let mut summary = match all.len() {
@@ -99,7 +106,7 @@ pub(crate) fn listed<'a>(mut names: impl Iterator<Item = &'a str>) -> String {
 
 /// The item of a group that needs attention most.
 pub fn most_urgent<'a>(state: &'a State, group: &'a Schedule) -> Option<&'a Schedule> {
-    state.items_under(group).min_by_key(|item| standing(state, item))
+    counted(state, group).min_by_key(|item| standing(state, item))
 }
 
 /// The name under which an executor can be on a roster.

@@ -139,6 +139,10 @@ impl State {
         let known: BTreeSet<_> = listed(former).iter().collect();
         let (staying, joining): (Vec<_>, Vec<_>) = listed(new).iter().partition(|name| known.contains(name));
         added += self.items_bytes(key, joining.into_iter(), item, schedule.pause.as_deref());
+        if self.has(Feature::KeptItems) {
+            // The group remembers the names that it loses.
+            added += weight::of_texts(listed(former)).saturating_sub(weight::of_texts(&staying));
+        }
         let count = self.item_count_of(schedule);
         let staying = if new.has_roster() { count } else { staying.len() };
         added += staying as u64 * self.item_bytes(0, item, None) + weight::of_definition(item);

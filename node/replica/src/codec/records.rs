@@ -199,6 +199,12 @@ impl BlockDecoder {
             coverage: schedule.coverage.map(coverage::decode).transpose()?,
             took_ms: schedule.took_ms,
             kept_wait_ms: schedule.kept_wait_ms,
+            is_removed: schedule.is_removed,
+            departed: schedule
+                .departed
+                .into_iter()
+                .map(|it| (it.name.into(), UnixMillis(it.end_unix_ms)))
+                .collect(),
             judgements: schedule.judgements,
             pruned_until: schedule.pruned_until_unix_ms.map(UnixMillis),
             deleted_at: schedule.deleted_unix_ms.map(UnixMillis),
@@ -348,6 +354,12 @@ fn encode_schedule(schedule: &Schedule, definitions: &mut DefinitionEncoder) -> 
         occurrences: Bytes::copy_from_slice(&rare.occurrences),
         took_ms: rare.took_ms.clone(),
         kept_wait_ms: rare.kept_wait_ms,
+        is_removed: rare.is_removed,
+        departed: rare
+            .departed
+            .iter()
+            .map(|(name, end)| pb::DepartedItem { name: name.to_string(), end_unix_ms: end.0 })
+            .collect(),
         judgements: rare.judgements.iter().map(chains::encode_judgement).collect(),
         handed_after_ms: schedule.handed_until.0.wrapping_sub(schedule.watermark.0),
         coverage: schedule.coverage().map(coverage::encode),
@@ -380,6 +392,8 @@ struct StoredSchedule<'a> {
     occurrences: &'a [u8],
     took_ms: Vec<u32>,
     kept_wait_ms: i64,
+    is_removed: bool,
+    departed: Vec<pb::DepartedItem>,
     handed_after_ms: i64,
     coverage: Option<pb::Coverage>,
     judgements: Vec<(RunId, Judgement)>,
@@ -418,6 +432,8 @@ impl<'a> StoredSchedule<'a> {
                     read.took_ms = pb::Schedule::decode(message)?.took_ms
                 }
                 85 => read.kept_wait_ms = field.signed()?,
+                110 => read.is_removed = field.flag()?,
+                111 => read.departed.push(field.message()?),
                 22 => read.handed_after_ms = field.signed()?,
                 23 => read.coverage = Some(field.message()?),
                 80 => read.judgements.push(chains::decode_judgement(field.message()?)?),

@@ -81,8 +81,14 @@ fn change(
         connected.iter().filter(|one| serves(one)).filter_map(roster_name).collect::<BTreeSet<_>>()
     });
     let (mut new, mut left) = (fitting.clone(), Vec::new());
+    let mut joined = Vec::new();
     for item in state.items_under(group) {
         let name = item.item()?;
+        if item.is_removed() {
+            // It still has its place.
+            joined.extend(new.take(name).map(str::to_owned));
+            continue;
+        }
         if new.remove(name) || !are_all {
             continue;
         }
@@ -97,7 +103,7 @@ fn change(
         left.push((name.to_owned(), reason));
     }
     let room = if new.is_empty() { 0 } else { state.places_on_roster(group, quota) };
-    let joined: Vec<_> = new.into_iter().take(room).map(str::to_owned).collect();
+    joined.extend(new.into_iter().take(room).map(str::to_owned));
     (joined.len() + left.len() > 0).then_some(RosterChange {
         group: group.id,
         revision: group.revision,

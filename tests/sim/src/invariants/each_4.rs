@@ -28,7 +28,8 @@ pub fn worked(record: &Record, item: &str, created_at: UnixMillis, until: UnixMi
         works.map(|work| work.window).filter(|window| !window.is_empty() && window.end > created_at).collect()
     };
     windows.sort_by_key(|window| window.start);
-    let mut reached = created_at;
+    // Checks EACH-8: a name that has returned begins before its creation.
+    let mut reached = windows.first().map_or(created_at, |first| first.start.min(created_at));
     for window in windows.into_iter().take_while(|window| window.start < until) {
         if window.start != reached {
             let after = since_epoch(reached);

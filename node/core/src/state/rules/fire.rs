@@ -52,6 +52,11 @@ impl Step<'_> {
             self.settle(fire.schedule);
             return window;
         }
+        if !self.state.groups.is_empty() && self.state.slots[&fire.schedule].schedule.is_removed() {
+            self.fire_removed(fire.schedule, window);
+            tally.created += 1;
+            return window;
+        }
         let window_start_at = self.after_restore(fire.schedule, window);
         let scheduled_at = nominal_at.plus(fire.spread_for);
         let late = self.is_late(scheduled_at);

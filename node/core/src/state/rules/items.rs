@@ -14,11 +14,11 @@ use crate::definition::Definition;
 use crate::each::{ITEMS_MAX, RosterChange};
 use crate::feature::Feature;
 use crate::ids::{Revision, ScheduleId, ScheduleKey, UnixMillis};
-use crate::params::{Values, have_defaults};
-use crate::run::{RunState, Series, Trigger, Verdict};
+use crate::params::have_defaults;
+use crate::run::Series;
 use crate::schedule::{Hold, Schedule};
 use crate::state::State;
-use crate::state::rules::BELFRY;
+use crate::state::rules::removals::WAS_REMOVED;
 use crate::state::step::Step;
 use crate::state::usage::Sign;
 
@@ -26,15 +26,26 @@ use crate::state::usage::Sign;
 const IS_ITEM: &str = "is an item: change the schedule that it belongs to";
 const IS_GROUP: &str = "has items: name one of them, as SCHEDULE@ITEM";
 const NO_ITEMS: &str = "has no items yet: start an executor with a fixed name (--name) that fits it";
-const OTHER_KIND: &str =
-    "cannot change between a list of items, a roster and no items: delete it and create it again";
+const OTHER_KIND: &str = "cannot change between a list of items, a roster and no items: delete it and create it again right after a run, because the new schedule covers no earlier time";
 const TOO_MANY: &str = "has more items than its namespace has room for: each counts as a schedule, so list fewer or raise schedules_max";
 const NOT_DOWNSTREAM: &str =
     "has items, which --downstream cannot take along: leave the flag out, and name each schedule in turn";
+const TOO_MANY_REMOVED: &str = "keeps too many removed items to take new ones: repair or dismiss their periods, and wait for the next instant";
 const LEFT_OUT: &str =
     "was left out of a change that the rest of its schedule has taken: this is a bug, please report it";
 const BOTH_HAVE_ITEMS: &str =
     "has items, and cannot run after a schedule with items: put a schedule without items between them";
+
+/// The effect of a new definition on the present items of a group.
+#[derive(Default)]
+pub struct ItemChanges {
+    /// The items that get the definition. Removed items that are kept are among them (EACH-7).
+    pub kept: Vec<ScheduleId>,
+    /// The items that leave the list or the roster.
+    pub removed: Vec<ScheduleId>,
+    /// The removed items that were kept, and are listed again.
+    pub returning: Vec<ScheduleId>,
+}
 
 impl Step<'_> {
     /// Carries out an action, also for the items of its schedule.
@@ -67,10 +78,15 @@ impl Step<'_> {
                 self.update_items(id, action)
             }
             Action::DeleteSchedule { dismiss, .. } if schedule.item().is_some() => {
-                self.caught_up(self.state.find(&schedule.key.declared())?)?;
+                let group = self.state.find(&schedule.key.declared())?;
+                let reason =
+                    if schedule.is_removed() { WAS_REMOVED } else { "the executor was taken off the roster" };
+                self.caught_up(group)?;
                 self.caught_up(id)?;
                 self.state.may_delete(id, *dismiss)?;
-                Ok(self.remove_item(id, "the executor was taken off the roster"))
+                let outcome = self.delete_item(id, reason);
+                self.note_departed(group, &[id]);
+                Ok(outcome)
             }
             _other if schedule.is_group() => self.act_on_items(id, action),
             _other => self.act_alone(action),
@@ -89,13 +105,7 @@ impl Step<'_> {
         if *former == definition {
             return self.act_alone(action);
         }
-        let listed: BTreeSet<&str> = each.items.iter().map(ArcStr::as_str).collect();
-        let stays = |item: &&Schedule| match each.is_roster {
-            true => former.pool == definition.pool,
-            false => item.item().is_some_and(|item| listed.contains(item)),
-        };
-        let (kept, removed): (Vec<_>, Vec<_>) = self.state.items_of(&key).partition(stays);
-        let [kept, removed] = [kept, removed].map(|items| items.iter().map(|it| it.id).collect::<Vec<_>>());
+        let ItemChanges { kept, removed, returning } = self.state.item_changes(&key, &definition);
         if kept.iter().any(|id| self.state.open_backfill(*id).is_some()) {
             have_defaults(&key, &definition)?;
         }
@@ -110,9 +120,10 @@ impl Step<'_> {
             kept.iter().try_for_each(|id| self.may_retime(*id, next).map(drop))?;
         }
         let outcome = self.act_alone(action)?;
-        let reason =
-            if each.is_roster { "the schedule moved to another pool" } else { "the item was removed" };
-        removed.into_iter().for_each(|id| drop(self.remove_item(id, reason)));
+        let reason = if each.is_roster { "the schedule moved to another pool" } else { WAS_REMOVED };
+        removed.iter().for_each(|id| self.remove_item(*id, reason));
+        self.note_departed(group, &removed);
+        returning.into_iter().for_each(|id| self.readmit_item(id));
         let definition = of_items.clone();
         self.for_each(&kept, Action::UpdateSchedule { key, expected: None, definition, retime, calendars });
         added.iter().for_each(|item| self.add_item(group, item));
@@ -122,7 +133,10 @@ impl Step<'_> {
     /// Deletes, pauses, resumes or triggers a group, or dismisses its debts.
     fn act_on_items(&mut self, group: ScheduleId, action: Action) -> Result<Outcome, Rejection> {
         let key = self.state.slots[&group].schedule.key.clone();
-        let items: Vec<_> = self.state.items_of(&key).map(|item| item.id).collect();
+        let mut items: Vec<_> = self.state.items_of(&key).map(|item| item.id).collect();
+        if matches!(action, Action::TriggerSchedule { .. }) {
+            items.retain(|id| !self.state.slots[id].schedule.is_removed());
+        }
         items.iter().chain([&group]).try_for_each(|id| self.may_act(*id, &action))?;
         let mut own = action.clone();
         match &mut own {
@@ -219,6 +233,7 @@ impl Step<'_> {
         let pause = group.pause.as_deref().filter(|pause| pause.holds(self.now)).cloned();
         let Schedule { next_fire_at, timed_with, generation, watermark, .. } = *group;
         let (key, occurrences) = (group.key.with_item(item), group.rare().occurrences.clone());
+        let departed_at = group.rare().departed.get(item).copied();
         // The clock may be behind the last instant of the group, and followers would wait for the item's row of it.
         let now = self.now;
         self.now = now.max(watermark);
@@ -229,6 +244,10 @@ impl Step<'_> {
         }
         let schedule = &mut self.state.slot_mut(id).schedule;
         schedule.generation = generation;
+        if let Some(end) = departed_at {
+            // EACH-8.
+            schedule.handed_until = end;
+        }
         if !occurrences.is_empty() {
             schedule.change_rare(|rare| rare.occurrences = occurrences);
         }
@@ -242,21 +261,7 @@ impl Step<'_> {
         self.left_out.get_or_insert(Rejection::Items { key, why: LEFT_OUT });
     }
 
-    /// Removes an item from a group that stays. Its waiting rows get the reason. An executor leaves at least one such row.
-    fn remove_item(&mut self, id: ScheduleId, reason: &str) -> Outcome {
-        let waiting = self.state.active_runs(id).filter(|run| matches!(run.state, RunState::Due { .. }));
-        let mut waiting: Vec<_> = waiting.map(|run| run.id).collect();
-        if waiting.is_empty() && self.state.slots[&id].schedule.definition.has_roster() {
-            waiting.push(self.add_manual(self.now, id, Trigger::Manual, BELFRY.into(), Values::default()));
-        }
-        for run in waiting {
-            let verdict = Verdict { actor: BELFRY.into(), reason: reason.into(), at: self.now };
-            self.cancel_run(run, verdict).expect("the row was just found");
-        }
-        self.retire_item(id)
-    }
-
-    fn retire_item(&mut self, id: ScheduleId) -> Outcome {
+    pub(super) fn retire_item(&mut self, id: ScheduleId) -> Outcome {
         self.end_timing(id);
         self.leaving.push(id);
         self.retire(id)
@@ -273,29 +278,38 @@ impl Step<'_> {
         let Some(key) = group.filter(is_current).map(|group| group.key.clone()) else {
             return Outcome::Amended(0);
         };
-        let mut changed = 0;
+        let mut removed = Vec::new();
         for (name, reason) in change.left {
-            if let Some(id) =
-                self.state.names.get(&key.with_item(&name)).filter(|id| self.caught_up(*id).is_ok())
+            if let Some(id) = self.state.names.get(&key.with_item(&name))
+                && self.caught_up(id).is_ok()
+                && !self.state.slots[&id].schedule.is_removed()
             {
                 self.remove_item(id, &reason);
-                changed += 1;
+                removed.push(id);
             }
         }
+        self.note_departed(change.group, &removed);
+        let mut changed = u32::try_from(removed.len()).unwrap_or(u32::MAX);
         let mut room = self.state.room_on_roster(&key);
         for name in change.joined {
-            if room > 0 && self.state.names.get(&key.with_item(&name)).is_none() {
-                self.add_item(change.group, &name);
-                (room, changed) = (room - 1, changed + 1);
+            match self.state.schedule_named(&key.with_item(&name)) {
+                Some(item) if item.is_removed() => self.readmit_item(item.id),
+                None if room > 0 => {
+                    self.add_item(change.group, &name);
+                    room -= 1;
+                }
+                Some(_) | None => continue,
             }
+            changed += 1;
         }
         Outcome::Amended(changed)
     }
 
     /// Notes an instant of a group whose items have the rows (EACH-2). Returns false if the schedule needs a row itself.
     pub(super) fn leaves_to_items(&mut self, id: ScheduleId, nominal_at: UnixMillis) -> bool {
+        self.forget_departed(id);
         let schedule = &self.state.slots[&id].schedule;
-        if !schedule.is_group() || self.state.items_of(&schedule.key).next().is_none() {
+        if !schedule.is_group() || self.state.listed_items_of(&schedule.key).next().is_none() {
             return false;
         }
         if schedule.coverage().is_some() {
@@ -336,15 +350,47 @@ impl State {
         let listed: BTreeSet<_> = definition.each.iter().flat_map(|each| &each.items).collect();
         let is_new = |item: &&&ArcStr| self.names.get(&key.with_item(item)).is_none();
         let added: Vec<_> = listed.iter().filter(is_new).map(|item| ArcStr::clone(item)).collect();
-        if let Some(max) = self.namespace(&key.namespace).and_then(|namespace| namespace.schedules_max)
-            && !added.is_empty()
-        {
-            let others = self.schedules_in(&key.namespace) - self.items_of(key).count() as u64;
+        if added.is_empty() {
+            return Ok(added);
+        }
+        let is_listed =
+            |item: &Schedule| item.item().is_some_and(|name| listed.contains(&ArcStr::from(name)));
+        let removed = self.items_of(key).filter(|item| item.is_removed() && !is_listed(item)).count();
+        if removed > ITEMS_MAX {
+            return Err(Rejection::Items { key: key.clone(), why: TOO_MANY_REMOVED });
+        }
+        if let Some(max) = self.namespace(&key.namespace).and_then(|namespace| namespace.schedules_max) {
+            let others = self.schedules_in(&key.namespace) - (self.items_of(key).count() - removed) as u64;
             if others + listed.len() as u64 + u64::from(former.is_none()) > max {
                 return Err(Rejection::Items { key: key.clone(), why: TOO_MANY });
             }
         }
         Ok(added)
+    }
+
+    /// Sorts the items of a group by the effect that a new definition has on them.
+    pub fn item_changes(&self, group: &ScheduleKey, definition: &Definition) -> ItemChanges {
+        let listed: BTreeSet<&str> =
+            definition.each.iter().flat_map(|each| &each.items).map(ArcStr::as_str).collect();
+        let mut changes = ItemChanges::default();
+        for item in self.items_of(group) {
+            let belongs = if definition.has_roster() {
+                item.definition.pool == definition.pool && !item.is_removed()
+            } else {
+                item.item().is_some_and(|name| listed.contains(name))
+            };
+            let leaves = !belongs && !item.is_removed();
+            if leaves {
+                changes.removed.push(item.id);
+            }
+            if !leaves || self.outlasts_removal(item) {
+                changes.kept.push(item.id);
+            }
+            if belongs && item.is_removed() {
+                changes.returning.push(item.id);
+            }
+        }
+        changes
     }
 
     /// Number of executors that can still join a roster, by the limits on the number of schedules.
@@ -387,7 +433,7 @@ impl State {
 
     /// Refuses to delete an item of a list, and a group whose items may not be deleted.
     pub(super) fn may_delete_items(&self, schedule: &Schedule, dismiss: bool) -> Result<(), Rejection> {
-        if schedule.item().is_some() && !schedule.definition.has_roster() {
+        if schedule.item().is_some() && !schedule.definition.has_roster() && !schedule.is_removed() {
             return Err(Rejection::Items { key: schedule.key.clone(), why: IS_ITEM });
         }
         self.items_under(schedule).try_for_each(|item| self.may_delete_alone(item.id, dismiss))
@@ -494,7 +540,7 @@ impl State {
         if let Some(each) = schedule.definition.each.as_ref().filter(|each| exists && !each.items.is_empty())
         {
             let listed: BTreeSet<&str> = each.items.iter().map(ArcStr::as_str).collect();
-            if !self.items_of(&schedule.key).filter_map(Schedule::item).eq(listed) {
+            if !self.listed_items_of(&schedule.key).filter_map(Schedule::item).eq(listed) {
                 say("EACH-1", format!("group {} has other items than it lists", schedule.key));
             }
         }

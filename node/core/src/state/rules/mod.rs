@@ -23,6 +23,7 @@ mod objects;
 mod pauses;
 mod places;
 mod pruning;
+mod removals;
 mod repeats;
 mod requests;
 mod restoration;
@@ -43,6 +44,7 @@ use crate::state::step::Step;
 
 pub use bookings::UNKNOWN_KEPT_MAX;
 pub(super) use fire::APART_MAX;
+pub use items::ItemChanges;
 pub(super) use lineage::Lineage;
 pub use merges::{Merges, Standing};
 pub use repeats::Repeats;

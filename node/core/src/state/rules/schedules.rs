@@ -344,6 +344,10 @@ impl State {
         if self.names.get(key).is_some() {
             return Err(Rejection::ScheduleExists { key: key.clone() });
         }
+        if self.has(Feature::KeptItems) && key.item().is_some() {
+            // Its group has checked the limit. The item that it replaces may be kept for a while.
+            return Ok(());
+        }
         let max = self.namespace(&key.namespace).and_then(|namespace| namespace.schedules_max);
         match max.filter(|max| self.schedules_in(&key.namespace) >= *max) {
             Some(max) => Err(Rejection::TooManySchedules { namespace: key.namespace.clone(), max }),

@@ -132,6 +132,10 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                 out.each(all.iter(), |out, took| out.number((*took).into()))
             })
             .unless_default(85, schedule.rare().kept_wait_ms, Canonical::signed)
+            .unless_default(110, u64::from(schedule.is_removed()), Canonical::number)
+            .unless_default(111, schedule.rare().departed.len(), |out, _count| {
+                out.each(schedule.rare().departed.iter(), |out, (name, end)| out.text(name).signed(end.0))
+            })
             .unless_default(72, holds, |out, holds| {
                 out.each(holds.iter(), |out, hold| {
                     instant(out.text(&hold.reason).text(&hold.actor).signed(hold.since.0), hold.until)

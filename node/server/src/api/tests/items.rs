@@ -105,7 +105,7 @@ async fn items_that_fail_are_one_schedule_and_one_cause() {
     alone.runs().repeat_run(request).await.unwrap();
     let grant = dial(&alone, hello("host")).await.take(1).await.remove(0);
     assert_eq!((&*grant.item, &*grant.handler), ("b", "bill"));
-    assert_eq!(alone.get(GROUP).await.status.unwrap().owed_count, 0);
+    assert_eq!(alone.get(GROUP).await.status.unwrap().owed_count, 2, "EACH-7: c and d still owe");
     alone.stop().await;
 }
 
