@@ -60,3 +60,28 @@ fn an_item_that_refuses_after_its_group_has_changed_is_reported() {
         );
     }
 }
+
+#[test]
+fn downstream_items_keep_the_freezes_of_the_schedule_that_times_them() {
+    let mut world = World::default();
+    for line in [
+        "0 raise 8",
+        "0 calendar release",
+        "0 create build next=10 freeze=release calendars=2",
+        "0 create test after=build",
+        "0 create deploy after=test each=a",
+        "0 create summary after=build every=10 next=10",
+        "10 fire build@10->20 summary@10->20",
+        "11 trigger test",
+    ] {
+        world.step(line);
+    }
+    let state = &world.state;
+    let freezers = |name: &str| {
+        let schedule = state.schedule_named(&ScheduleKey::new("default", name)).unwrap();
+        state.rows(schedule.id).map(|run| Some(&*state.freezer_of(run)?.key.name)).collect::<Vec<_>>()
+    };
+    assert_eq!(freezers("deploy@a"), [Some("build")]);
+    assert_eq!(freezers("test"), [Some("build"), None], "a trigger passes");
+    assert_eq!(freezers("summary"), [None], "it has its own timing");
+}

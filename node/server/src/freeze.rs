@@ -2,11 +2,11 @@
 //!
 //! - FREEZE-2: no run of the timing begins inside a freeze, whenever its instant was. The state machine cannot evaluate
 //!   calendars, so such a run stays ready there. The leader neither offers it nor proposes its begin.
+//!   [`State::freezer_of`] says which runs that holds for, and whose calendars count.
 
 use std::time::Duration;
 
 use belfry_core::command::Freeze as Verdict;
-use belfry_core::run::Series;
 use belfry_core::{Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_timing::{Budget, TimeZone};
@@ -45,7 +45,10 @@ impl Freeze {
 
     /// Returns the freeze that keeps a waiting run from beginning at `now` (FREEZE-2).
     pub(crate) fn holding(state: &State, timings: &Timings, run: &Run, now: UnixMillis) -> Option<Self> {
-        let schedule = state.schedule(run.schedule).filter(|_| holds(state, timings, run, now))?;
+        if !holds(state, timings, run, now) {
+            return None;
+        }
+        let schedule = state.freezer_of(run)?;
         let timing = &schedule.definition.timing;
         let calendars = timings.calendars(state, &schedule.key.namespace, timing).ok()?;
         Self::around(&timings.compile(timing, &calendars).ok()?, now)
@@ -58,7 +61,7 @@ impl Freeze {
 
 /// Reports whether a freeze keeps a waiting run from beginning at `now` (FREEZE-2).
 pub(crate) fn holds(state: &State, timings: &Timings, run: &Run, now: UnixMillis) -> bool {
-    let schedule = state.schedule(run.schedule).filter(|_| run.series() == Series::Timing);
+    let schedule = state.freezer_of(run);
     schedule.is_some_and(|schedule| is_frozen(state, timings, schedule, &[now], &mut 0).unwrap_or(false))
 }
 
@@ -100,7 +103,8 @@ pub(crate) fn moment(
     now: UnixMillis,
     steps: &mut usize,
 ) -> (UnixMillis, Verdict) {
-    let is_frozen = is_frozen(state, timings, schedule, &[now, now.minus(THAW)], steps).unwrap_or(false);
+    let head = state.timed_by(schedule);
+    let is_frozen = is_frozen(state, timings, head, &[now, now.minus(THAW)], steps).unwrap_or(false);
     (now, if is_frozen { Verdict::Frozen } else { Verdict::Open })
 }
 

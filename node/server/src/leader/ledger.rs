@@ -128,7 +128,7 @@ impl Ledger for Ledgered<'_> {
         }
         let run = self.state.run(id)?;
         let schedule = self.state.schedule(run.schedule)?;
-        if schedule.definition.timing.can_freeze && is_frozen(self.state, self.timings, id, self.now) {
+        if crate::freeze::holds(self.state, self.timings, run, self.now) {
             self.frozen.borrow_mut().push(id);
             return None;
         }

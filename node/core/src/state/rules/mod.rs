@@ -13,6 +13,7 @@ mod durations;
 mod endings;
 mod fire;
 mod former;
+mod freezes;
 mod guard;
 mod items;
 mod judgements;

@@ -25,6 +25,11 @@ async fn freeze(alone: &Alone, from: i64, until: i64) {
 
 /// A node on which a run of the timing waits. Its schedule has a freeze calendar that covers nothing to come.
 async fn waiting() -> (Alone, String) {
+    waiting_with(None).await
+}
+
+/// Such a node, which may have a second schedule named `send`.
+async fn waiting_with(send: Option<pb::Schedule>) -> (Alone, String) {
     let alone = start().await;
     freeze(&alone, -20, -10).await;
     let at = pb::rule::Rule::AtTime(crate::codec::normal::timestamp(alone.clock.now().plus(MINUTE)));
@@ -36,6 +41,10 @@ async fn waiting() -> (Alone, String) {
     let schedule = Some(pb::Schedule { timing, policies, ..schedule() });
     let request = pb::CreateScheduleRequest { schedule, ..creation("team", "invoices") };
     alone.schedules().create_schedule(request).await.unwrap();
+    if send.is_some() {
+        let request = pb::CreateScheduleRequest { schedule: send, ..creation("team", "send") };
+        alone.schedules().create_schedule(request).await.unwrap();
+    }
     pass(&alone, MINUTE).await;
     let list = pb::ListRunsRequest { parent: NAME.into(), ..Default::default() };
     let run = alone.runs().list_runs(list).await.unwrap().into_inner().runs.remove(0);
@@ -115,5 +124,27 @@ async fn a_retry_waits_for_the_end_of_a_freeze() {
     freeze(&alone, -20, -10).await;
     let grants = hand.take(1).await;
     assert_eq!((&grants[0].run, grants[0].attempt), (&run, 2));
+    alone.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_downstream_run_waits_for_the_freeze_in_which_its_upstream_run_ends() {
+    let after = vec![belfry_schedule::after::parse("invoices").unwrap()];
+    let (alone, upstream) = waiting_with(Some(pb::Schedule { timing: None, after, ..schedule() })).await;
+    let run = upstream.replace("invoices", "send");
+    let mut hand = Hand::dial(&alone, "bill", 4).await;
+    let grants = hand.take(1).await;
+    let leases = hand.begin(&grants).await;
+    freeze(&alone, 0, 3600).await;
+    hand.succeed(&leases).await;
+    check_passed_over(&alone, &mut hand).await;
+    until_it_waits(&alone, &run, Wait::EndOfFreeze).await;
+
+    pass(&alone, 30 * MINUTE).await;
+    let attention = pb::GetAttentionRequest { parent: "namespaces/team".into(), ..Default::default() };
+    let concerns = alone.runs().get_attention(attention).await.unwrap().into_inner().concerns;
+    assert!(!concerns.iter().any(|concern| concern.runs.contains(&run)), "it is not overdue: {concerns:?}");
+    pass(&alone, 30 * MINUTE).await;
+    assert_eq!(hand.take(1).await[0].run, run);
     alone.stop().await;
 }
