@@ -3,7 +3,7 @@
 //! A chain has no events. Its guard reads the accounts of the named schedules, so a change of the leader loses nothing,
 //! and a repair releases the runs that wait.
 //!
-//! - AFTER-1: no run begins before what it waits for is served. Only a trigger passes the guard.
+//! - AFTER-1: no attempt begins before what it waits for is served. Only a trigger passes the guard.
 //! - AFTER-2: no waiting run is forgotten. A command that changes a schedule also judges the runs that wait for it,
 //!   or leaves that as a [chore](crate::chores).
 //! - AFTER-3: a follower has a row for each row of its leader's timing, made by the same command or by its chores.
@@ -57,7 +57,7 @@ pub struct Wait {
     pub obstacle: Obstacle,
 }
 
-/// The last decision of the guard about a row that has not begun. Feature level 8 stores it, because the next one may be
+/// The last decision of the guard about a row that waits for an attempt. Feature level 8 stores it, because the next one may be
 /// a [chore](crate::chores) that still waits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Judgement {

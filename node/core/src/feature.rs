@@ -122,6 +122,8 @@ features! {
     HeldRowsLimit = 8,
     /// The late success of a chained run hides no failure of a newer one.
     OrderedSuccesses = 8,
+    /// The guard judges retries, and repeats of unserved time. A remedy that it skips ends its debt.
+    GuardedAttempts = 8,
     /// A paused schedule with items or an upstream timing can be deleted although it is far behind.
     DeletionWhileBehind = 8,
     /// A change names the settings that a client of an unknown level has dropped. A namespace can refuse such writes.

@@ -12,8 +12,8 @@
 //!
 //! - COVER-1: one run at most holds a moment.
 //! - COVER-2: a remedy gets windows with their old nominal times. Edits and retention change nothing here.
-//! - COVER-3: a debt ends only by a success or a dismissal, or when the guard of a chain skips the remedy of missed
-//!   time. Served time runs again only if a person says so.
+//! - COVER-3: a debt ends only by a success or a dismissal, or when the guard of a chain skips its remedy.
+//!   Served time runs again only if a person says so.
 //! - COVER-4: an account is bounded. Its oldest stretches fold into one that is blurred, and never called served.
 
 mod periods;

@@ -141,6 +141,11 @@ impl Run {
         self.trigger != Trigger::Manual && !self.window().is_empty()
     }
 
+    /// Reports whether a person wants this very run again, even if the upstream time is excused or has not failed.
+    pub(crate) fn is_forced(&self) -> bool {
+        self.repeats.as_ref().is_some_and(|repeated| !repeated.is_guarded)
+    }
+
     /// Reports whether a person had it made for an instant of the timing, beside the row of the timing.
     pub fn is_for_instant(&self) -> bool {
         match self.trigger {
@@ -168,6 +173,8 @@ pub struct Repeated {
     pub series: Series,
     /// Reason of the repetition, in the words of the one who asked for it.
     pub reason: ArcStr,
+    /// It was asked for only as far as its work is missing, so the guard of a chain may skip it. Feature level 8.
+    pub is_guarded: bool,
 }
 
 /// A decision of a person or a program.

@@ -578,7 +578,7 @@ fn encode_repeated(repeated: &Repeated) -> pb::Repeated {
         Series::Backfill(id) => (4, id.0),
         Series::Repeat(id) => (6, id.0),
     };
-    pb::Repeated { series, id, reason: repeated.reason.to_string() }
+    pb::Repeated { series, id, reason: repeated.reason.to_string(), guarded: repeated.is_guarded }
 }
 
 fn decode_repeated(repeated: pb::Repeated) -> Result<Repeated, CodecError> {
@@ -589,7 +589,7 @@ fn decode_repeated(repeated: pb::Repeated) -> Result<Repeated, CodecError> {
         6 => Series::Repeat(RunId(repeated.id)),
         other => return Err(CodecError::Unknown { field: "series", value: other.into() }),
     };
-    Ok(Repeated { series, reason: repeated.reason.into() })
+    Ok(Repeated { series, reason: repeated.reason.into(), is_guarded: repeated.guarded })
 }
 
 pub(super) fn encode_verdict(verdict: &Verdict) -> pb::Verdict {

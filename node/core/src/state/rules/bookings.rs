@@ -27,6 +27,8 @@ pub(super) fn booking_of(run: &Run, ending: Ending) -> Option<Kind> {
         Ending::Succeeded => return Some(Kind::Served),
         // The newer row holds the window.
         Ending::Merged { .. } => return None,
+        // The guard has refused a further attempt of a remedy, so the former attempts leave no debt.
+        Ending::Cancelled(Reason::NotNeeded | Reason::AfterExcused) if run.is_remedy() => return None,
         // The former cluster may have done the work.
         Ending::Skipped(Reason::Restored) | Ending::Cancelled(Reason::Restored) => {
             return Some(Kind::BlurredOwing);
@@ -36,13 +38,24 @@ pub(super) fn booking_of(run: &Run, ending: Ending) -> Option<Kind> {
         }
         Ending::Skipped(Reason::Paused) => Kind::Paused,
         Ending::Skipped(Reason::Blackout) => Kind::Frozen,
-        Ending::Skipped(Reason::AfterExcused) => Kind::Upstream,
+        Ending::Skipped(Reason::AfterExcused) | Ending::Cancelled(Reason::AfterExcused) => Kind::Upstream,
         Ending::Cancelled(_) | Ending::Skipped(Reason::MaxRuns | Reason::NotNeeded) => Kind::Cancelled,
         Ending::Skipped(_) | Ending::Expired => Kind::Missed,
     };
     match run.is_remedy() {
         true => (run.attempt.0 > 0).then_some(Kind::Failed),
         false => Some(kind),
+    }
+}
+
+/// The excuse for the time of a run that its guard has ended.
+fn excuse_by_guard(ending: Ending) -> Option<Kind> {
+    match ending {
+        Ending::Skipped(Reason::NotNeeded) | Ending::Cancelled(Reason::NotNeeded) => Some(Kind::Cancelled),
+        Ending::Skipped(Reason::AfterExcused) | Ending::Cancelled(Reason::AfterExcused) => {
+            Some(Kind::Upstream)
+        }
+        _other => None,
     }
 }
 
@@ -88,6 +101,7 @@ impl Step<'_> {
             && run.series() == Series::Timing
             && stretches.any(|stretch| stretch.kind == Kind::Failed && stretch.end > window.end);
         let after = if is_overtaken { window.end } else { after };
+        let ends_failures = self.state.has(Feature::GuardedAttempts);
         let is_remedy = run.is_remedy() && !window.is_empty();
         let own = Window::new(self.state.own_start(run), window.end);
         let (created_at, is_deleted, now) = (declared.created_at, declared.is_deleted(), self.now);
@@ -113,14 +127,11 @@ impl Step<'_> {
                     coverage.book(created_at, own, kind.dismissed().unwrap_or(kind), now)
                 }
                 Some(kind) => coverage.book(created_at, own, kind, now),
-                // The guard has found that the missed time of a remedy needs no run.
+                // The guard has found that the owed time of a remedy needs no run.
                 None => {
-                    let excuse = match ending {
-                        Ending::Skipped(Reason::NotNeeded) => Kind::Cancelled,
-                        Ending::Skipped(Reason::AfterExcused) => Kind::Upstream,
-                        _other => return,
-                    };
-                    coverage.rename(window, now, |kind| (kind == Kind::Missed).then_some(excuse));
+                    let Some(excuse) = excuse_by_guard(ending) else { return };
+                    let ends = |kind| kind == Kind::Missed || (kind == Kind::Failed && ends_failures);
+                    coverage.rename(window, now, |kind| ends(kind).then_some(excuse));
                 }
             }
         });

@@ -37,7 +37,7 @@ struct Named<'a> {
     periods: Periods,
 }
 
-/// The decision about a run that has not begun.
+/// The decision about a run that waits for an attempt.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Decision {
     /// It may begin once it has no wait left.
@@ -179,7 +179,7 @@ impl Guard<'_> {
             // A missed period was never judged, so it may not need its run.
             Ruling::NotNeeded if is_missed() => Err(Reason::NotNeeded),
             // A person has asked for this very period.
-            Ruling::Excused | Ruling::NotNeeded if run.trigger == Trigger::Repeat => Ok(None),
+            Ruling::Excused | Ruling::NotNeeded if run.is_forced() => Ok(None),
             Ruling::Excused => Err(Reason::AfterExcused),
             Ruling::NotNeeded => Err(Reason::NotNeeded),
             Ruling::Wait(span) => {
@@ -298,7 +298,8 @@ impl State {
             return Vec::new();
         }
         let schedule = &self.slots[&run.schedule].schedule;
-        if schedule.released_since(run.id).is_some() || (self.has(Feature::Chores) && run.attempt.0 > 0) {
+        let is_unjudged = self.has(Feature::Chores) && run.attempt.0 > 0 && !self.is_guarded_retry(run);
+        if schedule.released_since(run.id).is_some() || is_unjudged {
             return Vec::new();
         }
         let Some(guard) = self.guard(schedule) else { return Vec::new() };

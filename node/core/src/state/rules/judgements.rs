@@ -9,11 +9,12 @@ use crate::chain::{Judgement, Obstacle, Wait};
 use crate::chores::Duty;
 use crate::feature::Feature;
 use crate::ids::{RunId, ScheduleId, UnixMillis};
-use crate::run::{Reason, Report, Run, RunEvent, Series};
+use crate::run::{Reason, Report, Run, RunEvent, RunState, Series};
 use crate::schedule::Schedule;
 use crate::state::rules::chores::READS_PER_ROW;
 use crate::state::rules::guard::{Decision, NEAR_MAX};
 use crate::state::step::Step;
+use crate::state::tables::Lanes;
 use crate::state::{BlockId, State};
 
 /// The waits of the rows that were just judged. A row without any is released.
@@ -23,7 +24,8 @@ impl Step<'_> {
     /// Judges the rows of a schedule that has changed. Rows that the batch has no room for wait for a chore.
     pub(super) fn judge_anew(&mut self, id: ScheduleId) {
         let slot = &self.state.slots[&id];
-        let has_rows = slot.schedule.definition.chain.is_some() && slot.lanes().not_begun().next().is_some();
+        let has_rows = slot.schedule.definition.chain.is_some()
+            && self.state.rows_to_judge(&slot.lanes()).next().is_some();
         let mut judgements = Vec::new();
         if has_rows && self.budget > 0 {
             judgements = self.judge(id, RunId(0)).0;
@@ -57,7 +59,7 @@ impl Step<'_> {
     /// Judges rows from one on. Gives their judgements, and the last of them if a chore has to go on from there.
     fn judge(&mut self, id: ScheduleId, from: RunId) -> (Vec<(RunId, Judgement)>, Option<RunId>) {
         let slot = &self.state.slots[&id];
-        let mut rows: Vec<_> = slot.lanes().not_begun().filter(|run| *run >= from).collect();
+        let mut rows: Vec<_> = self.state.rows_to_judge(&slot.lanes()).filter(|run| *run >= from).collect();
         if rows.is_empty() || slot.schedule.definition.chain.is_none() {
             return (Vec::new(), None);
         }
@@ -205,6 +207,10 @@ impl Step<'_> {
     }
 
     fn skip_because_of(&mut self, run: RunId, reason: Reason, other: ScheduleId) {
+        if self.state.runs[&run].attempt.0 > 0 {
+            // SKIPPED would say that nothing ran. The row keeps the report of its last attempt.
+            return self.end_waiting(run, &RunEvent::Cancel(reason));
+        }
         let other = &self.state.slots[&other].schedule.key.name;
         let message = match (reason, self.state.runs[&run].is_guarded()) {
             (Reason::NotNeeded, _) => format!("{other} has not failed"),
@@ -229,6 +235,24 @@ fn may_merge(older: &[Wait], newer: &[Wait]) -> bool {
 }
 
 impl State {
+    /// The rows of a schedule with a chain that need the word of its guard before they begin.
+    fn rows_to_judge(&self, lanes: &Lanes) -> impl Iterator<Item = RunId> {
+        let retries = lanes.open.iter().copied().filter(|id| self.is_guarded_retry(&self.runs[id]));
+        lanes.not_begun().chain(retries)
+    }
+
+    /// Reports whether a run is between two attempts, and a guard judges the next one (AFTER-1).
+    ///
+    /// `load` fails at 02:00, and so does the first attempt of `undo --after load:failed`. A repeat of `load` succeeds at
+    /// 02:05. The second attempt of `undo` at 02:10 would take that work back.
+    pub(super) fn is_guarded_retry(&self, run: &Run) -> bool {
+        run.attempt.0 > 0
+            && matches!(run.state, RunState::Due { .. })
+            && run.is_guarded()
+            && self.slots[&run.schedule].schedule.definition.chain.is_some()
+            && self.has(Feature::GuardedAttempts)
+    }
+
     /// The stored form of the waits of a row.
     pub(super) fn judgements(
         &self,
@@ -247,7 +271,7 @@ impl State {
         let Some(guard) = self.guard(schedule) else { return schedule.rare().judgements.is_empty() };
         let is_right =
             |run: RunId| guard.releases(&self.runs[&run]) == schedule.released_since(run).is_some();
-        !self.has(Feature::Chores) || self.slots[&schedule.id].lanes().not_begun().all(is_right)
+        !self.has(Feature::Chores) || self.rows_to_judge(&self.slots[&schedule.id].lanes()).all(is_right)
     }
 
     /// The newest instant of a schedule up to a moment. Where the ledger has dropped it, the moment itself stands for it.

@@ -240,7 +240,7 @@ impl State {
         open.iter().filter(|id| self.runs[*id].beside).count()
     }
 
-    /// The runs between two attempts that may begin the next one, and the number of those that a pause holds.
+    /// The runs between two attempts that may begin the next one, and the number of those that a pause or a guard holds.
     ///
     /// A run that a pause holds takes no place. Otherwise a trigger, which passes the pause, would wait
     /// behind it for the resume. After the resume the next attempt waits its turn, until there is room again.
@@ -263,7 +263,9 @@ impl State {
         }
         let mut room = running_max.saturating_sub(running);
         for id in retries {
-            if held_by_pause(&id) {
+            let is_held_by_guard =
+                self.is_guarded_retry(&self.runs[&id]) && slot.schedule.released_since(id).is_none();
+            if held_by_pause(&id) || is_held_by_guard {
                 held += 1;
             } else if self.runs[&id].beside {
                 ready.push(id);

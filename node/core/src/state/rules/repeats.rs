@@ -92,7 +92,8 @@ impl State {
         };
         self.has_room_for(schedule, earlier.len())?;
         let window = earlier.pop().unwrap_or(run.window());
-        Ok(Repeats { last: repeat(schedule, Some(run), window, asked), earlier, definition })
+        let is_guarded = unless_served && self.has(Feature::GuardedAttempts);
+        Ok(Repeats { last: repeat(schedule, Some(run), window, asked, is_guarded), earlier, definition })
     }
 
     /// The row that makes up for an owed period. It has the definition of the run that left the debt, while that is known.
@@ -112,7 +113,7 @@ impl State {
         self.has_room_for(schedule, 1)?;
         let run = self.debtor(schedule.id, nominal_at);
         let then = run.and_then(|run| self.definition_then(schedule.id, run.generation, run.created_at));
-        let mut last = repeat(schedule, run, window, asked);
+        let mut last = repeat(schedule, run, window, asked, self.has(Feature::GuardedAttempts));
         let definition = then.unwrap_or_else(|| {
             last.generation = schedule.generation;
             schedule.definition.clone()
@@ -189,7 +190,7 @@ impl State {
 }
 
 /// The row that runs a window again. `run` is the one that it repeats, if the ledger has it.
-fn repeat(schedule: &Schedule, run: Option<&Run>, window: Window, asked: &Verdict) -> Run {
+fn repeat(schedule: &Schedule, run: Option<&Run>, window: Window, asked: &Verdict, is_guarded: bool) -> Run {
     let series = run.map_or(Series::Timing, Run::series);
     Run {
         generation: run.map_or(schedule.generation, |run| run.generation),
@@ -197,7 +198,7 @@ fn repeat(schedule: &Schedule, run: Option<&Run>, window: Window, asked: &Verdic
         merged_count: run.filter(|run| run.window() == window).map_or(0, |run| run.merged_count),
         actor: asked.actor.clone(),
         params: run.map(|run| run.params.clone()).unwrap_or_default(),
-        repeats: Some(Box::new(Repeated { series, reason: asked.reason.clone() })),
+        repeats: Some(Box::new(Repeated { series, reason: asked.reason.clone(), is_guarded })),
         ..Run::due(RunId::default(), schedule, window.end, Trigger::Repeat, asked.at)
     }
 }

@@ -191,10 +191,12 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
         Record::Run(run) => {
             let newer = |reason: Option<Reason>| reason.and_then(Reason::if_newer).map_or(0, |it| it as u64);
             let late = run.state.lease().and_then(|lease| lease.late);
+            let is_guarded = run.repeats.as_ref().is_some_and(|repeated| repeated.is_guarded);
             out.unless_default(40, newer(run.state.reason()), Canonical::number)
                 .unless_default(41, newer(late), Canonical::number)
                 .unless_default(60, run.params.0.as_str(), Canonical::text)
                 .unless_default(85, run.queued_at, instant)
+                .unless_default(86, is_guarded.into(), Canonical::number)
         }
         Record::Answer(..) => out,
     }

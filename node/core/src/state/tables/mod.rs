@@ -37,7 +37,7 @@ pub(crate) use outputs::{Outputs, Reports};
 pub(super) use rows::{RowIndex, identity_of};
 pub(super) use run_set::RunSet;
 pub(super) use runs::{ALL as ALL_RUNS, Runs};
-pub(super) use slot::{Alone, Lane, Ready, Slot};
+pub(super) use slot::{Alone, Lane, Lanes, Ready, Slot};
 pub(super) use table::Table;
 
 pub use due::DueIndex;

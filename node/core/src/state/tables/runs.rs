@@ -283,7 +283,11 @@ mod tests {
                 ),
                 queued_at: None,
                 repeats: resolution.as_ref().map(|verdict| {
-                    Box::new(Repeated { series: Series::Repeat(RunId(7)), reason: verdict.reason.clone() })
+                    Box::new(Repeated {
+                        series: Series::Repeat(RunId(7)),
+                        reason: verdict.reason.clone(),
+                        is_guarded: true,
+                    })
                 }),
                 resolution: resolution.map(Box::new),
                 state,

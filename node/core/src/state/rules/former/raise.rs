@@ -3,6 +3,7 @@
 use crate::chores::BATCH_DEFAULT;
 use crate::command::Outcome;
 use crate::feature::Feature;
+use crate::ids::ScheduleId;
 use crate::state::rules::guard::Decision;
 use crate::state::step::Step;
 use crate::state::{BlockId, State};
@@ -33,6 +34,13 @@ impl Step<'_> {
                 if self.state.has(Feature::Coverage) {
                     self.widen_ready(id);
                 }
+            }
+        }
+        if gains(Feature::GuardedAttempts) {
+            let state = &*self.state;
+            let has_retry = |id: &ScheduleId| state.open_runs(*id).any(|run| state.is_guarded_retry(run));
+            for id in state.slots.keys().filter(has_retry).collect::<Vec<_>>() {
+                self.settle(id);
             }
         }
         if gains(Feature::SharedDefinitions) {
