@@ -44,7 +44,7 @@ pub enum Duty {
     Wake,
     /// Do the same for its followers and theirs, because its next instant has changed.
     WakeAll,
-    /// Tell the schedules that name this one that it has served excused time after all.
+    /// Tell the schedules that name this one that it has served excused time after all, or owes it.
     Served(Window),
     /// Owe the periods of this time that were skipped because of another schedule.
     Owe(Window),

@@ -124,6 +124,12 @@ features! {
     OrderedSuccesses = 8,
     /// The guard judges retries, and repeats of unserved time. A remedy that it skips ends its debt.
     GuardedAttempts = 8,
+    /// The time of Belfry's own pause is owed. So is that of a begun run that is cancelled, in a chain or under `each`.
+    ExcusesByPeople = 8,
+    /// Excused time that becomes owed is owed by all downstream schedules that have skipped it.
+    DebtsGoDownstream = 8,
+    /// A debt that a strict link will wait for needs a person, even after a later success.
+    AwaitedDebts = 8,
     /// A paused schedule with items or an upstream timing can be deleted although it is far behind.
     DeletionWhileBehind = 8,
     /// A change names the settings that a client of an unknown level has dropped. A namespace can refuse such writes.

@@ -108,6 +108,12 @@ impl Coverage {
         stretch::find(&self.stretches, at)
     }
 
+    /// The stored time inside a window that is excused.
+    pub(crate) fn excused_in(&self, window: Window) -> Vec<Window> {
+        let excused = self.stretches.iter().filter(|stretch| stretch.kind.is_excused());
+        excused.map(|stretch| stretch.window().within(window)).filter(|part| !part.is_empty()).collect()
+    }
+
     /// Reports whether any stored time is a debt. A run may hold that time.
     pub(crate) fn has_debt(&self) -> bool {
         self.stretches.iter().any(|stretch| stretch.kind.is_debt())

@@ -1,5 +1,7 @@
 //! An account as its readers see it: all time up to the last window, each moment in one state.
 
+use std::collections::BTreeSet;
+
 use super::Coverage;
 use super::stretch::{self, Kind, Stretch, Window};
 use crate::definition::Owes;
@@ -15,6 +17,8 @@ pub struct Periods {
     owes: Owes,
     /// A run of the timing or a trigger has begun, and is not over.
     is_running: bool,
+    /// The time that strict links wait for, or will. In order, and no two windows touch.
+    awaited: Vec<Window>,
 }
 
 /// The debts of a schedule. Time that a run holds, or that is UNKNOWN, is not among them.
@@ -22,7 +26,7 @@ pub struct Periods {
 pub struct Debts {
     /// All debts.
     pub all: Option<Owed>,
-    /// The debts that need a person, by [`Owes`].
+    /// The debts that need a person, by [`Owes`] or because a link waits for them.
     pub pressing: Option<Owed>,
 }
 
@@ -74,7 +78,22 @@ impl Periods {
             let may_serve = matches!(run.series(), Series::Timing | Series::Manual) && !run.has_own_values();
             is_running |= run.attempt.0 > 0 && may_serve;
         }
-        Self { spans, owes: schedule.definition.liveness.owes, is_running }
+        Self { spans, owes: schedule.definition.liveness.owes, is_running, awaited: Vec::new() }
+    }
+
+    /// Makes the debts inside some windows press.
+    pub(crate) fn set_awaited(&mut self, windows: BTreeSet<Window>) {
+        for window in windows {
+            match self.awaited.last_mut() {
+                Some(last) if last.end >= window.start => last.end = last.end.max(window.end),
+                Some(_) | None => self.awaited.push(window),
+            }
+        }
+    }
+
+    /// Reports whether it has a debt that needs no person.
+    pub(crate) fn has_calm_debt(&self) -> bool {
+        self.spans.iter().any(|span| span.kind.is_debt() && !self.presses(span))
     }
 
     /// The end of the last window.
@@ -129,7 +148,9 @@ impl Periods {
             // The run that was in the way may still succeed.
             Owes::Latest => span.is_latest && !(span.kind == Kind::Missed && self.is_running),
         };
-        span.kind.is_debt() && has_no_successor
+        let next = self.awaited.get(self.awaited.partition_point(|window| window.end <= span.start));
+        let is_awaited = next.is_some_and(|window| window.start < span.end);
+        span.kind.is_debt() && (has_no_successor || is_awaited)
     }
 
     fn near(&self, window: Window) -> &[Stretch] {

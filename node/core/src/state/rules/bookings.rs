@@ -4,9 +4,11 @@
 
 use crate::command::{Outcome, Rejection};
 use crate::coverage::{Coverage, Kind, Periods, STRETCHES_MAX, Window};
+use crate::definition::Owes;
 use crate::feature::Feature;
 use crate::ids::{RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::run::{Ending, Reason, Run, Series, Trigger};
+use crate::schedule::Pause;
 use crate::state::step::Step;
 use crate::state::{BlockId, State};
 
@@ -79,7 +81,7 @@ impl Step<'_> {
             }
             return;
         }
-        let (schedule, window, booking) = (run.schedule, run.window(), booking_of(run, ending));
+        let (schedule, window, booking) = (run.schedule, run.window(), self.state.booking(run, ending));
         let declared = &self.state.slots[&schedule].schedule;
         if booking == Some(Kind::Served)
             && declared.coverage().is_none()
@@ -105,6 +107,10 @@ impl Step<'_> {
         let is_remedy = run.is_remedy() && !window.is_empty();
         let own = Window::new(self.state.own_start(run), window.end);
         let (created_at, is_deleted, now) = (declared.created_at, declared.is_deleted(), self.now);
+        if booking.is_some_and(Kind::is_debt) && !is_deleted {
+            let excused = declared.coverage().map(|coverage| coverage.excused_in(own));
+            self.owe_downstream(schedule, &excused.unwrap_or_default());
+        }
         if booking == Some(Kind::Served) && !window.is_empty() {
             // The trigger of a one-off has served time beyond its instant.
             self.state.hand_out(schedule, window.end);
@@ -219,6 +225,33 @@ impl Step<'_> {
 }
 
 impl State {
+    /// The state that a run leaves its window in, given that only people excuse time.
+    ///
+    /// A schedule pauses itself at 02:00 and is resumed at 08:00. No person gave up those hours, so they are owed. A
+    /// person who cancels the hanging run of 18:00 wants it to stop. That does not let the closing go on without it.
+    fn booking(&self, run: &Run, ending: Ending) -> Option<Kind> {
+        let kind = booking_of(run, ending)?;
+        if !kind.is_excused() || !self.has(Feature::ExcusesByPeople) {
+            return Some(kind);
+        }
+        let schedule = &self.slots[&run.schedule].schedule;
+        let is_own = |pause: &Pause| pause.is_automatic() && !pause.is_by_person_at(run.nominal_at);
+        if kind == Kind::Paused && schedule.pause.as_deref().is_some_and(is_own) {
+            return Some(Kind::Missed);
+        }
+        Some(if self.has_failed_by_cancel(run) { Kind::Failed } else { kind })
+    }
+
+    /// Reports whether a run was cancelled after it began, and that counts as a failure.
+    pub fn has_failed_by_cancel(&self, run: &Run) -> bool {
+        let definition = &self.slots[&run.schedule].schedule.definition;
+        let is_in_chain = || definition.chain.is_some() || self.is_named(self.declared(run.schedule));
+        run.state.ending() == Some(Ending::Cancelled(Reason::CancelRequested))
+            && run.attempt.0 > 0
+            && self.has(Feature::ExcusesByPeople)
+            && (definition.liveness.owes == Owes::Each || is_in_chain())
+    }
+
     /// Hands out the time up to an instant, and gives the start of that window.
     pub(super) fn hand_out(&mut self, id: ScheduleId, until: UnixMillis) -> UnixMillis {
         self.touch(BlockId::of_schedule(id));
@@ -273,6 +306,15 @@ impl State {
     /// # Panics
     /// If the schedule does not exist.
     pub fn periods(&self, id: ScheduleId) -> Periods {
+        let mut periods = self.periods_alone(id);
+        if self.has(Feature::AwaitedDebts) && periods.has_calm_debt() {
+            periods.set_awaited(self.awaited_time(&self.slots[&id].schedule));
+        }
+        periods
+    }
+
+    /// The time of a schedule, with debts that press by its own rules alone. It reads no downstream schedule.
+    pub(super) fn periods_alone(&self, id: ScheduleId) -> Periods {
         let schedule = &self.slots[&id].schedule;
         let (first, handed_until) = if self.has(Feature::Coverage) {
             (Coverage::default(), schedule.handed_until)

@@ -69,7 +69,7 @@ impl Step<'_> {
 
     /// Makes debts of the periods that a schedule has skipped because another one was excused for these windows.
     pub(super) fn owe(&mut self, id: ScheduleId, made_up: &[Window]) {
-        let periods = self.state.periods(id);
+        let periods = self.state.periods_alone(id);
         let touched = made_up.iter().flat_map(|window| {
             let end = periods.period_at(window.end).map_or(window.end, |(period, _)| period.end);
             periods.ending_in(Window::new(window.start, end))
@@ -78,6 +78,22 @@ impl Step<'_> {
         let skipped: Vec<_> = skipped.map(|span| span.window()).collect();
         if !skipped.is_empty() {
             self.rename(id, &skipped, |_| Some(Kind::Missed));
+            self.owe_downstream(id, &skipped);
+        }
+    }
+
+    /// Passes on that excused time of a schedule has become owed.
+    ///
+    /// `extract` is paused at 02:00, so `load` and then `publish` are skipped. A resume at 08:00 makes up for the pause.
+    /// From then on both owe 02:00, and a repair of `publish` waits for `load`.
+    pub(super) fn owe_downstream(&mut self, id: ScheduleId, owed: &[Window]) {
+        if owed.is_empty() || !self.state.has(Feature::DebtsGoDownstream) {
+            return;
+        }
+        let id = self.state.declared(id);
+        if self.state.is_named(id) {
+            owed.iter().for_each(|window| self.cause(id, Duty::Served(*window)));
+            self.cause(id, Duty::Wake);
         }
     }
 

@@ -131,7 +131,19 @@ impl Step<'_> {
 impl Pause {
     /// Reports whether the cluster paused the schedule by itself, after failures.
     pub fn is_automatic(&self) -> bool {
-        self.actor == BELFRY || self.several.iter().any(|hold| hold.actor == BELFRY)
+        self.actor == BELFRY || self.several.iter().any(Hold::is_automatic)
+    }
+
+    /// Reports whether the hold of a person covers an instant.
+    pub fn is_by_person_at(&self, at: UnixMillis) -> bool {
+        self.holds_at(at).iter().any(|hold| !hold.is_automatic() && hold.since < at)
+    }
+}
+
+impl Hold {
+    /// Reports whether the cluster set it by itself, after failures.
+    pub fn is_automatic(&self) -> bool {
+        self.actor == BELFRY
     }
 }
 

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use crate::chain::{Judgement, Obstacle, Ruling, Wait, When};
-use crate::coverage::{Kind, Periods, Window};
+use crate::coverage::{Kind, Periods, Stretch, Window};
 use crate::definition::Owes;
 use crate::feature::Feature;
 use crate::ids::{ScheduleId, ScheduleKey, UnixMillis};
@@ -81,7 +81,7 @@ impl Guard<'_> {
             }
             let (id, when, is_leader) = (group.id, named.when, named.is_leader);
             self.by_link(
-                &Named { schedule: item, id, when, is_leader, periods: self.state.periods(item.id) },
+                &Named { schedule: item, id, when, is_leader, periods: self.state.periods_alone(item.id) },
                 run,
             )
         };
@@ -144,6 +144,7 @@ impl Guard<'_> {
                 (Some(Ending::Unknown(_)), _) => wait(at, Obstacle::Unknown),
                 (Some(Ending::Succeeded), When::Succeeded | When::Ended)
                 | (Some(Ending::Failed(_) | Ending::TimedOut), When::Failed | When::Ended) => Ok(None),
+                (Some(_), When::Failed | When::Ended) if self.state.has_failed_by_cancel(awaited) => Ok(None),
                 (Some(_), When::Failed) => Err(Reason::NotNeeded),
                 (Some(_), When::Succeeded | When::Ended) => Err(Reason::AfterExcused),
             };
@@ -187,7 +188,11 @@ impl Guard<'_> {
                     Kind::Open => (self.state.active_runs(other.id).find(|it| it.window().has(span.end)))
                         .map_or(Obstacle::NoRow, |holder| Obstacle::Open(holder.id)),
                     Kind::Unknown => Obstacle::Unknown,
-                    _debt => Obstacle::Debt { is_lenient, presses: named.periods.presses(&span) },
+                    _debt => {
+                        let is_awaited = self.state.has(Feature::AwaitedDebts)
+                            && needs_each_period(self.schedule, named.when);
+                        Obstacle::Debt { is_lenient, presses: is_awaited || named.periods.presses(&span) }
+                    }
                 };
                 wait(span.end, obstacle)
             }
@@ -196,8 +201,13 @@ impl Guard<'_> {
 }
 
 /// Reports whether a link between two schedules is lenient: it reads only the newest moment.
-fn both_owe_latest(one: &Schedule, other: &Schedule) -> bool {
+pub(super) fn both_owe_latest(one: &Schedule, other: &Schedule) -> bool {
     [one, other].iter().all(|it| it.definition.liveness.owes == Owes::Latest)
+}
+
+/// Reports whether a link of a schedule waits for every upstream period, whatever the upstream schedule owes.
+fn needs_each_period(downstream: &Schedule, when: When) -> bool {
+    when == When::Succeeded && downstream.definition.liveness.owes == Owes::Each
 }
 
 impl State {
@@ -209,7 +219,7 @@ impl State {
             id: other.id,
             when,
             is_leader: follows && place == 0,
-            periods: self.periods(other.id),
+            periods: self.periods_alone(other.id),
         });
         Some(Guard {
             state: self,
@@ -231,13 +241,47 @@ impl State {
     pub(super) fn may_cover(&self, id: ScheduleId, window: Window) -> bool {
         let schedule = &self.slots[&id].schedule;
         self.named_by(schedule).filter(|(other, _)| !both_owe_latest(schedule, other)).all(|(other, when)| {
-            let rule = |it: &Schedule| when.rule(&self.periods(it.id), window, window.end, false);
+            let rule = |it: &Schedule| when.rule(&self.periods_alone(it.id), window, window.end, false);
             let items = self.items_under(other).filter(|item| item.created_at < window.end);
             let mut rulings: Vec<_> = items.map(rule).collect();
             if rulings.is_empty() {
                 rulings.push(rule(other));
             }
             rulings.contains(&Ruling::Go) && !rulings.iter().any(|it| matches!(it, Ruling::Wait(_)))
+        })
+    }
+
+    /// The time of a schedule that downstream runs wait for in full, or will: their next ones, and their repairs.
+    ///
+    /// The daily `rates` fails on 1 June and succeeds on 2 June. The monthly `close --owes each` will wait for 1 June on
+    /// 30 June, so that debt needs a person from the start.
+    pub(super) fn awaited_time(&self, upstream: &Schedule) -> BTreeSet<Window> {
+        let named = self.declared(upstream.id);
+        let just_before = |at: UnixMillis| UnixMillis(at.0.saturating_sub(1));
+        let mut awaited = BTreeSet::new();
+        for (dependent, _) in self.links_to(named).filter(|(it, when)| needs_each_period(it, *when)) {
+            if self.goes_on(dependent) {
+                awaited.insert(Window::new(dependent.handed_until, Window::ALL.end));
+            }
+            for schedule in self.with_items(dependent) {
+                let waits = |run: &&Run| run.is_guarded() && matches!(run.state, RunState::Due { .. });
+                for run in self.active_runs(schedule.id).filter(waits) {
+                    let newest = schedule.awaited(run.id, named).unwrap_or(run.nominal_at);
+                    awaited.insert(Window::new(self.own_start(run).min(just_before(newest)), newest));
+                }
+                let stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
+                awaited.extend(stored.filter(|stretch| stretch.kind.is_owed()).map(Stretch::window));
+            }
+        }
+        awaited
+    }
+
+    /// The schedules that name a schedule, each with the result that it waits for.
+    pub(super) fn links_to(&self, id: ScheduleId) -> impl Iterator<Item = (&Schedule, When)> {
+        self.dependents(id).flat_map(move |dependent| {
+            let name = &self.slots[&id].schedule.key.name;
+            let links = dependent.definition.links().iter().filter(move |link| *link.schedule == **name);
+            links.map(move |link| (dependent, link.when))
         })
     }
 

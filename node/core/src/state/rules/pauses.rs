@@ -111,11 +111,14 @@ impl Step<'_> {
         actor: ArcStr,
     ) -> Result<(), Rejection> {
         let inside = Window::new(pause.paused_at, Window::ALL.end);
+        // The instants that Belfry's own hold has skipped are debts already.
+        let has_debts = self.state.has(Feature::ExcusesByPeople);
+        let is_skipped = |kind: Kind| kind == Kind::Paused || (kind == Kind::Missed && has_debts);
         let is_wanted =
-            |kind: Kind| matches!(kind, Kind::Paused | Kind::Blurred) && missed != ResumeMissed::Skip;
+            |kind: Kind| (is_skipped(kind) || kind == Kind::Blurred) && missed != ResumeMissed::Skip;
         let wanted: Vec<_> =
             self.state.periods(id).ending_in(inside).filter(|span| is_wanted(span.kind)).collect();
-        let paused = || wanted.iter().filter(|span| span.kind == Kind::Paused);
+        let paused = || wanted.iter().filter(|span| is_skipped(span.kind));
         let backfill = match missed {
             ResumeMissed::FireAll { from_at, expected } => {
                 let newest =
@@ -143,8 +146,9 @@ impl Step<'_> {
         let stored = stored.filter(|span| is_wanted(span.kind)).filter_map(|span| span.ending_in(inside));
         let windows: Vec<_> = stored.map(|span| span.window()).collect();
         self.rename(id, &windows, |kind| {
-            Some(if kind == Kind::Paused { Kind::Missed } else { Kind::BlurredOwing })
+            Some(if is_skipped(kind) { Kind::Missed } else { Kind::BlurredOwing })
         });
+        self.owe_downstream(id, &windows);
         if missed == ResumeMissed::Coalesce {
             let mut runs: Vec<(Window, u64)> = Vec::new();
             for span in paused() {
