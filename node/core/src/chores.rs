@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use arcstr::ArcStr;
 
 use crate::coverage::Window;
-use crate::ids::{RunId, ScheduleId, UnixMillis};
+use crate::ids::{FencingToken, RunId, ScheduleId, UnixMillis};
 
 /// Size of a batch until the leader names another: some ten milliseconds of work.
 pub const BATCH_DEFAULT: u32 = 4096;
@@ -48,6 +48,23 @@ pub enum Duty {
     Served(Window),
     /// Owe the periods of this time that were skipped because of another schedule.
     Owe(Window),
+    /// Tell the schedules that need the success of this one that it has done work late, or again.
+    DoneLate(LateWork),
+    /// Mark the runs as stale that went ahead without this work, and those of the items.
+    MarkStale(LateWork),
+}
+
+/// Upstream work that downstream runs may have gone ahead without.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct LateWork {
+    /// Its first instant. No earlier run needed it.
+    pub first_at: UnixMillis,
+    /// A run whose window starts before this time needed it.
+    pub last_at: UnixMillis,
+    /// The upstream instant after it. A run before that instant needed it as the newest work.
+    pub next_at: UnixMillis,
+    /// The last token at the time of its success. Attempts with greater ones had the work.
+    pub token: FencingToken,
 }
 
 impl Duty {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arcstr::ArcStr;
 
 use crate::chain::Judgement;
-use crate::coverage::Coverage;
+use crate::coverage::{Coverage, Window};
 use crate::definition::Definition;
 use crate::ids::{DrawnId, Generation, Revision, RunId, ScheduleId, ScheduleKey, UnixMillis};
 
@@ -152,6 +152,11 @@ impl Schedule {
     #[inline]
     pub fn coverage(&self) -> Option<&Coverage> {
         self.rare.as_ref()?.coverage.as_deref()
+    }
+
+    /// The windows of its runs that began before their upstream work was done, oldest first.
+    pub fn stale_windows(&self) -> &[Window] {
+        self.coverage().map_or(&[], |coverage| &coverage.stale)
     }
 
     /// The instant of another schedule that one of its runs waits for, if that is noted.

@@ -17,14 +17,16 @@
 //! - COVER-4: an account is bounded. Its oldest stretches fold into one that is blurred, and never called served.
 
 mod periods;
+mod stale;
 mod stretch;
 
 use std::collections::BTreeMap;
 
 pub use periods::{Debts, Owed, Periods};
+pub use stale::STALE_MAX;
 pub use stretch::{Kind, Stretch, Window};
 
-use crate::ids::{RunId, ScheduleId, UnixMillis};
+use crate::ids::{FencingToken, RunId, ScheduleId, UnixMillis};
 
 /// Number of stretches in one account: 40 KiB.
 pub const STRETCHES_MAX: usize = 1024;
@@ -38,13 +40,19 @@ pub struct Coverage {
     pub own_starts: BTreeMap<RunId, UnixMillis>,
     /// Runs under way, each with the instants of other schedules that it waits for ([`crate::chain`]).
     pub awaited: BTreeMap<(RunId, ScheduleId), UnixMillis>,
+    /// The windows of stale runs, in order. Feature level 8, like the next field.
+    pub stale: Vec<Window>,
+    /// Running and UNKNOWN runs, each with the attempt that is stale if it succeeds.
+    pub stale_attempts: BTreeMap<RunId, FencingToken>,
 }
 
 impl Coverage {
-    /// Reports whether the stretches are valid and in order.
+    /// Reports whether the stretches and the stale windows are valid and in order.
     pub fn is_valid(&self) -> bool {
         self.stretches.iter().all(Stretch::is_valid)
             && self.stretches.is_sorted_by(|one, next| one.end <= next.start)
+            && self.stale.iter().all(|window| !window.is_empty())
+            && self.stale.is_sorted_by(|one, next| one.end <= next.start)
     }
 
     /// Makes a window one period of a kind, whatever it was.

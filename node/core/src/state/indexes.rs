@@ -60,6 +60,11 @@ impl State {
         } else {
             self.owing.remove(&id);
         }
+        if schedule.stale_windows().is_empty() || schedule.is_deleted() {
+            self.with_stale_runs.remove(&id);
+        } else {
+            self.with_stale_runs.insert(id);
+        }
     }
 
     // ---- start deadlines

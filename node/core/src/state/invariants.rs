@@ -205,9 +205,18 @@ impl State {
         if coverage.is_some_and(|coverage| coverage.has_debt()) != self.owing.contains(&id) {
             say("COVER-3", format!("the debts of schedule {id} are not known"));
         }
+        let has_stale_runs = !slot.schedule.stale_windows().is_empty() && !slot.schedule.is_deleted();
+        if has_stale_runs != self.with_stale_runs.contains(&id) {
+            say("STALE-1", format!("the stale runs of schedule {id} are not known"));
+        }
+        let mut marked = coverage.iter().flat_map(|coverage| coverage.stale_attempts.keys());
+        let is_active = |run: RunId| slot.lanes().active().any(|active| active == run);
+        if let Some(run) = marked.find(|run| !is_active(**run) && !self.unknown.contains(run)) {
+            say("COVER-4", format!("schedule {id} marks an attempt of run {run}, which is over"));
+        }
         let awaiting = coverage.iter().flat_map(|coverage| coverage.awaited.keys().map(|(run, _)| run));
         let mut own = coverage.iter().flat_map(|coverage| coverage.own_starts.keys()).chain(awaiting);
-        if let Some(run) = own.find(|run| !slot.lanes().active().any(|active| active == **run)) {
+        if let Some(run) = own.find(|run| !is_active(**run)) {
             say("COVER-4", format!("the account of schedule {id} names run {run}, which is over"));
         }
     }

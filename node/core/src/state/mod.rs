@@ -116,6 +116,8 @@ pub struct State {
     unknown_of: BTreeSet<(ScheduleId, RunId)>,
     /// Schedules with a debt in their account.
     owing: BTreeSet<ScheduleId>,
+    /// Schedules that exist and have stale windows.
+    with_stale_runs: BTreeSet<ScheduleId>,
     /// Number of stretches in all accounts.
     stretch_count: usize,
     stretches_by_namespace: Counts,

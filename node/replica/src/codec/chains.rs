@@ -1,9 +1,9 @@
 //! Chores and judgements of chains, in their records.
 
 use belfry_core::chain::Judgement;
-use belfry_core::chores::{Chore, Chores, Duty};
+use belfry_core::chores::{Chore, Chores, Duty, LateWork};
 use belfry_core::coverage::Window;
-use belfry_core::{RunId, ScheduleId, UnixMillis};
+use belfry_core::{FencingToken, RunId, ScheduleId, UnixMillis};
 use belfry_internal as pb;
 use pb::judgement::Decision;
 
@@ -26,9 +26,15 @@ fn encode_chore(chore: &Chore) -> pb::chores::Chore {
         Duty::WakeAll => (4, 0, None),
         Duty::Served(window) => (5, 0, Some(window)),
         Duty::Owe(window) => (6, 0, Some(window)),
+        Duty::DoneLate(work) => (20, work.token.0, Some(Window::new(work.first_at, work.last_at))),
+        Duty::MarkStale(work) => (21, work.token.0, Some(Window::new(work.first_at, work.last_at))),
+    };
+    let next_unix_ms = match chore.duty {
+        Duty::DoneLate(work) | Duty::MarkStale(work) => work.next_at.0,
+        _other => 0,
     };
     let (start_unix_ms, end_unix_ms) = window.map_or((0, 0), |window| (window.start.0, window.end.0));
-    pb::chores::Chore { schedule: chore.schedule.0, duty, handle, start_unix_ms, end_unix_ms }
+    pb::chores::Chore { schedule: chore.schedule.0, duty, handle, start_unix_ms, end_unix_ms, next_unix_ms }
 }
 
 pub(super) fn decode_chores(stored: Option<&pb::Chores>) -> Result<Chores, CodecError> {
@@ -46,6 +52,12 @@ pub(super) fn decode_chores(stored: Option<&pb::Chores>) -> Result<Chores, Codec
 
 fn decode_chore(stored: &pb::chores::Chore) -> Result<Chore, CodecError> {
     let window = Window { start: UnixMillis(stored.start_unix_ms), end: UnixMillis(stored.end_unix_ms) };
+    let work = LateWork {
+        first_at: window.start,
+        last_at: window.end,
+        next_at: UnixMillis(stored.next_unix_ms),
+        token: FencingToken(stored.handle),
+    };
     let duty = match stored.duty {
         1 => Duty::Fire { head: ScheduleId(stored.handle), window },
         2 => Duty::Judge(RunId(stored.handle)),
@@ -53,6 +65,8 @@ fn decode_chore(stored: &pb::chores::Chore) -> Result<Chore, CodecError> {
         4 => Duty::WakeAll,
         5 => Duty::Served(window),
         6 => Duty::Owe(window),
+        20 => Duty::DoneLate(work),
+        21 => Duty::MarkStale(work),
         other => return Err(CodecError::Unknown { field: "duty of a chore", value: other.into() }),
     };
     Ok(Chore { schedule: ScheduleId(stored.schedule), duty })

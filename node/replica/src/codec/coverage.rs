@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use belfry_core::coverage::{Coverage, Kind, Stretch};
-use belfry_core::{RunId, ScheduleId, UnixMillis};
+use belfry_core::coverage::{Coverage, Kind, Stretch, Window};
+use belfry_core::{FencingToken, RunId, ScheduleId, UnixMillis};
 use belfry_internal as pb;
 
 use super::CodecError;
@@ -24,7 +24,11 @@ pub(super) fn encode(coverage: &Coverage) -> pb::Coverage {
         schedule: other.0,
         unix_ms: at.0,
     };
+    let stale =
+        |window: &Window| pb::coverage::Stale { start_unix_ms: window.start.0, end_unix_ms: window.end.0 };
     pb::Coverage {
+        stale: coverage.stale.iter().map(stale).collect(),
+        stale_attempts: coverage.stale_attempts.iter().map(|(run, token)| (run.0, token.0)).collect(),
         awaited: coverage.awaited.iter().map(awaited).collect(),
         stretches: coverage.stretches.iter().map(stretch).collect(),
         own_starts_unix_ms: coverage.own_starts.iter().map(|(run, start)| (run.0, start.0)).collect(),
@@ -51,6 +55,11 @@ pub(super) fn decode(stored: pb::Coverage) -> Result<Arc<Coverage>, CodecError> 
     let awaited =
         stored.awaited.iter().map(|it| ((RunId(it.run), ScheduleId(it.schedule)), UnixMillis(it.unix_ms)));
     coverage.awaited = awaited.collect();
+    let window =
+        |it: &pb::coverage::Stale| Window::new(UnixMillis(it.start_unix_ms), UnixMillis(it.end_unix_ms));
+    coverage.stale = stored.stale.iter().map(window).collect();
+    coverage.stale_attempts =
+        stored.stale_attempts.into_iter().map(|(run, token)| (RunId(run), FencingToken(token))).collect();
     // CODEC-2: the rules compute with these numbers.
     match coverage.is_valid() {
         true => Ok(Arc::new(coverage)),

@@ -81,6 +81,10 @@ impl Step<'_> {
             }
             return;
         }
+        if ending == Ending::Succeeded {
+            self.overtake_downstream(id);
+        }
+        let run = &self.state.runs[&id];
         let (schedule, window, booking) = (run.schedule, run.window(), self.state.booking(run, ending));
         let declared = &self.state.slots[&schedule].schedule;
         if booking == Some(Kind::Served)
@@ -141,6 +145,8 @@ impl Step<'_> {
                 }
             }
         });
+        let is_decided = booking.is_some() || excuse_by_guard(ending).is_some();
+        self.settle_stale(id, is_decided.then_some(own));
     }
 
     /// Books the true ending of a run that was UNKNOWN. Without a success, its debt appears now.
@@ -159,6 +165,7 @@ impl Step<'_> {
         let never_began =
             matches!(ending, Ending::Skipped(_)) && run.attempt.0 <= 1 && run.trigger != Trigger::Repeat;
         let (schedule, window, now) = (run.schedule, run.window(), self.now);
+        self.settle_stale(id, None);
         let Some((own, _)) = self.state.periods(schedule).period_at(window.end) else { return };
         let debt = if never_began { Kind::Missed } else { Kind::Failed };
         self.state.change_coverage(schedule, |coverage| {
@@ -187,7 +194,7 @@ impl Step<'_> {
         }
     }
 
-    /// Ends the debts whose nominal times lie in a window, by the word of a person.
+    /// Ends the debts and stale marks whose nominal times lie in a window, by the word of a person.
     pub(super) fn dismiss_debt(&mut self, key: &ScheduleKey, within: Window) -> Result<Outcome, Rejection> {
         let id = self.state.find(key)?;
         let debts: Vec<_> =
@@ -202,11 +209,12 @@ impl Step<'_> {
         if has_failed {
             self.schedule_mut(id).counters.consecutive_failures = 0;
         }
-        if !debts.is_empty() {
+        let stale = self.dismiss_stale(id, within);
+        if !debts.is_empty() || stale > 0 {
             self.schedule_mut(id);
         }
         self.settle(id);
-        let count = debts.iter().map(|debt| u64::from(debt.count)).sum();
+        let count = stale + debts.iter().map(|debt| u64::from(debt.count)).sum::<u64>();
         Ok(Outcome::Dismissed { schedule: Box::new(self.state.slots[&id].schedule.clone()), count })
     }
 
@@ -276,6 +284,7 @@ impl State {
             former = coverage.stretches.len();
             change(coverage);
             coverage.fold(max);
+            coverage.fold_stale();
         });
         self.stretch_count -= former;
         self.stretches_by_namespace.take_away(&self.slots[&id].schedule.key.namespace, former as u64);
@@ -295,6 +304,7 @@ impl State {
         let blurred = if is_deleted { Kind::Blurred } else { Kind::BlurredOwing };
         let ended_at = run.state.ended_at().unwrap_or(run.created_at);
         self.change_coverage(run.schedule, |coverage| {
+            coverage.stale_attempts.remove(&run.id);
             coverage.rename(run.window(), ended_at, |kind| (kind != Kind::Dismissed).then_some(blurred));
         });
     }

@@ -119,7 +119,10 @@ impl Step<'_> {
                     // Runs may wait for the row of a follower that took none.
                     self.cause(head, Duty::WakeAll);
                 }
-            } else if matches!(chore.duty, Duty::Served(_) | Duty::Owe(_)) {
+            } else if matches!(
+                chore.duty,
+                Duty::Served(_) | Duty::Owe(_) | Duty::DoneLate(_) | Duty::MarkStale(_)
+            ) {
                 // Finish one window before the next, or the queue would hold each window for each item.
                 further.into_iter().for_each(|chore| chores.push_front(namespace, chore));
             } else {
@@ -156,6 +159,12 @@ impl Step<'_> {
             }
             Duty::Served(window) => {
                 self.state.needing_work_of(id).map(|it| it.id).map(to(Duty::Owe(window))).collect()
+            }
+            Duty::DoneLate(work) => self.state.chores_after(id, work),
+            Duty::MarkStale(work) => {
+                let rest =
+                    self.mark_stale(id, work).map(|rest| Chore { schedule: id, duty: Duty::MarkStale(rest) });
+                self.chained_items(id).map(to(duty)).chain(rest).collect()
             }
             Duty::Owe(window) => {
                 self.owe(id, &[window]);

@@ -124,7 +124,7 @@ impl Guard<'_> {
             return Ok(Some(wait));
         }
         // No run will ever serve an instant that has no item.
-        let is_asked_for = matches!(run.trigger, Trigger::Repeat | Trigger::Backfill(_));
+        let is_asked_for = run.is_forced() || matches!(run.trigger, Trigger::Backfill(_));
         let is_awaited = newest > group.created_at.max(self.state.own_start(run)) && !is_asked_for;
         decided.unwrap_or(own.and(if is_awaited { Err(Reason::AfterExcused) } else { Ok(None) }))
     }
@@ -271,6 +271,7 @@ impl State {
                 }
                 let stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
                 awaited.extend(stored.filter(|stretch| stretch.kind.is_owed()).map(Stretch::window));
+                awaited.extend(schedule.stale_windows());
             }
         }
         awaited

@@ -30,6 +30,7 @@ mod requests;
 mod restoration;
 mod schedules;
 mod sessions;
+mod stale_runs;
 mod triggers;
 mod unfinished;
 mod verdicts;

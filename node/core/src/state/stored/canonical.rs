@@ -11,7 +11,7 @@ use crate::answer::Subject;
 use crate::backfill::{Backfill, BackfillScope, BackfillState};
 use crate::chain::Judgement;
 use crate::change::{Change, Note};
-use crate::chores::{Chore, Duty};
+use crate::chores::{Chore, Duty, LateWork};
 use crate::coverage::{Coverage, Stretch, Window};
 use crate::digest::{Canonical, Digest};
 use crate::ids::{RunId, UnixMillis};
@@ -230,7 +230,13 @@ fn write_chore(out: Canonical, chore: &Chore) -> Canonical {
         Duty::WakeAll => out.number(4),
         Duty::Served(window) => with(out.number(5), window),
         Duty::Owe(window) => with(out.number(6), window),
+        Duty::DoneLate(work) => write_late_work(out.number(20), work),
+        Duty::MarkStale(work) => write_late_work(out.number(21), work),
     }
+}
+
+fn write_late_work(out: Canonical, work: LateWork) -> Canonical {
+    out.signed(work.first_at.0).signed(work.last_at.0).signed(work.next_at.0).number(work.token.0)
 }
 
 fn write_session(out: Canonical, Session { kind, parent, account, person }: &Session) -> Canonical {
@@ -249,6 +255,12 @@ fn write_coverage(out: Canonical, coverage: &Coverage) -> Canonical {
     })
     .each(coverage.own_starts.iter(), |out, (run, start)| out.number(run.0).signed(start.0))
     .each(coverage.awaited.iter(), |out, ((run, other), at)| out.number(run.0).number(other.0).signed(at.0))
+    .unless_default(86, &coverage.stale[..], |out, all| {
+        out.each(all.iter(), |out, window| out.signed(window.start.0).signed(window.end.0))
+    })
+    .unless_default(87, coverage.stale_attempts.len(), |out, _| {
+        out.each(coverage.stale_attempts.iter(), |out, (run, token)| out.number(run.0).number(token.0))
+    })
 }
 
 /// The canonical bytes of definitions that schedules share.
