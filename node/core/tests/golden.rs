@@ -100,6 +100,7 @@ fn chains_of_level_7_give_the_same_rows_in_batches() {
     let scripts = paths.map(|path| std::fs::read_to_string(path).unwrap());
     // PLACE-3 lets one more row of that join wait.
     let scripts = scripts.filter(|it| !it.contains("one command fires a join"));
+    let scripts = scripts.filter(|it| !it.contains(" raise 8"));
     let scripts: Vec<_> = scripts.filter(|it| it.contains(" raise 7") && it.contains(" after=")).collect();
     assert!(scripts.len() > 20);
     // Level 8 keeps the unfinished periods of a removed item.

@@ -36,6 +36,9 @@ impl World {
             let count = if span.count > 1 { format!(" x{}", span.count) } else { String::new() };
             writeln!(out, "  {}..{} {:?}{count}", show(span.start), show(span.end), span.kind).unwrap();
         }
+        for window in self.state.schedule(self.schedules[name]).unwrap().stale_windows() {
+            writeln!(out, "  {}..{} is stale", show(window.start), show(window.end)).unwrap();
+        }
         let debts = periods.debts();
         let [all, pressing] = [debts.all, debts.pressing].map(|owed| owed.map_or(0, |owed| owed.count));
         out + &format!("  owed={all} pressing={pressing}\n")
