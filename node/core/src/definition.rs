@@ -154,6 +154,8 @@ pub struct Timing {
     /// A change of the working days can move its instants. The schedule is then stale after each row and each new
     /// timing, so that the leader notes its [occurrences](crate::schedule::Rare::occurrences) before a calendar changes.
     pub moves: bool,
+    /// It may have no instant on purpose: the schedule then runs by hand.
+    pub allows_never: bool,
     /// IANA name; `UTC` when the user gave none.
     pub time_zone: String,
     /// The earliest instant.
@@ -175,6 +177,7 @@ impl Timing {
             calendars: Vec::new(),
             can_freeze: false,
             moves: false,
+            allows_never: false,
             time_zone: "UTC".to_owned(),
             start_at: None,
             end_at: None,

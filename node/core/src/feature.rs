@@ -114,6 +114,8 @@ features! {
     Places = 8,
     /// A command does one batch of the work of chains, and leaves the rest as chores. Judgements are stored.
     Chores = 8,
+    /// A chain that is run by hand doubles no released run, and goes on after a repeat. Its head needs no instants.
+    ManualChains = 8,
     /// Checkpoints, snapshots and quotas have one definition for all items of a schedule.
     SharedDefinitions = 8,
     /// A removed item keeps its unfinished periods, and a name that returns continues at its last window.

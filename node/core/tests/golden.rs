@@ -98,6 +98,8 @@ fn chains_of_level_7_give_the_same_rows_in_batches() {
     };
     let paths = std::fs::read_dir(FOLDER).unwrap().map(|entry| entry.unwrap().path());
     let scripts = paths.map(|path| std::fs::read_to_string(path).unwrap());
+    // Level 8 leaves out a schedule that lacks an overridden parameter.
+    let scripts = scripts.filter(|it| !it.contains("with=dry:yes downstream="));
     // PLACE-3 lets one more row of that join wait.
     let scripts = scripts.filter(|it| !it.contains("one command fires a join"));
     let scripts = scripts.filter(|it| !it.contains(" raise 8"));

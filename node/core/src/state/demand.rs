@@ -58,12 +58,18 @@ impl State {
                 )
             }
             (Action::Downstream(action), Some(head)) => {
-                let followers = self.downstream(head.id);
+                let followers = self.taken_along(head.id, action);
                 let all = followers.iter().map(|id| &self.slots[id].schedule).chain([head]);
                 (
                     all.map(|schedule| verb_bytes(action, schedule)).sum(),
                     followers.len() + self.reach_of(head),
                 )
+            }
+            (Action::RepeatRun { run, .. }, Some(schedule)) => {
+                let skipped = self.skipped_behind(&self.runs[run]);
+                let values: usize = skipped.iter().map(|id| self.runs[id].params.0.len()).sum();
+                let rows = 1 + skipped.len() as u64;
+                (rows * verb_bytes(action, schedule) + values as u64, skipped.len() + self.reach_of(schedule))
             }
             (verb, Some(schedule)) => {
                 let bytes = self.with_items(schedule).map(|schedule| verb_bytes(verb, schedule)).sum();

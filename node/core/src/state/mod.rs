@@ -50,8 +50,8 @@ pub use damage::RestoreError;
 pub use demand::Demand;
 pub use invariants::Violation;
 pub use rules::{
-    COUNTER_GAP, ItemChanges, MANUAL_WAITING_MAX, Merges, Repeats, Restoration, Restore, RestoreTally,
-    Standing, UNKNOWN_KEPT_MAX, counter_after_restore,
+    COUNTER_GAP, ItemChanges, LeftOut, MANUAL_WAITING_MAX, Merges, Repeats, Restoration, Restore,
+    RestoreTally, Standing, UNKNOWN_KEPT_MAX, counter_after_restore,
 };
 pub use stored::{BlockId, BlockKind, Digester, Record, Totals, digest_of};
 pub use tables::{DueIndex, LeaseIndex, RunIdSet};

@@ -11,7 +11,7 @@ use crate::definition::{Definition, OverlapPolicy};
 use crate::feature::Feature;
 use crate::ids::{ScheduleId, ScheduleKey};
 use crate::params::Values;
-use crate::run::{Reason, Run, RunEvent, Trigger};
+use crate::run::{Run, Series, Trigger};
 use crate::schedule::Schedule;
 use crate::state::State;
 use crate::state::step::Step;
@@ -104,7 +104,20 @@ impl Step<'_> {
             Action::CreateBackfill { request, .. } => Some(request.clone()),
             _trigger => None,
         };
-        let outcome = self.act(action)?;
+        let now = self.now;
+        if let Action::TriggerSchedule { key, .. } = &action
+            && self.state.has(Feature::ManualChains)
+        {
+            // All runs get one nominal time, by which they find each other.
+            let head = self.state.find(key)?;
+            let all = || followers.keys().chain([&head]);
+            while all().any(|id| self.state.run_at(*id, self.now, Series::Manual).is_some()) {
+                self.now = self.now.next();
+            }
+        }
+        let outcome = self.act(action);
+        self.now = now;
+        let outcome = outcome?;
         if let Outcome::Run(first) = &outcome {
             self.trigger_followers(first, &followers);
         } else if let Some(request) = request {
@@ -125,17 +138,12 @@ impl Step<'_> {
         for id in followers.keys() {
             let (state, run) = (&*self.state, runs[id]);
             let schedule = &state.slots[id].schedule;
-            let is_paused = schedule.pause.is_some();
             let awaited = state.named_by(schedule).filter_map(|(other, _)| runs.get(&other.id));
             let notes = awaited.map(|it| ((run, state.runs[it].schedule), state.runs[it].nominal_at));
             let notes: Vec<_> = notes.collect();
             self.state.change_coverage(*id, |coverage| coverage.awaited.extend(notes));
             self.state.watch_deadline(run);
-            // The caller has not asked for this schedule by name, so its pause holds.
-            if is_paused {
-                self.end_waiting(run, &RunEvent::Skip(Reason::Paused));
-            }
-            self.settle(*id);
+            self.settle_extra(run);
         }
     }
 
@@ -202,7 +210,8 @@ impl State {
             let other = self.beside(key, name).ok_or_else(|| refusal(ChainProblem::Missing(name.clone())))?;
             Self::may_wait_for(key, definition, other)?;
             let leads = |definition: &Definition| definition.leader() == Some(name);
-            if leads(definition) && !own.is_some_and(|own| leads(&own.definition)) && !self.goes_on(other) {
+            let can_lead = self.goes_on(other) || self.runs_by_hand(other);
+            if leads(definition) && !own.is_some_and(|own| leads(&own.definition)) && !can_lead {
                 return Err(refusal(ChainProblem::Completed(name.clone())));
             }
             if self.dependent_ids(other.id).filter(|id| own.is_none_or(|own| own.id != *id)).count()
@@ -267,7 +276,7 @@ impl State {
         };
         let (head, mut followers) = (self.find(key)?, BTreeMap::new());
         self.goes_downstream(head)?;
-        for id in self.downstream(head) {
+        for id in self.taken_along(head, action) {
             self.goes_downstream(id)?;
             let Schedule { key, definition, .. } = &self.slots[&id].schedule;
             let mut given = BTreeMap::new();

@@ -10,7 +10,7 @@
 use crate::definition::UnknownOutcomePolicy;
 use crate::feature::Feature;
 use crate::ids::{Generation, RunId, ScheduleId, UnixMillis};
-use crate::run::{Ending, Run, RunState, Trigger};
+use crate::run::{Ending, Reason, Run, RunState, Trigger};
 use crate::schedule::{Counters, Hold, LastRun, Pause};
 use crate::state::rules::BELFRY;
 use crate::state::step::Step;
@@ -27,12 +27,14 @@ impl Step<'_> {
         let (ending, ended_at, schedule, generation) = (*ending, *at, run.schedule, run.generation);
         // A repeat that succeeds mends the schedule. One that fails says nothing of how the timing is doing.
         let mends = run.trigger == Trigger::Repeat && ending == Ending::Succeeded;
-        let is_past = is_past(run.trigger) && !mends;
+        let is_past = self.state.is_past(run) && !mends;
         let is_aside = self.state.is_aside(run);
         if let Trigger::Backfill(backfill) = run.trigger {
             self.count_backfilled(backfill, &ending);
         }
-        let in_a_row = if is_past || is_aside {
+        let in_a_row = if self.state.settles_last_failure(id, ending) {
+            0
+        } else if is_past || is_aside {
             self.state.slots[&schedule].schedule.counters.consecutive_failures
         } else {
             self.state.failures_with(schedule, ending, ended_at)
@@ -80,7 +82,7 @@ impl Step<'_> {
             self.count_backfilled(backfill, &ending);
         }
         let counters = &self.state.slots[&schedule].schedule.counters;
-        let in_a_row = if is_past(trigger) {
+        let in_a_row = if self.state.is_past(&self.state.runs[&id]) {
             counters.consecutive_failures
         } else if is_aside {
             // The run leaves the row of failures as one that never began does, and the others stay.
@@ -148,6 +150,22 @@ impl Hold {
 }
 
 impl State {
+    /// Reports whether a run makes up for the past. It says nothing of how the timing is doing.
+    fn is_past(&self, run: &Run) -> bool {
+        matches!(run.trigger, Trigger::Backfill(_) | Trigger::Repeat) && !self.continues_chain(run)
+    }
+
+    /// Reports whether a run repeats the extra run that failed last, and the guard has found it needless.
+    fn settles_last_failure(&self, id: RunId, ending: Ending) -> bool {
+        if ending != Ending::Skipped(Reason::NotNeeded) {
+            return false;
+        }
+        let run = &self.runs[&id];
+        let last = self.slots[&run.schedule].schedule.counters.last_failure.get();
+        let last = last.and_then(|(last, _)| self.run(last));
+        self.continues_chain(run) && last.is_some_and(|last| last.nominal_at == run.nominal_at)
+    }
+
     /// Reports whether a run has succeeded with values of its own while the latest work of its schedule is not done. Such a
     /// success must not end an alert (PARAMS-2).
     fn is_aside(&self, run: &Run) -> bool {
@@ -202,12 +220,12 @@ impl State {
     fn has_succeeded_since(&self, schedule: ScheduleId, since: UnixMillis) -> bool {
         let last = self.slots[&schedule].schedule.counters.last_success.get();
         let last = last.filter(|(_, at)| *at > since).and_then(|(id, _)| self.runs.get(&id));
-        last.is_some_and(|run| !is_past(run.trigger))
+        last.is_some_and(|run| !self.is_past(run))
     }
 
     /// Number of runs of a schedule that did not succeed and ended after an instant.
     fn failures_since(&self, schedule: ScheduleId, since: UnixMillis) -> u32 {
-        let failed = |run: &&Run| failed_at(run).is_some_and(|at| at > since) && !is_past(run.trigger);
+        let failed = |run: &&Run| failed_at(run).is_some_and(|at| at > since) && !self.is_past(run);
         u32::try_from(self.rows(schedule).filter(failed).count()).unwrap_or(u32::MAX)
     }
 
@@ -216,11 +234,6 @@ impl State {
         let failures = self.rows(schedule).filter_map(|run| Some((failed_at(run)?, run.id)));
         failures.max().map(|(at, id)| (id, at)).into()
     }
-}
-
-/// Reports whether runs of this trigger make up for the past. They say nothing of how the timing is doing.
-fn is_past(trigger: Trigger) -> bool {
-    matches!(trigger, Trigger::Backfill(_) | Trigger::Repeat)
 }
 
 /// The end of a run that did not succeed.

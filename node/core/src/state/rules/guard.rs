@@ -8,7 +8,7 @@ use crate::coverage::{Kind, Periods, Stretch, Window};
 use crate::definition::Owes;
 use crate::feature::Feature;
 use crate::ids::{ScheduleId, ScheduleKey, UnixMillis};
-use crate::run::{Ending, Reason, Run, RunState, Series, Trigger};
+use crate::run::{Reason, Run, RunState, Trigger};
 use crate::schedule::Schedule;
 use crate::state::State;
 
@@ -136,18 +136,12 @@ impl Guard<'_> {
         let noted = self.schedule.awaited(run.id, named.id);
         if !run.is_guarded() {
             let Some(at) = noted else { return Ok(None) };
-            let Some(awaited) = self.state.run_at(other.id, at, Series::Manual) else {
-                return Err(Reason::AfterExcused);
+            let obstacle = if self.state.has(Feature::ManualChains) {
+                self.state.obstacle_in_chain(run, (other.id, named.when), at)?
+            } else {
+                self.state.obstacle_of_trigger((other.id, named.when), at)?
             };
-            return match (awaited.state.ending(), named.when) {
-                (None, _) => wait(at, Obstacle::Open(awaited.id)),
-                (Some(Ending::Unknown(_)), _) => wait(at, Obstacle::Unknown),
-                (Some(Ending::Succeeded), When::Succeeded | When::Ended)
-                | (Some(Ending::Failed(_) | Ending::TimedOut), When::Failed | When::Ended) => Ok(None),
-                (Some(_), When::Failed | When::Ended) if self.state.has_failed_by_cancel(awaited) => Ok(None),
-                (Some(_), When::Failed) => Err(Reason::NotNeeded),
-                (Some(_), When::Succeeded | When::Ended) => Err(Reason::AfterExcused),
-            };
+            return obstacle.map_or(Ok(None), |obstacle| wait(at, obstacle));
         }
         let Some(newest) = noted.or(named.is_leader.then_some(run.nominal_at)) else {
             return wait(run.nominal_at, Obstacle::NoRow);
@@ -320,7 +314,7 @@ impl State {
     }
 
     /// The dependents of a schedule, and theirs, as far as each link passes a test.
-    fn reach(
+    pub(super) fn reach(
         &self,
         id: ScheduleId,
         mut passes: impl FnMut(ScheduleId, &Schedule) -> bool,

@@ -5,7 +5,7 @@
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
-use crate::chain::{Judgement, Obstacle, Wait};
+use crate::chain::{Judgement, Obstacle, Wait, When};
 use crate::chores::Duty;
 use crate::feature::Feature;
 use crate::ids::{RunId, ScheduleId, UnixMillis};
@@ -71,10 +71,14 @@ impl Step<'_> {
         // The chore begins with the last row again, which may merge into the next one.
         let stopped_at = (decisions.len() < rows.len()).then(|| rows[decisions.len() - 1]);
         let mut waits = Waits::new();
+        let mut extras = Vec::new();
         for (run, decision) in rows.into_iter().zip(decisions) {
             match decision {
                 Decision::Skip(reason, other) => self.skip_because_of(run, reason, other),
                 Decision::Waits(found) => {
+                    if self.state.has_advanced(&self.state.runs[&run], &found) {
+                        extras.push(run);
+                    }
                     self.note_waits(id, run, &found);
                     waits.insert(run, found);
                 }
@@ -85,6 +89,7 @@ impl Step<'_> {
             Some(last) => self.cause(id, Duty::Judge(last)),
             None => self.skip_surplus(id, &mut waits),
         }
+        extras.into_iter().for_each(|extra| self.merge_extra(extra, &mut waits));
         let (state, schedule) = (&*self.state, &self.state.slots[&id].schedule);
         let since = |run: RunId| schedule.released_since(run).unwrap_or(self.now);
         (
@@ -120,9 +125,15 @@ impl Step<'_> {
         }
         // A trigger forgets the runs that have released it, because retention may drop them.
         if !self.state.runs[&run].is_guarded() && self.state.slots[&id].schedule.coverage().is_some() {
-            let stays = |other: &ScheduleId| waits.iter().any(|wait| wait.schedule == *other);
-            self.state
-                .change_coverage(id, |it| it.awaited.retain(|(of, other), _| *of != run || stays(other)));
+            let mut kept: Vec<_> = waits.iter().map(|wait| wait.schedule).collect();
+            if self.state.has(Feature::ManualChains) {
+                // A failure may still be repaired before the run begins.
+                let named = self.state.named_by(&self.state.slots[&id].schedule);
+                kept.extend(named.filter(|(_, when)| *when == When::Failed).map(|(other, _)| other.id));
+            }
+            self.state.change_coverage(id, |it| {
+                it.awaited.retain(|(of, other), _| *of != run || kept.contains(other))
+            });
         }
     }
 

@@ -1,7 +1,8 @@
 //! Runs that stand for others.
 //!
 //! - MERGES-1: a MERGED row names a newer one, which may be MERGED too. The last row of such a chain stands
-//!   for all of them. The chain of a schedule that was behind is as long as its backlog was.
+//!   for all of them. The chain of a schedule that was behind is as long as its backlog was. Only the
+//!   extra run of a [chain run by hand](super::manual_chains) may name an older row.
 
 use std::collections::BTreeMap;
 
@@ -35,8 +36,8 @@ impl Merges {
                 break *known;
             }
             match row.map(|run| run.state.ending()) {
-                // Each step leads to a newer row, so the walk ends.
-                Some(Some(Ending::Merged { into, .. })) if into > id => {
+                // Each step but the first leads to a newer row, so the walk ends.
+                Some(Some(Ending::Merged { into, .. })) if into > id || passed.is_empty() => {
                     passed.push(id);
                     (id, row) = (into, state.run(into));
                 }

@@ -59,6 +59,7 @@ impl Step<'_> {
             });
             self.state.take_place(id);
         }
+        self.continue_chain(id);
         self.settle(schedule);
         Outcome::Run(Box::new(self.state.runs[&id].clone()))
     }

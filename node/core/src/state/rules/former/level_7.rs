@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::chain::When;
+use crate::chain::{Obstacle, When};
 use crate::chores::{Chore, Duty};
 use crate::command::FireTally;
 use crate::coverage::Window;
 use crate::ids::{ScheduleId, UnixMillis};
-use crate::run::{Ending, Run};
+use crate::run::{Ending, Reason, Run, Series};
 use crate::schedule::Schedule;
 use crate::state::State;
 use crate::state::rules::guard::NEAR_MAX;
@@ -79,6 +79,23 @@ impl Step<'_> {
 }
 
 impl State {
+    /// The obstacle of an extra run at one schedule upstream, or the reason to skip it. Repeats do not count.
+    pub(in crate::state::rules) fn obstacle_of_trigger(
+        &self,
+        (upstream, when): (ScheduleId, When),
+        at: UnixMillis,
+    ) -> Result<Option<Obstacle>, Reason> {
+        let awaited = self.run_at(upstream, at, Series::Manual).ok_or(Reason::AfterExcused)?;
+        match (awaited.state.ending(), when) {
+            (None, _) => Ok(Some(Obstacle::Open(awaited.id))),
+            (Some(Ending::Unknown(_)), _) => Ok(Some(Obstacle::Unknown)),
+            (Some(Ending::Succeeded), When::Succeeded | When::Ended)
+            | (Some(Ending::Failed(_) | Ending::TimedOut), When::Failed | When::Ended) => Ok(None),
+            (Some(_), When::Failed) => Err(Reason::NotNeeded),
+            (Some(_), When::Succeeded | When::Ended) => Err(Reason::AfterExcused),
+        }
+    }
+
     /// The time at which a run was released, from the rows of the schedules that it waited for.
     pub(in crate::state::rules) fn released_by_rows(
         &self,
