@@ -18,6 +18,10 @@ pub fn steps(schedule: &pb::Schedule) -> Vec<pb::Step> {
         {
             Some(steps::trigger(name, "The schedule runs by hand only. Trigger it when you need a run"))
         }
+        pb::schedule::State::Completed if status.is_some_and(|status| status.by_hand) => Some(steps::advice(
+            "The schedule runs when the first one of its chain is triggered with --downstream",
+            "",
+        )),
         pb::schedule::State::Completed if is_exhausted => Some(steps::allow_more_runs(name)),
         pb::schedule::State::Completed => Some(steps::advice(
             "The timing has no instant left. Delete the schedule, or give it another timing",

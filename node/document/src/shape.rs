@@ -34,7 +34,7 @@ const SHAPES: [(&str, &str); 29] = [
         "ScheduleStatus",
         "next_times ledger_complete_time due_count running_count succeeded_count unsuccessful_count \
          not_started_count begun_count consecutive_failures last_success_time last_failure_time warnings \
-         freeze words? dependents? leader_time_zone?",
+         freeze words? dependents? leader_time_zone? by_hand?",
     ),
     ("Timing", "include time_zone exclude? calendars? workweek? on_holiday?"),
     ("Cron", "expression allow_never resolved_expression?"),
@@ -74,13 +74,13 @@ const SHAPES: [(&str, &str); 29] = [
          create_time begin_time end_time lateness window_start_time merged_count merged_into? attempt \
          executor? executor_name? fencing_token exit_code message? output_tail output_dropped? \
          output_file? idempotency_key params? actor? cancel resolution next_attempt_time backfill? progress? \
-         reason_text? output_note? item? passed? downstream? item_runs?",
+         reason_text? output_note? item? passed? downstream? schedules_left_out? item_runs?",
     ),
     (
         "Backfill",
         "name start_time end_time mode reason actor state create_time instant_count first_time last_time \
          cursor_time created_count present_count succeeded_count unsuccessful_count not_started_count \
-         changed_by? change_reason?",
+         changed_by? change_reason? downstream? chain_count? schedules_left_out?",
     ),
     (
         "ClusterStatus",

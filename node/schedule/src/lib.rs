@@ -50,5 +50,5 @@ pub use resources::{
 };
 pub use target::{COMMAND, CONTAINER, CRON_JOB, HTTP, handler_with_secrets, plain_secrets};
 pub use time::{duration, instant, span, timestamp};
-pub use timing::{allows_never, is_one_off, may_never_fire, moves};
+pub use timing::{allows_never, by_hand, is_by_hand, is_one_off, may_never_fire, moves};
 pub use violations::{INVALID_CRON, INVALID_FIELD, PAYLOAD_TOO_LARGE, Violation, Violations};

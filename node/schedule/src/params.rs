@@ -40,7 +40,7 @@ pub(crate) fn check(schedule: &pb::Schedule, found: &mut Violations) {
         } else if *required && !schedule.timing.as_ref().is_some_and(never_fires) {
             format!(
                 "needs a default, because the timing fires: write --param {name}=VALUE, or let the schedule run only by \
-                 triggers with --cron '0 0 30 2 *' --allow-never"
+                 triggers with --by-hand"
             )
         } else {
             continue;

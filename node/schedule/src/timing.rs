@@ -19,6 +19,12 @@ pub(crate) const SPREAD: (Duration, Duration) = (Duration::from_secs(1), Duratio
 
 pub(crate) const FIELD: &str = "schedule.timing";
 
+/// The expression that declares a schedule without instants.
+const BY_HAND: &str = "@by-hand";
+
+/// Its normal form, which nodes and clients of all releases read: 31 February.
+const NEVER: &str = "0 0 31 2 *";
+
 /// The end of the refusal of an instant that has passed.
 const ALLOW_PAST: &str = "; to run a one-off of the past at once, give `schedule create` or `set` --allow-past (allow_past in the API)";
 
@@ -259,9 +265,20 @@ pub fn allows_never(timing: &pb::Timing) -> bool {
     })
 }
 
+/// The rule of a schedule that runs only by hand.
+pub fn by_hand() -> Kind {
+    Kind::Cron(pb::Cron { expression: NEVER.to_owned(), allow_never: true, ..Default::default() })
+}
+
+/// Returns true if a timing has no other rule than [`by_hand`].
+pub fn is_by_hand(timing: &pb::Timing) -> bool {
+    matches!(timing.include.as_slice(), [pb::Rule { rule: Some(Kind::Cron(cron)) }] if cron.expression == NEVER)
+}
+
 /// Writes a rule as its normal form does, as far as that follows from its text alone.
 fn write_in_one_way(rule: &mut pb::Rule) {
     match &mut rule.rule {
+        Some(Kind::Cron(cron)) if cron.expression == BY_HAND => rule.rule = Some(by_hand()),
         // Output only: a caller may send back the value of another expression.
         Some(Kind::Cron(cron)) => cron.resolved_expression.clear(),
         Some(Kind::Interval(interval)) => {

@@ -7,9 +7,6 @@ use pb::rule::Rule as Kind;
 
 use crate::pb;
 
-/// A cron expression without an instant: 31 February.
-const NEVER: &str = "0 0 31 2 *";
-
 /// A rule that names instants: a cron expression, an interval, a calendar rule or a single instant.
 ///
 /// ```
@@ -27,7 +24,7 @@ pub struct Rule(Result<Kind, String>);
 impl Rule {
     /// The instants of a cron expression, by the clocks of the schedule's zone.
     pub fn cron(expression: impl Into<String>) -> Self {
-        Self::of_cron(expression.into(), false)
+        Self(Ok(Kind::Cron(pb::Cron { expression: expression.into(), ..Default::default() })))
     }
 
     /// The instants of an expression in the dialect of Quartz and of the crate `cron`: seconds first, Sunday as 1, and
@@ -68,7 +65,7 @@ impl Rule {
     /// No instant: the schedule runs by triggers alone.
     #[must_use]
     pub fn never() -> Self {
-        Self::of_cron(NEVER.to_owned(), true)
+        Self(Ok(belfry_schedule::by_hand()))
     }
 
     /// Shifts an interval: `Rule::every(hour).phase(5 * minute)` fires at 5 past. Another rule with a phase is a mistake,
@@ -99,10 +96,6 @@ impl Rule {
             *allow_never = true;
         }
         self
-    }
-
-    fn of_cron(expression: String, allow_never: bool) -> Self {
-        Self(Ok(Kind::Cron(pb::Cron { expression, allow_never, ..Default::default() })))
     }
 
     /// The message of the contract, or the reason why the text is no rule.

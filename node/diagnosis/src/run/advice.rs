@@ -160,6 +160,7 @@ fn on_run_of_deleted(run: &pb::Run) -> Vec<pb::Step> {
 fn on_run(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
     let schedule = &answer.schedule;
     let resume = fact(answer, Kind::Paused).map(|_| steps::resume(schedule));
+    let is_extra = answer.period.is_none() && run.window_start_time == run.nominal_time;
     let mut all = match run.state() {
         State::Succeeded | State::Merged | State::Unspecified => return on_debt(answer),
         State::Running => return steps::running(&run.name),
@@ -172,6 +173,14 @@ fn on_run(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
                 .concat()
         }
         State::Skipped if run.reason() == Reason::MaxRuns => vec![steps::allow_more_runs(schedule)],
+        // An extra run of a chain has no window. On its own it would run without its input.
+        State::Skipped if is_extra && run.reason() == Reason::NotNeeded => return Vec::new(),
+        State::Skipped if is_extra && run.reason() == Reason::AfterExcused => {
+            vec![steps::advice(
+                "If a run before it has failed, repair that one: the chain then continues",
+                "",
+            )]
+        }
         _ if answer.period.as_ref().is_some_and(is_answered) => return Vec::new(),
         State::Failed | State::TimedOut | State::Expired | State::Skipped | State::Cancelled => {
             let freeze = fact(answer, Kind::FreezeEnds).filter(|_| run.reason() == Reason::Blackout);

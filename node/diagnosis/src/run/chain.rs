@@ -1,8 +1,9 @@
 //! The facts about a run in a chain: the schedules that it waits for, down to the head.
 
 use belfry_core::chain::{Obstacle, Wait};
-use belfry_core::run::{Reason, RunState, Series, Trigger};
-use belfry_core::{Run, Schedule, State};
+use belfry_core::run::{Reason, RunState, Trigger};
+use belfry_core::state::LeftOut;
+use belfry_core::{Action, Run, Schedule, ScheduleKey, State};
 use belfry_proto::v1 as pb;
 use pb::fact::Kind;
 
@@ -12,6 +13,9 @@ use crate::words::time;
 
 /// Links that one explanation tells.
 const TOLD_MAX: usize = 32;
+
+/// Schedules that one answer names as left out.
+const LEFT_OUT_MAX: usize = 100;
 
 /// One fact for each wait of a run, and for each wait of the runs that it waits for.
 pub(super) fn waits(state: &State, run: &Run) -> Vec<pb::Fact> {
@@ -49,7 +53,7 @@ fn awaited<'a>(state: &'a State, wait: &Wait) -> (Option<&'a Run>, String) {
         Obstacle::Backfill => return (None, format!("whose backfill has yet to reach {at}")),
         Obstacle::Open(run) => state.run(run),
         Obstacle::Unknown => (state.unknown_runs(wait.schedule).find(|run| run.window().has(wait.at)))
-            .or_else(|| state.run_at(wait.schedule, wait.at, Series::Manual)),
+            .or_else(|| state.part_in_chain(wait.schedule, wait.at)),
         Obstacle::Debt { .. } => {
             let period = state.periods(wait.schedule).period_at(wait.at);
             period.and_then(|(period, _)| state.debtor(wait.schedule, period.end))
@@ -62,6 +66,28 @@ fn awaited<'a>(state: &'a State, wait: &Wait) -> (Option<&'a Run>, String) {
             |run| format!("whose run is {}", run.state.name()),
         ),
     )
+}
+
+/// A sentence for each schedule at which a trigger or a backfill stops on its way downstream.
+pub fn left_out(state: &State, head: &ScheduleKey, action: &Action) -> Vec<String> {
+    let Some(head) = state.schedule_named(head) else { return Vec::new() };
+    let all = state.left_out_of(head.id, action);
+    let sentence = |(schedule, why): &(&Schedule, LeftOut<'_>)| {
+        let why = match why {
+            LeftOut::OwnTiming => "it has its own timing".to_owned(),
+            LeftOut::TimedBy(other) => format!("it has the instants of {other}, which takes no part"),
+            LeftOut::LacksParam(name) => format!("it has no parameter `{name}`, and would do its usual work"),
+        };
+        let has_more =
+            state.dependents(schedule.id).any(|it| it.definition.leader() == Some(&schedule.key.name));
+        let more = if has_more { ", with the schedules that have its instants" } else { "" };
+        format!("{} is left out{more}: {why}", schedule.key.name)
+    };
+    let mut told: Vec<_> = all.iter().take(LEFT_OUT_MAX).map(sentence).collect();
+    if all.len() > LEFT_OUT_MAX {
+        told.push(format!("{} schedules are left out in all", all.len()));
+    }
+    told
 }
 
 /// The names of the schedules that a trigger does not wait for.

@@ -10,5 +10,5 @@ mod period;
 mod tests;
 
 pub use advice::{bears_on, complete, wait};
-pub use chain::passed;
+pub use chain::{left_out, passed};
 pub use period::{covering, period};

@@ -218,6 +218,18 @@ fn calendar_rules_are_refused_with_field_and_way_out() {
 }
 
 #[test]
+fn by_hand_is_stored_as_a_rule_that_all_releases_read() {
+    let stored = pb::Schedule::default();
+    let seed = HashSeed::new("n", "s");
+    let reader = Reader { limits: LIMITS, seed, now: Some(NOW), stored: &stored };
+    let mut found = Violations::default();
+    let [short, long] = [cron("@by-hand"), belfry_schedule::by_hand()]
+        .map(|rule| reader.timing(Some(timing(vec![rule], "")), &mut found).unwrap());
+    assert_eq!((found.count(), &short), (0, &long));
+    assert!(belfry_schedule::is_by_hand(&short));
+}
+
+#[test]
 fn without_a_clock_only_allow_never_excuses_a_timing_without_instants() {
     let read = |timing: pb::Timing| {
         let (stored, mut found) = (pb::Schedule::default(), Violations::default());

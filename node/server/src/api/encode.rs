@@ -35,6 +35,7 @@ pub(super) struct ScheduleView {
     pub(super) dependents: Vec<String>,
     /// The zone of its leader, if that stands in for its own.
     pub(super) leader_zone: String,
+    pub(super) by_hand: bool,
     pub(super) items: Option<Box<pb::ItemCounts>>,
     /// The states of the newest runs, as [`recent`] gives them.
     pub(super) recent: String,
@@ -65,6 +66,7 @@ impl ScheduleView {
         let has_account = schedule.coverage().is_some() && state.schedule(schedule.id).is_some();
         let owed = has_account.then(|| state.periods(schedule.id).debts().all).flatten();
         let mut view = Self {
+            by_hand: state.runs_by_hand(&schedule),
             dropped: Dropped::of(state, &schedule).map(Box::new),
             schedule,
             timing,
@@ -267,6 +269,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         owed,
         dependents,
         leader_zone,
+        by_hand,
         items,
         recent,
         dropped: _,
@@ -323,6 +326,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         consecutive_failures: counters.consecutive_failures,
         begun_count: counters.begun,
         dependents: dependents.clone(),
+        by_hand: *by_hand,
         leader_time_zone: leader_zone.clone(),
         freeze: freeze.and_then(|(timing, next)| Freeze::around(timing, next)).map(Freeze::encoded),
         items: items.clone(),
@@ -406,6 +410,7 @@ pub(super) fn run(view: RunView, output: Output) -> pb::Run {
         period: None,
         passed: Vec::new(),
         downstream: Vec::new(),
+        schedules_left_out: Vec::new(),
         item_runs: Vec::new(),
         executor_name: lease.map_or_else(String::new, |lease| lease.executor_name.to_string()),
         output_note: String::new(),

@@ -23,6 +23,7 @@ mod coverage;
 mod creation;
 mod delegate;
 mod deletions;
+mod downstream;
 mod edge;
 mod encode;
 mod executors;

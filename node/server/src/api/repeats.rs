@@ -9,6 +9,7 @@ use belfry_diagnosis::periods;
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 
+use super::downstream::repeated_with;
 use super::encode::{self, Output, RunView};
 use super::propose::request_key;
 use super::{Api, Freshness};
@@ -46,7 +47,11 @@ impl Api {
         let action = Action::RepeatRun { run, actor: asked.actor, reason: asked.reason, unless_served };
         let action = (!request.validate_only).then_some((request_key, action));
         let repeat = self.run_again(&permit, view.into_schedule(), planned, action).await?;
-        Ok(pb::Run { period, ..repeat })
+        if request.validate_only {
+            return Ok(pb::Run { period, ..repeat });
+        }
+        let downstream = self.0.replica.read(|state| repeated_with(state, run));
+        Ok(pb::Run { period, downstream, ..repeat })
     }
 
     pub(super) async fn make_up_period(

@@ -145,6 +145,7 @@ impl Api {
         let params = request.params.clone();
         let action = Action::TriggerSchedule { key: key.clone(), actor: actor.clone(), params, overlap };
         let action = self.downstream(action, request.downstream, request.validate_only)?;
+        let schedules_left_out = self.schedules_left_out(&key, &action);
         if request.validate_only {
             let view = self.view(&key)?;
             let params = Values::resolve(&view.schedule.definition.params, &request.params)
@@ -160,6 +161,7 @@ impl Api {
             let passed = belfry_diagnosis::run::passed(&view.schedule, &run);
             return Ok(pb::Run {
                 passed,
+                schedules_left_out,
                 ..encode::run(RunView::preview(run, view.schedule), Output::LeftOut)
             });
         }
@@ -175,7 +177,13 @@ impl Api {
         };
         let (view, passed, downstream) = self.0.replica.read(read).ok_or(ApiError::WrongOutcome)?;
         let item_runs = self.item_runs(&run);
-        Ok(pb::Run { passed, downstream, item_runs, ..encode::run(view, Output::LeftOut) })
+        Ok(pb::Run {
+            passed,
+            downstream,
+            schedules_left_out,
+            item_runs,
+            ..encode::run(view, Output::LeftOut)
+        })
     }
 
     /// The names of the runs that a trigger has made for items, if this is the first of them. Their handles follow its own.
@@ -214,8 +222,10 @@ impl Api {
         }
         self.needs(Feature::Chains, "downstream")?;
         if let Action::TriggerSchedule { key, .. } | Action::CreateBackfill { key, .. } = &action
-            && let Some(count) =
-                self.0.replica.read(|state| Some(state.downstream(state.schedule_named(key)?.id).len()))
+            && let Some(count) = self
+                .0
+                .replica
+                .read(|state| Some(state.taken_along(state.schedule_named(key)?.id, &action).len()))
             && count > DOWNSTREAM_MAX
         {
             return Err(NoRoom::Followers { count, max: DOWNSTREAM_MAX }.into());
@@ -305,8 +315,11 @@ impl Api {
 /// The names of the runs that the trigger of a run has made for its followers. Their handles follow its own.
 fn triggered_with(state: &State, first: &Run) -> Vec<String> {
     let (followers, rows) = (state.downstream(first.schedule), state.runs_from(first.id.next()));
+    // A later trigger may have made the next rows, for a schedule that this one has left out.
+    let is_later = |run: &Run| state.has(Feature::ManualChains) && run.nominal_at != first.nominal_at;
     let made = rows
         .take(followers.len())
+        .take_while(|run| !is_later(run))
         .filter(|run| run.trigger == Trigger::Manual && followers.contains(&run.schedule));
     made.filter_map(|run| Some(names::run_name(&state.schedule(run.schedule)?.key, run))).collect()
 }

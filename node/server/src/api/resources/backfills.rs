@@ -16,6 +16,7 @@ use tonic::{Request, Response, Status};
 
 use super::object_of;
 use crate::access::Caller;
+use crate::api::downstream::backfilled_with;
 use crate::api::encode::timestamp;
 use crate::api::propose::request_key;
 use crate::api::{Api, Freshness, QUESTIONS_MAX};
@@ -111,7 +112,7 @@ impl Api {
         let mut found = Violations::default();
         let request_key = request_key(&mut request, caller, &mut found);
         let key = found.take("parent", names::parse_schedule(&request.parent, self.name_max()));
-        let given = request.backfill.unwrap_or_default();
+        let given = request.backfill.take().unwrap_or_default();
         let mut time = |name: &str, at: Option<&prost_types::Timestamp>| {
             let read = at.and_then(instant);
             if read.is_none() {
@@ -151,10 +152,8 @@ impl Api {
             // A repeated request can be refused because of its own backfill, or by a leader whose clock is
             // behind.
             Err(refusal) if !request.validate_only => {
-                return encode_object(
-                    &key,
-                    &object_of(self.answered(&permit, &key, request_key, refusal).await?)?,
-                );
+                let made = object_of(self.answered(&permit, &key, request_key, refusal).await?)?;
+                return self.created(&key, &made, &request);
             }
             Err(refusal) => return Err(refusal),
         };
@@ -163,11 +162,27 @@ impl Api {
             BackfillRequest { from_at, until_at, mode, scope, expected, actor, reason: reason.into() };
         let action = Action::CreateBackfill { key: key.clone(), request: asked.clone() };
         let action = self.downstream(action, request.downstream, request.validate_only)?;
+        let schedules_left_out = self.schedules_left_out(&key, &action);
         if request.validate_only {
-            return Ok(pb::Backfill { left_out, ..encode(&key, &preview(asked, now)) });
+            return Ok(pb::Backfill { left_out, schedules_left_out, ..encode(&key, &preview(asked, now)) });
         }
-        let made = encode_object(&key, &object_of(self.propose(&permit, now, request_key, action).await?)?)?;
-        Ok(pb::Backfill { left_out, ..made })
+        let made = object_of(self.propose(&permit, now, request_key, action).await?)?;
+        Ok(pb::Backfill { left_out, schedules_left_out, ..self.created(&key, &made, &request)? })
+    }
+
+    /// A new backfill, with those that were made downstream of it.
+    fn created(
+        &self,
+        key: &ScheduleKey,
+        made: &Object,
+        request: &pb::CreateBackfillRequest,
+    ) -> Result<pb::Backfill, ApiError> {
+        let mut backfill = encode_object(key, made)?;
+        if request.downstream {
+            (backfill.chain_count, backfill.downstream) =
+                self.0.replica.read(|state| backfilled_with(state, BackfillId(made.id.0)));
+        }
+        Ok(backfill)
     }
 
     /// Counts the instants of a range, and lists the rests of windows that stay out. It refuses what the state machine
@@ -373,6 +388,9 @@ fn encode(key: &ScheduleKey, backfill: &Backfill) -> pb::Backfill {
         include_failed: backfill.scope.failed,
         include_partial: backfill.scope.partial,
         left_out: Vec::new(),
+        downstream: Vec::new(),
+        chain_count: 0,
+        schedules_left_out: Vec::new(),
         reason: backfill.created.reason.to_string(),
         actor: backfill.created.actor.to_string(),
         state: state.into(),
