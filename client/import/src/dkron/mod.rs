@@ -147,11 +147,10 @@ impl Reader<'_> {
         line[1..].iter().rev().try_fold(None, |parent, job| {
             let name = job.non_empty("name")?.unwrap_or_default();
             match self.draft(job, "", parent, all) {
-                Ok(draft) if matches!(draft.when.source, Some(Source::Never)) => Err(format!(
-                    "parent_job: `{name}` runs only by hand, so it has no instants to follow: call both from one command"
-                )),
                 Ok(draft) => Ok(Some(draft)),
-                Err(_its_own_reason) => Err(format!("parent_job: `{name}` is not imported: fix that job first")),
+                Err(_its_own_reason) => {
+                    Err(format!("parent_job: `{name}` is not imported: fix that job first"))
+                }
             }
         })
     }
@@ -549,7 +548,7 @@ mod tests {
             (r#""schedule": "@daily", "tags": {}"#, "@daily, each: tags"),
             (r#""schedule": "@daily", "tags": {"a": "b", "c": "d:1"}"#, "@daily, one: "),
             (r#""schedule": "@daily", "tags": {"a": "b"}, "ephemeral": true"#, "@daily, one: ephemeral tags"),
-            (r#""parent_job": "manual""#, "parent_job: `manual` runs only by hand"),
+            (r#""parent_job": "manual""#, "after x-manual, one: "),
             (r#""parent_job": "broken""#, "parent_job: `broken` is not imported"),
             (r#""parent_job": "gone""#, "parent_job: `gone` is not in the input"),
             (r#""parent_job": "it""#, "parent_job: forms a cycle"),
