@@ -109,17 +109,49 @@ async fn a_chain_is_applied_triggered_and_deleted_as_a_whole() {
     cli(&cluster, &format!("apply -f {} --dry-run", file.display())).await.ok().unwrap();
     cli(&cluster, &format!("apply -f {}", file.display())).await.ok().unwrap();
 
-    cli(&cluster, "schedule trigger c --param region=us --downstream").await.ok().unwrap();
-    until(&cluster, "run list a", "SUCCEEDED").await;
+    let rehearsal = cli(&cluster, "schedule trigger c --param region=us --downstream --wait-all").await;
+    assert!(rehearsal.stderr.contains("a is left out: it has no parameter `region`"), "{rehearsal:?}");
+    rehearsal.ok().unwrap();
+    let range = "--from 2020-06-01T00:00:00Z --to 2021-06-01T00:00:00Z";
+    cli(&cluster, &format!("backfill create c {range} --reason history --downstream --wait-all"))
+        .await
+        .ok()
+        .unwrap();
+    assert_eq!(std::fs::read_to_string(&witness).unwrap(), "c us\nb us\nc eu\nb eu\na\n");
     let chain = [Schedule::following("y").named("x"), Schedule::following("a").named("y")];
     let client = cluster.client().unwrap();
     let stored = client.ensure_all(chain.map(|it| it.handler("h", &()))).await.unwrap();
     let timings: Vec<_> = stored.into_iter().map(|it| it.unwrap().timing()).collect();
     assert_eq!(timings, ["after y", "after a"]);
-    let range = "--from 2020-06-01T00:00:00Z --to 2021-06-01T00:00:00Z";
-    cli(&cluster, &format!("backfill create c {range} --reason history --downstream")).await.ok().unwrap();
-    until(&cluster, "run list a --state succeeded", "2021").await;
-    assert_eq!(std::fs::read_to_string(&witness).unwrap(), "c us\nb us\na\nc eu\nb eu\na\n");
+}
+
+/// Checks MANUAL-1.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_chain_without_instants_goes_on_after_a_repeat() {
+    let cluster = Cluster::start(3, "").await.unwrap();
+    cluster.wait_for_level().await.unwrap();
+    let mut executors = Vec::new();
+    for (link, flags) in [
+        ("head", "--by-hand"),
+        ("extract", "--after head"),
+        ("load", "--after extract"),
+        ("undo", "--after load:failed"),
+    ] {
+        cli(&cluster, &format!("schedule create {link} {flags} --handler {link}")).await.ok().unwrap();
+        executors.push(serve(&cluster, link));
+    }
+    until(&cluster, "schedule get load -o yaml", "by_hand: true").await;
+    let trigger = "schedule trigger head --downstream --wait-all";
+    let failed = cli(&cluster, trigger).await;
+    assert!(failed.code == Some(8) && failed.stderr.contains("it is FAILED"), "{failed:?}");
+
+    let run = cli(&cluster, "run list extract -o name").await.ok().unwrap();
+    let repeat = cli(&cluster, &format!("run repeat {} --reason fixed --wait", run.trim())).await;
+    assert!(repeat.stderr.contains("does not wait for the 2 run(s) downstream"), "{repeat:?}");
+    until(&cluster, "run list load", "SUCCEEDED").await;
+    cli(&cluster, trigger).await.ok().unwrap();
+    let witness = std::fs::read_to_string(cluster.folder().join("witness")).unwrap();
+    assert_eq!(witness, "head extract:failed extract load head extract load ");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

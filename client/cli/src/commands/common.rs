@@ -172,7 +172,7 @@ pub(crate) fn agree(verb: &str, names: &[String]) -> Result<(), Failure> {
 /// Asks for confirmation at the terminal. Any answer but yes is a failure.
 pub(crate) fn confirm(question: &str) -> Result<(), Failure> {
     let mut stderr = io::stderr().lock();
-    write!(stderr, "{} [y/N] ", crate::text::printable(question))?;
+    write!(stderr, "{} [y/N] ", text::printable(question))?;
     stderr.flush()?;
     let mut answer = String::new();
     io::stdin().read_line(&mut answer)?;
@@ -197,4 +197,10 @@ impl Failures {
     pub(crate) fn end(self) -> Result<(), Failure> {
         self.0.map_or(Ok(()), Err)
     }
+}
+
+/// Names the runs or backfills that a command has made downstream, and the schedules that it has left out.
+pub(crate) fn tell_downstream(made: &[String], left_out: &[String]) {
+    made.iter().for_each(|name| prose(&format!("downstream: {}", names::shown(name))));
+    left_out.iter().for_each(|sentence| prose(&crate::text::printable(sentence)));
 }

@@ -48,6 +48,9 @@ pub(crate) struct CreateArgs {
     /// Wait for the backfill to end, and print its progress. Exits with 8 when it does not succeed.
     #[arg(long)]
     wait: bool,
+    /// Wait for all backfills of --downstream, and list them. Exits with 8 once one is cancelled or ends with failed runs.
+    #[arg(long, requires = "downstream", conflicts_with_all = ["wait", "dry_run"])]
+    wait_all: bool,
     #[command(flatten)]
     waiting: WaitArgs,
     #[command(flatten)]
@@ -111,6 +114,7 @@ async fn create(
             "left out: the time from {start} to {end} is only part of a window; --partial runs it"
         ));
     }
+    common::tell_downstream(&view.downstream, &view.schedules_left_out);
     if args.dry_run {
         if !lacks_instants(schedule) {
             let timing = Timings::read(client, &namespace_of(&parent)).await?.compile(schedule)?;
@@ -121,7 +125,16 @@ async fn create(
         prose("dry run: nothing was created");
         return Ok(());
     }
+    if args.wait_all {
+        return watch::until_all_end(context, client, view, &args.waiting).await;
+    }
     if args.wait {
+        if view.chain_count > 1 {
+            let count = view.chain_count - 1;
+            prose(&format!(
+                "--wait does not wait for the {count} backfill(s) downstream: they continue by themselves"
+            ));
+        }
         prose(&format!("waiting for {}", view.short_name()));
         return watch::until_it_ends(context, client, &view.name, &args.waiting).await;
     }

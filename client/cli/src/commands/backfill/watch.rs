@@ -75,6 +75,68 @@ pub(super) async fn until_it_ends(
     }
 }
 
+/// Waits for a new backfill and those downstream of it, and lists them. It stops once one has ended badly, because the
+/// others may then wait for a repair.
+pub(super) async fn until_all_end(
+    context: &Context,
+    client: &Client,
+    first: BackfillView,
+    args: &WaitArgs,
+) -> Result<(), Failure> {
+    let unsuccessful = |why: String| Err(Failure::new(Exit::ConditionFalse, why));
+    if first.chain_count != 1 + first.downstream.len() as u64 {
+        return unsuccessful(format!(
+            "{} and the backfills downstream are running, but the node does not name them: it is too old, or they are too many",
+            first.short_name()
+        ));
+    }
+    let get = async |name: String| {
+        client.get_backfill(pb::GetBackfillRequest { name }).await.map(BackfillView::from)
+    };
+    // Downstream, the guard skips the periods that need no run.
+    let shortcoming = |view: &BackfillView| {
+        let counts = view.name == first.name
+            || view.unsuccessful_count > 0
+            || view.state() == pb::backfill::State::Cancelled;
+        if view.has_ended() && counts {
+            Some(format!("{} {}", view.short_name(), view.shortcoming()?))
+        } else {
+            None
+        }
+    };
+    let begun_at = Instant::now();
+    let limit = args.wait_timeout.unwrap_or(Duration::MAX);
+    let mut progress = Progress::default();
+    let mut all = vec![first.clone()];
+    for name in &first.downstream {
+        all.push(get(name.clone()).await?);
+    }
+    let why = loop {
+        if let Some(why) = all.iter().find_map(shortcoming) {
+            break Some(why);
+        }
+        let Some(open) = all.iter().rfind(|view| !view.has_ended()) else { break None };
+        if begun_at.elapsed() >= limit {
+            break Some(format!(
+                "{} has not ended within {}: it is still running",
+                open.short_name(),
+                format_duration(limit)
+            ));
+        }
+        if let Some(line) = progress.line(open, begun_at.elapsed()) {
+            prose(&format!("{}: {line}", open.short_name()));
+        }
+        sleep(LOOK_EVERY).await;
+        for view in all.iter_mut().filter(|view| !view.has_ended()) {
+            *view = get(view.name.clone()).await?;
+        }
+    };
+    let mut listing = context.printer.listing::<BackfillView>("backfills", text::now_millis());
+    listing.page(&all)?;
+    listing.end()?;
+    why.map_or(Ok(()), unsuccessful)
+}
+
 /// The progress that was printed so far.
 #[derive(Default)]
 struct Progress {

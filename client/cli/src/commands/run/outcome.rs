@@ -5,7 +5,8 @@ use std::time::Duration;
 use belfry_sdk::{Client, pb};
 use belfry_timing::parse_duration;
 use clap::Args;
-use tokio::time::{sleep, timeout};
+use pb::run::{Reason, State};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::show;
 use crate::commands::Context;
@@ -22,10 +23,10 @@ const LOOKS_BEFORE_A_HINT: u32 = 6;
 #[derive(Debug, Args)]
 pub(crate) struct WaitArgs {
     /// Wait for the run to end, and show its output. Exits with 8 when it does not succeed.
-    #[arg(long, conflicts_with = "dry_run")]
+    #[arg(long, group = "waits", conflicts_with = "dry_run")]
     pub(crate) wait: bool,
     /// Wait no longer than this.
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "wait")]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "waits")]
     wait_timeout: Option<Duration>,
 }
 
@@ -38,6 +39,12 @@ impl WaitArgs {
         run: &RunView,
     ) -> Result<(), Failure> {
         prose(&format!("waiting for {}", run.short_name()));
+        if !run.downstream.is_empty() {
+            let count = run.downstream.len();
+            prose(&format!(
+                "--wait does not wait for the {count} run(s) downstream: they continue by themselves"
+            ));
+        }
         let ended = async { ended(client, &run.name).await.map_err(|failure| goes_on(failure, run)) };
         let run = match self.wait_timeout {
             Some(limit) => match timeout(limit, ended).await {
@@ -54,6 +61,33 @@ impl WaitArgs {
             Exit::ConditionFalse,
             format!("{} did not succeed: it is {}", run.short_name(), run.state_name()),
         ))
+    }
+
+    /// Waits for all runs of a triggered chain, and lists them. A needed one without success is a failure.
+    pub(crate) async fn see_chain_out(
+        &self,
+        context: &Context,
+        client: &Client,
+        first: &RunView,
+    ) -> Result<(), Failure> {
+        prose(&format!(
+            "waiting for {} and {} run(s) downstream",
+            first.short_name(),
+            first.downstream.len()
+        ));
+        let limit = self.wait_timeout.unwrap_or(Duration::MAX);
+        let runs = chain_ended(client, first, limit).await.map_err(|failure| goes_on(failure, first))?;
+        let mut listing = context.printer.listing::<RunView>("runs", crate::text::now_millis());
+        listing.page(&runs)?;
+        listing.end()?;
+        let Some(run) = worst_of_chain(&runs) else { return Ok(()) };
+        let name = run.short_name();
+        let why = if run.has_ended() {
+            format!("{name} did not succeed: it is {}, see `belfry why {name}`", run.state_name())
+        } else {
+            still_open(run, limit)
+        };
+        Err(Failure::new(Exit::ConditionFalse, why))
     }
 
     /// Lists the runs of all items that a trigger has made, with `--wait` after their ends. One without success is a failure.
@@ -134,6 +168,49 @@ async fn ended(client: &Client, name: &str) -> Result<RunView, Failure> {
     }
 }
 
+/// The runs of a chain once all have ended, the time is up, or one is UNKNOWN, which holds those behind it.
+async fn chain_ended(client: &Client, first: &RunView, limit: Duration) -> Result<Vec<RunView>, Failure> {
+    let begun_at = Instant::now();
+    let mut runs = Vec::new();
+    for name in [&first.name].into_iter().chain(&first.downstream) {
+        runs.push(standing_for(client, name.clone()).await?);
+    }
+    while !runs.iter().all(RunView::has_ended)
+        && !runs.iter().any(|run| run.state() == State::Unknown)
+        && begun_at.elapsed() < limit
+    {
+        sleep(LOOK_EVERY).await;
+        for run in runs.iter_mut().filter(|run| !run.has_ended()) {
+            *run = standing_for(client, run.name.clone()).await?;
+        }
+    }
+    Ok(runs)
+}
+
+/// The run of a name, or the one that it was merged into.
+async fn standing_for(client: &Client, mut name: String) -> Result<RunView, Failure> {
+    loop {
+        let run = client.get_run(pb::GetRunRequest { name }).await?;
+        if run.merged_into.is_empty() {
+            return Ok(run.into());
+        }
+        name = run.merged_into;
+    }
+}
+
+/// The run that best explains why a chain has not succeeded. A run for a failure that did not happen is not needed, and
+/// neither are those that were skipped behind it.
+fn worst_of_chain(runs: &[RunView]) -> Option<&RunView> {
+    let has_needless = runs.iter().any(|run| run.reason() == Reason::NotNeeded);
+    let is_fine = |run: &RunView| {
+        run.has_succeeded()
+            || (has_needless && matches!(run.reason(), Reason::NotNeeded | Reason::AfterExcused))
+    };
+    runs.iter()
+        .filter(|run| !is_fine(run))
+        .min_by_key(|run| (!run.has_ended(), run.reason() == Reason::AfterExcused))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -141,7 +218,7 @@ mod tests {
 
     #[test]
     fn a_run_between_two_attempts_is_told_from_one_that_has_not_begun() {
-        let due = pb::Run { state: pb::run::State::Due.into(), ..Default::default() };
+        let due = pb::Run { state: State::Due.into(), ..Default::default() };
         assert!(waits(&due.clone().into()).starts_with("it has not begun yet"));
         let again = pb::Run { attempt: 1, next_attempt_time: Some(text::timestamp(0)), ..due };
         let told = "attempt 1 did not succeed: it will be retried at 1970-01-01T00:00:00Z";

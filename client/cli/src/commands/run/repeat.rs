@@ -83,6 +83,7 @@ impl RepeatArgs {
         {
             warning(&format!("the work of {} may be done twice: {doubt}", names::shown(&again.name())));
         }
+        common::tell_downstream(&run.downstream, &[]);
         Ok(run.into())
     }
 

@@ -91,6 +91,7 @@ fn normal(written: &pb::Timing, seed: HashSeed) -> Result<pb::Timing, Failure> {
 /// The timing in words, one sentence each. Calendars are named but not read.
 pub(super) fn in_words(declared: &pb::Timing) -> Vec<String> {
     let mut sentences = match belfry_schedule::compile(declared, &[]) {
+        Ok(_) if belfry_schedule::is_by_hand(declared) => vec!["Only when it is triggered.".to_owned()],
         Ok(timing) => sentences(&timing.describe()),
         // This is a fixed delay, or a rule of a newer cluster.
         Err(_) => vec![format!("{}.", timing::short(declared))],

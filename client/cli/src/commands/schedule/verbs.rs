@@ -9,7 +9,7 @@ use super::deletion::{Order, statuses};
 use super::matched::{Asks, MatchArgs, Matched};
 use super::show_changed;
 use crate::commands::Context;
-use crate::commands::common::{ActorArgs, CheckArgs, Failures, RequestArgs};
+use crate::commands::common::{self, ActorArgs, CheckArgs, Failures, RequestArgs};
 use crate::commands::run::{self, WaitArgs};
 use crate::exit::{Exit, Failure};
 use crate::names;
@@ -98,9 +98,12 @@ pub(crate) struct TriggerArgs {
     /// If a run of the schedule is already running: wait for it, run alongside it, or refuse.
     #[arg(long, value_enum, default_value_t)]
     overlap: OverlapArg,
-    /// Also run its followers, each after its upstream runs from this trigger. --wait waits only for the first run.
+    /// Also run the schedules that have its instants, each after its upstream runs. --wait waits only for the first run.
     #[arg(long)]
     downstream: bool,
+    /// Wait for all runs of --downstream, and list them. Exits with 8 when one that is needed does not succeed.
+    #[arg(long, group = "waits", requires = "downstream", conflicts_with = "dry_run")]
+    wait_all: bool,
     #[command(flatten)]
     actor: ActorArgs,
     #[command(flatten)]
@@ -365,7 +368,7 @@ pub(crate) async fn trigger(context: &Context, args: &TriggerArgs) -> Result<(),
     if !run.passed.is_empty() {
         prose(&format!("a trigger does not wait for {}", run.passed.join(", ")));
     }
-    run.downstream.iter().for_each(|name| prose(&format!("downstream: {}", names::shown(name))));
+    common::tell_downstream(&run.downstream, &run.schedules_left_out);
     if args.check.dry_run {
         run::show(context, &run)?;
         args.check.remark("triggered");
@@ -373,6 +376,9 @@ pub(crate) async fn trigger(context: &Context, args: &TriggerArgs) -> Result<(),
     }
     if !run.item.is_empty() && !run.name.starts_with(&format!("{}/", request.name)) {
         return args.wait.see_items_out(context, &client, &request.name, &run).await;
+    }
+    if args.wait_all {
+        return args.wait.see_chain_out(context, &client, &run).await;
     }
     if args.wait.wait {
         return args.wait.see_out(context, &client, &run).await;

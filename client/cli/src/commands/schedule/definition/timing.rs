@@ -38,10 +38,13 @@ pub(crate) struct TimingArgs {
     /// Delay after the end of the last run. Cannot be combined with other rules.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     delay: Option<Duration>,
+    /// No instants: the schedule runs only when it is triggered. Others can run after it.
+    #[arg(long, conflicts_with_all = ["cron", "quartz", "every", "at", "at_local", "calendar_rule", "delay"])]
+    by_hand: bool,
     /// Time zone, such as Europe/Berlin. Default: UTC.
     #[arg(long, value_name = "ZONE")]
     tz: Option<String>,
-    /// Accept an expression that never fires, for a schedule that runs only by hand.
+    /// Accept an expression that never fires.
     #[arg(long)]
     allow_never: bool,
     /// Leave out the instants of this cron expression, or `none`; repeatable.
@@ -158,6 +161,7 @@ impl TimingArgs {
         let mut rules: Vec<Rule> =
             self.cron.iter().map(|expression| cron(expression, self.allow_never)).collect();
         rules.extend(self.quartz.iter().map(|expression| quartz(expression, self.allow_never)));
+        rules.extend(self.by_hand.then(belfry_schedule::by_hand));
         if self.allow_never && rules.is_empty() {
             rules = self.allowed(current)?;
         }
