@@ -259,7 +259,6 @@ impl State {
     pub(super) fn is_guarded_retry(&self, run: &Run) -> bool {
         run.attempt.0 > 0
             && matches!(run.state, RunState::Due { .. })
-            && run.is_guarded()
             && self.slots[&run.schedule].schedule.definition.chain.is_some()
             && self.has(Feature::GuardedAttempts)
     }

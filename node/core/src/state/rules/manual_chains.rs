@@ -33,12 +33,16 @@ pub enum LeftOut<'a> {
 }
 
 impl Step<'_> {
-    /// Makes the runs again that were skipped behind the run that a new repeat repeats.
+    /// Makes the runs again that were skipped behind the run that a new repeat repeats. Unless it is forced, the repeat
+    /// itself waits for the runs upstream.
     ///
     /// `extract` is triggered at 09:00 and fails, so `load` and `publish` are skipped. Its repeat at 09:30 gives both a
     /// new row of 09:00. A schedule whose run has begun, or was cancelled, gets none (MANUAL-1).
     pub(super) fn continue_chain(&mut self, repeat: RunId) {
         let repeat = self.state.runs[&repeat].clone();
+        if self.state.continues_chain(&repeat) && !repeat.is_forced() {
+            self.await_upstream(repeat.id);
+        }
         let mut made = Vec::new();
         for skipped in self.state.skipped_behind(&repeat) {
             match self.state.successor_of(&self.state.runs[&skipped], &repeat) {
@@ -95,12 +99,18 @@ impl Step<'_> {
             return;
         }
         let is_released = waits.get(&extra).is_some_and(Vec::is_empty);
+        // One repair may repeat the trigger and run the failed period, too.
+        let is_being_repaired = |wait: &Wait| {
+            let Obstacle::Open(holder) = wait.obstacle else { return false };
+            state.run(holder).is_some_and(|holder| holder.is_remedy() && state.waits_of(holder).is_empty())
+        };
         let stands_for_it = |id: RunId, own: &[Wait]| {
             let other = &state.runs[&id];
             if other.series() != Series::Timing || other.attempt.0 > 0 {
                 false
             } else if is_released {
-                !own.iter().any(|wait| state.takes_part(wait.schedule, run.nominal_at))
+                !own.iter()
+                    .any(|wait| state.takes_part(wait.schedule, run.nominal_at) && !is_being_repaired(wait))
             } else {
                 // One branch of the chain has just released it, and it will not wait for the others.
                 own.is_empty() && slot.schedule.released_since(id).is_none()
@@ -168,9 +178,14 @@ impl State {
             None => 4,
             Some(Ending::Succeeded) => 3,
             Some(Ending::Unknown(_)) => 2,
-            Some(_) => u8::from(has_failed(run)),
+            Some(_) => u8::from(self.has_failed(run)),
         };
         runs.max_by_key(|run| (rank(run), run.id))
+    }
+
+    fn has_failed(&self, run: &Run) -> bool {
+        matches!(run.state.ending(), Some(Ending::Failed(_) | Ending::TimedOut))
+            || self.has_failed_by_cancel(run)
     }
 
     fn takes_part(&self, schedule: ScheduleId, at: UnixMillis) -> bool {
@@ -211,7 +226,7 @@ impl State {
             (Some(Ending::Unknown(_)), _) => Ok(Some(Obstacle::Unknown)),
             (Some(Ending::Succeeded), When::Succeeded | When::Ended) => Ok(None),
             (Some(Ending::Succeeded), When::Failed) => Err(Reason::NotNeeded),
-            (Some(_), When::Failed | When::Ended) if has_failed(awaited) || was_released => Ok(None),
+            (Some(_), When::Failed | When::Ended) if self.has_failed(awaited) || was_released => Ok(None),
             (Some(_), When::Failed) => Err(Reason::NotNeeded),
             (Some(_), When::Succeeded | When::Ended) => Err(Reason::AfterExcused),
         }
@@ -269,7 +284,8 @@ impl State {
         Ok(Run {
             actor: repeat.actor.clone(),
             params: if skipped.has_own_values() { values.as_own(declared) } else { values },
-            repeats: repeated.map(|it| Box::new(Repeated { series: skipped.series(), ..it })),
+            repeats: repeated
+                .map(|it| Box::new(Repeated { series: skipped.series(), is_guarded: true, ..it })),
             ..Run::due(RunId::default(), schedule, skipped.nominal_at, Trigger::Repeat, repeat.created_at)
         })
     }
@@ -290,15 +306,6 @@ impl State {
             && head.definition.timing.allows_never
             && head.next_fire_at.is_none()
             && !head.is_exhausted()
-    }
-}
-
-/// Reports whether a run has begun and ended without success.
-fn has_failed(run: &Run) -> bool {
-    match run.state.ending() {
-        Some(Ending::Failed(_) | Ending::TimedOut) => true,
-        Some(Ending::Cancelled(_)) => run.attempt.0 > 0,
-        _other => false,
     }
 }
 
