@@ -134,6 +134,17 @@ impl Chores {
         self.firing.get(&head).map(|(at, _)| *at)
     }
 
+    /// A copy that has only the chores of some schedules.
+    pub(crate) fn of_schedules(&self, schedules: &BTreeSet<ScheduleId>) -> Self {
+        let mut copy = Self { batch: self.batch, ..Self::default() };
+        for (namespace, queue) in &self.queues {
+            for chore in queue.iter().filter(|chore| schedules.contains(&chore.schedule)) {
+                copy.push(namespace, *chore);
+            }
+        }
+        copy
+    }
+
     /// The queues with their namespaces.
     pub fn queues(&self) -> impl ExactSizeIterator<Item = (&ArcStr, &VecDeque<Chore>)> {
         self.queues.iter()

@@ -28,6 +28,7 @@ pub mod change;
 pub mod channel;
 pub mod chores;
 pub mod command;
+pub mod consequences;
 pub mod coverage;
 pub mod definition;
 pub mod digest;

@@ -6,7 +6,7 @@
 
 #![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "this is a test")]
 
-use crate::script::play;
+use crate::script::{World, play};
 
 /// The scripts.
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden");
@@ -83,6 +83,19 @@ fn golden_scripts() {
     }
     assert!(scripts > 0, "no golden scripts found");
     assert!(failed.is_empty(), "{} scripts differ:\n{}", failed.len(), failed.join("\n"));
+}
+
+/// Checks FORECAST-1 for every rule that has a script.
+#[test]
+fn the_excerpt_has_all_that_the_commands_of_the_scripts_read() {
+    for entry in std::fs::read_dir(FOLDER).unwrap() {
+        let script = std::fs::read_to_string(entry.unwrap().path()).unwrap();
+        let mut world = World::default();
+        world.checks_forecasts = true;
+        for command in script.lines().filter_map(|line| line.strip_prefix("> ")) {
+            world.step(command);
+        }
+    }
 }
 
 /// Batches change the time at which the work of a chain is done, and not its result.

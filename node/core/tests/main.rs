@@ -4,6 +4,7 @@ mod accounts;
 mod changes;
 mod chores;
 mod cluster;
+mod consequences;
 mod coverage;
 mod golden;
 mod items;

@@ -30,6 +30,8 @@ use belfry_core::{
 };
 use proptest::prelude::*;
 
+use crate::consequences::{self, Every};
+
 /// The unit of instants. Every schedule fires every second, so that a test can count the expected rows.
 const SECOND: i64 = 1000;
 
@@ -551,6 +553,33 @@ fn work(state: &State) -> Action {
 }
 
 proptest! {
+    /// Checks FORECAST-1.
+    #[test]
+    fn a_forecast_from_an_excerpt_equals_that_from_the_whole_state(
+        level in level(),
+        creations in prop::option::weighted(0.7, linked()),
+        steps in prop::collection::vec((action(), passed(), 0..8u8), 40..120),
+    ) {
+        let mut state = state_at(level);
+        let mut now = UnixMillis(0);
+        let creations = creations.into_iter().flatten().map(|action| (action, 0, 0));
+        for (index, (action, passed, kind)) in (1..).zip(creations.chain(steps)) {
+            now = UnixMillis((now.0 + passed).max(0));
+            let mut action = proposed(&state, action, now);
+            if index % 2 == 0 && matches!(action, Action::TriggerSchedule { .. } | Action::CreateBackfill { .. }) {
+                action = Action::Downstream(Box::new(action));
+            }
+            consequences::check(&state, now, &action, &Every { millis: SECOND });
+            let action = match kind {
+                0..3 => action,
+                3..6 => fire_due(&state, now),
+                _ => work(&state),
+            };
+            let note = Some(Note::default());
+            state.apply(LogPosition { term: 1, index }, Command { now, request: None, note, action });
+        }
+    }
+
     /// CHORE-1, AFTER-2, APPLY-1: any command and any restart may come between two batches.
     #[test]
     fn chores_come_to_an_end_whatever_happens_between_their_batches(

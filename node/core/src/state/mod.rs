@@ -16,6 +16,7 @@
 
 mod damage;
 mod demand;
+mod excerpt;
 mod indexes;
 mod invariants;
 mod rules;
@@ -48,6 +49,7 @@ use usage::Usage;
 
 pub use damage::RestoreError;
 pub use demand::Demand;
+pub use excerpt::Excerpt;
 pub use invariants::Violation;
 pub use rules::{
     COUNTER_GAP, ItemChanges, LeftOut, MANUAL_WAITING_MAX, Merges, Repeats, Restoration, Restore,

@@ -18,8 +18,12 @@ use belfry_core::command::{Action, Command, Outcome, RequestKey};
 use belfry_core::state::{BlockId, Record, Restoration};
 use belfry_core::{BackfillId, LogPosition, RunId, ScheduleId, State};
 
+use crate::consequences::{self, Every};
 use render::{render, render_object};
 use words::{Words, at};
+
+/// The timing of most scripts.
+const TIMETABLE: Every = Every { millis: 10_000 };
 
 /// Plays the commands of a script and writes the script anew.
 pub(crate) fn play(script: &str) -> String {
@@ -40,6 +44,8 @@ pub(crate) fn play(script: &str) -> String {
 #[derive(Default)]
 pub(crate) struct World {
     pub(crate) state: State,
+    /// Checks FORECAST-1 before each command.
+    pub(crate) checks_forecasts: bool,
     /// The blocks on disk, as checkpoints of changed blocks after every command leave them.
     stored: BTreeMap<BlockId, Vec<Record>>,
     index: u64,
@@ -92,6 +98,7 @@ impl World {
                 self.checkpoint(line);
                 return "restored\n".into();
             }
+            "forecast" => return self.forecast(&words.from(1)),
             "ends" => return self.ends(words.words[1]),
             "backfills" => {
                 let backfills = self.state.backfills_of(self.schedules[words.words[1]]);
@@ -111,10 +118,10 @@ impl World {
             _ => {}
         }
         let now = at(words.words[0]);
-        let action = match self.action(&words) {
-            action if words.options.contains_key("downstream") => Action::Downstream(Box::new(action)),
-            action => action,
-        };
+        let action = self.whole_action(&words);
+        if self.checks_forecasts {
+            consequences::check(&self.state, now, &action, &TIMETABLE);
+        }
         let request = words.options.get("request").map(|id| RequestKey {
             id: (*id).into(),
             fingerprint: words.options.get("fingerprint").map_or(1, |value| value.parse().unwrap()),
@@ -132,6 +139,19 @@ impl World {
         let items = self.state.groups().flat_map(|group| self.state.items_under(group));
         self.schedules.extend(items.map(|item| (item.key.name.to_string(), item.id)));
         render(&applied)
+    }
+
+    fn whole_action(&self, words: &Words<'_>) -> Action {
+        let action = self.action(words);
+        if words.options.contains_key("downstream") { Action::Downstream(Box::new(action)) } else { action }
+    }
+
+    /// The consequences of a command, which is not applied.
+    fn forecast(&self, words: &Words<'_>) -> String {
+        let now = at(words.words[0]);
+        let action = self.whole_action(words);
+        consequences::check(&self.state, now, &action, &TIMETABLE);
+        consequences::render(&self.state, now, action, &TIMETABLE)
     }
 
     fn checkpoint(&mut self, line: &str) {

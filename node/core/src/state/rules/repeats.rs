@@ -8,6 +8,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::change::Former;
 use crate::command::{Outcome, Rejection};
 use crate::coverage::{Kind, Window};
 use crate::definition::Definition;
@@ -173,13 +174,23 @@ impl State {
         if let Some(retired) = schedule.rare().retired.get(&generation) {
             return Some(retired.clone());
         }
-        let changes = self.changes_before(u64::MAX).map(|(_, change)| change);
-        let since = changes.take_while(|change| change.at.plus(ORDERED_WITHIN) >= made_at);
-        let mut replaced = since.filter_map(|change| change.former.as_ref());
-        // An item has the generations of its group, whose changes are kept.
-        let id = self.find(&schedule.key.declared()).ok()?;
-        let former = replaced.find(|former| former.schedule == id && former.generation == generation)?;
+        let (_, former) = self.replacement_of(id, generation, made_at)?;
         Some(former.definition.of_items().unwrap_or(&former.definition).clone())
+    }
+
+    /// The sequence of the change since `made_at` that replaced a generation, and the definition that it replaced.
+    pub(in crate::state) fn replacement_of(
+        &self,
+        id: ScheduleId,
+        generation: Generation,
+        made_at: UnixMillis,
+    ) -> Option<(u64, &Former)> {
+        let since =
+            self.changes_before(u64::MAX).take_while(|(_, change)| change.at.plus(ORDERED_WITHIN) >= made_at);
+        let mut replaced = since.filter_map(|(sequence, change)| Some((sequence, change.former.as_ref()?)));
+        // An item has the generations of its group, whose changes are kept.
+        let id = self.find(&self.schedule(id)?.key.declared()).ok()?;
+        replaced.find(|(_, former)| former.schedule == id && former.generation == generation)
     }
 
     /// The newest run that repeats a run.

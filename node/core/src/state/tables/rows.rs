@@ -87,6 +87,15 @@ impl RowIndex {
         schedule: ScheduleId,
         within: impl RangeBounds<Identity>,
     ) -> impl DoubleEndedIterator<Item = RunId> {
+        self.entries(schedule, within).map(|(_, id)| id)
+    }
+
+    /// The rows of [`RowIndex::range`] with their identities.
+    pub(crate) fn entries(
+        &self,
+        schedule: ScheduleId,
+        within: impl RangeBounds<Identity>,
+    ) -> impl DoubleEndedIterator<Item = (Identity, RunId)> {
         let (few, many) = match self.0.get(&schedule) {
             Some(Rows::Few(rows)) => (&rows[..], None),
             Some(Rows::Many(rows)) => (&[][..], Some(rows)),
@@ -106,11 +115,11 @@ impl RowIndex {
             Bound::Excluded(bound) => before(bound, false),
             Bound::Unbounded => few.len(),
         };
-        let few = few.get(first..end).unwrap_or_default().iter().map(|(_, id)| *id);
+        let few = few.get(first..end).unwrap_or_default().iter().copied();
         let many = many
             .into_iter()
             .flat_map(move |rows| rows.range((within.start_bound().cloned(), within.end_bound().cloned())));
-        few.chain(many.map(|(_, id)| *id))
+        few.chain(many.map(|(identity, id)| (*identity, *id)))
     }
 }
 
