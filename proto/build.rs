@@ -24,6 +24,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".belfry.v1.ScheduleStatus.words") // only on request
         .boxed(".belfry.v1.Schedule.each") // most have none
         .boxed(".belfry.v1.ScheduleStatus.items")
+        .boxed(".belfry.v1.ScheduleStatus.consequences")
+        .boxed(".belfry.v1.Run.consequences")
+        .boxed(".belfry.v1.DismissDebtResponse.consequences")
+        .boxed(".belfry.v1.Backfill.consequences")
+        .boxed(".belfry.v1.BatchSchedulesResponse.Result.consequences")
         .build_transport(false) // see `connect!` in src/lib.rs
         .codec_path("crate::Codec") // see src/codec.rs
         .compile_fds(compiler.file_descriptor_set())?;

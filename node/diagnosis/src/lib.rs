@@ -12,6 +12,7 @@
 
 mod account;
 mod causes;
+pub mod consequences;
 pub mod dropped;
 pub mod fit;
 pub mod items;

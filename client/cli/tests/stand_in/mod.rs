@@ -220,7 +220,7 @@ fn item(answer: Answer<Item>) -> ItemResult {
         let (code, message) = (status.code().into(), status.message().to_owned());
         Item::Error(tonic_types::pb::Status { code, message, details: details.details })
     });
-    ItemResult { result: Some(result) }
+    ItemResult { result: Some(result), consequences: None }
 }
 
 #[tonic::async_trait]

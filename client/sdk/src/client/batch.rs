@@ -122,6 +122,24 @@ impl Client {
         Box::pin(self.get_in_batches(names))
     }
 
+    /// Returns the consequences of at most 1000 deletions, and deletes nothing. Deletions that would be refused are left out,
+    /// and a node below feature level 8 gives none.
+    pub fn explain_deletions(
+        &self,
+        mut requests: Vec<pb::DeleteScheduleRequest>,
+    ) -> Call<'_, Vec<pb::Consequences>> {
+        for request in &mut requests {
+            request.validate_only = true;
+            request.explain = true;
+        }
+        Box::pin(async move {
+            let method = Method { service: SERVICE, name: "batch_delete_schedules" };
+            let request = pb::BatchDeleteSchedulesRequest { requests };
+            let response = self.unary_checked(method, &request, None, Repeat::Always, settled).await?;
+            Ok(response.results.into_iter().filter_map(|result| Some(*result.consequences?)).collect())
+        })
+    }
+
     async fn get_in_batches(&self, names: Vec<String>) -> Result<Vec<ItemResult<pb::Schedule>>, ClientError> {
         let mut results = Vec::with_capacity(names.len());
         // A node answers for as many items as fit into a message, at least one.

@@ -254,14 +254,14 @@ fn item_result(is_taken: bool) -> pb::batch_schedules_response::Result {
     } else {
         return item_refused(tonic::Code::AlreadyExists, "SCHEDULE_EXISTS");
     };
-    pb::batch_schedules_response::Result { result: Some(result) }
+    pb::batch_schedules_response::Result { result: Some(result), consequences: None }
 }
 
 fn item_refused(code: tonic::Code, reason: &str) -> pb::batch_schedules_response::Result {
     use pb::batch_schedules_response::result::Result as Item;
     let refused = status(code, reason, &[]);
     let error = prost::Message::decode(refused.details()).unwrap();
-    pb::batch_schedules_response::Result { result: Some(Item::Error(error)) }
+    pb::batch_schedules_response::Result { result: Some(Item::Error(error)), consequences: None }
 }
 
 #[tonic::async_trait]

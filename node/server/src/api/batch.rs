@@ -101,7 +101,7 @@ impl Api {
         let parts = parts.map(|part| self.create_together(part));
         let done: Vec<_> = parts.buffered(UNDER_WAY_MAX / PROPOSED_TOGETHER_MAX).collect().await;
         let done = done.into_iter().flatten();
-        Ok(answer(names.len(), done.map(|done| done.map(|schedule| Item::Schedule(*schedule)))))
+        Ok(answer(names.len(), done.map(|done| item(done.map(|schedule| Item::Schedule(*schedule))))))
     }
 
     /// Reads a creation. Its parsed form takes less memory than the request.
@@ -154,7 +154,7 @@ impl Api {
         self.barrier(&caller.is_known(), Freshness::Linearizable).await?;
         let read = |item| self.read_update(caller, item, NEXT_TIMES_IN_LIST);
         let done = self.in_parts(request.requests, read).await;
-        Ok(answer(names.len(), done.into_iter().map(|done| done.map(Item::Schedule))))
+        Ok(answer(names.len(), done.into_iter().map(|done| item(done.map(Item::Schedule)))))
     }
 
     pub(super) async fn batch_delete(
@@ -165,7 +165,11 @@ impl Api {
         check("requests", request.requests.iter().map(|item| item.name.as_str()))?;
         let count = request.requests.len();
         let done = self.in_parts(request.requests, |item| self.read_deletion(caller, item)).await;
-        Ok(answer(count, done.into_iter().map(|done| done.map(Item::Deleted))))
+        let deleted = |done| match done {
+            Ok(consequences) => ItemResult { result: Some(Item::Deleted(())), consequences },
+            Err(error) => item(Err(error)),
+        };
+        Ok(answer(count, done.into_iter().map(deleted)))
     }
 
     /// Carries out items, many of them together.
@@ -295,14 +299,13 @@ fn item(done: Result<Item, ApiError>) -> ItemResult {
         let status = error.status();
         Item::Error(rpc::Status::decode(status.details()).expect("errors have details, which say it all"))
     });
-    ItemResult { result: Some(result) }
+    ItemResult { result: Some(result), consequences: None }
 }
 
 /// Encodes the answers of `count` items (BATCH-3).
-fn answer(count: usize, done: impl Iterator<Item = Result<Item, ApiError>>) -> pb::BatchSchedulesResponse {
+fn answer(count: usize, done: impl Iterator<Item = ItemResult>) -> pb::BatchSchedulesResponse {
     let (mut results, mut bytes) = (Vec::with_capacity(count), 0);
-    results.extend(done.map(|done| {
-        let full = item(done);
+    results.extend(done.map(|full| {
         if bytes > PAGE_BYTES_MAX {
             return shorten(full);
         }
@@ -316,14 +319,14 @@ fn shorten(full: ItemResult) -> ItemResult {
     match full.result {
         Some(Item::Schedule(pb::Schedule { name, uid, etag, generation, .. })) => {
             let schedule = pb::Schedule { name, uid, etag, generation, ..Default::default() };
-            ItemResult { result: Some(Item::Schedule(schedule)) }
+            ItemResult { result: Some(Item::Schedule(schedule)), consequences: None }
         }
         // Keep the first detail, the reason. The violations of each field would take too much room.
         Some(Item::Error(mut error)) => {
             error.details.truncate(1);
-            ItemResult { result: Some(Item::Error(error)) }
+            ItemResult { result: Some(Item::Error(error)), consequences: None }
         }
-        Some(Item::Deleted(())) | None => full,
+        Some(Item::Deleted(())) | None => ItemResult { consequences: None, ..full },
     }
 }
 
@@ -356,7 +359,7 @@ mod tests {
         };
         let refused = || Err(ApiError::WrongOutcome);
         let done = vec![Ok(Item::Schedule(schedule(0))), Ok(Item::Schedule(schedule(1))), refused()];
-        let results = answer(done.len(), done.into_iter())
+        let results = answer(done.len(), done.into_iter().map(item))
             .results
             .into_iter()
             .map(|result| result.result.expect("each says what became of it"));

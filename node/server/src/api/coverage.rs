@@ -12,6 +12,7 @@ use belfry_schedule::Violations;
 use belfry_schedule::filter::Filter;
 use belfry_schedule::selector::Selector;
 
+use super::consequences::{Flags, Foreseen};
 use super::encode::{self, timestamp};
 use super::pages::{self, Place};
 use super::propose::request_key;
@@ -99,6 +100,7 @@ impl Api {
         mut request: pb::DismissDebtRequest,
     ) -> Result<pb::DismissDebtResponse, ApiError> {
         let mut found = Violations::default();
+        let flags = Flags::take(request.validate_only, &mut request.explain);
         let request_key = request_key(&mut request, caller, &mut found);
         self.check_words("", &request.reason, &request.actor, &mut found);
         let within = read_range(request.from_time, request.to_time, &mut found);
@@ -107,30 +109,30 @@ impl Api {
         let permit = caller.may(Right::Run, &key.namespace)?;
         self.barrier(&permit, Freshness::Linearizable).await?;
         self.needs(Feature::Coverage, "the dismissal of a debt")?;
-        let count = |id: ScheduleId, within: Window| -> u64 {
-            let read: Vec<_> = self.0.replica.read(|state| {
-                let all = state.schedule(id).into_iter().flat_map(|it| state.items_under(it).chain([it]));
-                all.map(|schedule| state.periods(schedule.id)).collect()
-            });
-            let spans = read.iter().flat_map(|read| read.ending_in(within));
-            spans.filter(|span| span.kind.is_debt()).map(|span| u64::from(span.count)).sum()
-        };
-        if request.validate_only {
-            let id = self.view(&key)?.schedule.id;
-            let dismissed_count = count(id, within);
-            let owed_count = count(id, Window::ALL).saturating_sub(dismissed_count);
-            return Ok(pb::DismissDebtResponse { dismissed_count, owed_count });
-        }
         let (actor, reason) = (caller.signed(&request.actor).into(), request.reason.into());
         let action = Action::DismissDebt { key, within, actor, reason };
-        let (id, dismissed_count) =
-            match self.propose(&permit, self.0.clock.now(), request_key, action).await? {
-                Outcome::Dismissed { schedule, count } => (schedule.id, count),
-                Outcome::Schedule(answered_before) => (answered_before.id, 0),
-                _other => return Err(ApiError::WrongOutcome),
-            };
-        Ok(pb::DismissDebtResponse { dismissed_count, owed_count: count(id, Window::ALL) })
+        let Foreseen { checked, consequences } =
+            self.look_ahead(&permit, flags, request_key.as_ref(), &action).await?;
+        let answer = if let Some(checked) = checked {
+            dismissed(&checked.state, &checked.outcome)?
+        } else {
+            let outcome = self.propose(&permit, self.0.clock.now(), request_key, action).await?;
+            self.0.replica.read(|state| dismissed(state, &outcome))?
+        };
+        Ok(pb::DismissDebtResponse { consequences, ..answer })
     }
+}
+
+/// The answer to a dismissal, by the state after it.
+fn dismissed(state: &State, outcome: &Outcome) -> Result<pb::DismissDebtResponse, ApiError> {
+    let (id, dismissed_count) = match outcome {
+        Outcome::Dismissed { schedule, count } => (schedule.id, *count),
+        Outcome::Schedule(answered_before) => (answered_before.id, 0),
+        _other => return Err(ApiError::WrongOutcome),
+    };
+    let all = state.schedule(id).into_iter().flat_map(|it| state.items_under(it).chain([it]));
+    let owed_count = all.filter_map(|it| state.periods(it.id).debts().all).map(|owed| owed.count).sum();
+    Ok(pb::DismissDebtResponse { dismissed_count, owed_count, consequences: None })
 }
 
 /// Reads the range [from_time, to_time). An end that is not given is open.

@@ -2,11 +2,13 @@
 
 use belfry_core::account::Right;
 use belfry_core::command::{Command, Outcome, RequestKey};
+use belfry_core::consequences::Excerpt;
 use belfry_core::{Action, Rejection, Revision, ScheduleKey, State};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 
 use super::batch::Single;
+use super::consequences::Told;
 use super::creation::read_assumed_schedules;
 use super::propose::{check_revision, is_not_caught_up, request_key, revision};
 use super::{Api, Freshness};
@@ -24,6 +26,7 @@ pub(super) struct Deletion {
     assumed_schedules: Vec<String>,
     allow_missing: bool,
     validate_only: bool,
+    explain: bool,
 }
 
 impl Deletion {
@@ -45,24 +48,42 @@ impl Deletion {
 }
 
 impl Single for Deletion {
-    type Answer = ();
+    type Answer = Told;
 
     fn command(&self, api: &Api) -> Option<(Permit, Command)> {
-        if self.validate_only {
+        if self.validate_only || self.explain {
             return None;
         }
         let (now, request) = (api.0.clock.now(), self.request.clone());
         Some((self.permit.clone(), Command { now, request, note: None, action: self.action() }))
     }
 
-    fn answer(&self, api: &Api, outcome: Result<Outcome, ApiError>) -> Option<Result<(), ApiError>> {
+    fn answer(&self, api: &Api, outcome: Result<Outcome, ApiError>) -> Option<Result<Told, ApiError>> {
         match outcome {
             Err(error) if is_not_caught_up(&error) => None,
-            outcome => Some(self.answer_to(api, outcome)),
+            outcome => Some(self.answer_to(api, outcome).map(|()| None)),
         }
     }
 
-    async fn carry_out(&self, api: &Api) -> Result<(), ApiError> {
+    async fn carry_out(&self, api: &Api) -> Result<Told, ApiError> {
+        let consequences = if self.explain { self.consequences(api).await? } else { None };
+        self.delete(api).await?;
+        Ok(consequences)
+    }
+}
+
+impl Deletion {
+    async fn consequences(&self, api: &Api) -> Result<Told, ApiError> {
+        api.barrier(&self.permit, Freshness::Linearizable).await?;
+        // The schedules that name it will be gone, or will name it no more.
+        let narrow = |excerpt: Excerpt| {
+            if self.assumed_schedules.is_empty() { excerpt } else { excerpt.only(&self.key) }
+        };
+        Ok(api.explain_edit(api.0.clock.now(), self.request.as_ref(), &self.action(), narrow).await)
+    }
+
+    /// Deletes the schedule, or checks that.
+    pub(super) async fn delete(&self, api: &Api) -> Result<(), ApiError> {
         if !self.validate_only {
             let outcome = api.propose_patiently(&self.permit, self.request.clone(), || self.action()).await;
             return self.answer_to(api, outcome);
@@ -93,6 +114,7 @@ impl Api {
         mut request: pb::DeleteScheduleRequest,
     ) -> Result<Deletion, ApiError> {
         let mut found = Violations::default();
+        let explain = std::mem::take(&mut request.explain);
         let request_key = request_key(&mut request, caller, &mut found);
         let expected = revision("etag", &request.etag, &mut found);
         let key = found.take("name", names::parse_schedule(&request.name, self.name_max()));
@@ -108,6 +130,7 @@ impl Api {
             assumed_schedules,
             allow_missing: request.allow_missing,
             validate_only: request.validate_only,
+            explain,
         })
     }
 }

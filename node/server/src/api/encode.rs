@@ -340,6 +340,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
             .map(|hold| pause(&hold.into()))
             .collect(),
         words: None,
+        consequences: None,
     }
 }
 
@@ -380,6 +381,7 @@ pub(super) fn run(view: RunView, output: Output) -> pb::Run {
         window_start_time: Some(timestamp(run.window_start_at)),
         merged_count: run.merged_count,
         merged_into,
+        consequences: None,
         attempt: run.attempt.0,
         executor: lease.map_or_else(String::new, |lease| lease.executor.to_string()),
         fencing_token: lease.map_or(0, |lease| lease.token.0),

@@ -19,6 +19,7 @@ mod audit;
 mod batch;
 mod body;
 mod cluster;
+mod consequences;
 mod coverage;
 mod creation;
 mod delegate;

@@ -9,6 +9,7 @@ use belfry_diagnosis::periods;
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 
+use super::consequences::Flags;
 use super::downstream::repeated_with;
 use super::encode::{self, Output, RunView};
 use super::propose::request_key;
@@ -25,6 +26,7 @@ impl Api {
         mut request: pb::RepeatRunRequest,
     ) -> Result<pb::Run, ApiError> {
         let mut found = Violations::default();
+        let flags = Flags::take(request.validate_only, &mut request.explain);
         let request_key = request_key(&mut request, caller, &mut found);
         let (name, reason, actor) = (&request.name, &request.reason, &request.actor);
         let decision = self.read_decision(name, reason, actor, &mut found);
@@ -45,8 +47,8 @@ impl Api {
         let unless_served =
             request.unless_served && self.0.replica.read(|state| state.has(Feature::Coverage));
         let action = Action::RepeatRun { run, actor: asked.actor, reason: asked.reason, unless_served };
-        let action = (!request.validate_only).then_some((request_key, action));
-        let repeat = self.run_again(&permit, view.into_schedule(), planned, action).await?;
+        let repeat =
+            self.run_again(&permit, view.into_schedule(), planned, flags, request_key, action).await?;
         if request.validate_only {
             return Ok(pb::Run { period, ..repeat });
         }
@@ -60,6 +62,7 @@ impl Api {
         mut request: pb::MakeUpRequest,
     ) -> Result<pb::Run, ApiError> {
         let mut found = Violations::default();
+        let flags = Flags::take(request.validate_only, &mut request.explain);
         let request_key = request_key(&mut request, caller, &mut found);
         self.check_words("", &request.reason, &request.actor, &mut found);
         let nominal_at = request.nominal_time.as_ref().and_then(instant).ok_or("is required, as a time");
@@ -77,21 +80,22 @@ impl Api {
         });
         let schedule = schedule.ok_or_else(|| Rejection::ScheduleNotFound { key: key.clone() })?;
         let action = Action::MakeUp { key, nominal_at, actor: asked.actor, reason: asked.reason };
-        self.run_again(&permit, schedule, planned, (!request.validate_only).then_some((request_key, action)))
-            .await
+        self.run_again(&permit, schedule, planned, flags, request_key, action).await
     }
 
     fn verdict(&self, caller: &Caller, actor: &str, reason: &str) -> Verdict {
         Verdict { actor: caller.signed(actor).into(), reason: reason.into(), at: self.0.clock.now() }
     }
 
-    /// Proposes the action that makes the planned rows. Without an action it shows the last of them.
+    /// Proposes the action that makes the planned rows. A check shows the last of them.
     async fn run_again(
         &self,
         permit: &Permit,
         schedule: Schedule,
         planned: Result<Repeats, ApiError>,
-        action: Option<(Option<RequestKey>, Action)>,
+        flags: Flags,
+        request_key: Option<RequestKey>,
+        action: Action,
     ) -> Result<pb::Run, ApiError> {
         // The former definition may have a pool that the namespace may not use any more.
         if let Ok(Repeats { definition, .. }) = &planned
@@ -99,16 +103,23 @@ impl Api {
         {
             self.0.replica.read(|state| permit.may_use(state, &schedule.key.namespace, &definition.pool))?;
         }
-        let Some((request_key, action)) = action else {
-            return Ok(encode::run(RunView::preview(planned?.last, schedule), Output::LeftOut));
-        };
-        if let Err(refusal) = planned {
+        let mut consequences = None;
+        match planned {
+            Ok(planned) => {
+                consequences =
+                    self.look_ahead(permit, flags, request_key.as_ref(), &action).await?.consequences;
+                if flags.validate_only {
+                    let run = encode::run(RunView::preview(planned.last, schedule), Output::LeftOut);
+                    return Ok(pb::Run { consequences, ..run });
+                }
+            }
+            Err(refusal) if flags.validate_only => return Err(refusal),
             // Only a repeated request goes on: it gets the run of its first answer.
-            self.answered(permit, &schedule.key, request_key.clone(), refusal).await?;
+            Err(refusal) => drop(self.answered(permit, &schedule.key, request_key.clone(), refusal).await?),
         }
         let repeat = self.decide(permit, request_key, action).await?;
         // A repeated request is counted again. That is rare, and the ledger is exact.
         self.0.metrics.count_rows_created("manual", 1);
-        Ok(repeat)
+        Ok(pb::Run { consequences, ..repeat })
     }
 }

@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 
 use belfry_core::account::Right;
 use belfry_core::command::RequestKey;
-use belfry_core::run::{Ending, Resolution, RunState};
-use belfry_core::{Action, Outcome, Rejection, Run, RunId, ScheduleKey, State};
+use belfry_core::run::{Resolution, RunState};
+use belfry_core::{Action, Outcome, Run, RunId, ScheduleKey, State};
 use belfry_diagnosis::periods;
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::run_service_server::RunService;
 use belfry_schedule::Violations;
 use tonic::{Request, Response, Status};
 
+use super::consequences::{Flags, Foreseen};
 use super::delegate::delegate;
 use super::encode::{self, Output, RunView};
 use super::propose::request_key;
@@ -134,23 +135,26 @@ impl Api {
 
     async fn cancel(&self, caller: &Caller, mut request: pb::CancelRunRequest) -> Result<pb::Run, ApiError> {
         let mut found = Violations::default();
+        let flags = Flags::take(request.validate_only, &mut request.explain);
         let request_key = request_key(&mut request, caller, &mut found);
         let (name, reason, actor) = (&request.name, &request.reason, &request.actor);
         let decision = self.read_decision(name, reason, actor, &mut found);
         let (key, run) = found.or(decision)?;
         let permit = caller.may(Right::Run, &key.namespace)?;
         let (id, view) = self.find_run(&permit, &key, run, name).await?;
-        if request.validate_only {
-            return Ok(encode::run(view, Output::LeftOut));
-        }
         let action =
             Action::CancelRun { run: id, actor: caller.signed(actor).into(), reason: reason.as_str().into() };
+        let Foreseen { checked, consequences } =
+            self.look_ahead(&permit, flags, request_key.as_ref(), &action).await?;
+        if checked.is_some() {
+            return Ok(pb::Run { consequences, ..encode::run(view, Output::LeftOut) });
+        }
         let before = view.run.state.ended_at();
         let run = self.decide(&permit, request_key, action).await?;
         if before.is_none() && run.state() == pb::run::State::Cancelled {
             self.0.metrics.count_runs_ended("CANCELLED", 1);
         }
-        Ok(run)
+        Ok(pb::Run { consequences, ..run })
     }
 
     async fn resolve(
@@ -160,6 +164,7 @@ impl Api {
     ) -> Result<pb::Run, ApiError> {
         use pb::resolve_run_request::Outcome as Wire;
         let mut found = Violations::default();
+        let flags = Flags::take(request.validate_only, &mut request.explain);
         let request_key = request_key(&mut request, caller, &mut found);
         let resolution = match request.outcome() {
             Wire::Succeeded => Resolution::Succeeded,
@@ -175,19 +180,18 @@ impl Api {
         let (key, run) = found.or(decision)?;
         let permit = caller.may(Right::Run, &key.namespace)?;
         let (id, view) = self.find_run(&permit, &key, run, name).await?;
-        if request.validate_only {
-            return match view.run.state {
-                RunState::Ended { ending: Ending::Unknown(_), .. } => Ok(encode::run(view, Output::LeftOut)),
-                state => Err(Rejection::NotUnknown { state: state.name() }.into()),
-            };
-        }
         let action = Action::ResolveRun {
             run: id,
             resolution,
             actor: caller.signed(actor).into(),
             reason: reason.as_str().into(),
         };
-        self.decide(&permit, request_key, action).await
+        let Foreseen { checked, consequences } =
+            self.look_ahead(&permit, flags, request_key.as_ref(), &action).await?;
+        if checked.is_some() {
+            return Ok(pb::Run { consequences, ..encode::run(view, Output::LeftOut) });
+        }
+        Ok(pb::Run { consequences, ..self.decide(&permit, request_key, action).await? })
     }
 
     /// Reads the fields of a decision about a run: its name, the reason and the actor.

@@ -63,7 +63,7 @@ impl ScheduleService for Api {
 
     async fn delete_schedule(&self, request: Request<pb::DeleteScheduleRequest>) -> Answer<()> {
         let caller = Caller::of(&request);
-        Ok(Response::new(self.read_deletion(&caller, request.into_inner())?.carry_out(self).await?))
+        Ok(Response::new(self.read_deletion(&caller, request.into_inner())?.delete(self).await?))
     }
 
     async fn trigger_schedule(&self, request: Request<pb::TriggerScheduleRequest>) -> Answer<pb::Run> {

@@ -12,6 +12,7 @@ use belfry_schedule::names::check_segment;
 use belfry_schedule::{CRON_JOB, Mask, Violations};
 
 use super::batch::Single;
+use super::consequences::with_consequences;
 use super::creation::{Creation, Past, only_too_late, read_assumed_schedules};
 use super::encode::{self, NEXT_TIMES, ScheduleView};
 use super::older_clients::Sender;
@@ -37,6 +38,7 @@ pub(super) struct Update {
     request: Option<RequestKey>,
     allow_missing: bool,
     validate_only: bool,
+    explain: bool,
     assumed: Assumed,
     assumed_schedules: Vec<String>,
     past: Past,
@@ -114,10 +116,14 @@ impl Single for Update {
         let (retime, calendars) = api.retimed(self, &current, &definition, now).ok()?;
         // An instant that is due may need its row first.
         let is_due = current.next_fire_at.is_some_and(|due| due <= now);
-        (retime == Retime::Keep || !is_due).then(|| {
-            let action = self.action(&current, definition, retime, calendars);
-            (self.permit.clone(), Command { now, request: self.request.clone(), note: None, action })
-        })
+        if retime != Retime::Keep && is_due {
+            return None;
+        }
+        let action = self.action(&current, definition, retime, calendars);
+        if self.explain && !api.0.replica.read(|state| state.meets_no_work(&action)) {
+            return None;
+        }
+        Some((self.permit.clone(), Command { now, request: self.request.clone(), note: None, action }))
     }
 
     fn answer(
@@ -127,7 +133,10 @@ impl Single for Update {
     ) -> Option<Result<pb::Schedule, ApiError>> {
         match outcome {
             Err(error) if self.lost_race(&error) || is_not_caught_up(&error) => None,
-            outcome => Some(outcome.and_then(|outcome| api.encode_outcome(outcome, self.next_times))),
+            outcome => {
+                let changed = outcome.and_then(|outcome| api.encode_outcome(outcome, self.next_times));
+                Some(changed.map(|changed| with_consequences(changed, self.explain.then(Box::default))))
+            }
         }
     }
 
@@ -155,6 +164,7 @@ impl Api {
         let sender = Sender::of_update(caller.level(), &request);
         let past = Past::take(&mut request.allow_past);
         let from_cron_job = request.from_cron_job;
+        let explain = std::mem::take(&mut request.explain);
         let request_key = request_key(&mut request, caller, &mut found);
         let mask = Mask::read(request.update_mask.as_ref(), &mut found);
         let assumed = self.read_assumed(request.assumed_calendars, request.validate_only, &mut found);
@@ -178,6 +188,7 @@ impl Api {
             request: request_key,
             allow_missing,
             validate_only: request.validate_only,
+            explain,
             assumed,
             assumed_schedules,
             past,
@@ -218,6 +229,11 @@ impl Api {
             Err(error) => return Err(error),
         };
         let (retime, calendars) = self.retimed(update, &current.schedule, &definition, now)?;
+        let action = update.action(&current.schedule, definition.clone(), retime, calendars);
+        let mut consequences = None;
+        if update.explain {
+            consequences = self.explain_edit(now, request.as_ref(), &action, |excerpt| excerpt).await;
+        }
         if *validate_only {
             check_revision(&current.schedule, *etag)?;
             self.0.replica.read(|state| state.check_links(key, &definition, &update.assumed_schedules))?;
@@ -231,18 +247,14 @@ impl Api {
             // Compile the new timing, so that all next times come from it.
             let changed =
                 |state: &belfry_core::State| ScheduleView::assuming(state, &self.0.timings, changed, assumed);
-            return Ok(warned(
-                encode::schedule(&self.0.replica.read(changed), now, NEXT_TIMES),
-                &dropped,
-                now,
-            ));
+            let changed = encode::schedule(&self.0.replica.read(changed), now, NEXT_TIMES);
+            return Ok(with_consequences(warned(changed, &dropped, now), consequences));
         }
         if let Retime::From(next) = retime {
             self.fire_unreadable(permit, &current.schedule, next, now).await?;
         }
-        let action = update.action(&current.schedule, definition, retime, calendars);
         let outcome = self.propose(&self.dropping(permit, &dropped), now, request.clone(), action).await?;
-        Ok(warned(self.encode_outcome(outcome, *next_times)?, &dropped, now))
+        Ok(with_consequences(warned(self.encode_outcome(outcome, *next_times)?, &dropped, now), consequences))
     }
 
     /// Answers a repeated declaration of a one-off that has run and is deleted: it is done, and that is no error.
@@ -412,6 +424,7 @@ mod tests {
             request: None,
             allow_missing,
             validate_only: false,
+            explain: false,
             assumed: Assumed::new(),
             assumed_schedules: Vec::new(),
             past: Past::Refused,

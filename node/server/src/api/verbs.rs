@@ -2,24 +2,20 @@
 
 use arcstr::ArcStr;
 use belfry_core::account::Right;
-use belfry_core::command::{ResumeMissed, TriggerOverlap};
+use belfry_core::command::{RequestKey, ResumeMissed, TriggerOverlap};
 use belfry_core::definition::MisfirePolicy;
-use belfry_core::params::Values;
 use belfry_core::run::Trigger;
-use belfry_core::schedule::{Hold, Pause};
-use belfry_core::state::MANUAL_WAITING_MAX;
-use belfry_core::{
-    Action, Feature, Outcome, Rejection, Revision, Run, RunId, Schedule, ScheduleId, ScheduleKey, State,
-    UnixMillis,
-};
+use belfry_core::schedule::Pause;
+use belfry_core::{Action, Feature, Outcome, Run, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 use belfry_schedule::defaults::FIRE_ALL;
 
+use super::consequences::{Flags, Foreseen, with_consequences};
 use super::creation::only_too_late;
 use super::encode::{self, NEXT_TIMES, Output, RunView};
 use super::pages::PAGE_BYTES_MAX;
-use super::propose::{check_revision, request_key, revision};
+use super::propose::{request_key, revision};
 use super::{Api, Freshness};
 use crate::access::{Caller, Permit};
 use crate::codec::normal::instant;
@@ -37,6 +33,7 @@ impl Api {
         mut request: pb::PauseScheduleRequest,
     ) -> Result<pb::Schedule, ApiError> {
         let mut found = Violations::default();
+        let flags = Flags::take(request.validate_only, &mut request.explain);
         let request_key = request_key(&mut request, caller, &mut found);
         let expected = revision("etag", &request.etag, &mut found);
         let asked = pb::Pause {
@@ -56,20 +53,10 @@ impl Api {
             }
             Err(violations) => return Err(violations.into()),
         }
-        if request.validate_only {
-            let (reason, actor) = (pause.reason, caller.signed(&pause.actor));
-            let with = |state: &State, id, since| {
-                state.pause_with(id, Hold { reason, actor, since, until: pause.until }).map(Some)
-            };
-            return self.validated(&permit, &key, expected, with).await;
-        }
-        let action = || {
-            let Pause { reason, actor, until, .. } = pause.clone();
-            let actor = caller.signed(&actor);
-            Action::PauseSchedule { key: key.clone(), expected, reason, actor, until }
-        };
-        let outcome = self.propose_patiently(&permit, request_key, action).await?;
-        self.encode_outcome(outcome, NEXT_TIMES)
+        let Pause { reason, actor, until, .. } = pause;
+        let action =
+            Action::PauseSchedule { key: key.clone(), expected, reason, actor: caller.signed(&actor), until };
+        self.change_pause(&permit, &key, flags, request_key, action).await
     }
 
     pub(super) async fn resume(
@@ -78,6 +65,7 @@ impl Api {
         mut request: pb::ResumeScheduleRequest,
     ) -> Result<pb::Schedule, ApiError> {
         let mut found = Violations::default();
+        let flags = Flags::take(request.validate_only, &mut request.explain);
         let request_key = request_key(&mut request, caller, &mut found);
         let expected = revision("etag", &request.etag, &mut found);
         found.limit("reason", request.reason.len(), self.0.limits.description_bytes_max, "bytes");
@@ -96,20 +84,9 @@ impl Api {
             self.barrier(&permit, Freshness::Linearizable).await?;
             self.needs(Feature::Holds, "a resume by reason")?;
         }
-        if request.validate_only {
-            let without = |state: &State, id, now| state.pause_without(id, reason.as_deref(), missed, now);
-            return self.validated(&permit, &key, expected, without).await;
-        }
-        let actor: ArcStr = caller.signed(&request.actor).into();
-        let action = || Action::ResumeSchedule {
-            key: key.clone(),
-            expected,
-            reason: reason.clone(),
-            missed,
-            actor: actor.clone(),
-        };
-        let outcome = self.propose_patiently(&permit, request_key, action).await?;
-        self.encode_outcome(outcome, NEXT_TIMES)
+        let actor = caller.signed(&request.actor).into();
+        let action = Action::ResumeSchedule { key: key.clone(), expected, reason, missed, actor };
+        self.change_pause(&permit, &key, flags, request_key, action).await
     }
 
     pub(super) async fn trigger(
@@ -118,6 +95,7 @@ impl Api {
         mut request: pb::TriggerScheduleRequest,
     ) -> Result<pb::Run, ApiError> {
         let mut found = Violations::default();
+        let flags = Flags::take(request.validate_only, &mut request.explain);
         let request_key = request_key(&mut request, caller, &mut found);
         found.limit("actor", request.actor.len(), self.name_max(), "bytes");
         belfry_schedule::params::check_values(&request.params, &mut found);
@@ -137,53 +115,33 @@ impl Api {
         if !request.validate_only {
             self.0.leader.update_roster(&key).await;
         }
-        let now = self.0.clock.now();
         let actor: ArcStr = caller.signed(&request.actor).into();
-        if request.validate_only || request.downstream {
+        if request.downstream {
             self.barrier(&permit, Freshness::Linearizable).await?;
         }
         let params = request.params.clone();
-        let action = Action::TriggerSchedule { key: key.clone(), actor: actor.clone(), params, overlap };
-        let action = self.downstream(action, request.downstream, request.validate_only)?;
+        let action = Action::TriggerSchedule { key: key.clone(), actor, params, overlap };
+        let action = self.downstream(action, request.downstream)?;
         let schedules_left_out = self.schedules_left_out(&key, &action);
-        if request.validate_only {
-            let view = self.view(&key)?;
-            let params = Values::resolve(&view.schedule.definition.params, &request.params)
-                .map_err(|error| Rejection::Params { key: key.clone(), error })?;
-            let waiting = self.0.replica.read(|state| state.waiting_triggers(view.schedule.id));
-            if waiting >= MANUAL_WAITING_MAX {
-                return Err(Rejection::TooManyWaiting { key, waiting }.into());
-            }
-            if overlap == TriggerOverlap::Refuse && view.due + view.running > 0 {
-                return Err(Rejection::Busy { key }.into());
-            }
-            let run = Run { params, ..manual_run(&view.schedule, actor, now) };
-            let passed = belfry_diagnosis::run::passed(&view.schedule, &run);
-            return Ok(pb::Run {
-                passed,
-                schedules_left_out,
-                ..encode::run(RunView::preview(run, view.schedule), Output::LeftOut)
-            });
+        let Foreseen { checked, consequences } =
+            self.look_ahead(&permit, flags, request_key.as_ref(), &action).await?;
+        let read = |state: &State, run: &Run| {
+            let passed = belfry_diagnosis::run::passed(state.schedule(run.schedule)?, run);
+            let downstream = if request.downstream { triggered_with(state, run) } else { Vec::new() };
+            Some(pb::Run { passed, downstream, ..encode::run(RunView::of(state, run)?, Output::LeftOut) })
+        };
+        if let Some(checked) = checked {
+            let Outcome::Run(run) = &checked.outcome else { return Err(ApiError::WrongOutcome) };
+            let made = read(&checked.state, run).ok_or(ApiError::WrongOutcome)?;
+            return Ok(pb::Run { consequences, schedules_left_out, ..made });
         }
-        let Outcome::Run(run) = self.propose(&permit, now, request_key, action).await? else {
+        let Outcome::Run(run) = self.propose(&permit, self.0.clock.now(), request_key, action).await? else {
             return Err(ApiError::WrongOutcome);
         };
         // A repeated request is counted again. That is rare, and the ledger is exact.
         self.0.metrics.count_rows_created("manual", 1);
-        let read = |state: &State| {
-            let passed = belfry_diagnosis::run::passed(state.schedule(run.schedule)?, &run);
-            let downstream = if request.downstream { triggered_with(state, &run) } else { Vec::new() };
-            Some((RunView::of(state, &run)?, passed, downstream))
-        };
-        let (view, passed, downstream) = self.0.replica.read(read).ok_or(ApiError::WrongOutcome)?;
-        let item_runs = self.item_runs(&run);
-        Ok(pb::Run {
-            passed,
-            downstream,
-            schedules_left_out,
-            item_runs,
-            ..encode::run(view, Output::LeftOut)
-        })
+        let made = self.0.replica.read(|state| read(state, &run)).ok_or(ApiError::WrongOutcome)?;
+        Ok(pb::Run { consequences, schedules_left_out, item_runs: self.item_runs(&run), ..made })
     }
 
     /// The names of the runs that a trigger has made for items, if this is the first of them. Their handles follow its own.
@@ -210,13 +168,8 @@ impl Api {
         if names.iter().map(String::len).sum::<usize>() > PAGE_BYTES_MAX { Vec::new() } else { names }
     }
 
-    /// Extends a trigger or a backfill to the followers of its schedule, if that is wanted. A check asks them at once.
-    pub(super) fn downstream(
-        &self,
-        action: Action,
-        is_wanted: bool,
-        is_check: bool,
-    ) -> Result<Action, ApiError> {
+    /// Extends a trigger or a backfill to the followers of its schedule, if that is wanted.
+    pub(super) fn downstream(&self, action: Action, is_wanted: bool) -> Result<Action, ApiError> {
         if !is_wanted {
             return Ok(action);
         }
@@ -229,9 +182,6 @@ impl Api {
             && count > DOWNSTREAM_MAX
         {
             return Err(NoRoom::Followers { count, max: DOWNSTREAM_MAX }.into());
-        }
-        if is_check {
-            self.0.replica.read(|state| state.downstream_of(&action))?;
         }
         Ok(Action::Downstream(Box::new(action)))
     }
@@ -290,25 +240,27 @@ impl Api {
         Pause { reason, actor, until, ..Pause::default() }
     }
 
-    /// Returns a schedule with another pause, without changing it.
-    async fn validated(
+    /// Pauses or resumes a schedule. A check shows it with the new pause, and with the etag that it still has.
+    async fn change_pause(
         &self,
         permit: &Permit,
         key: &ScheduleKey,
-        expected: Option<Revision>,
-        pause: impl FnOnce(&State, ScheduleId, UnixMillis) -> Result<Option<Pause>, Rejection> + Send,
+        flags: Flags,
+        request_key: Option<RequestKey>,
+        action: Action,
     ) -> Result<pb::Schedule, ApiError> {
-        self.barrier(permit, Freshness::Linearizable).await?;
-        let mut view = self.view(key)?;
-        check_revision(&view.schedule, expected)?;
-        let now = self.0.clock.now();
-        let not_found = || Rejection::ScheduleNotFound { key: key.clone() };
-        let pause = self
-            .0
-            .replica
-            .read(|state| pause(state, state.schedule_named(key).ok_or_else(not_found)?.id, now));
-        view.schedule.pause = pause?.map(Box::new);
-        Ok(encode::schedule(&view, now, NEXT_TIMES))
+        let Foreseen { checked, consequences } =
+            self.look_ahead(permit, flags, request_key.as_ref(), &action).await?;
+        let schedule = if let Some(checked) = checked {
+            let Outcome::Schedule(changed) = checked.outcome else { return Err(ApiError::WrongOutcome) };
+            let mut view = self.view(key)?;
+            view.schedule.pause = changed.pause;
+            encode::schedule(&view, self.0.clock.now(), NEXT_TIMES)
+        } else {
+            let outcome = self.propose_patiently(permit, request_key, || action.clone()).await?;
+            self.encode_outcome(outcome, NEXT_TIMES)?
+        };
+        Ok(with_consequences(schedule, consequences))
     }
 }
 
@@ -322,9 +274,4 @@ fn triggered_with(state: &State, first: &Run) -> Vec<String> {
         .take_while(|run| !is_later(run))
         .filter(|run| run.trigger == Trigger::Manual && followers.contains(&run.schedule));
     made.filter_map(|run| Some(names::run_name(&state.schedule(run.schedule)?.key, run))).collect()
-}
-
-/// Creates the run that a trigger would create.
-fn manual_run(schedule: &Schedule, actor: ArcStr, now: UnixMillis) -> Run {
-    Run { actor, ..Run::due(RunId::default(), schedule, now, Trigger::Manual, now) }
 }

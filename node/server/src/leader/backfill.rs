@@ -7,10 +7,10 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use belfry_core::backfill::LastInstants;
+use belfry_core::backfill::{Backfill, LastInstants};
 use belfry_core::command::{Action, Command};
 use belfry_core::definition::Timing;
-use belfry_core::{BackfillId, Feature, ScheduleKey, State, UnixMillis};
+use belfry_core::{BackfillId, Feature, Schedule, ScheduleKey, State, UnixMillis};
 
 use super::Shared;
 use crate::names;
@@ -47,7 +47,8 @@ pub(super) async fn run(shared: Arc<Shared>) {
             continue;
         }
         for wanting in wanting {
-            let action = match pace::aside(|| step(timings, &wanting)) {
+            let mut budget = Budget::new(QUESTIONS_PER_STEP);
+            let action = match pace::aside(|| wanting.step(timings, INSTANTS_PER_STEP, &mut budget)) {
                 Ok(action) => action,
                 Err(fault) => {
                     give_up(&wanting.schedule, wanting.id, &fault, &mut faulty);
@@ -63,7 +64,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
 }
 
 /// A backfill that needs its next instants, and the data to compute them.
-struct Wanting {
+pub(crate) struct Wanting {
     id: BackfillId,
     schedule: ScheduleKey,
     cursor: UnixMillis,
@@ -85,23 +86,8 @@ fn collect(state: &State, timings: &Timings, faulty: &mut HashSet<BackfillId>) -
         else {
             continue;
         };
-        let with_calendars = |timing: &Timing| {
-            timings
-                .calendars(state, &schedule.key.namespace, timing)
-                .map(|calendars| (timing.clone(), calendars))
-        };
-        // A calendar of the backfill's own timing may be deleted by now.
-        let own = backfill.timing.as_ref().and_then(|timing| with_calendars(timing).ok());
-        match own.map_or_else(|| with_calendars(&state.timed_by(schedule).definition.timing), Ok) {
-            Ok((timing, calendars)) => wanting.push(Wanting {
-                id: backfill.id,
-                schedule: schedule.key.clone(),
-                cursor: backfill.cursor,
-                until_at: backfill.until_at,
-                timing,
-                calendars,
-                has_windows: state.has(Feature::RemedyWindows),
-            }),
+        match Wanting::of(state, timings, schedule, backfill) {
+            Ok(one) => wanting.push(one),
             Err(fault) => give_up(&schedule.key, backfill.id, &fault, faulty),
         }
     }
@@ -114,32 +100,65 @@ fn give_up(key: &ScheduleKey, id: BackfillId, fault: &TimingFault, faulty: &mut 
     faulty.insert(id);
 }
 
-/// Computes the next instants of a backfill.
-fn step(timings: &Timings, wanting: &Wanting) -> Result<Action, TimingFault> {
-    let mut instants = Vec::new();
-    let (mut after, mut budget) = (wanting.cursor, Budget::new(QUESTIONS_PER_STEP));
-    let timing = Some(&wanting.timing).filter(|timing| timing.fixed_delay.is_none());
-    let timing = timing.map(|timing| timings.compile(timing, &wanting.calendars)).transpose()?;
-    let mut last = LastInstants::No;
-    while last == LastInstants::No && instants.len() < INSTANTS_PER_STEP {
-        match timing.as_ref().map_or(Ok(None), |timing| budget.next(timing, after.0)) {
-            Ok(Some(next)) if next < wanting.until_at.0 => {
-                after = UnixMillis(next);
-                instants.push(after);
-            }
-            Ok(Some(_) | None) => last = LastInstants::Yes,
-            Err(Spent) => break,
-        }
+impl Wanting {
+    pub(crate) fn of(
+        state: &State,
+        timings: &Timings,
+        schedule: &Schedule,
+        backfill: &Backfill,
+    ) -> Result<Self, TimingFault> {
+        let with_calendars = |timing: &Timing| {
+            timings
+                .calendars(state, &schedule.key.namespace, timing)
+                .map(|calendars| (timing.clone(), calendars))
+        };
+        // A calendar of the backfill's own timing may be deleted by now.
+        let own = backfill.timing.as_ref().and_then(|timing| with_calendars(timing).ok());
+        let (timing, calendars) =
+            own.map_or_else(|| with_calendars(&state.timed_by(schedule).definition.timing), Ok)?;
+        Ok(Self {
+            id: backfill.id,
+            schedule: schedule.key.clone(),
+            cursor: backfill.cursor,
+            until_at: backfill.until_at,
+            timing,
+            calendars,
+            has_windows: state.has(Feature::RemedyWindows),
+        })
     }
-    let previous = match (wanting.has_windows, instants.first()) {
-        (true, Some(first)) => {
-            let previous = timings.previous(&wanting.timing, &wanting.calendars, *first)?;
-            // The very first instant of a timing has none before it: its window starts at the cursor.
-            Some(previous.unwrap_or(wanting.cursor))
+
+    /// Computes the next instants of a backfill.
+    pub(crate) fn step(
+        &self,
+        timings: &Timings,
+        instants_max: usize,
+        budget: &mut Budget,
+    ) -> Result<Action, TimingFault> {
+        let mut instants = Vec::new();
+        let mut after = self.cursor;
+        let timing = Some(&self.timing).filter(|timing| timing.fixed_delay.is_none());
+        let timing = timing.map(|timing| timings.compile(timing, &self.calendars)).transpose()?;
+        let mut last = LastInstants::No;
+        while last == LastInstants::No && instants.len() < instants_max {
+            match timing.as_ref().map_or(Ok(None), |timing| budget.next(timing, after.0)) {
+                Ok(Some(next)) if next < self.until_at.0 => {
+                    after = UnixMillis(next);
+                    instants.push(after);
+                }
+                Ok(Some(_) | None) => last = LastInstants::Yes,
+                Err(Spent) => break,
+            }
         }
-        // The rest of a window may lie behind the last instant.
-        (true, None) => timings.previous(&wanting.timing, &wanting.calendars, wanting.cursor.next())?,
-        (false, _) => None,
-    };
-    Ok(Action::AdvanceBackfill { backfill: wanting.id, previous, instants, last })
+        let previous = match (self.has_windows, instants.first()) {
+            (true, Some(first)) => {
+                let previous = timings.previous(&self.timing, &self.calendars, *first)?;
+                // The very first instant of a timing has none before it: its window starts at the cursor.
+                Some(previous.unwrap_or(self.cursor))
+            }
+            // The rest of a window may lie behind the last instant.
+            (true, None) => timings.previous(&self.timing, &self.calendars, self.cursor.next())?,
+            (false, _) => None,
+        };
+        Ok(Action::AdvanceBackfill { backfill: self.id, previous, instants, last })
+    }
 }

@@ -16,7 +16,7 @@
 //! - REIGN-3: when one of its tasks ends, the reign ends and a new one begins. The node stays up, so that a schedule
 //!   which breaks a task on every leader can still be changed.
 
-mod backfill;
+pub(crate) mod backfill;
 mod chores;
 mod commit;
 mod dispatch;

@@ -288,6 +288,17 @@ pub(crate) async fn breathe() {
     .await;
 }
 
+/// Runs a computation that cannot breathe as a long step of its call: in its caller's turn, and aside (CPU-2).
+pub(crate) async fn long<T>(work: impl FnOnce() -> T) -> T {
+    if let Some(step) = RUNNING.get() {
+        RUNNING.set(Some(Step { has_breathed: true, ..step }));
+        tokio::task::yield_now().await;
+        // The items of a batch share their steps.
+        breathe().await;
+    }
+    aside(work)
+}
+
 /// Charges a command to the call that proposes it.
 pub(crate) fn charge_command(bytes: usize) {
     if let Some(step) = RUNNING.get().filter(|step| step.may_be_held) {
@@ -377,6 +388,18 @@ mod tests {
             purse.pace(false, work).await
         };
         tokio::spawn(call).await.unwrap().unwrap();
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn a_long_computation_counts_for_its_caller() {
+        let purse = named(&Purses::default(), "anna");
+        let begun_at = Instant::now();
+        let compute = || {
+            let until = thread_time() + SLOW_STEP;
+            while thread_time() < until {}
+        };
+        purse.pace(false, long(compute)).await;
+        assert!(purse.standing(begun_at).1);
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

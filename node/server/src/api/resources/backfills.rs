@@ -16,6 +16,7 @@ use tonic::{Request, Response, Status};
 
 use super::object_of;
 use crate::access::Caller;
+use crate::api::consequences::{Flags, Foreseen};
 use crate::api::downstream::backfilled_with;
 use crate::api::encode::timestamp;
 use crate::api::propose::request_key;
@@ -110,6 +111,7 @@ impl Api {
         mut request: pb::CreateBackfillRequest,
     ) -> Result<pb::Backfill, ApiError> {
         let mut found = Violations::default();
+        let flags = Flags::take(request.validate_only, &mut request.explain);
         let request_key = request_key(&mut request, caller, &mut found);
         let key = found.take("parent", names::parse_schedule(&request.parent, self.name_max()));
         let given = request.backfill.take().unwrap_or_default();
@@ -160,14 +162,28 @@ impl Api {
         let actor = caller.signed(actor).into();
         let asked =
             BackfillRequest { from_at, until_at, mode, scope, expected, actor, reason: reason.into() };
-        let action = Action::CreateBackfill { key: key.clone(), request: asked.clone() };
-        let action = self.downstream(action, request.downstream, request.validate_only)?;
+        let action = Action::CreateBackfill { key: key.clone(), request: asked };
+        let action = self.downstream(action, request.downstream)?;
         let schedules_left_out = self.schedules_left_out(&key, &action);
-        if request.validate_only {
-            return Ok(pb::Backfill { left_out, schedules_left_out, ..encode(&key, &preview(asked, now)) });
+        let Foreseen { checked, consequences } =
+            self.look_ahead(&permit, flags, request_key.as_ref(), &action).await?;
+        if let Some(checked) = checked {
+            let made = encode_object(&key, &object_of(checked.outcome)?)?;
+            return Ok(pb::Backfill {
+                name: String::new(),
+                left_out,
+                schedules_left_out,
+                consequences,
+                ..made
+            });
         }
         let made = object_of(self.propose(&permit, now, request_key, action).await?)?;
-        Ok(pb::Backfill { left_out, schedules_left_out, ..self.created(&key, &made, &request)? })
+        Ok(pb::Backfill {
+            left_out,
+            schedules_left_out,
+            consequences,
+            ..self.created(&key, &made, &request)?
+        })
     }
 
     /// A new backfill, with those that were made downstream of it.
@@ -340,25 +356,6 @@ fn rests(account: &Periods, timing: &CompiledTiming, within: Window) -> Vec<pb::
     rests.map(|rest| periods::period(rest, Kind::Before)).collect()
 }
 
-/// Creates a backfill for `validate_only`.
-fn preview(asked: BackfillRequest, now: UnixMillis) -> Backfill {
-    let BackfillRequest { from_at, until_at, mode, scope, expected, actor, reason } = asked;
-    Backfill {
-        id: BackfillId::default(),
-        schedule: Default::default(),
-        from_at,
-        until_at,
-        mode,
-        scope,
-        timing: None,
-        created: belfry_core::run::Verdict { actor, reason, at: now },
-        expected,
-        cursor: from_at,
-        state: BackfillState::Running,
-        counts: Default::default(),
-    }
-}
-
 fn encode_object(key: &ScheduleKey, object: &Object) -> Result<pb::Backfill, ApiError> {
     match &object.kind {
         ObjectKind::Backfill(backfill) => Ok(encode(key, backfill)),
@@ -374,10 +371,10 @@ fn encode(key: &ScheduleKey, backfill: &Backfill) -> pb::Backfill {
         BackfillState::Cancelled(verdict) => (Wire::Cancelled, Some(verdict), None),
         BackfillState::Completed { at } => (Wire::Completed, None, Some(*at)),
     };
-    let is_made = backfill.id != BackfillId::default();
     let counts = &backfill.counts;
     pb::Backfill {
-        name: if is_made { names::backfill_name(key, backfill.id) } else { String::new() },
+        name: names::backfill_name(key, backfill.id),
+        consequences: None,
         start_time: Some(timestamp(backfill.from_at)),
         end_time: Some(timestamp(backfill.until_at)),
         mode: match backfill.mode {

@@ -7,6 +7,7 @@ mod audit;
 mod batch;
 mod channels;
 mod clocks;
+mod consequences;
 mod coverage;
 mod debts;
 mod done;

@@ -1,0 +1,110 @@
+//! The consequences of a call in words.
+
+use belfry_core::consequences::{Consequences, Fate, Work};
+use belfry_core::{Schedule, ScheduleKey, State};
+use belfry_proto::v1 as pb;
+use pb::consequence::Kind;
+
+use crate::names;
+use crate::wire::timestamp;
+use crate::words::{counted, time};
+
+/// Schedules that one consequence lists, and those that its sentence names.
+const LISTED_MAX: usize = 100;
+const NAMED_MAX: usize = 5;
+
+/// Consequences as the contract has them.
+pub fn told(consequences: &Consequences) -> pb::Consequences {
+    let all: Vec<_> = consequences.work.iter().map(|((fate, key), work)| (*fate, key, *work)).collect();
+    let mut notes = Vec::new();
+    if consequences.is_incomplete {
+        notes.push("The forecast is incomplete: this may start, redo or drop more work.".to_owned());
+    }
+    pb::Consequences {
+        effects: all.chunk_by(|one, next| one.0 == next.0).map(effect).collect(),
+        notes,
+        needs_confirmation: consequences.needs_confirmation(),
+        incomplete: consequences.is_incomplete,
+    }
+}
+
+/// The note about the instants that a pause will skip. A forecast fires none.
+pub fn of_pause(state: &State, schedule: &Schedule) -> Option<String> {
+    let pause = schedule.pause.as_ref()?;
+    let next = state.next_instant(schedule).filter(|next| pause.covers(*next))?;
+    let until = pause.until.map_or_else(|| "it is resumed".to_owned(), time);
+    let mut note = format!("Skips the instants of {} from {} until {until}.", schedule.key.name, time(next));
+    let downstream = state.downstream(schedule.id).len() as u64;
+    if downstream > 0 {
+        note += &format!(
+            " That also affects {}.",
+            counted(downstream, "downstream schedule", "downstream schedules")
+        );
+    }
+    Some(note)
+}
+
+/// The work of one fate. It has at least one schedule.
+fn effect(all: &[(Fate, &ScheduleKey, Work)]) -> pb::Consequence {
+    let count = all.iter().map(|(_, _, work)| work.count).sum();
+    let runs = counted(count, "run", "runs");
+    let periods = counted(count, "period", "periods");
+    let (kind, what) = match all[0].0 {
+        Fate::Starts => (Kind::Starts, format!("Starts {runs}")),
+        Fate::Redoes => (Kind::Redoes, format!("Starts {runs} for work that may already be done")),
+        Fate::Releases => (Kind::Releases, format!("Releases {runs}")),
+        Fate::Skips => (Kind::Skips, format!("Cancels or skips {runs}")),
+        Fate::Excuses => (Kind::Excuses, format!("Gives up the work of {periods}")),
+        Fate::Owes => (Kind::Owes, format!("Leaves {periods} owed")),
+        Fate::MakesStale => (Kind::MakesStale, format!("Makes {runs} stale")),
+        Fate::Waits => (Kind::Waits, format!("Leaves {runs} waiting")),
+        Fate::NotNeeded => (Kind::NotNeeded, format!("Ends {runs} as not needed")),
+    };
+    let named: Vec<_> = all.iter().take(NAMED_MAX).map(|(_, key, work)| named(key, work)).collect();
+    let more = match all.len() - named.len() {
+        0 => String::new(),
+        more => format!(" and {}", counted(more as u64, "more schedule", "more schedules")),
+    };
+    let listed = all.iter().take(LISTED_MAX).map(|(_, key, work)| pb::consequence::Work {
+        schedule: names::schedule_name(key),
+        first_time: Some(timestamp(work.first_at)),
+        last_time: Some(timestamp(work.last_at)),
+        count: work.count,
+    });
+    pb::Consequence {
+        kind: kind.into(),
+        count,
+        work: listed.collect(),
+        text: format!("{what}: {}{more}.", named.join(", ")),
+    }
+}
+
+fn named(key: &ScheduleKey, work: &Work) -> String {
+    if work.first_at == work.last_at {
+        format!("{} ({})", key.name, time(work.first_at))
+    } else {
+        format!("{} ({} to {})", key.name, time(work.first_at), time(work.last_at))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use belfry_core::UnixMillis;
+
+    use super::*;
+
+    #[test]
+    fn a_consequence_counts_all_work_and_names_some() {
+        let work = Work { first_at: UnixMillis(0), last_at: UnixMillis(0), count: 2 };
+        let item = |number| ((Fate::Excuses, ScheduleKey::new("fin", format!("post@{number:03}"))), work);
+        let told = told(&Consequences { work: (0..150).map(item).collect(), is_incomplete: false });
+        let [effect] = &told.effects[..] else { panic!("{told:?}") };
+        assert_eq!((effect.count, effect.work.len(), told.needs_confirmation), (300, LISTED_MAX, true));
+        assert!(
+            effect.text.starts_with("Gives up the work of 300 periods: post@000 (1970-"),
+            "{}",
+            effect.text
+        );
+        assert!(effect.text.ends_with(") and 145 more schedules."), "{}", effect.text);
+    }
+}
