@@ -20,6 +20,8 @@ pub const TRIES_MAX: u32 = 5;
 pub enum Mode {
     /// Changes the cluster.
     Write,
+    /// Changes the cluster, and asks for the consequences of each update. A check asks for them, too.
+    WriteAndExplain,
     /// Checks schedules as if these calendars were stored already.
     Check {
         /// By name.
@@ -61,7 +63,7 @@ impl Mode {
     /// The assumed calendars that a schedule uses.
     pub fn assumed(&self, schedule: &pb::Schedule) -> Vec<pb::Calendar> {
         match self {
-            Self::Write => Vec::new(),
+            Self::Write | Self::WriteAndExplain => Vec::new(),
             Self::Check { calendars, .. } => {
                 let used = calendars_of(schedule).collect::<BTreeSet<_>>();
                 used.iter().filter_map(|name| calendars.get(name)).cloned().collect()
@@ -222,6 +224,7 @@ pub fn update(schedule: pb::Schedule, mode: &Mode) -> pb::UpdateScheduleRequest 
     pb::UpdateScheduleRequest {
         update_mask: Some(prost_types::FieldMask { paths: vec!["*".to_owned()] }),
         allow_missing: true,
+        explain: !matches!(mode, Mode::Write),
         validate_only: mode.is_check(),
         assumed_calendars: mode.assumed(&schedule),
         assumed_schedules: mode.assumed_schedules(&schedule),

@@ -612,3 +612,31 @@ fn the_resume_of_a_team_leaves_the_hold_of_a_colleague() {
     assert!(dev.run(&["schedule", "resume", "dunning"]).stderr.contains("legal hold"));
     assert_eq!(state("dunning"), "ACTIVE");
 }
+
+#[test]
+fn a_person_is_asked_before_work_is_redone_and_a_script_is_told() {
+    let folder = tempfile::tempdir().unwrap();
+    let dev = Dev::start(folder.path());
+    dev.json(&["schedule", "create", "pay", "--cron", "0 0 1 1 *", "--command", "true"]);
+    let backfill = ["backfill", "create", "pay", "--from", "2020-01-01T00:00", "--to", "2021-01-01T00:00"];
+    let backfill = [&backfill[..], &["--reason", "history", "--reprocess"]].concat();
+    let at_terminal = |answer: &str, flags: &[&str]| {
+        let terminal = nix::pty::openpty(None, None).unwrap();
+        nix::unistd::write(&terminal.master, answer.as_bytes()).unwrap();
+        let side = || terminal.slave.try_clone().unwrap();
+        let mut belfry = Command::new(env!("CARGO_BIN_EXE_belfry"));
+        belfry.env_clear().env("BELFRY_ENDPOINT", &dev.endpoint).env("BELFRY_TIMEOUT", "60s");
+        belfry.args(&backfill).arg("--wait").args(flags).stdin(side()).stdout(side()).stderr(side());
+        belfry.status().unwrap().code()
+    };
+    assert_eq!(at_terminal("n\n", &[]), Some(0), "the first run redoes nothing");
+    assert_eq!(at_terminal("n\n", &[]), Some(1));
+    assert_eq!(at_terminal("y\n", &[]), Some(0));
+    assert_eq!(at_terminal("n\n", &["--yes"]), Some(0));
+    assert_eq!(dev.run(&["run", "list", "pay", "-o", "name"]).stdout.lines().count(), 3);
+
+    let script = dev.run(&[&backfill[..], &["-o", "json"]].concat());
+    let told = "Starts 1 run for work that may already be done: pay (2020-01-01T00:00:00Z).\n";
+    assert!(script.code == Some(0) && script.stderr.starts_with(told), "{}", script.stderr);
+    assert!(!script.stdout.contains("consequences"), "{}", script.stdout);
+}

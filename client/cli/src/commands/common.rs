@@ -157,8 +157,8 @@ pub(crate) fn check_narrow(selector: &Selector) -> Result<(), Failure> {
     }
 }
 
-/// Lists the schedules to be changed and asks for confirmation.
-pub(crate) fn agree(verb: &str, names: &[String]) -> Result<(), Failure> {
+/// Lists the schedules to be changed and returns the question about them. Fails without a terminal.
+pub(crate) fn question_about(verb: &str, names: &[String]) -> Result<String, Failure> {
     names.iter().for_each(|name| prose(&format!("  {}", names::shown(name))));
     if !io::stdin().is_terminal() {
         return Err(Failure::usage(format!(
@@ -166,7 +166,7 @@ pub(crate) fn agree(verb: &str, names: &[String]) -> Result<(), Failure> {
             names.len()
         )));
     }
-    confirm(&format!("{verb} these {} schedule(s)?", names.len()))
+    Ok(format!("{verb} these {} schedule(s)?", names.len()))
 }
 
 /// Asks for confirmation at the terminal. Any answer but yes is a failure.

@@ -11,6 +11,7 @@ pub(crate) mod channel;
 pub(crate) mod cluster;
 mod common;
 pub(crate) mod completion;
+mod consequences;
 pub(crate) mod dev;
 mod documents;
 pub(crate) mod executor;

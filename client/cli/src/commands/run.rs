@@ -12,6 +12,7 @@ use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
 use super::common::{ActorArgs, CheckArgs, Failures, RequestArgs};
 use super::{Context, common, converse, watch};
+use crate::commands::consequences::{Flags, YesArgs, said};
 use crate::exit::Failure;
 use crate::output::prose;
 use crate::output::view::{RunView, policies};
@@ -98,6 +99,8 @@ pub(crate) struct CancelArgs {
     reason: String,
     #[command(flatten)]
     actor: ActorArgs,
+    #[command(flatten)]
+    yes: YesArgs,
     #[command(flatten)]
     check: CheckArgs,
     #[command(flatten)]
@@ -243,17 +246,22 @@ async fn cancel(context: &Context, args: &CancelArgs) -> Result<(), Failure> {
         return Err(Failure::usage("--request-id works with only one run"));
     }
     let client = context.client()?;
-    let mut cancelled = Vec::new();
-    let mut failures = Failures::default();
-    for name in names {
+    let cancel = async |name: &String, flags: Flags| {
         let request = pb::CancelRunRequest {
             name: name.clone(),
             reason: args.reason.clone(),
             actor: args.actor.name(),
             request_id: args.request.id(),
-            validate_only: args.check.dry_run,
+            validate_only: flags.validate_only,
+            explain: flags.explain,
         };
-        match client.cancel_run(request).await.map(RunView::from).map_err(Failure::from) {
+        client.cancel_run(request).await
+    };
+    let flags = args.yes.consent(args.check.dry_run).obtain(&names, &cancel).await?;
+    let mut cancelled = Vec::new();
+    let mut failures = Failures::default();
+    for name in names {
+        match cancel(&name, flags).await.map(said).map(RunView::from).map_err(Failure::from) {
             Ok(run) if is_one => show(context, &run)?,
             Ok(run) => cancelled.push(run),
             Err(failure) => failures.add(if is_one { failure } else { failure.about(&name) }),
@@ -284,8 +292,9 @@ async fn resolve(context: &Context, args: &ResolveArgs) -> Result<(), Failure> {
         actor: args.actor.name(),
         request_id: args.request.id(),
         validate_only: args.check.dry_run,
+        explain: true,
     };
-    let run = RunView::from(context.client()?.resolve_run(request).await?);
+    let run = RunView::from(said(context.client()?.resolve_run(request).await?));
     show(context, &run)?;
     args.check.remark("changed");
     Ok(())

@@ -19,6 +19,7 @@ use serde_json::Value;
 use super::files::{Accepted, Origins};
 use super::{CONCURRENT, FilesArgs, files, made, surplus};
 use crate::commands::common::{Failures, Selector, schedules};
+use crate::commands::consequences::say;
 use crate::commands::{Context, converse};
 use crate::exit::{Exit, Failure};
 use crate::output::view::Instant;
@@ -158,6 +159,7 @@ impl Comparing {
     /// Adds the schedules that would be deleted, with the fires that are lost.
     async fn compare_surplus(&mut self, names: Vec<String>) {
         let client = &self.client;
+        super::consent::of_pruning(client, &names).await.iter().for_each(|told| say(Some(told)));
         let read = async |name: String| {
             let schedule = client.get_schedule(pb::GetScheduleRequest { name: name.clone() }).await;
             (name, schedule)

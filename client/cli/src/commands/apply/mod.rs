@@ -17,6 +17,7 @@
 //! - MANIFEST-6: a schedule whose only instants have passed is not created again: it has run, or its document
 //!   came too late. This is no failure, because files keep their documents.
 
+mod consent;
 mod diff;
 mod export;
 mod files;
@@ -36,8 +37,9 @@ use serde::Serialize;
 pub(crate) use self::diff::{DiffArgs, change_rows, run as run_diff};
 pub(crate) use self::export::{ExportArgs, run as run_export};
 use self::files::{Accepted, Origins};
-use super::common::{CheckArgs, Failures, Selector, agree, check_narrow, schedules};
+use super::common::{CheckArgs, Failures, Selector, check_narrow, question_about, schedules};
 use super::{Context, converse};
+use crate::commands::consequences::{Consent, say};
 use crate::commands::schedule::deletion::Order;
 use crate::exit::{Exit, Failure};
 use crate::output::{Cell, Listing, Row, Tone, prose};
@@ -145,10 +147,19 @@ pub(crate) fn run(context: &Context, args: &ApplyArgs) -> Result<(), Failure> {
             Some(selector) => surplus(context, selector, &client, &documents).await?,
             None => Vec::new(),
         };
+        let mut consent = Consent::new(args.yes, args.check.dry_run);
         if !surplus.is_empty() && !args.yes && !args.check.dry_run {
-            agree("delete", &surplus)?;
+            consent = consent.asking(question_about("delete", &surplus)?);
         }
-        apply(context, client, (documents, origins), surplus, args.check).await
+        let mut writing = Mode::WriteAndExplain;
+        let mut consequences = Vec::new();
+        if consent.may_ask() {
+            consequences = consent::of_edits(&client, &documents).await?;
+            writing = Mode::Write;
+        }
+        consequences.extend(consent::of_pruning(&client, &surplus).await);
+        consent.agree_to(&consequences)?;
+        apply(context, client, (documents, origins), surplus, args.check, writing).await
     })
 }
 
@@ -160,7 +171,7 @@ pub(crate) async fn run_only(
     check: CheckArgs,
 ) -> Result<(), Failure> {
     let documents = files::documents(&args.files, &context.global.namespace, Accepted::Only(kind))?;
-    apply(context, context.client()?, documents, Vec::new(), check).await
+    apply(context, context.client()?, documents, Vec::new(), check, Mode::WriteAndExplain).await
 }
 
 async fn apply(
@@ -169,13 +180,14 @@ async fn apply(
     (documents, origins): (Vec<Document>, Origins),
     surplus: Vec<String>,
     check: CheckArgs,
+    writing: Mode,
 ) -> Result<(), Failure> {
     let names = documents.iter().map(Document::name).chain(surplus.iter().map(String::as_str));
     // Answers arrive batch by batch but form one table, so fix the widths of its columns now.
     let widths = [names.map(|name| name.chars().count()).max().unwrap_or(0), Fate::WIDTH];
     let mut applying = Applying {
         client,
-        mode: if check.dry_run { Mode::check(&documents) } else { Mode::Write },
+        mode: if check.dry_run { Mode::check(&documents) } else { writing },
         listing: context.printer.listing("documents", text::now_millis()).with_widths(&widths),
         origins,
         failures: Failures::default(),
@@ -249,7 +261,10 @@ impl Applying {
         let mut all = Vec::with_capacity(documents.len());
         for (document, hindrance) in documents.into_iter().zip(hindrances) {
             let result = match hindrance.map_or_else(|| made.next().unwrap_or(Ok(None)), Err) {
-                Ok(Some((before, after))) => Ok(fate(before.as_ref(), &after)),
+                Ok(Some((before, after))) => {
+                    say_consequences(&after);
+                    Ok(fate(before.as_ref(), &after))
+                }
                 Ok(None) => {
                     all.push(applied(client, document, mode, failed, is_over).await);
                     continue;
@@ -357,7 +372,13 @@ async fn made(
     document: &Document,
     mode: &Mode,
 ) -> Result<(Option<Document>, Document), Failure> {
-    belfry_apply::made(client, document, mode).await.map_err(repeatable)
+    let (before, after) = belfry_apply::made(client, document, mode).await.map_err(repeatable)?;
+    say_consequences(&after);
+    Ok((before, after))
+}
+
+fn say_consequences(after: &Document) {
+    say(after.schedule().and_then(|schedule| schedule.status.as_ref()?.consequences.as_deref()));
 }
 
 /// Reports an error. A lost answer needs no request id: the user can apply again (MANIFEST-2).

@@ -8,6 +8,7 @@ use super::watch::WaitArgs;
 use super::{show, watch};
 use crate::commands::Context;
 use crate::commands::common::{self, ActorArgs, Failures, RequestArgs};
+use crate::commands::consequences::{Flags, YesArgs, said};
 use crate::commands::timings::{Timings, lacks_instants};
 use crate::exit::Failure;
 use crate::output::prose;
@@ -54,44 +55,56 @@ pub(crate) struct CreateArgs {
     #[command(flatten)]
     waiting: WaitArgs,
     #[command(flatten)]
+    yes: YesArgs,
+    #[command(flatten)]
     request: RequestArgs,
 }
 
 pub(super) async fn run(context: &Context, args: &CreateArgs) -> Result<(), Failure> {
     let (name, client) = (context.schedule(&args.schedule)?, context.client()?);
     let schedule = client.get_schedule(pb::GetScheduleRequest { name: name.clone() }).await?;
-    if schedule.each.as_ref().is_none_or(|each| each.is_item) {
-        return create(context, args, &client, &schedule, args.request.id()).await;
+    let request = request(args, &schedule)?;
+    let is_group = schedule.each.as_ref().is_some_and(|each| !each.is_item);
+    let mut schedules = vec![schedule];
+    if is_group {
+        schedules =
+            common::items(&client, &namespace_of(&name), &format!("{}@", text::short_name(&name))).await?;
+        schedules.retain(|item| belfry_schedule::each::declared(&item.name) == name);
     }
-    let mut items =
-        common::items(&client, &namespace_of(&name), &format!("{}@", text::short_name(&name))).await?;
-    items.retain(|item| belfry_schedule::each::declared(&item.name) == name);
-    let (id, mut failures) = (args.request.id(), Failures::default());
-    for item in &items {
-        let id = if id.is_empty() { String::new() } else { format!("{id}-{}", item.uid) };
-        if let Err(failure) = create(context, args, &client, item, id).await {
-            failures.add(failure.about(&item.name));
+    let create = async |schedule: &pb::Schedule, Flags { validate_only, explain }| {
+        let mut request = pb::CreateBackfillRequest {
+            parent: schedule.name.clone(),
+            validate_only,
+            explain,
+            ..request.clone()
+        };
+        if is_group && !request.request_id.is_empty() {
+            request.request_id += &format!("-{}", schedule.uid);
+        }
+        client.create_backfill(request).await
+    };
+    let flags = args.yes.consent(args.dry_run).obtain(&schedules, &create).await?;
+    let mut failures = Failures::default();
+    for schedule in &schedules {
+        let shown = match create(schedule, flags).await {
+            Ok(backfill) => see_out(context, args, &client, schedule, said(backfill)).await,
+            Err(error) => Err(error.into()),
+        };
+        if let Err(failure) = shown {
+            failures.add(if is_group { failure.about(&schedule.name) } else { failure });
         }
     }
     failures.end()
 }
 
-/// Creates the backfill of a schedule without items, or of one item.
-async fn create(
-    context: &Context,
-    args: &CreateArgs,
-    client: &Client,
-    schedule: &pb::Schedule,
-    request_id: String,
-) -> Result<(), Failure> {
-    let parent = schedule.name.clone();
+/// The part of the request that all items of a schedule share.
+fn request(args: &CreateArgs, schedule: &pb::Schedule) -> Result<pb::CreateBackfillRequest, Failure> {
     let refused = |error: &dyn std::fmt::Display| Failure::usage(error.to_string());
     let zone = TimeZone::parse(belfry_schedule::after::zone(schedule)).map_err(|error| refused(&error))?;
     let instant = |text: &str| parse_time(text, &zone).map_err(|error| refused(&error));
     let (from, to) = (instant(&args.from)?, instant(&args.to)?);
     let mode = if args.reprocess { pb::backfill::Mode::Reprocess } else { pb::backfill::Mode::Missing };
-    let request = pb::CreateBackfillRequest {
-        parent: parent.clone(),
+    Ok(pb::CreateBackfillRequest {
         backfill: Some(pb::Backfill {
             start_time: Some(text::timestamp(from)),
             end_time: Some(text::timestamp(to)),
@@ -102,11 +115,23 @@ async fn create(
             actor: args.actor.name(),
             ..Default::default()
         }),
-        request_id,
-        validate_only: args.dry_run,
+        request_id: args.request.id(),
         downstream: args.downstream,
-    };
-    let mut view = BackfillView::from(client.create_backfill(request).await?);
+        ..Default::default()
+    })
+}
+
+/// Shows the new backfill of a schedule without items or of one item, or waits for it.
+async fn see_out(
+    context: &Context,
+    args: &CreateArgs,
+    client: &Client,
+    schedule: &pb::Schedule,
+    backfill: pb::Backfill,
+) -> Result<(), Failure> {
+    let [from, to] =
+        [backfill.start_time, backfill.end_time].map(|time| time.as_ref().map_or(0, text::millis));
+    let mut view = BackfillView::from(backfill);
     for rest in &view.left_out {
         let [start, end] =
             [rest.start_time, rest.end_time].map(|time| Instant(time.as_ref().map_or(0, text::millis)));
@@ -117,7 +142,7 @@ async fn create(
     common::tell_downstream(&view.downstream, &view.schedules_left_out);
     if args.dry_run {
         if !lacks_instants(schedule) {
-            let timing = Timings::read(client, &namespace_of(&parent)).await?.compile(schedule)?;
+            let timing = Timings::read(client, &namespace_of(&schedule.name)).await?.compile(schedule)?;
             view.first_time = timing.next(from - 1).filter(|first| *first < to).map(Instant);
             view.last_time = timing.previous(to).filter(|last| *last >= from).map(Instant);
         }

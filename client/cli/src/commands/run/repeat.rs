@@ -10,7 +10,8 @@ use clap::Args;
 use super::selection::{Again, NOT_OWED, SelectionArgs};
 use super::{WaitArgs, show};
 use crate::commands::Context;
-use crate::commands::common::{self, ActorArgs, CheckArgs, Failures, RequestArgs, confirm};
+use crate::commands::common::{self, ActorArgs, CheckArgs, Failures, RequestArgs};
+use crate::commands::consequences::{Consent, Flags, said};
 use crate::exit::Failure;
 use crate::names;
 use crate::output::view::RunView;
@@ -44,10 +45,11 @@ pub(crate) struct RepeatArgs {
 }
 
 impl RepeatArgs {
-    async fn repeated(&self, client: &Client, again: &Again) -> Result<RunView, ClientError> {
+    async fn call(&self, client: &Client, again: &Again, flags: Flags) -> Result<pb::Run, ClientError> {
         let (reason, actor) = (self.reason.clone(), self.actor.name());
-        let (request_id, validate_only) = (self.request.id(), self.check.dry_run);
-        let run = match again {
+        let request_id = self.request.id();
+        let Flags { validate_only, explain } = flags;
+        match again {
             Again::Period { schedule, nominal_time } => {
                 let (name, nominal_time) = (schedule.clone(), *nominal_time);
                 client
@@ -58,8 +60,9 @@ impl RepeatArgs {
                         actor,
                         request_id,
                         validate_only,
+                        explain,
                     })
-                    .await?
+                    .await
             }
             Again::Run { name, unless_served } => {
                 let (name, unless_served) = (name.clone(), *unless_served);
@@ -71,13 +74,18 @@ impl RepeatArgs {
                     validate_only,
                     unless_served,
                     unless_unknown: false,
+                    explain,
                 };
                 if self.unless_served && !self.runs.is_empty() {
                     request = client.unless_done(request, "leave out --unless-served").await?;
                 }
-                client.repeat_at_any_level(request).await?
+                client.repeat_at_any_level(request).await
             }
-        };
+        }
+    }
+
+    async fn repeated(&self, client: &Client, again: &Again, flags: Flags) -> Result<RunView, ClientError> {
+        let run = said(self.call(client, again, flags).await?);
         if let Some(doubt) =
             doubt_about(&run).filter(|_| matches!(again, Again::Run { unless_served: false, .. }))
         {
@@ -87,15 +95,24 @@ impl RepeatArgs {
         Ok(run.into())
     }
 
-    /// Asks at a terminal before it repeats a named run whose work may be done.
-    async fn named(&self, client: &Client, name: String) -> Result<Again, Failure> {
-        if !self.unless_served && io::stdin().is_terminal() && !self.selection.yes && !self.check.dry_run {
-            let run = client.get_run(pb::GetRunRequest { name: name.clone() }).await;
-            if let Some(doubt) = run.ok().as_ref().and_then(doubt_about) {
-                confirm(&format!("the period of {}: {doubt}. Run it again?", names::shown(&name)))?;
+    /// Asks at a terminal before work is redone. The period of a named run tells that on older nodes, too.
+    async fn consent(&self, client: &Client, chosen: &[Again]) -> Result<Flags, Failure> {
+        let mut consent = Consent::new(self.selection.yes, self.check.dry_run);
+        let is_forced = !self.runs.is_empty() && !self.unless_served;
+        if is_forced && io::stdin().is_terminal() && !self.selection.yes && !self.check.dry_run {
+            for name in chosen.iter().map(Again::name) {
+                let run = client.get_run(pb::GetRunRequest { name: name.clone() }).await;
+                if let Some(doubt) = run.ok().as_ref().and_then(doubt_about) {
+                    prose(&format!("the period of {}: {doubt}", names::shown(&name)));
+                    consent = consent.asking("Run it again?".to_owned());
+                }
             }
         }
-        Ok(Again::Run { name, unless_served: self.unless_served })
+        consent.obtain(chosen, async |again: &Again, flags| self.call(client, again, flags).await).await
+    }
+
+    fn named(&self, name: String) -> Again {
+        Again::Run { name, unless_served: self.unless_served }
     }
 }
 
@@ -110,7 +127,7 @@ pub(super) async fn repeat(context: &Context, args: &RepeatArgs) -> Result<(), F
     let names: Vec<String> = args.runs.iter().map(|run| context.run(run)).collect::<Result<_, _>>()?;
     let client = context.client()?;
     if let [name] = &names[..] {
-        return repeat_one(context, &client, args, &args.named(&client, name.clone()).await?).await;
+        return repeat_one(context, &client, args, &args.named(name.clone())).await;
     }
     if args.wait.wait || !args.request.id().is_empty() {
         return Err(Failure::usage("--wait and --request-id work with only one run"));
@@ -125,7 +142,7 @@ pub(super) async fn repeat(context: &Context, args: &RepeatArgs) -> Result<(), F
         if args.unless_served {
             client.check_repeat(&name, "leave out --unless-served").await?;
         }
-        named.push(args.named(&client, name).await?);
+        named.push(args.named(name));
     }
     repeat_each(context, &client, args, named).await
 }
@@ -138,6 +155,7 @@ async fn repeat_each(
     args: &RepeatArgs,
     chosen: Vec<Again>,
 ) -> Result<(), Failure> {
+    let flags = args.consent(client, &chosen).await?;
     let (mut repeats, mut failures) = (Vec::new(), Failures::default());
     let (count, mut told_at) = (chosen.len(), Instant::now());
     let (mut full, mut left) = (BTreeSet::new(), 0);
@@ -151,7 +169,7 @@ async fn repeat_each(
             left += 1;
             continue;
         }
-        match args.repeated(client, &again).await {
+        match args.repeated(client, &again, flags).await {
             Ok(run) => repeats.push(run),
             // Another run has taken the work since it was selected.
             Err(error) if error.reason() == Some(NOT_OWED) && args.selection.is_given() => {}
@@ -183,7 +201,8 @@ async fn repeat_one(
     args: &RepeatArgs,
     again: &Again,
 ) -> Result<(), Failure> {
-    let run = args.repeated(client, again).await?;
+    let flags = args.consent(client, std::slice::from_ref(again)).await?;
+    let run = args.repeated(client, again, flags).await?;
     let schedule = client.get_schedule(pb::GetScheduleRequest { name: again.schedule().to_owned() }).await;
     if schedule.is_ok_and(|schedule| schedule.generation != run.schedule_generation) {
         warning(

@@ -10,6 +10,7 @@ use clap::Args;
 use super::matched::{Asks, MatchArgs};
 use crate::commands::Context;
 use crate::commands::common::{self, ActorArgs, CheckArgs, Failures, RequestArgs, range};
+use crate::commands::consequences::{Flags, said};
 use crate::exit::Failure;
 use crate::names;
 use crate::output::view::{Instant, enum_name};
@@ -113,8 +114,7 @@ pub(super) async fn dismiss(context: &Context, args: &DismissArgs) -> Result<(),
     let (client, dry_run) = (context.client()?, args.check.dry_run);
     let verb = "dismiss the debts of";
     let matched = args.schedules.resolve(context, &client, verb, Asks::AboutSelections, dry_run).await?;
-    let mut failures = Failures::default();
-    for name in &matched.names {
+    let dismiss = async |name: &String, flags: Flags| {
         let request = pb::DismissDebtRequest {
             name: name.clone(),
             from_time,
@@ -122,9 +122,15 @@ pub(super) async fn dismiss(context: &Context, args: &DismissArgs) -> Result<(),
             reason: args.reason.clone(),
             actor: args.actor.name(),
             request_id: args.request.id(),
-            validate_only: dry_run,
+            validate_only: flags.validate_only,
+            explain: flags.explain,
         };
-        match client.dismiss_debt(request).await {
+        client.dismiss_debt(request).await
+    };
+    let flags = matched.consent.obtain(&matched.names, &dismiss).await?;
+    let mut failures = Failures::default();
+    for name in &matched.names {
+        match dismiss(name, flags).await.map(said) {
             Ok(done) => {
                 context.printer.one(&written(&done).with("schedule", Some(name.clone())), name, |_| {
                     let (name, count, owed) = (names::shown(name), done.dismissed_count, done.owed_count);

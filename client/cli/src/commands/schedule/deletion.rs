@@ -6,6 +6,7 @@ use belfry_schedule::after;
 use belfry_sdk::{Client, pb};
 
 use crate::commands::common::DELETED_TOGETHER;
+use crate::output::warning;
 use crate::text;
 
 /// Some schedules to delete.
@@ -31,6 +32,31 @@ impl Order {
     /// The names for one call after the other.
     pub(crate) fn batches(&self) -> impl Iterator<Item = &[String]> {
         self.rounds.iter().flat_map(|round| round.chunks(DELETED_TOGETHER))
+    }
+
+    /// The consequences of the deletions, each of which is `like` this one. The deletions themselves report all errors.
+    pub(crate) async fn consequences(
+        &self,
+        client: &Client,
+        like: &pb::DeleteScheduleRequest,
+        lets_go: impl Fn(&str) -> bool,
+    ) -> Vec<pb::Consequences> {
+        let check = |name: &&String| pb::DeleteScheduleRequest {
+            name: (*name).clone(),
+            assumed_schedules: self.assumed(name, true, &lets_go),
+            ..like.clone()
+        };
+        let mut all = Vec::new();
+        for names in self.statuses.keys().collect::<Vec<_>>().chunks(DELETED_TOGETHER) {
+            match client.explain_deletions(names.iter().map(check).collect()).await {
+                Ok(more) => all.extend(more),
+                Err(error) => {
+                    warning(&format!("the consequences are not known: {error}"));
+                    break;
+                }
+            }
+        }
+        all
     }
 
     /// For a check: the dependents of a schedule that would be deleted before it, or that `lets_go` of it.

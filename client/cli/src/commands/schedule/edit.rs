@@ -10,6 +10,7 @@ use super::history::{self, AsOf};
 use super::{herd, moved, show_changed, show_changed_with};
 use crate::commands::Context;
 use crate::commands::common::RequestArgs;
+use crate::commands::consequences::{Flags, YesArgs, said};
 use crate::exit::Failure;
 use crate::output::{prose, warning};
 use crate::{names, text};
@@ -57,6 +58,8 @@ pub(crate) struct SetArgs {
     /// Only check it, and show when it would fire and which fires are added or removed.
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    yes: YesArgs,
     #[command(flatten)]
     request: RequestArgs,
 }
@@ -146,11 +149,26 @@ async fn go_back(client: &Client, name: &str, as_of: AsOf, args: &SetArgs) -> Re
         update_mask: Some(prost_types::FieldMask { paths: vec!["*".to_owned()] }),
         allow_missing: true,
         request_id: args.request.id(),
-        validate_only: args.dry_run,
         allow_past: args.allow_past,
         ..Default::default()
     };
-    Ok(client.update_schedule(request).await?)
+    let request = agreed(client, request, args).await?;
+    Ok(said(client.update_schedule(request).await?))
+}
+
+/// Returns the request to send, once the user agrees to its consequences.
+async fn agreed(
+    client: &Client,
+    request: pb::UpdateScheduleRequest,
+    args: &SetArgs,
+) -> Result<pb::UpdateScheduleRequest, Failure> {
+    let with = |Flags { validate_only, explain }| pb::UpdateScheduleRequest {
+        validate_only,
+        explain,
+        ..request.clone()
+    };
+    let check = async |(): &(), flags| client.update_schedule(with(flags)).await;
+    Ok(with(args.yes.consent(args.dry_run).obtain(&[()], check).await?))
 }
 
 /// Reads, changes and writes the schedule. Without `--etag` the write is bound to the state that was read,
@@ -172,11 +190,11 @@ async fn change(client: &Client, name: &str, args: &SetArgs) -> Result<pb::Sched
             }),
             allow_missing: false,
             request_id: args.request.id(),
-            validate_only: args.dry_run,
             allow_past: args.allow_past,
             ..Default::default()
         };
-        match client.update_schedule(request).await {
+        let request = agreed(client, request, args).await?;
+        match client.update_schedule(request).await.map(said) {
             // Do not try again with a request id of the caller: the cluster refuses other content under the
             // same id.
             Err(ClientError::Conflict(_))

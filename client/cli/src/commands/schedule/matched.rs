@@ -9,7 +9,8 @@ use belfry_sdk::{Client, pb};
 use clap::Args;
 
 use crate::commands::Context;
-use crate::commands::common::{RequestArgs, Selector, agree, check_narrow, confirm, schedules};
+use crate::commands::common::{RequestArgs, Selector, check_narrow, question_about, schedules};
+use crate::commands::consequences::Consent;
 use crate::exit::Failure;
 use crate::output::prose;
 
@@ -40,6 +41,8 @@ pub(super) struct Matched {
     /// Resource names.
     pub(super) names: Vec<String>,
     pub(super) is_selection: bool,
+    /// The verb obtains it before it changes anything.
+    pub(super) consent: Consent,
 }
 
 impl Matched {
@@ -59,7 +62,7 @@ impl MatchArgs {
         Ok(())
     }
 
-    /// Returns the schedules, after the confirmation that `verb` needs (MATCH-1).
+    /// Returns the schedules, with the confirmation that `verb` needs (MATCH-1).
     pub(super) async fn resolve(
         &self,
         context: &Context,
@@ -68,6 +71,7 @@ impl MatchArgs {
         asks: Asks,
         dry_run: bool,
     ) -> Result<Matched, Failure> {
+        let mut consent = Consent::new(self.yes, dry_run);
         let Some(selector) = &self.selector else {
             let mut names = Vec::with_capacity(self.names.len());
             for name in &self.names {
@@ -79,19 +83,18 @@ impl MatchArgs {
             }
             let is_asked = asks == Asks::Always && io::stdin().is_terminal();
             if is_asked && !self.yes && !dry_run {
-                confirm(&format!("{verb} {}?", self.names.join(", ")))?;
+                consent = consent.asking(format!("{verb} {}?", self.names.join(", ")));
             }
-            return Ok(Matched { names, is_selection: false });
+            return Ok(Matched { names, is_selection: false, consent });
         };
         check_narrow(selector)?;
         let names = selected(client, &context.parent(), selector).await?;
-        let matched = Matched { names, is_selection: true };
-        if matched.names.is_empty() {
+        if names.is_empty() {
             prose(&format!("no schedules with these labels in {}", context.parent()));
         } else if !self.yes && !dry_run {
-            agree(verb, &matched.names)?;
+            consent = consent.asking(question_about(verb, &names)?);
         }
-        Ok(matched)
+        Ok(Matched { names, is_selection: true, consent })
     }
 }
 

@@ -10,6 +10,7 @@ use super::matched::{Asks, MatchArgs, Matched};
 use super::show_changed;
 use crate::commands::Context;
 use crate::commands::common::{self, ActorArgs, CheckArgs, Failures, RequestArgs};
+use crate::commands::consequences::{Flags, YesArgs, said};
 use crate::commands::run::{self, WaitArgs};
 use crate::exit::{Exit, Failure};
 use crate::names;
@@ -109,6 +110,8 @@ pub(crate) struct TriggerArgs {
     #[command(flatten)]
     wait: WaitArgs,
     #[command(flatten)]
+    yes: YesArgs,
+    #[command(flatten)]
     check: CheckArgs,
     #[command(flatten)]
     request: RequestArgs,
@@ -151,14 +154,18 @@ pub(crate) async fn delete(context: &Context, args: &DeleteArgs) -> Result<(), F
     let (client, dry_run) = (context.client()?, args.check.dry_run);
     let matched = args.schedules.resolve(context, &client, "delete", Asks::Always, dry_run).await?;
     let order = Order::read(&client, &matched.names).await;
-    let request = |name: &String| pb::DeleteScheduleRequest {
-        name: name.clone(),
-        assumed_schedules: order.assumed(name, dry_run, |_| false),
+    let like = pb::DeleteScheduleRequest {
         etag: args.etag.clone(),
         request_id: args.request.id(),
         validate_only: dry_run,
         dismiss: args.dismiss,
         ..Default::default()
+    };
+    matched.consent.agree_to(&order.consequences(&client, &like, |_| false).await)?;
+    let request = |name: &String| pb::DeleteScheduleRequest {
+        name: name.clone(),
+        assumed_schedules: order.assumed(name, dry_run, |_| false),
+        ..like.clone()
     };
     let done = |name: &str| {
         let owed =
@@ -212,17 +219,20 @@ pub(crate) async fn pause(context: &Context, args: &PauseArgs) -> Result<(), Fai
     let until = args.until.as_deref().map(|until| end_of_pause(until, text::now_millis())).transpose()?;
     let (client, dry_run) = (context.client()?, args.check.dry_run);
     let matched = args.schedules.resolve(context, &client, "pause", Asks::AboutSelections, dry_run).await?;
-    let request = |name: &str| pb::PauseScheduleRequest {
+    let request = |name: &str, flags: Flags| pb::PauseScheduleRequest {
         name: name.to_owned(),
         reason: args.reason.clone(),
         actor: args.actor.name(),
         etag: args.etag.clone(),
         request_id: args.request.id(),
-        validate_only: dry_run,
+        validate_only: flags.validate_only,
+        explain: flags.explain,
         until,
     };
+    let check = async |name: &String, flags| client.pause_schedule(request(name, flags)).await;
+    let flags = matched.consent.obtain(&matched.names, check).await?;
     each(context, &matched, async |name: &str| {
-        let paused = client.pause_schedule(request(name)).await?;
+        let paused = said(client.pause_schedule(request(name, flags)).await?);
         say_holds(
             name,
             "is also paused by",
@@ -254,10 +264,10 @@ pub(crate) async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), F
         None if matched.is_selection => newest_reason(&client, &matched.names).await,
         given => given.clone(),
     };
-    each(context, &matched, async |name: &str| {
+    let is_lifted = |hold: &&pb::Pause| reason.as_ref().is_none_or(|reason| hold.reason == *reason);
+    let resume = async |name: &str, flags: Flags| {
         // Read the pause before it ends: the answer lacks its holds and its count of skipped instants.
         let before = client.get_schedule(pb::GetScheduleRequest { name: name.to_owned() }).await?;
-        let is_lifted = |hold: &&pb::Pause| reason.as_ref().is_none_or(|reason| hold.reason == *reason);
         let stays = !holds_of(&before).iter().all(|hold| is_lifted(&hold));
         // A selection goes on past the schedules that stay held.
         let missed = if stays && matched.is_selection { MissedArg::Skip } else { args.missed };
@@ -266,7 +276,8 @@ pub(crate) async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), F
             actor: args.actor.name(),
             etag: args.etag.clone(),
             request_id: args.request.id(),
-            validate_only: dry_run,
+            validate_only: flags.validate_only,
+            explain: flags.explain,
             missed: pb::resume_schedule_request::Missed::from(missed).into(),
             reason: reason.clone().unwrap_or_default(),
         };
@@ -278,6 +289,12 @@ pub(crate) async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), F
             }
             other => other?,
         };
+        Ok::<_, ClientError>((resumed, before, missed))
+    };
+    let check = async |name: &String, flags| Ok(resume(name, flags).await?.0);
+    let flags = matched.consent.obtain(&matched.names, check).await?;
+    each(context, &matched, async |name: &str| {
+        let (resumed, before, missed) = Box::pin(resume(name, flags)).await?;
         say_holds(name, "is no longer paused by", holds_of(&before).iter().filter(is_lifted));
         say_holds(name, "stays paused by", holds_of(&resumed).iter());
         if before.pause.is_none() && before.status.as_ref().is_some_and(|status| status.items.is_some()) {
@@ -288,7 +305,7 @@ pub(crate) async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), F
         } else if resumed.pause.is_none() {
             say_skipped(name, before.pause.as_ref(), missed);
         }
-        Ok(resumed)
+        Ok(said(resumed))
     })
     .await?;
     args.check.remark("resumed");
@@ -358,13 +375,19 @@ pub(crate) async fn trigger(context: &Context, args: &TriggerArgs) -> Result<(),
         name: context.schedule(&args.name)?,
         actor: args.actor.name(),
         request_id: args.request.id(),
-        validate_only: args.check.dry_run,
         params: text::Pair::map(&args.params),
         overlap: overlap.into(),
         downstream: args.downstream,
+        ..Default::default()
     };
     let client = context.client()?;
-    let run = RunView::from(client.trigger_schedule(request.clone()).await?);
+    let trigger = async |request: &pb::TriggerScheduleRequest, Flags { validate_only, explain }| {
+        client
+            .trigger_schedule(pb::TriggerScheduleRequest { validate_only, explain, ..request.clone() })
+            .await
+    };
+    let flags = args.yes.consent(args.check.dry_run).obtain(std::slice::from_ref(&request), &trigger).await?;
+    let run = RunView::from(said(trigger(&request, flags).await?));
     if !run.passed.is_empty() {
         prose(&format!("a trigger does not wait for {}", run.passed.join(", ")));
     }

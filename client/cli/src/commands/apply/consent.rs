@@ -1,0 +1,40 @@
+//! The consequences of an apply, before anything is written.
+
+use belfry_apply::{Document, Mode, differences, in_calls, update};
+use belfry_sdk::{Client, ClientError, pb};
+use prost::Message as _;
+
+use crate::commands::consequences::Answer as _;
+use crate::commands::schedule::deletion::Order;
+
+/// Checks the documents that change a stored schedule. The write itself reports those that are refused.
+pub(super) async fn of_edits(
+    client: &Client,
+    documents: &[Document],
+) -> Result<Vec<pb::Consequences>, ClientError> {
+    let mode = Mode::check(documents);
+    let mut checks = Vec::new();
+    for declared in in_calls(documents.iter().filter_map(Document::schedule), |schedule| schedule.name.len())
+    {
+        let stored = client.batch_get_schedules(declared.iter().map(|it| it.name.clone()).collect()).await?;
+        for (declared, stored) in declared.into_iter().zip(stored) {
+            if stored.is_ok_and(|stored| !differences(declared, &stored).is_empty()) {
+                checks.push(update(declared.clone(), &mode));
+            }
+        }
+    }
+    let mut all = Vec::new();
+    for checks in in_calls(checks, pb::UpdateScheduleRequest::encoded_len) {
+        let checked = client.batch_update_schedules(checks).await?;
+        all.extend(checked.into_iter().filter_map(|checked| checked.ok()?.take_consequences()));
+    }
+    Ok(all)
+}
+
+/// Checks the deletions of `--prune`. They come last, when no document names these schedules any more.
+pub(super) async fn of_pruning(client: &Client, surplus: &[String]) -> Vec<pb::Consequences> {
+    Order::read(client, surplus)
+        .await
+        .consequences(client, &pb::DeleteScheduleRequest::default(), |_| true)
+        .await
+}
