@@ -17,6 +17,7 @@ pub(super) fn between(before: &State, with: &State, without: &State) -> Conseque
         let count = difference.found.work.len();
         difference.add_runs(schedule);
         difference.add_periods(schedule);
+        difference.add_stale(schedule);
         if difference.found.work.len() > count {
             changed.insert(with.declared(schedule.id));
         }
@@ -102,6 +103,23 @@ impl Difference<'_> {
         rows.take_while(|other| other.nominal_at == run.nominal_at)
             .filter(|other| other.id < run.id && other.window().is_empty())
             .any(|other| matches!(other.state.ending(), Some(Ending::Succeeded | Ending::Unknown(_))))
+    }
+
+    /// Adds the runs that become stale. A mark that goes without a new success gives up the rerun.
+    fn add_stale(&mut self, schedule: &Schedule) {
+        let Some(otherwise) = self.without.schedule(schedule.id) else { return };
+        let has = |it: &Schedule, window: &Window| it.stale_windows().binary_search(window).is_ok();
+        for window in schedule.stale_windows().iter().filter(|window| !has(otherwise, window)) {
+            self.found.add(Fate::MakesStale, &schedule.key, one(window.end));
+        }
+        if schedule.counters.succeeded > otherwise.counters.succeeded {
+            return;
+        }
+        for window in self.before.schedule(schedule.id).into_iter().flat_map(Schedule::stale_windows) {
+            if has(otherwise, window) && !has(schedule, window) {
+                self.found.add(Fate::Excuses, &schedule.key, one(window.end));
+            }
+        }
     }
 
     fn add_periods(&mut self, schedule: &Schedule) {

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::{Record, State, Totals};
+use crate::chores::Duty;
 use crate::command::{Action, Retime};
 use crate::definition::{CompletionAction, Definition, WindowPolicy};
 use crate::feature::Feature;
@@ -281,7 +282,8 @@ impl<'a> Choice<'a> {
         let state = self.state;
         let schedules: Vec<_> = self.schedules.iter().map(|id| &state.slots[id].schedule).collect();
         let chained = schedules.iter().filter(|schedule| self.is_chained(schedule));
-        let chains_from = chained.map(|schedule| self.oldest_moment(schedule, now)).min().unwrap_or(now);
+        let moments = chained.map(|schedule| self.oldest_moment(schedule, now));
+        let chains_from = moments.chain(self.moments_of_chores()).min().unwrap_or(now);
         for schedule in schedules {
             let id = schedule.id;
             let last = [schedule.counters.last_success, schedule.counters.last_failure];
@@ -321,7 +323,6 @@ impl<'a> Choice<'a> {
             moments.push(unserved.map_or(at, |stretch| stretch.start));
         }
         moments.extend(schedule.pause.as_ref().map(|pause| pause.paused_at));
-        moments.extend(state.chores().firing_at(schedule.id));
         moments.extend(state.active_runs(schedule.id).map(|run| run.window_start_at));
         if let Some(coverage) = schedule.coverage() {
             moments.extend(coverage.awaited.values());
@@ -331,6 +332,16 @@ impl<'a> Choice<'a> {
             moments.extend(first.map(|stretch| stretch.start));
         }
         moments.into_iter().min().unwrap_or(now)
+    }
+
+    /// The moments from which on the waiting chores read rows.
+    fn moments_of_chores(&self) -> impl Iterator<Item = UnixMillis> {
+        let chores = self.state.chores().queues().flat_map(|(_, queue)| queue);
+        chores.filter(|chore| self.schedules.contains(&chore.schedule)).filter_map(|chore| match chore.duty {
+            Duty::Fire { window, .. } => Some(window.start),
+            Duty::DoneLate(work) | Duty::MarkStale(work) => Some(work.first_at),
+            _reads_no_ended_rows => None,
+        })
     }
 
     fn add_rows(&mut self, runs: impl Iterator<Item = RunId>) -> Result<(), Full> {
