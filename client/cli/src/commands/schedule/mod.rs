@@ -14,6 +14,7 @@ mod matched;
 mod moved;
 mod next;
 mod offline;
+mod upstream;
 mod verbs;
 
 use belfry_sdk::pb;

@@ -8,6 +8,7 @@ use super::definition::instant;
 use super::deletion::{Order, statuses};
 use super::matched::{Asks, MatchArgs, Matched};
 use super::show_changed;
+use super::upstream::sort_upstream_first;
 use crate::commands::Context;
 use crate::commands::common::{self, ActorArgs, CheckArgs, Failures, RequestArgs};
 use crate::commands::consequences::{Flags, YesArgs, said};
@@ -259,7 +260,11 @@ fn end_of_pause(until: &str, now: i64) -> Result<prost_types::Timestamp, Failure
 pub(crate) async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), Failure> {
     args.schedules.check(&args.etag, &args.request)?;
     let (client, dry_run) = (context.client()?, args.check.dry_run);
-    let matched = args.schedules.resolve(context, &client, "resume", Asks::AboutSelections, dry_run).await?;
+    let mut matched =
+        args.schedules.resolve(context, &client, "resume", Asks::AboutSelections, dry_run).await?;
+    if matched.names.len() > 1 && !matches!(args.missed, MissedArg::Skip) {
+        sort_upstream_first(&client, &mut matched.names).await?;
+    }
     let reason = match &args.reason {
         None if matched.is_selection => newest_reason(&client, &matched.names).await,
         given => given.clone(),
@@ -304,6 +309,14 @@ pub(crate) async fn resume(context: &Context, args: &ResumeArgs) -> Result<(), F
             ));
         } else if resumed.pause.is_none() {
             say_skipped(name, before.pause.as_ref(), missed);
+            let was_automatic = holds_of(&before).iter().any(|hold| hold.actor == "belfry");
+            let owed = resumed.status.as_ref().map_or(0, |status| status.owed_count);
+            if was_automatic && owed > 0 && matches!(missed, MissedArg::Skip) {
+                let name = names::shown(name);
+                prose(&format!(
+                    "{name} still owes {owed} period(s). `belfry report {name}` says what to do."
+                ));
+            }
         }
         Ok(said(resumed))
     })
