@@ -37,6 +37,8 @@ fn flags(cause: Cause) -> Option<&'static str> {
         Cause::NotDone => "--every 2s --max-runs 1 --done-within 1s --start-grace 1h --command HANGS",
         // It needs five successes. The tests of channels have them.
         Cause::AtRisk => return None,
+        // It needs a second schedule. The tests of chains have it.
+        Cause::StaleRuns => return None,
         // These lie with nodes, which the test kills at its end.
         Cause::NoLeader | Cause::NodeAway => return None,
         // The tests of channels, of business days and of full disks have these.

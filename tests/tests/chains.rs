@@ -184,3 +184,27 @@ async fn each_item_of_a_wide_follower_runs_once_although_the_leader_dies_between
     assert_eq!(lines, items);
     cluster.settled_digests().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_run_is_stale_after_its_input_is_redone_until_it_is_dismissed() {
+    let cluster = Cluster::start(3, "").await.unwrap();
+    cluster.wait_for_level().await.unwrap();
+    for create in
+        ["post --at 2099-01-01T00:00:00Z --handler post", "close --after post --owes each --handler close"]
+    {
+        cli(&cluster, &format!("schedule create {create}")).await.ok().unwrap();
+    }
+    let _executors = ["post", "close"].map(|link| serve(&cluster, link));
+    let soon = UnixMillis(belfry_tests::scenario::now_ms() / 1000 * 1000 + 2000);
+    cluster.client().unwrap().ensure(Schedule::at(soon).handler("post", &()).allow_past()).await.unwrap();
+    until(&cluster, "run list close", "SUCCEEDED").await;
+    let run = until(&cluster, "run list post -o name", "post").await;
+    cli(&cluster, &format!("run repeat {} --reason corrected", run.trim())).await.ok().unwrap();
+
+    until(&cluster, "report", "belfry repair default/close --stale").await;
+    assert!(cli(&cluster, "report").await.ok().is_err());
+    until(&cluster, "why close", "served, but stale").await;
+    until(&cluster, "schedule coverage close", "served, but stale").await;
+    cli(&cluster, "schedule dismiss close --reason unchanged").await.ok().unwrap();
+    until(&cluster, "report", "Clean").await;
+}

@@ -21,7 +21,7 @@ pub(crate) fn traits(cause: Cause) -> Traits {
         Cause::UnknownOutcome => (3, false, false),
         Cause::PausedByFailures => (4, false, false),
         Cause::Failing => (5, false, false),
-        Cause::NotServed => (6, false, false),
+        Cause::NotServed | Cause::StaleRuns => (6, false, false),
         Cause::CannotStart => (7, false, true),
         Cause::PoolPaused | Cause::NoSlot | Cause::Overdue => (8, false, true),
         Cause::SuccessMissed => (9, false, false),

@@ -24,6 +24,7 @@ pub mod range;
 pub mod report;
 pub mod run;
 pub mod schedule;
+mod stale;
 mod steps;
 pub mod timeline;
 mod wire;

@@ -19,6 +19,31 @@ pub fn stretch(stretch: &Stretch) -> pb::Period {
     pb::Period { count, ..period(stretch.window(), stretch.kind) }
 }
 
+/// Some periods in a row. Each of the `stale` windows inside served time is an entry of its own.
+pub fn with_stale(span: &Stretch, stale: &[Window]) -> Vec<pb::Period> {
+    if span.kind != Kind::Served {
+        return vec![stretch(span)];
+    }
+    let mut all = Vec::new();
+    let mut reached = span.start;
+    for window in stale.iter().map(|it| it.within(span.window())).filter(|it| !it.is_empty()) {
+        if reached < window.start {
+            all.push(period(Window::new(reached, window.start), Kind::Served));
+        }
+        all.push(as_stale(period(window, Kind::Served)));
+        reached = window.end;
+    }
+    if reached < span.end {
+        all.push(period(Window::new(reached, span.end), Kind::Served));
+    }
+    all
+}
+
+fn as_stale(served: pb::Period) -> pb::Period {
+    let text = format!("{}, but stale: upstream work succeeded after the run began", served.text);
+    pb::Period { cause: Cause::Stale.into(), text, ..served }
+}
+
 /// One period.
 pub fn period(window: Window, kind: Kind) -> pb::Period {
     let (state, cause, text) = row(kind);
@@ -62,6 +87,10 @@ pub fn of_run(state: &State, run: &Run) -> Option<pb::Period> {
         let asked =
             if found.actor.is_empty() { String::new() } else { format!(", which {} asked for", found.actor) };
         found.text = format!("{verb} the run {id}{asked}");
+    }
+    let stale = state.schedule(run.schedule)?.stale_windows();
+    if kind == Kind::Served && stale.iter().any(|window| !window.within(run.window()).is_empty()) {
+        found = as_stale(found);
     }
     Some(found)
 }

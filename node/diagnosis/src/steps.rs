@@ -1,7 +1,7 @@
 //! Next steps for a person. Schedules and runs are given by their resource names.
 //!
 //! - STEP-1: each command names the namespace of its schedule, so it acts on the right one in any shell.
-//! - STEP-2: no step runs time that is served, and a trigger is never the remedy for a period.
+//! - STEP-2: no step runs time that is served unless it is stale, and a trigger is never the remedy for a period.
 //! - STEP-3: free text in a command is quoted. Names need no quotes, because they have no character that a shell reads.
 
 use std::collections::BTreeMap;
@@ -25,7 +25,7 @@ pub(crate) fn advice(text: impl Into<String>, command: impl Into<String>) -> Ste
     Step { text: text.into(), command: command.into(), ..Step::default() }
 }
 
-fn act(action: Action, subject: &str, text: impl Into<String>, command: String) -> Step {
+pub(crate) fn act(action: Action, subject: &str, text: impl Into<String>, command: String) -> Step {
     let instant = names::parse_run(subject, usize::MAX).ok().map(|(_, run)| run.nominal_at);
     Step {
         action: action.into(),
@@ -101,6 +101,11 @@ pub(crate) fn trigger(schedule: &str, text: &str) -> Step {
     act(Action::Trigger, schedule, text, format!("belfry schedule trigger {}", short(schedule)))
 }
 
+pub(crate) fn repair_stale(schedule: &str) -> Step {
+    let text = "Run the stale work again, with the runs downstream of it";
+    act(Action::RepairStale, schedule, text, format!("belfry repair {} --stale --reason …", short(schedule)))
+}
+
 pub(crate) fn allow_more_runs(schedule: &str) -> Step {
     let command = format!("belfry schedule set {} --max-runs N", short(schedule));
     advice("The schedule has reached its limit of runs. Raise the limit if it should continue", command)
@@ -163,7 +168,7 @@ pub(crate) fn create_again(schedule: &str) -> Vec<Step> {
 }
 
 /// The flags for the instants from `first` to `last`, both included.
-fn range(first: UnixMillis, last: UnixMillis) -> String {
+pub(crate) fn range(first: UnixMillis, last: UnixMillis) -> String {
     format!("--from {} --to {}", time(first), time(last.next()))
 }
 

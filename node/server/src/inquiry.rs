@@ -375,9 +375,10 @@ impl Inquiry {
     }
 }
 
-/// Schedules with debts that count. Beyond the limit, a new debt is found by the next round of liveness.
+/// Schedules with debts that count, or stale runs. Beyond the limit, a new debt is found by the next round of liveness.
 fn owing(state: &State, question: &Question<'_>) -> Vec<ScheduleId> {
-    let schedules = state.unwell().take(LOOKED_AT_MAX).filter_map(|id| state.schedule(id));
+    let ids = state.unwell().take(LOOKED_AT_MAX).chain(state.stale_schedules().take(LOOKED_AT_MAX));
+    let schedules = ids.filter_map(|id| state.schedule(id));
     let counts = |schedule: &&Schedule| {
         (question.is_about)(schedule) && now::is_suspect(state, schedule, question.now)
     };

@@ -16,6 +16,7 @@ use super::done::Late;
 use super::held_up::{ChainSearch, HeldUp};
 use crate::dropped::Dropped;
 use crate::range::{USUAL_RANGE, is_overdue};
+use crate::stale::Stale;
 use crate::words::clipped;
 use crate::{Unserved, account, names};
 
@@ -146,6 +147,7 @@ pub struct Suspect {
     /// True if that report counts a run or a success as late.
     pub(super) is_late: bool,
     pub(super) slow: Option<Slow>,
+    pub(super) stale: Option<Stale>,
     pub(super) late: Option<Late>,
     pub(super) success_missed_at: Option<UnixMillis>,
     pub(super) ahead_until: Option<UnixMillis>,
@@ -165,6 +167,8 @@ pub(super) struct Doubts {
     pub(super) outcome: bool,
     /// Its last run ended without doing its work, so it is not done although it is over.
     pub(super) done: bool,
+    /// A window is stale, although its rerun may be under way.
+    pub(super) stale: bool,
 }
 
 /// The executors that can run a schedule.
@@ -300,8 +304,13 @@ impl Suspect {
                 && now.since(waits_since(state, run)) >= super::GRACE
         };
         let outcome = state.unknown_runs(schedule.id).next().is_some();
-        let mut doubts =
-            Doubts { waits: false, work: outcome && was_troubled, outcome, done: outcome || was_troubled };
+        let mut doubts = Doubts {
+            waits: false,
+            work: outcome && was_troubled,
+            outcome,
+            done: outcome || was_troubled,
+            stale: !schedule.stale_windows().is_empty(),
+        };
         for run in state.active_runs(schedule.id).take(ROWS_MAX) {
             doubts.waits |= is_kept_waiting(run) || state.blocked(run.id).is_some();
             doubts.work |= was_troubled || run.is_remedy();
@@ -328,6 +337,7 @@ impl Suspect {
             failures_in_a_row: schedule.counters.consecutive_failures,
             is_late,
             slow,
+            stale: Stale::of(state, schedule),
             late: Late::of(state, schedule, (now, freeze), looked_at),
             success_missed_at: judgement.get(Fault::SuccessMissed).map(|missed| missed.at),
             ahead_until: judgement.get(Fault::Ahead).map(|ahead| ahead.at),
@@ -373,7 +383,7 @@ impl Suspect {
     }
 }
 
-/// Reports whether a schedule is worth judging although its timing has no fault. It reads no row.
+/// Reports whether a schedule is worth judging although its timing has no fault. It reads no row of a schedule without debts.
 pub fn is_suspect(state: &State, schedule: &Schedule, now: UnixMillis) -> bool {
     let Schedule { counters, pause, definition, .. } = schedule;
     let counts = |debt: &Stretch| {
@@ -382,10 +392,16 @@ pub fn is_suspect(state: &State, schedule: &Schedule, now: UnixMillis) -> bool {
     let mut stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches).rev();
     let may_owe = stored.any(|stretch| stretch.kind.is_debt() && counts(stretch))
         || (!state.has(Feature::Coverage) && counters.has_trouble());
+    let is_awaited = || {
+        state.has_debts(schedule.id)
+            && state.dependents(state.declared(schedule.id)).next().is_some()
+            && state.periods(schedule.id).debts().pressing.is_some()
+    };
+    let has_work = may_owe || !schedule.stale_windows().is_empty() || is_awaited();
     // A run may wait for the executors of a former definition, or without alerts.
     let may_wait = !schedule.rare().retired.is_empty()
         || (definition.liveness.disabled && state.active_counts(schedule.id).0 > 0);
-    !schedule.is_deleted() && (may_owe || may_wait || counters.consecutive_failures > 0 || pause.is_some())
+    !schedule.is_deleted() && (has_work || may_wait || counters.consecutive_failures > 0 || pause.is_some())
 }
 
 /// The range of the usual report. A clock that was set back does not hide what was booked before.

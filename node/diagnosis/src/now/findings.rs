@@ -91,13 +91,14 @@ pub fn findings(facts: &Facts) -> Option<Findings> {
         }
     };
     let doubts = facts.suspects.iter().flat_map(|suspect| {
-        let Doubts { waits, work, outcome, done } = suspect.doubts;
+        let Doubts { waits, work, outcome, done, stale } = suspect.doubts;
         let work = work || suspect.unserved.is_some() || suspect.success_missed_at.is_some();
         let all = [
             (waits, Cause::NoExecutor),
             (work, Cause::Failing),
             (outcome, Cause::UnknownOutcome),
             (done, Cause::NotDone),
+            (stale, Cause::StaleRuns),
         ];
         all.into_iter().filter(|(holds, _)| *holds).map(|(_, cause)| (cause, suspect.id.0))
     });

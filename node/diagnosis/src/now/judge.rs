@@ -1,7 +1,7 @@
 //! Judges what needs a person now. A pure function of the [`Facts`].
 //!
 //! - ATTENTION-1: a schedule is named under its greatest cause. If no executor takes its runs, it is not overdue as well.
-//!   Only a run that is slow, late for its limit, or of an unknown outcome, is a matter of its own.
+//!   Only a run that is slow, stale, late for its limit, or of an unknown outcome, is a matter of its own.
 //! - ATTENTION-2: one cause is one concern, however many schedules it affects. The items of a schedule share its concerns.
 
 use std::cmp::Reverse;
@@ -81,6 +81,10 @@ pub(super) enum Why {
     /// The schedule is failing, or has other debts.
     Unserved {
         cause: Cause,
+        schedule: String,
+        can_wait: bool,
+    },
+    Stale {
         schedule: String,
         can_wait: bool,
     },
@@ -229,6 +233,7 @@ impl Why {
     fn about(mut self, name: &str) -> Self {
         if let Why::PausedByFailures { schedule, .. }
         | Why::Unserved { schedule, .. }
+        | Why::Stale { schedule, .. }
         | Why::CannotStart { schedule }
         | Why::Overdue { schedule, .. }
         | Why::After { schedule, .. }
@@ -258,6 +263,7 @@ impl Why {
             Why::Limit { limit: Limit::NamespaceRuns { .. } | Limit::ItemRuns { .. }, .. } => Cause::Overdue,
             Why::SuccessMissed { .. } => Cause::SuccessMissed,
             Why::Ahead => Cause::Ahead,
+            Why::Stale { .. } => Cause::StaleRuns,
             Why::Slow { .. } => Cause::Slow,
             Why::NodeAway { .. } => Cause::NodeAway,
             Why::ClockOff { .. } => Cause::ClockOff,
@@ -273,7 +279,7 @@ impl Why {
     pub(super) fn can_wait(&self) -> bool {
         match self {
             Why::NodeAway { is_led, .. } => *is_led,
-            Why::Unserved { can_wait, .. } => *can_wait,
+            Why::Unserved { can_wait, .. } | Why::Stale { can_wait, .. } => *can_wait,
             other => traits(other.cause()).can_wait,
         }
     }
@@ -305,6 +311,7 @@ impl Why {
             Why::Vanished { executor } => executor.clone(),
             Why::PausedByFailures { schedule, .. }
             | Why::Unserved { schedule, .. }
+            | Why::Stale { schedule, .. }
             | Why::CannotStart { schedule }
             | Why::Overdue { schedule, .. }
             | Why::After { schedule, .. }
@@ -357,8 +364,11 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
         all.entry(why).or_default().since = since;
     }
     let found = facts.suspects.iter().flat_map(|suspect| {
-        let found =
-            slow(suspect).into_iter().chain(late(suspect)).chain(greatest(suspect, executors, facts.now));
+        let found = slow(suspect)
+            .into_iter()
+            .chain(late(suspect))
+            .chain(stale(suspect))
+            .chain(greatest(suspect, executors, facts.now));
         found.map(move |found| (suspect, alike(&found.0, suspect), found))
     });
     let found: Vec<_> = found.collect();
@@ -486,6 +496,13 @@ fn slow(suspect: &Suspect) -> Option<Found> {
     let slow = suspect.slow.as_ref()?;
     let why = Why::Slow { schedule: suspect.name.clone(), expected: slow.expected };
     Some((why, Some(slow.run.clone()), slow.since))
+}
+
+/// Under `latest`, the next success replaces a stale run, so it can wait.
+fn stale(suspect: &Suspect) -> Option<Found> {
+    let stale = suspect.stale.as_ref()?;
+    let why = Why::Stale { schedule: suspect.name.clone(), can_wait: !suspect.owes_each };
+    Some((why, stale.run.clone().map(|run| (stale.first, run)), stale.first))
 }
 
 fn late(suspect: &Suspect) -> Option<Found> {

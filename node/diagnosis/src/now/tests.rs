@@ -38,6 +38,7 @@ fn suspect(name: &str) -> Suspect {
         failures_in_a_row: 0,
         is_late: false,
         slow: None,
+        stale: None,
         late: None,
         success_missed_at: None,
         ahead_until: None,

@@ -148,6 +148,7 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
             format!("Channel {} cannot deliver its messages: {error}", short(channel))
         }
         Why::Dropped(dropped) => dropped.text(),
+        Why::Stale { .. } => suspect.and_then(|it| Some(it.stale.as_ref()?.text())).unwrap_or_default(),
         Why::CalendarEnding { calendar, last_day, has_ended } => {
             let ends = if *has_ended { "ended" } else { "ends" };
             format!(
@@ -246,6 +247,11 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
         }
         Why::SuccessMissed { .. } => return each(&|name, _| vec![steps::see_runs(name)]),
         Why::Ahead => return each(&|name, _| steps::create_again(name)),
+        Why::Stale { .. } => {
+            return each(&|_, suspect| {
+                suspect.and_then(|it| Some(it.stale.as_ref()?.steps())).unwrap_or_default()
+            });
+        }
         Why::Slow { .. } => return runs().map(steps::running).collect(),
         Why::LongPause { .. } => {
             let pause = |suspect: Option<&Suspect>| Some(steps::resume(&suspect?.pause.as_ref()?.with));

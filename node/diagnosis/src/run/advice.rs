@@ -45,7 +45,9 @@ pub fn bears_on(concern: &pb::Concern, answer: &pb::RunExplanation) -> bool {
     let owed = answer.period.as_ref().filter(|period| period.owing);
     let is_owed =
         owed.is_some_and(|period| concern.steps.iter().any(|step| dismisses(step, period.end_time)));
-    is_named || is_owed || (waits && traits(concern.cause()).holds_up)
+    let is_stale = concern.cause() == pb::concern::Cause::StaleRuns
+        && answer.period.as_ref().is_some_and(|period| period.cause() == Excuse::Stale);
+    is_named || is_owed || is_stale || (waits && traits(concern.cause()).holds_up)
 }
 
 /// Reports whether a step dismisses the period of an instant.
@@ -123,7 +125,7 @@ fn of_period(answer: &pb::RunExplanation) -> Option<String> {
     let period = answer.period.as_ref()?;
     let is_plain = match standing(answer).map(pb::Run::state) {
         Some(State::Due | State::Running) => true,
-        Some(State::Succeeded) => !period.owing,
+        Some(State::Succeeded) => !period.owing && period.cause() != Excuse::Stale,
         Some(State::Unknown) => period.state() == Period::Unknown,
         Some(_) | None => false,
     };

@@ -76,7 +76,7 @@ pub fn reason_in_words(reason: i32) -> Option<&'static str> {
         Reason::Restored => "the cluster was restored from a snapshot, and the former one may have run it",
         Reason::After => "it had to wait for a schedule that it runs after",
         Reason::AfterExcused => "the work that it runs after was left out at the time",
-        Reason::NotNeeded => "it runs only after a failure, and there was none",
+        Reason::NotNeeded => "it runs only after a failure, and there was none or it was repaired",
         Reason::PoolFull => "its pool had no free slot",
         Reason::PoolPaused => "its pool was paused",
         Reason::NamespaceFull => "its namespace had reached its limit of running runs",

@@ -54,11 +54,13 @@ impl Api {
         let key = found.or(key)?;
         let permit = caller.may(Right::View, &key.namespace)?;
         self.barrier(&permit, freshness).await?;
-        let read =
-            self.0.replica.read(|state| state.schedule_named(&key).map(|found| state.periods(found.id)));
-        let read = read.ok_or(Rejection::ScheduleNotFound { key })?;
+        let read = self.0.replica.read(|state| {
+            let found = state.schedule_named(&key)?;
+            Some((state.periods(found.id), found.stale_windows().to_vec()))
+        });
+        let (read, stale) = read.ok_or(Rejection::ScheduleNotFound { key })?;
         Ok(pb::Coverage {
-            periods: read.spans(within).map(|span| periods::stretch(&span)).collect(),
+            periods: read.spans(within).flat_map(|span| periods::with_stale(&span, &stale)).collect(),
             handed_until_time: Some(timestamp(read.handed_until())),
             owed_count: read.debts().all.map_or(0, |owed| owed.count),
         })

@@ -99,6 +99,7 @@ fn cells(period: &pb::Period) -> Vec<Cell> {
         |time: &Option<_>| Instant::of(time.as_ref()).map_or("-".to_owned(), |time| time.to_string()).into();
     let tone = match period.state() {
         _ if period.owing => Tone::Bad,
+        State::Served if period.cause() == pb::period::Cause::Stale => Tone::Open,
         State::Served => Tone::Good,
         State::Open | State::Unknown => Tone::Open,
         State::Owed | State::Excused | State::Blurred | State::Unspecified => Tone::Faint,
