@@ -5,6 +5,7 @@ use arcstr::ArcStr;
 use crate::coverage::Kind;
 use crate::definition::Timing;
 use crate::ids::{BackfillId, ScheduleId, UnixMillis};
+use crate::repair::Windows;
 use crate::run::{Ending, Verdict};
 
 /// A backfill and its progress.
@@ -24,6 +25,8 @@ pub struct Backfill {
     pub scope: BackfillScope,
     /// The timing at the request. Absent below feature level 7, where the present one counts.
     pub timing: Option<Timing>,
+    /// The time that is left, if it is a [repair](crate::repair). A repair has no timing. Feature level 8.
+    pub repair: Option<Windows>,
     /// The request: its actor, reason and instant.
     pub created: Verdict,
     /// Number of instants in the range at the request, by the timing at that time.

@@ -110,6 +110,8 @@ features! {
 
     /// A checkpoint is written in steps, which only a release that reads its journal can finish.
     CheckpointSteps = 8,
+    /// One command runs the work that schedules owe, or records that it was done by hand.
+    Repairs = 8,
     /// Runs store their places in the queues, and no merge sets the oldest row of a chain back.
     Places = 8,
     /// A command does one batch of the work of chains, and leaves the rest as chores. Judgements are stored.

@@ -40,6 +40,7 @@ pub mod liveness;
 pub mod object;
 pub mod params;
 pub mod quota;
+pub mod repair;
 pub mod retention;
 pub mod run;
 pub mod schedule;

@@ -13,6 +13,7 @@ use arcstr::ArcStr;
 use crate::account::{Account, Token, TokenHash};
 use crate::backfill::Backfill;
 use crate::channel::Channel;
+use crate::coverage::Window;
 use crate::ids::{ObjectId, Revision, ScheduleKey, UnixMillis};
 use crate::run::{Reason, Verdict};
 
@@ -233,7 +234,10 @@ impl ObjectKind {
             ObjectKind::Pool(pool) => pool.description.len(),
             ObjectKind::Namespace(namespace) => namespace.description.len() + of(&namespace.pools),
             ObjectKind::Backfill(backfill) => {
-                backfill.created.reason.len() + backfill.timing.as_ref().map_or(0, |it| it.declared.len())
+                let windows = backfill.repair.as_ref().map_or(0, |it| it.all().count() * size_of::<Window>());
+                windows
+                    + backfill.created.reason.len()
+                    + backfill.timing.as_ref().map_or(0, |it| it.declared.len())
             }
             ObjectKind::Account(account) => {
                 account.description.len() + of(account.namespaces.keys().chain(&account.pools))

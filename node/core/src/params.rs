@@ -119,6 +119,13 @@ pub(crate) fn have_defaults(key: &ScheduleKey, definition: &Definition) -> Resul
 }
 
 impl Run {
+    /// Its values for a run with another definition, if they fit that one. A rehearsal stays a rehearsal (PARAMS-2).
+    pub(crate) fn values_under(&self, definition: &Definition) -> Option<Values> {
+        let declared = &definition.params;
+        let values = Values::resolve(declared, &self.params.by_name(declared)).ok()?;
+        Some(if self.has_own_values() { values.as_own(declared) } else { values })
+    }
+
     /// Reports whether it has other values than the defaults (PARAMS-2).
     pub fn has_own_values(&self) -> bool {
         !self.params.0.is_empty()

@@ -13,6 +13,7 @@ use crate::definition::Definition;
 use crate::each::RosterChange;
 use crate::ids::{BackfillId, DrawnId, Revision, RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::object::{Declared, ObjectName};
+use crate::repair::Plan;
 use crate::run::Resolution;
 use crate::schedule::Pause;
 use crate::zones::LastPart;
@@ -151,6 +152,17 @@ pub enum Action {
         /// Reason, in the caller's words.
         reason: ArcStr,
     },
+    /// Runs owed work, or records that it was done by hand. Feature level 8.
+    Repair {
+        /// The namespace of all its schedules.
+        namespace: ArcStr,
+        /// The most that it may do.
+        plan: Box<Plan>,
+        /// The caller.
+        actor: ArcStr,
+        /// Reason, in the caller's words.
+        reason: ArcStr,
+    },
     /// Makes an object that users declare, or replaces it.
     PutObject {
         /// The user's declaration.
@@ -248,6 +260,7 @@ impl Action {
             | Action::RepeatRun { .. }
             | Action::MakeUp { .. }
             | Action::DismissDebt { .. }
+            | Action::Repair { .. }
             | Action::PutObject { .. }
             | Action::DeleteObject { .. }
             | Action::AmendChannels(_)

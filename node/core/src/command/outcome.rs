@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::ids::{FencingToken, RunId};
+use crate::ids::{FencingToken, RunId, ScheduleId, UnixMillis};
 use crate::object::Object;
 use crate::run::{Ending, Run};
 use crate::schedule::Schedule;
@@ -25,6 +25,13 @@ pub enum Outcome {
         schedule: Box<Schedule>,
         /// Number of the periods.
         count: u64,
+    },
+    /// A repair has begun.
+    Repaired {
+        /// Its first schedule, which stands for it if the request is repeated.
+        first: ScheduleId,
+        /// The time of the command.
+        at: UnixMillis,
     },
     /// The run that was made.
     Run(Box<Run>),

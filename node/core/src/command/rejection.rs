@@ -218,6 +218,15 @@ pub enum Rejection {
         /// Its limit.
         max: u64,
     },
+    /// A person has agreed to a repair with other definitions.
+    #[error("{} since the repair was planned: plan it again", match key {
+        Some(key) => format!("{key} was changed"),
+        None => "a schedule or a run has gone".to_owned(),
+    })]
+    PlanChanged {
+        /// The schedule, if it still exists.
+        key: Option<ScheduleKey>,
+    },
     /// No such backfill.
     #[error("there is no backfill {backfill}")]
     BackfillNotFound {

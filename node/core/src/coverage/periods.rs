@@ -135,6 +135,11 @@ impl Periods {
         parts
     }
 
+    /// Reports whether all of a window is served, and no run holds any of it.
+    pub(crate) fn is_served(&self, window: Window) -> bool {
+        self.parts(window, |kind| kind == Kind::Served) == [window]
+    }
+
     /// The debts.
     pub fn debts(&self) -> Debts {
         let debts = || self.spans.iter().filter(|span| span.kind.is_debt());

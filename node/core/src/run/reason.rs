@@ -29,13 +29,13 @@ pub enum Reason {
     BufferFull = 11,
     /// A caller cancelled it.
     CancelRequested = 12,
-    /// A newer instant took its place.
+    /// A newer instant or a repair took its place.
     Replaced = 13,
     /// The former attempt failed.
     RetryBackoff = 14,
     /// The schedule has begun its last run (`max_runs`).
     MaxRuns = 15,
-    /// An operator settled it after it was UNKNOWN.
+    /// An operator settled it after it was UNKNOWN, or did its work by hand.
     Resolved = 16,
     /// Its backfill was cancelled.
     BackfillCancelled = 17,

@@ -34,6 +34,10 @@ impl RunState {
             (RunState::Due { retry: None, .. }, RunEvent::Skip(reason)) => {
                 Ok(ended(Ending::Skipped(*reason), None))
             }
+            // A person has done the work by hand.
+            (RunState::Due { retry: None, .. }, RunEvent::Resolve(Resolution::Succeeded)) => {
+                Ok(ended(Ending::Succeeded, None))
+            }
             (RunState::Due { retry, .. }, RunEvent::Cancel(reason)) => {
                 let lease = retry.as_ref().map(|retry| retry.lease.clone());
                 Ok(ended(Ending::Cancelled(*reason), lease))

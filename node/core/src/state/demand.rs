@@ -11,6 +11,7 @@ use crate::feature::Feature;
 use crate::ids::ScheduleKey;
 use crate::object::{Declared, OBJECT_BYTES, ObjectKind};
 use crate::quota::Quota;
+use crate::repair::Target;
 use crate::schedule::{Pause, Schedule};
 use crate::state::State;
 use crate::weight::{self, RETIRED_BYTES, ROW_BYTES, SHORT_TEXT_BYTES};
@@ -32,6 +33,12 @@ pub struct Demand {
 impl State {
     /// The cost of an action.
     pub fn demand(&self, action: &Action) -> Demand {
+        if let Action::Repair { namespace, plan, reason, .. } = action {
+            let reach = plan.targets.iter().filter(|it| it.has_work()).map(Target::size).sum::<usize>()
+                + plan.request.verdicts.len();
+            let each = (OBJECT_BYTES + reason.len()) as u64 + ROW_BYTES;
+            return Demand { namespace: namespace.clone(), bytes: reach as u64 * each, reach };
+        }
         let Some(key) = self.key_of(action) else { return Demand::default() };
         let (bytes, reach) = match (action, self.schedule_named(key)) {
             (Action::PutObject { declared, .. }, _) => {

@@ -164,6 +164,19 @@ impl<'a> Choice<'a> {
                     self.named.entry(backfill.schedule).or_default();
                 }
             }
+            Action::Repair { plan, .. } => {
+                let mut runs: Vec<_> = plan.request.verdicts.keys().collect();
+                for target in
+                    plan.targets.iter().filter(|it| it.has_work() && state.slots.contains_key(&it.schedule))
+                {
+                    self.named
+                        .entry(target.schedule)
+                        .or_default()
+                        .extend(target.windows.all().map(|it| it.start).min());
+                    runs.extend(&target.triggers);
+                }
+                runs.into_iter().filter_map(|run| state.run(*run)).for_each(|run| self.name_run(run));
+            }
             Action::Downstream(action) => self.name_subjects(action),
             Action::CreateSchedule { .. }
             | Action::EndPauses(_)
@@ -315,7 +328,8 @@ impl<'a> Choice<'a> {
         let mut moments = vec![now];
         let open = state.open_backfill(schedule.id).and_then(|id| state.backfill(id));
         let named = self.named.get(&schedule.id).and_then(|named| named.first().copied());
-        for at in named.into_iter().chain(open.map(|backfill| backfill.cursor)) {
+        let repaired = state.open_repair(schedule.id).and_then(|id| Some(state.backfill(id)?.from_at));
+        for at in named.into_iter().chain(repaired).chain(open.map(|backfill| backfill.cursor)) {
             // The period of a nominal time begins before it.
             let unserved = schedule
                 .coverage()

@@ -198,7 +198,15 @@ impl State {
     /// waits or runs.
     pub(super) fn ask_for_more(&mut self, id: BackfillId) {
         let Some(backfill) = self.backfill(id) else { return };
-        if backfill.state == BackfillState::Running && !self.has_open_row(backfill.schedule, id) {
+        if backfill.repair.is_some() {
+            // A repair needs no instants.
+            let schedule = backfill.schedule;
+            if !backfill.state.has_ended() {
+                self.repairs.insert(schedule, id);
+            } else if self.open_repair(schedule) == Some(id) {
+                self.repairs.remove(&schedule);
+            }
+        } else if backfill.state == BackfillState::Running && !self.has_open_row(backfill.schedule, id) {
             self.advancing.insert(id);
         } else {
             self.advancing.remove(&id);

@@ -190,7 +190,13 @@ impl State {
         for (schedule, id) in &self.backfills {
             let backfill = self.backfill(*id).expect("every backfill is an object");
             let wants = backfill.state == BackfillState::Running && !self.has_open_row(*schedule, *id);
-            if wants != self.advancing.contains(id) {
+            let is_stuck = if backfill.repair.is_some() {
+                (wants && self.slots[schedule].schedule.pause.is_none())
+                    || backfill.state.has_ended() == (self.open_repair(*schedule) == Some(*id))
+            } else {
+                wants != self.advancing.contains(id)
+            };
+            if is_stuck {
                 say("DUE-1", format!("backfill {id} is {:?} and does not go on", backfill.state));
             }
         }

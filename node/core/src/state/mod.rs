@@ -90,6 +90,8 @@ pub struct State {
     backfills: BTreeSet<(ScheduleId, BackfillId)>,
     /// Backfills that want their next instant.
     advancing: BTreeSet<BackfillId>,
+    /// The backfills that are repairs, and not over.
+    repairs: BTreeMap<ScheduleId, BackfillId>,
     /// Schedules with items that are not deleted.
     groups: BTreeSet<ScheduleId>,
     items_by_namespace: Counts,

@@ -20,7 +20,7 @@ use super::changes::{NoteDecoder, encode_note};
 use super::definition::{DefinitionDecoder, DefinitionEncoder, Stored};
 use super::packed::{BeginBlob, FireBlob};
 use super::records::{decode_pause, encode_pause};
-use super::{CodecError, objects, packed, required};
+use super::{CodecError, objects, packed, repairs, required};
 
 /// Encodes a command as a log entry.
 pub fn encode_command(command: &Command) -> Bytes {
@@ -173,6 +173,12 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
         Action::MakeUp { key, nominal_at, actor, reason } => Wire::MakeUp(pb::MakeUp {
             key: encode_key(key),
             nominal_unix_ms: nominal_at.0,
+            actor: actor.to_string(),
+            reason: reason.to_string(),
+        }),
+        Action::Repair { namespace, plan, actor, reason } => Wire::Repair(pb::Repair {
+            namespace: namespace.to_string(),
+            plan: Some(repairs::encode_plan(plan)),
             actor: actor.to_string(),
             reason: reason.to_string(),
         }),
@@ -370,12 +376,7 @@ fn decode_alone(action: Wire, definitions: &mut DefinitionDecoder) -> Result<Act
         },
         Wire::ResolveRun(resolve) => Action::ResolveRun {
             run: RunId(resolve.run),
-            resolution: match resolve.outcome {
-                1 => Resolution::Succeeded,
-                2 => Resolution::Failed,
-                3 => Resolution::DidNotRun,
-                other => return Err(unknown("outcome", other)),
-            },
+            resolution: decode_resolution(resolve.outcome)?,
             actor: resolve.actor.into(),
             reason: resolve.reason.into(),
         },
@@ -390,6 +391,12 @@ fn decode_alone(action: Wire, definitions: &mut DefinitionDecoder) -> Result<Act
             nominal_at: UnixMillis(make_up.nominal_unix_ms),
             actor: make_up.actor.into(),
             reason: make_up.reason.into(),
+        },
+        Wire::Repair(repair) => Action::Repair {
+            namespace: repair.namespace.into(),
+            plan: Box::new(repairs::decode_plan(required(repair.plan, "Repair", "plan")?)?),
+            actor: repair.actor.into(),
+            reason: repair.reason.into(),
         },
         Wire::DismissDebt(dismiss) => Action::DismissDebt {
             key: decode_key(dismiss.key)?,
@@ -489,7 +496,16 @@ fn decode_alone(action: Wire, definitions: &mut DefinitionDecoder) -> Result<Act
     })
 }
 
-fn unknown(field: &'static str, value: u32) -> CodecError {
+pub(super) fn decode_resolution(number: u32) -> Result<Resolution, CodecError> {
+    match number {
+        1 => Ok(Resolution::Succeeded),
+        2 => Ok(Resolution::Failed),
+        3 => Ok(Resolution::DidNotRun),
+        other => Err(unknown("outcome", other)),
+    }
+}
+
+pub(super) fn unknown(field: &'static str, value: u32) -> CodecError {
     CodecError::Unknown { field, value: value.into() }
 }
 

@@ -18,6 +18,7 @@ pub mod normal;
 mod objects;
 pub mod packed;
 mod records;
+pub mod repairs;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 

@@ -13,7 +13,7 @@ use belfry_internal as pb;
 use pb::object::Object as Wire;
 
 use super::records::{decode_reason, decode_verdict, encode_verdict};
-use super::{CodecError, definition, required};
+use super::{CodecError, definition, repairs, required};
 
 pub(super) fn encode(object: &Object) -> pb::Object {
     pb::Object {
@@ -327,6 +327,7 @@ fn encode_backfill(backfill: &Backfill) -> pb::Backfill {
         until_unix_ms: backfill.until_at.0,
         mode: backfill.mode as u32,
         scope: encode_scope(backfill.scope),
+        repair: backfill.repair.as_ref().map(repairs::encode_windows),
         timing: backfill.timing.as_ref().map(|timing| timing.declared.clone()),
         created: Some(encode_verdict(&backfill.created)),
         expected: backfill.expected,
@@ -352,6 +353,7 @@ fn decode_backfill(id: BackfillId, backfill: pb::Backfill) -> Result<Backfill, C
         until_at: UnixMillis(backfill.until_unix_ms),
         mode: decode_mode(backfill.mode)?,
         scope: decode_scope(backfill.scope),
+        repair: backfill.repair.as_ref().map(repairs::decode_windows),
         timing: backfill.timing.map(definition::read_timing).transpose()?,
         created: decode_verdict(required(backfill.created, "Backfill", "created")?),
         expected: backfill.expected,

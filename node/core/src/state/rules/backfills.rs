@@ -12,6 +12,7 @@ use crate::feature::Feature;
 use crate::ids::{BackfillId, ObjectId, RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::object::{Object, ObjectKind};
 use crate::params::have_defaults;
+use crate::repair::Windows;
 use crate::run::{Ending, Reason, Run, RunEvent, Trigger, Verdict};
 use crate::state::rules::BELFRY;
 use crate::state::step::Step;
@@ -38,6 +39,16 @@ impl Step<'_> {
     }
 
     pub(super) fn add_backfill(&mut self, schedule: ScheduleId, request: BackfillRequest) -> Outcome {
+        let id = self.insert_backfill(schedule, request, None);
+        Outcome::Object(Box::new(self.state.objects[&ObjectId(id.0)].clone()))
+    }
+
+    pub(super) fn insert_backfill(
+        &mut self,
+        schedule: ScheduleId,
+        request: BackfillRequest,
+        repair: Option<Windows>,
+    ) -> BackfillId {
         self.state.forget_old_backfills(schedule);
         let id = self.state.next_object_id();
         self.wake_dependents(schedule);
@@ -49,7 +60,8 @@ impl Step<'_> {
             until_at: request.until_at,
             mode: request.mode,
             scope: request.scope,
-            timing: self.state.has(Feature::Coverage).then(|| timing.clone()),
+            timing: (self.state.has(Feature::Coverage) && repair.is_none()).then(|| timing.clone()),
+            repair,
             created: Verdict { actor: request.actor, reason: request.reason, at: self.now },
             expected: request.expected,
             cursor: UnixMillis(request.from_at.0.saturating_sub(1)),
@@ -60,10 +72,10 @@ impl Step<'_> {
         let object = Object { id, revision: self.revision(), updated_at: self.now, closed: None, kind };
         self.state.touch(BlockId::of_object(id));
         self.state.backfills.insert((schedule, BackfillId(id.0)));
-        self.state.advancing.insert(BackfillId(id.0));
-        self.state.objects.insert(id, object.clone());
+        self.state.objects.insert(id, object);
+        self.state.ask_for_more(BackfillId(id.0));
         self.state.weigh_backfill(Sign::Plus, BackfillId(id.0));
-        Outcome::Object(Box::new(object))
+        BackfillId(id.0)
     }
 
     /// Makes the row of the next instant that wants one.
@@ -132,6 +144,12 @@ impl Step<'_> {
     }
 
     pub(super) fn add_backfill_row(&mut self, id: BackfillId, window: Window) {
+        let schedule = self.insert_backfill_row(id, window);
+        self.settle(schedule);
+    }
+
+    /// Gives the schedule, which the caller settles.
+    pub(super) fn insert_backfill_row(&mut self, id: BackfillId, window: Window) -> ScheduleId {
         let backfill = self.backfill_mut(id);
         backfill.cursor = window.end;
         backfill.counts.created += 1;
@@ -142,7 +160,7 @@ impl Step<'_> {
         self.add_row(Run { actor, window_start_at: window.start, ..due });
         self.state.take_place(run);
         self.state.advancing.remove(&id);
-        self.settle(schedule);
+        schedule
     }
 
     pub(super) fn control_backfill(
@@ -154,13 +172,14 @@ impl Step<'_> {
         let backfill = self.state.backfill(id).ok_or(Rejection::BackfillNotFound { backfill: id })?;
         let schedule = backfill.schedule;
         if !backfill.state.has_ended() {
-            let waiting = self.state.slots[&schedule].lanes().backfill;
+            let is_its = |run: &RunId| self.state.runs[run].trigger == Trigger::Backfill(id);
+            let waiting = self.state.slots[&schedule].lanes().backfill.iter().copied().find(is_its);
             let state = backfill.state.after(verb, verdict);
             self.backfill_mut(id).state = state;
+            self.state.ask_for_more(id);
             if let (BackfillVerb::Cancel, Some(waiting)) = (verb, waiting) {
                 self.end_waiting(waiting, &RunEvent::Cancel(Reason::BackfillCancelled));
             }
-            self.state.ask_for_more(id);
             self.settle(schedule);
         }
         let object = self.state.objects[&ObjectId(id.0)].clone();
@@ -169,8 +188,9 @@ impl Step<'_> {
 
     /// Counts the ending of a row with its backfill, which may go on now.
     pub(super) fn count_backfilled(&mut self, id: BackfillId, ending: &Ending) {
-        if self.state.backfill(id).is_some() {
+        if let Some(schedule) = self.state.backfill(id).map(|backfill| backfill.schedule) {
             self.backfill_mut(id).counts.count(ending);
+            self.note_repair_ending(schedule, id, *ending);
             self.state.ask_for_more(id);
         }
     }
@@ -183,8 +203,11 @@ impl Step<'_> {
         }
     }
 
-    /// Cancels the open backfill of a schedule that is deleted.
+    /// Cancels the open backfill and the repair of a schedule that is deleted.
     pub(super) fn cancel_backfills(&mut self, schedule: ScheduleId) {
+        if let Some(id) = self.state.open_repair(schedule) {
+            self.stop_repair(id, "its schedule was deleted");
+        }
         if let Some(id) = self.state.open_backfill(schedule) {
             let reason = "its schedule was deleted".into();
             let verdict = Verdict { actor: BELFRY.into(), reason, at: self.now };
@@ -340,9 +363,9 @@ impl State {
         self.backfills.range(first..=last).filter_map(|(_, id)| self.backfill(*id))
     }
 
-    /// The backfill of a schedule that is not over, if there is one.
+    /// The backfill of a schedule that is not over, if there is one. A repair may be open beside it.
     pub fn open_backfill(&self, schedule: ScheduleId) -> Option<BackfillId> {
-        let backfills = self.backfills_of(schedule).filter(|backfill| !backfill.state.has_ended());
+        let backfills = self.backfills_of(schedule).filter(|it| !it.state.has_ended() && it.repair.is_none());
         backfills.map(|backfill| backfill.id).next()
     }
 

@@ -8,7 +8,7 @@ use crate::definition::Owes;
 use crate::feature::Feature;
 use crate::ids::{RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::run::{Ending, Reason, Run, Series, Trigger};
-use crate::schedule::Pause;
+use crate::schedule::{Pause, Schedule};
 use crate::state::step::Step;
 use crate::state::{BlockId, State};
 
@@ -35,6 +35,8 @@ pub(super) fn booking_of(run: &Run, ending: Ending) -> Option<Kind> {
         Ending::Skipped(Reason::Restored) | Ending::Cancelled(Reason::Restored) => {
             return Some(Kind::BlurredOwing);
         }
+        // A repair takes its place.
+        Ending::Cancelled(Reason::Replaced) if run.attempt.0 == 0 && is_by_person(run) => Kind::Missed,
         Ending::Failed(_) | Ending::TimedOut | Ending::Unknown(_) | Ending::Cancelled(Reason::Replaced) => {
             Kind::Failed
         }
@@ -59,6 +61,10 @@ fn excuse_by_guard(ending: Ending) -> Option<Kind> {
         }
         _other => None,
     }
+}
+
+fn is_by_person(run: &Run) -> bool {
+    run.cancel.as_ref().is_some_and(|cancel| cancel.verdict.actor != super::BELFRY)
 }
 
 impl Step<'_> {
@@ -325,14 +331,23 @@ impl State {
 
     /// The time of a schedule, with debts that press by its own rules alone. It reads no downstream schedule.
     pub(super) fn periods_alone(&self, id: ScheduleId) -> Periods {
-        let schedule = &self.slots[&id].schedule;
+        self.periods_beside(&self.slots[&id].schedule, self.unknown_runs(id))
+    }
+
+    /// The time of a schedule, as if only some of its UNKNOWN runs were unsettled.
+    pub(crate) fn periods_beside<'a>(
+        &'a self,
+        schedule: &Schedule,
+        unknown: impl Iterator<Item = &'a Run>,
+    ) -> Periods {
+        let id = schedule.id;
         let (first, handed_until) = if self.has(Feature::Coverage) {
             (Coverage::default(), schedule.handed_until)
         } else {
             self.first_coverage(schedule)
         };
         let coverage = (schedule.coverage().unwrap_or(&first), handed_until);
-        Periods::of(schedule, coverage, self.active_runs(id), self.unknown_runs(id))
+        Periods::of(schedule, coverage, self.active_runs(id), unknown)
     }
 
     /// Schedules that may have debts, in order of creation. No other schedule has any.

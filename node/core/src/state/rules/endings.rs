@@ -26,7 +26,8 @@ impl Step<'_> {
         let RunState::Ended { ending, at, .. } = &run.state else { return };
         let (ending, ended_at, schedule, generation) = (*ending, *at, run.schedule, run.generation);
         // A repeat that succeeds mends the schedule. One that fails says nothing of how the timing is doing.
-        let mends = run.trigger == Trigger::Repeat && ending == Ending::Succeeded;
+        let mends =
+            (run.trigger == Trigger::Repeat || self.state.is_repair(run)) && ending == Ending::Succeeded;
         let is_past = self.state.is_past(run) && !mends;
         let is_aside = self.state.is_aside(run);
         if let Trigger::Backfill(backfill) = run.trigger {
@@ -131,6 +132,13 @@ impl Step<'_> {
 }
 
 impl Pause {
+    /// The pause that people have set, if any. Holds whose time is up stay until the leader ends the pause.
+    pub(crate) fn without_automatic_holds(&self) -> Option<Pause> {
+        let mut holds = self.holds_at(self.paused_at);
+        holds.retain(|hold| !hold.is_automatic());
+        self.of_holds(holds)
+    }
+
     /// Reports whether the cluster paused the schedule by itself, after failures.
     pub fn is_automatic(&self) -> bool {
         self.actor == BELFRY || self.several.iter().any(Hold::is_automatic)

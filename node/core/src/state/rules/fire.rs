@@ -187,7 +187,11 @@ impl Step<'_> {
             // The end of the open run decides about an instant that has passed (`skip_overlapped`).
             OverlapPolicy::Skip if self.state.has(Feature::EndTimes) => {
                 let lanes = slot.lanes();
-                let is_running = lanes.open.len() > self.state.count_beside(&lanes.open);
+                // An instant waits for the run of a repair, which would cause new debts otherwise.
+                let is_repairing =
+                    lanes.recovering.is_some_and(|id| self.state.is_repair(&self.state.runs[&id]));
+                let is_running =
+                    lanes.open.len() > self.state.count_beside(&lanes.open) + usize::from(is_repairing);
                 (is_running && !late).then_some(Reason::Overlap)
             }
             OverlapPolicy::Skip if !slot.lanes().open.is_empty() => Some(Reason::Overlap),
@@ -306,7 +310,7 @@ impl Step<'_> {
         let run = &self.state.runs[&id];
         let slot = &self.state.slots[&run.schedule];
         let skips = slot.schedule.definition.policies.overlap == OverlapPolicy::Skip && !run.beside;
-        if !skips || !self.state.has(Feature::EndTimes) {
+        if !skips || self.state.is_repair(run) || !self.state.has(Feature::EndTimes) {
             return;
         }
         let overlapped = |id: &RunId| {

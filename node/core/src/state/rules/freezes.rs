@@ -11,7 +11,7 @@ impl State {
     /// and ends at 18:10, inside a freeze from 18:00, then `deploy --after build` waits for the end of that freeze.
     #[inline]
     pub fn freezer_of(&self, run: &Run) -> Option<&Schedule> {
-        if !self.uses_calendars() || run.series() != Series::Timing {
+        if !self.uses_calendars() || (run.series() != Series::Timing && !self.is_repair(run)) {
             return None;
         }
         let head = self.timed_by(self.schedule(run.schedule)?);

@@ -147,8 +147,15 @@ impl Guard<'_> {
             return wait(run.nominal_at, Obstacle::NoRow);
         };
         let own = Window::new(self.state.own_start(run), run.nominal_at);
-        // A backfill works by period, whatever the schedules owe.
-        let is_backfill = matches!(run.trigger, Trigger::Backfill(_));
+        // `load` failed at 01:00 and 02:00, and its repair is at 01:00. The `undo` of 02:00 waits to see if it is needed.
+        let is_repair = self.state.is_repair(run);
+        if (is_repair || named.when == When::Failed)
+            && self.state.will_repair(other.id, Window::new(own.start.min(UnixMillis(newest.0 - 1)), newest))
+        {
+            return wait(newest, Obstacle::Backfill);
+        }
+        // A backfill works by period, whatever the schedules owe. A repair keeps the usual strictness of each link.
+        let is_backfill = matches!(run.trigger, Trigger::Backfill(_)) && !is_repair;
         let backfill = is_backfill.then(|| self.state.backfill(self.state.open_backfill(other.id)?));
         let ahead = backfill.flatten().map(|it| Window::of_range(it.cursor.next(), it.until_at));
         if ahead.is_some_and(|ahead| !ahead.within(Window::new(own.start, newest)).is_empty()) {

@@ -48,6 +48,9 @@ impl Step<'_> {
 
     /// Settles a schedule whose guard has decided.
     pub(super) fn settle_judged(&mut self, schedule: ScheduleId, ended_at: UnixMillis) {
+        if self.state.open_repair(schedule).is_some() {
+            self.advance_repair(schedule);
+        }
         self.enqueue_ready(schedule);
         let declared = &self.state.slots[&schedule].schedule;
         let may_widen = declared.definition.policies.window == WindowPolicy::SinceSuccess
@@ -168,8 +171,8 @@ impl State {
                 free = free.saturating_sub(1);
             }
         }
-        let turn =
-            lanes.backfill.filter(|id| free > 0 && lanes.recovering.is_none() && self.has_turn(slot, *id));
+        let backfill = self.next_backfill_row(slot, &lanes.backfill);
+        let turn = backfill.filter(|id| free > 0 && lanes.recovering.is_none() && self.has_turn(slot, *id));
         if let Some(id) = turn {
             ready.push(id);
             free -= 1;
@@ -179,12 +182,19 @@ impl State {
         lanes.waiting.iter().take(begin).for_each(|id| ready.push(*id));
         if begin < free && lanes.recovering.is_none() && turn.is_none() {
             let backlog = lanes.backlog.first().filter(|_| held.is_none());
-            backlog.or(lanes.backfill.as_ref()).into_iter().for_each(|id| ready.push(*id));
+            backlog.or(backfill.as_ref()).into_iter().for_each(|id| ready.push(*id));
         }
         let mut behind = lanes.waiting.iter().skip(begin);
         let missed = held.and(lanes.backlog.first().copied());
         let behind = [behind.next().copied(), behind.next_back().copied(), missed];
         Turn { ready, behind, held: held.unwrap_or(Reason::Overlap) }
+    }
+
+    /// The row of a repair goes before that of a backfill, but a pause holds it.
+    fn next_backfill_row(&self, slot: &Slot, rows: &RunSet) -> Option<RunId> {
+        let is_repair = |id: &RunId| self.is_repair(&self.runs[id]);
+        let free = rows.iter().copied().filter(|id| slot.schedule.pause.is_none() || !is_repair(id));
+        free.max_by_key(is_repair)
     }
 
     /// Reports whether the row of a backfill goes before the rows of the timing: it has waited for a run to end, and no
@@ -254,8 +264,10 @@ impl State {
                 RunState::Due { .. } | RunState::Ended { .. } => retries.push(*id),
             }
         }
-        let held_by_pause =
-            |id: &RunId| slot.schedule.pause.is_some() && self.runs[id].series() == Series::Timing;
+        let held_by_pause = |id: &RunId| {
+            slot.schedule.pause.is_some()
+                && (self.runs[id].series() == Series::Timing || self.is_repair(&self.runs[id]))
+        };
         if !self.has(Feature::RetriesTakeTurns) {
             // Under feature level 1 a trigger waits.
             retries.retain(|id| !held_by_pause(id));

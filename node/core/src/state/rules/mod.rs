@@ -26,6 +26,7 @@ mod pauses;
 mod places;
 mod pruning;
 mod removals;
+mod repairs;
 mod repeats;
 mod requests;
 mod restoration;
@@ -100,6 +101,9 @@ impl Step<'_> {
                 Ok(self.add_repeats(repeats))
             }
             Action::DismissDebt { key, within, .. } => self.dismiss_debt(&key, within.within(Window::ALL)),
+            Action::Repair { namespace, plan, actor, reason } => {
+                self.repair(&namespace, *plan, &Verdict { actor, reason, at: now })
+            }
             Action::PutObject { declared, expected } => self.put_object(declared, expected),
             Action::DeleteObject { name, expected } => self.delete_object(name, expected),
             Action::AmendChannels(amendments) => self.state.amend_channels(amendments),

@@ -202,7 +202,13 @@ impl State {
 }
 
 /// The row that runs a window again. `run` is the one that it repeats, if the ledger has it.
-fn repeat(schedule: &Schedule, run: Option<&Run>, window: Window, asked: &Verdict, is_guarded: bool) -> Run {
+pub(super) fn repeat(
+    schedule: &Schedule,
+    run: Option<&Run>,
+    window: Window,
+    asked: &Verdict,
+    is_guarded: bool,
+) -> Run {
     let series = run.map_or(Series::Timing, Run::series);
     Run {
         generation: run.map_or(schedule.generation, |run| run.generation),

@@ -26,6 +26,9 @@ impl Step<'_> {
             if answer.fingerprint != request.fingerprint {
                 return Err(Rejection::RequestIdReused { id: request.id.clone() });
             }
+            if let (Action::Repair { .. }, Subject::Schedule(first)) = (&action, answer.subject) {
+                return Ok(Outcome::Repaired { first, at: answer.answered_at });
+            }
             return self.state.repeat(answer.subject, &action, &request.id);
         }
         let former = match note {
@@ -97,6 +100,7 @@ impl Step<'_> {
             Outcome::Schedule(schedule)
             | Outcome::Deleted { schedule, .. }
             | Outcome::Dismissed { schedule, .. } => Subject::Schedule(schedule.id),
+            Outcome::Repaired { first, .. } => Subject::Schedule(*first),
             Outcome::Run(run) => Subject::Run(run.id),
             Outcome::Object(object) => Subject::Object(object.id),
             Outcome::Fired(_)
@@ -133,6 +137,7 @@ fn words_of(action: &Action) -> (ArcStr, ArcStr) {
         Action::CancelRun { actor, reason, .. }
         | Action::ResolveRun { actor, reason, .. }
         | Action::RepeatRun { actor, reason, .. }
+        | Action::Repair { actor, reason, .. }
         | Action::MakeUp { actor, reason, .. }
         | Action::DismissDebt { actor, reason, .. }
         | Action::ControlBackfill { actor, reason, .. } => (actor.clone(), reason.clone()),

@@ -15,6 +15,7 @@ use crate::definition::Owes;
 use crate::feature::Feature;
 use crate::ids::{FencingToken, RunId, ScheduleId, UnixMillis};
 use crate::run::{Ending, Run, RunState, Series};
+use crate::schedule::Schedule;
 use crate::state::State;
 use crate::state::rules::chores::READS_PER_ROW;
 use crate::state::rules::guard::{NEAR_MAX, both_owe_latest};
@@ -40,27 +41,7 @@ impl Step<'_> {
 
     /// Marks the runs of a schedule that went ahead without some work. Gives the rest if there are too many rows.
     pub(super) fn mark_stale(&mut self, id: ScheduleId, work: LateWork) -> Option<LateWork> {
-        let is_beyond = |run: &Run| has_served(run) && !work.is_needed_by(run);
-        let from = work.first_at.max(self.state.stale_from(id));
-        let mut all = self.state.rows_from(id, from).take_while(|run| !is_beyond(run));
-        let mut rows: Vec<_> = all.by_ref().take(READ_MAX).collect();
-        let rest = all.next().map(|next| LateWork { first_at: next.nominal_at.max(from.next()), ..work });
-        drop(all);
-        let read = rows.len();
-        rows.retain(|run| !run.window().is_empty() && work.is_needed_by(run));
-        // A rerun may have succeeded while this chore waited. The last run of each moment decides.
-        rows.sort_by_key(|run| (run.state.ended_at(), run.id));
-        let mut found = Coverage::default();
-        for run in rows {
-            let early = run.state.lease().map(|lease| lease.token).filter(|token| *token <= work.token);
-            let may_succeed = matches!(run.state, RunState::Running(_)) || run.state.is_unknown();
-            match early {
-                Some(token) if may_succeed => _ = found.stale_attempts.insert(run.id, token),
-                Some(_) if has_served(run) => found.mark_stale(run.window()),
-                None if has_served(run) => found.clear_stale(run.window()),
-                Some(_) | None => {}
-            }
-        }
+        let (found, rest, read) = self.state.overtaken_by(id, work);
         self.spend(read / READS_PER_ROW);
         if found != Coverage::default() {
             self.state.change_coverage(id, |coverage| {
@@ -130,13 +111,50 @@ impl State {
     pub(super) fn chores_after(&self, id: ScheduleId, work: LateWork) -> Vec<Chore> {
         let mut chores = Vec::new();
         for (dependent, _) in self.links_to(id).filter(|(_, when)| *when == When::Succeeded) {
-            // A lenient link needs only the newest instant, not all of a window.
-            let is_lenient = both_owe_latest(dependent, &self.slots[&id].schedule);
-            let last_at = if is_lenient { Window::ALL.start } else { work.last_at };
-            chores
-                .push(Chore { schedule: dependent.id, duty: Duty::MarkStale(LateWork { last_at, ..work }) });
+            let work = work.across(&self.slots[&id].schedule, dependent);
+            chores.push(Chore { schedule: dependent.id, duty: Duty::MarkStale(work) });
         }
         chores
+    }
+
+    /// The marks that some work leaves on a schedule, the rest of the work if there are too many rows, and the number of rows read.
+    fn overtaken_by(&self, id: ScheduleId, work: LateWork) -> (Coverage, Option<LateWork>, usize) {
+        let is_beyond = |run: &Run| has_served(run) && !work.is_needed_by(run);
+        let from = work.first_at.max(self.stale_from(id));
+        let mut all = self.rows_from(id, from).take_while(|run| !is_beyond(run));
+        let mut rows: Vec<_> = all.by_ref().take(READ_MAX).collect();
+        let rest = all.next().map(|next| LateWork { first_at: next.nominal_at.max(from.next()), ..work });
+        drop(all);
+        let read = rows.len();
+        rows.retain(|run| !run.window().is_empty() && work.is_needed_by(run));
+        // A rerun may have succeeded while this chore waited. The last run of each moment decides.
+        rows.sort_by_key(|run| (run.state.ended_at(), run.id));
+        let mut found = Coverage::default();
+        for run in rows {
+            let early = run.state.lease().map(|lease| lease.token).filter(|token| *token <= work.token);
+            let may_succeed = matches!(run.state, RunState::Running(_)) || run.state.is_unknown();
+            match early {
+                Some(token) if may_succeed => _ = found.stale_attempts.insert(run.id, token),
+                Some(_) if has_served(run) => found.mark_stale(run.window()),
+                None if has_served(run) => found.clear_stale(run.window()),
+                Some(_) | None => {}
+            }
+        }
+        (found, rest, read)
+    }
+
+    /// The windows of a schedule that will be stale once an upstream schedule or item has run a window again.
+    pub(crate) fn overtaken_by_rerun(
+        &self,
+        schedule: &Schedule,
+        (upstream, window): (ScheduleId, Window),
+    ) -> Vec<Window> {
+        let named = self.declared(upstream);
+        let link =
+            self.named_by(schedule).find(|(other, when)| other.id == named && *when == When::Succeeded);
+        let Some(((other, _), upstream)) = link.zip(self.schedule(upstream)) else { return Vec::new() };
+        let work = self.work_of(upstream, window, None).across(other, schedule);
+        self.overtaken_by(schedule.id, work).0.stale
     }
 
     /// The work of a run that has succeeded. `None` for the first run of its time, which downstream runs have waited for.
@@ -148,8 +166,13 @@ impl State {
         if window.is_empty() || (made_up.is_none() && !run.is_remedy()) {
             return None;
         }
+        Some(self.work_of(schedule, window, made_up))
+    }
+
+    /// The work of a window. `made_up` is the first of its instants that was not served before.
+    fn work_of(&self, schedule: &Schedule, window: Window, made_up: Option<UnixMillis>) -> LateWork {
         let row_after = |at: UnixMillis| {
-            self.rows_from(run.schedule, at.next()).take(NEAR_MAX).find(|row| !row.window().is_empty())
+            self.rows_from(schedule.id, at.next()).take(NEAR_MAX).find(|row| !row.window().is_empty())
         };
         let first_row = row_after(window.start).map(|row| row.nominal_at);
         let next_at = match row_after(window.end) {
@@ -158,12 +181,12 @@ impl State {
             // The ledger has dropped the row of the next instant.
             Some(_) | None => window.end.next(),
         };
-        Some(LateWork {
+        LateWork {
             first_at: made_up.into_iter().chain(first_row).fold(window.end, UnixMillis::min),
             last_at: window.end,
             next_at,
             token: FencingToken(self.totals.next_token),
-        })
+        }
     }
 
     /// The earliest nominal time at which a run of a schedule can be stale.
@@ -183,6 +206,11 @@ impl State {
 }
 
 impl LateWork {
+    /// The work as one link sees it. A lenient link needs only the newest instant, not all of a window.
+    fn across(self, upstream: &Schedule, downstream: &Schedule) -> Self {
+        if both_owe_latest(downstream, upstream) { Self { last_at: Window::ALL.start, ..self } } else { self }
+    }
+
     /// Reports whether a run from its first instant on needed it.
     ///
     /// The hourly work of 15:00 is needed by the daily run of the next 02:30, whose window has it. The daily work of 00:00

@@ -33,7 +33,7 @@ impl Step<'_> {
     }
 
     /// Cancels a run. The caller settles the schedule.
-    fn cancel(&mut self, id: RunId, cancellation: Cancellation) {
+    pub(super) fn cancel(&mut self, id: RunId, cancellation: Cancellation) {
         let run = &self.state.runs[&id];
         let cause = cancellation.cause;
         match &run.state {

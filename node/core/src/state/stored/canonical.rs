@@ -151,6 +151,12 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
                 .unless_default(71, [failed, partial, owed_only], |out, scope| {
                     out.bytes(&scope.map(u8::from))
                 })
+                .unless_default(80, backfill.repair.as_ref(), |out, repair| {
+                    let lists = repair.into_iter().flat_map(|it| [&it.owed, &it.stale]);
+                    lists.fold(out, |out, list| {
+                        out.each(list.iter(), |out, it| out.signed(it.start.0).signed(it.end.0))
+                    })
+                })
             }
             ObjectKind::Calendar(calendar) => {
                 out.unless_default(65, calendar.complete_until.as_str(), Canonical::text)

@@ -4,7 +4,7 @@
 //!   manual ───► triggers, resumes and repeats, in order
 //!   waiting ──► rows of the timing, as the overlap policy keeps them       ──► ready ──► (begin) ──► open
 //!   backlog ──► missed instants that FIRE_ALL makes up for, one at a time
-//!   backfill ─► the row that a backfill is at
+//!   backfill ─► the rows that a backfill and a repair are at
 //! ```
 //!
 //! A run is *open* from its first begin to its end, also between two attempts. The overlap policy takes it
@@ -58,8 +58,8 @@ pub(crate) struct Lanes {
     pub(crate) waiting: RunSet,
     /// Missed instants that FIRE_ALL makes up for, oldest first.
     pub(crate) backlog: RunSet,
-    /// The row that a backfill waits for.
-    pub(crate) backfill: Option<RunId>,
+    /// The row that a backfill waits for, and that of a repair.
+    pub(crate) backfill: RunSet,
     /// Triggered rows that wait to begin, in order.
     pub(crate) manual: RunSet,
     /// Runs that began and are not over.
@@ -74,7 +74,7 @@ pub(crate) struct Lanes {
 static NO_LANES: Lanes = Lanes {
     waiting: RunSet::new(),
     backlog: RunSet::new(),
-    backfill: None,
+    backfill: RunSet::new(),
     manual: RunSet::new(),
     open: RunSet::new(),
     recovering: None,
@@ -179,7 +179,7 @@ impl Slot {
         match lane {
             Lane::Waiting => lanes.waiting.insert(run.id),
             Lane::Backlog => lanes.backlog.insert(run.id),
-            Lane::Backfill => lanes.backfill = Some(run.id),
+            Lane::Backfill => lanes.backfill.insert(run.id),
             Lane::Manual => lanes.manual.insert(run.id),
         }
     }
@@ -200,7 +200,7 @@ impl Slot {
                 lanes.backlog.remove(&id);
                 lanes.manual.remove(&id);
                 lanes.open.remove(&id);
-                lanes.backfill.take_if(|backfill| *backfill == id);
+                lanes.backfill.remove(&id);
                 lanes.recovering.take_if(|recovering| *recovering == id);
                 let place = lanes.ready.iter().position(|ready| *ready == id);
                 place.map(|place| lanes.ready.remove(place));
@@ -274,8 +274,8 @@ impl Lanes {
 
     /// These lanes without the runs that have not begun and fail a test.
     pub(crate) fn only(&self, passes: impl Fn(&RunId) -> bool) -> Lanes {
-        let mut lanes = Lanes { backfill: self.backfill.filter(&passes), ..self.clone() };
-        for lane in [&mut lanes.waiting, &mut lanes.backlog, &mut lanes.manual] {
+        let mut lanes = self.clone();
+        for lane in [&mut lanes.waiting, &mut lanes.backlog, &mut lanes.backfill, &mut lanes.manual] {
             lane.clone().iter().filter(|id| !passes(id)).for_each(|id| lane.remove(id));
         }
         lanes
@@ -288,7 +288,7 @@ impl Lanes {
 
     /// Number of runs that have not begun.
     pub(crate) fn waiting_count(&self) -> usize {
-        self.waiting.len() + self.backlog.len() + usize::from(self.backfill.is_some()) + self.manual.len()
+        self.waiting.len() + self.backlog.len() + self.backfill.len() + self.manual.len()
     }
 
     /// Reports whether a run is open, or one of the timing waits.
