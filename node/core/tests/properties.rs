@@ -22,6 +22,7 @@ use belfry_core::definition::{
 use belfry_core::each::{Each, RosterChange};
 use belfry_core::object::{Calendar, Declared, Namespace, ObjectName, Pool};
 use belfry_core::params::Param;
+use belfry_core::repair;
 use belfry_core::run::{AttemptResult, Reason, Report, Resolution, RunState, Series};
 use belfry_core::schedule::Pause;
 use belfry_core::{
@@ -251,6 +252,22 @@ fn action() -> impl Strategy<Value = Action> {
         }),
         1 => (name(), any::<i64>(), any::<i64>()).prop_map(|(key, start, end)| Action::DismissDebt {
             key, within: Window::new(UnixMillis(start), UnixMillis(end)), actor: "a".into(), reason: "r".into(),
+        }),
+        // A client can send any plan.
+        3 => (1..4u64, 1..3u64, 0..3usize, (0..20i64, 0..40i64), run()).prop_map(|(id, generation, mode, (start, end), run)| {
+            let window = Window::new(UnixMillis(start * SECOND), UnixMillis(end * SECOND));
+            let target = repair::Target {
+                schedule: ScheduleId(id),
+                generation: Generation(generation),
+                windows: repair::Windows { owed: vec![window; 2], stale: vec![window] },
+                triggers: vec![run; 2],
+                replaced: vec![run],
+                resumes: true,
+            };
+            let mode = [repair::Mode::Run, repair::Mode::Done, repair::Mode::Stale][mode];
+            let request = repair::Request { mode, range: None, verdicts: [(run, Resolution::Failed)].into() };
+            let plan = Box::new(repair::Plan { request, targets: vec![target; 2] });
+            Action::Repair { namespace: "default".into(), plan, actor: "a".into(), reason: "r".into() }
         }),
         // Random fires: most are stale, and none may do harm.
         2 => (1..4u64, 0..60i64, 1..3u64).prop_map(|(schedule, at, generation)| {

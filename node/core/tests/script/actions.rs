@@ -188,6 +188,7 @@ impl World {
                 actor: "ops".into(),
                 reason: words.options["reason"].into(),
             },
+            "repair" => self.repair(words),
             // make-up NAME 20
             "make-up" => Action::MakeUp {
                 key: key(name),

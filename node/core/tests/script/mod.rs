@@ -8,6 +8,7 @@
 mod actions;
 mod declarations;
 mod render;
+mod repairs;
 mod words;
 
 use std::collections::BTreeMap;
@@ -49,6 +50,7 @@ pub(crate) struct World {
     /// The blocks on disk, as checkpoints of changed blocks after every command leave them.
     stored: BTreeMap<BlockId, Vec<Record>>,
     index: u64,
+    plan: belfry_core::repair::Plan,
     schedules: BTreeMap<String, ScheduleId>,
 }
 
@@ -99,6 +101,8 @@ impl World {
                 return "restored\n".into();
             }
             "forecast" => return self.forecast(&words.from(1)),
+            "plan" => return self.show_plan(&words),
+            "progress" => return self.show_progress(at(words.words[1])),
             "ends" => return self.ends(words.words[1]),
             "backfills" => {
                 let backfills = self.state.backfills_of(self.schedules[words.words[1]]);

@@ -88,6 +88,7 @@ pub(super) fn render(applied: &Applied) -> String {
         Ok(Outcome::Deleted { schedule, cancelled }) => {
             format!("  deleted {} cancelled={cancelled}\n", schedule.key.name)
         }
+        Ok(Outcome::Repaired { .. }) => "  repairing\n".into(),
         Ok(Outcome::Dismissed { count, .. }) => format!("  dismissed={count}\n"),
         Ok(Outcome::Run(run)) => format!("  {}\n", render_run(run)),
         Ok(Outcome::Fired(tally)) => format!(
