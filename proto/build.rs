@@ -127,7 +127,7 @@ fn choice(rule: &DynamicMessage, field: &str) -> String {
     value.map_or_else(String::new, |value| value.name().to_owned())
 }
 
-const FILES: [&str; 10] = [
+const FILES: [&str; 11] = [
     "belfry/v1/schedules.proto",
     "belfry/v1/runs.proto",
     "belfry/v1/coverage.proto",
@@ -138,4 +138,5 @@ const FILES: [&str; 10] = [
     "belfry/v1/accounts.proto",
     "belfry/v1/audit.proto",
     "belfry/v1/channels.proto",
+    "belfry/v1/repair.proto",
 ];

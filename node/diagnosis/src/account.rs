@@ -2,8 +2,8 @@
 
 use belfry_core::coverage::{Kind, Periods, Stretch, Window};
 use belfry_core::definition::Owes;
-use belfry_core::run::{Ending, Report, Verdict};
-use belfry_core::{Feature, Rejection, Run, Schedule, State, UnixMillis};
+use belfry_core::run::Report;
+use belfry_core::{Feature, Run, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 
@@ -42,6 +42,10 @@ pub(crate) struct Unserved {
     pub(crate) is_deleted: bool,
     /// False below feature level 7, where a repeat is the only remedy.
     pub(crate) has_account: bool,
+    /// False below feature level 8.
+    pub(crate) has_repair: bool,
+    /// True if these are the debts that need attention, so that their repair needs no range.
+    pub(crate) presses: bool,
     pub(crate) cause: Cause,
     /// The instant of the period that stands for the others.
     pub(crate) at: UnixMillis,
@@ -67,8 +71,6 @@ pub(crate) struct Ended {
     pub(crate) state: pb::run::State,
     pub(crate) reason: pb::run::Reason,
     pub(crate) message: String,
-    /// True if it cannot be repeated, because the cluster has forgotten its definition.
-    pub(crate) is_forgotten: bool,
     /// True if its schedule has another definition by now.
     pub(crate) is_edited: bool,
 }
@@ -80,6 +82,8 @@ impl Unserved {
             schedule: schedule.to_owned(),
             is_deleted: false,
             has_account: true,
+            has_repair: false,
+            presses: false,
             cause: if owing == Owing::Failed { Cause::Failing } else { Cause::NotServed },
             at,
             owing,
@@ -99,14 +103,27 @@ impl Unserved {
         Self::of(state, schedule, &debts).or_else(|| Self::of_trigger(state, schedule))
     }
 
+    /// The work that a repair does for one moment of a schedule, if that is owed.
+    pub(crate) fn at(state: &State, schedule: &Schedule, at: UnixMillis) -> Option<Self> {
+        let periods = state.periods(schedule.id);
+        let debt = periods.spans(Window::ALL).find(|span| span.kind.is_debt() && span.window().has(at))?;
+        let end = periods.period_at(at).map_or(debt.end, |(period, _)| period.end);
+        Some(Self::of_period(state, schedule, &debt, end))
+    }
+
     /// Some debts, oldest first. The newest failure stands for them while the schedule fails, and else the newest debt.
     pub(crate) fn of(state: &State, schedule: &Schedule, debts: &[Stretch]) -> Option<Self> {
         let (oldest, newest) = (debts.first()?, debts.last()?);
         let told = debts.iter().rfind(|debt| is_failing(schedule, debt)).unwrap_or(newest);
         let one = Self::of_period(state, schedule, told, told.end);
         let first_end = state.debtor(schedule.id, oldest.first).and_then(|run| run.state.ended_at());
+        let presses = one.presses && {
+            let periods = state.periods(schedule.id);
+            debts.iter().all(|debt| periods.presses(debt))
+        };
         Some(Self {
             stretch: instants(told),
+            presses,
             first: instants(oldest).0,
             last: newest.end,
             count: debts.iter().map(|debt| u64::from(debt.count)).sum(),
@@ -129,6 +146,8 @@ impl Unserved {
         let (first, last) = if owing == Owing::Blurred { instants(debt) } else { (at, at) };
         Self {
             has_account: state.has(Feature::Coverage),
+            has_repair: state.has(Feature::Repairs),
+            presses: state.has(Feature::Repairs) && state.periods(schedule.id).presses(debt),
             cause: if is_failing { Cause::Failing } else { Cause::NotServed },
             stretch: (first, last),
             first,
@@ -139,14 +158,13 @@ impl Unserved {
 
     /// The last run of a schedule, if it is a trigger that failed. A success or a dismissal answers it.
     pub(crate) fn of_trigger(state: &State, schedule: &Schedule) -> Option<Self> {
-        let counters = &schedule.counters;
-        let (last, since) = counters.last_failure.get().filter(|_| counters.consecutive_failures > 0)?;
-        let has_failed =
-            |run: &&Run| matches!(run.state.ending(), Some(Ending::Failed(_) | Ending::TimedOut));
-        let run = state.run(last).filter(has_failed).filter(|run| run.window().is_empty())?;
+        let run = state.failed_trigger(schedule)?;
+        let since = run.state.ended_at()?;
         let (name, ended) = (names::schedule_name(&schedule.key), Ended::of(state, schedule, run));
         let one = Self::one(&name, run.nominal_at, Owing::Failed, Some(ended));
-        state.held_by(run).is_none().then_some(Self {
+        Some(Self {
+            has_repair: state.has(Feature::Repairs),
+            presses: true,
             count: 0,
             since,
             has_account: state.has(Feature::Coverage),
@@ -194,11 +212,7 @@ impl Ended {
     fn of(state: &State, schedule: &Schedule, run: &Run) -> Self {
         // The reason of a run that began is that of its late start.
         let reason = run.reason().filter(|_| run.state.lease().is_none() || run.resolution.is_some());
-        let nobody = Verdict { actor: "".into(), reason: "".into(), at: run.created_at };
-        let is_forgotten = run.generation != schedule.generation
-            && matches!(state.repeats_of(run.id, true, &nobody), Err(Rejection::DefinitionForgotten { .. }));
         Self {
-            is_forgotten,
             is_edited: run.generation != schedule.generation,
             name: names::run_name(&schedule.key, run),
             state: names::run_state(&run.state),

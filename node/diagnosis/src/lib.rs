@@ -21,6 +21,7 @@ pub mod now;
 pub mod output;
 pub mod periods;
 pub mod range;
+pub mod repair;
 pub mod report;
 pub mod run;
 pub mod schedule;

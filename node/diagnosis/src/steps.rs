@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use belfry_core::UnixMillis;
+use belfry_core::{Feature, Run, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_schedule::text::quoted;
 use pb::Step;
@@ -173,7 +173,7 @@ pub(crate) fn range(first: UnixMillis, last: UnixMillis) -> String {
 }
 
 /// The command for a backfill of the instants from `first` to `last`.
-pub(crate) fn backfill(schedule: &str, (first, last): (UnixMillis, UnixMillis), flag: &str) -> String {
+fn backfill(schedule: &str, (first, last): (UnixMillis, UnixMillis), flag: &str) -> String {
     format!("belfry backfill create {} {}{flag} --reason …", short(schedule), range(first, last))
 }
 
@@ -183,45 +183,80 @@ fn make_up(schedule: &str, at: UnixMillis, flag: &str, text: &str) -> Step {
     Step { time: Some(wire::timestamp(at)), ..step }
 }
 
+/// Runs all work of a schedule that needs attention, and the downstream work for that time.
+pub(crate) fn repair(schedule: &str, text: &str) -> Step {
+    act(Action::Repair, schedule, text, format!("belfry repair {} --reason …", short(schedule)))
+}
+
+/// Runs the debts from `first` to `last`, also those that need no attention.
+fn repair_within(schedule: &str, (first, last): (UnixMillis, UnixMillis), text: &str) -> Step {
+    let command = format!("belfry repair {} {} --reason …", short(schedule), range(first, last));
+    Step {
+        first_time: Some(wire::timestamp(first)),
+        time: Some(wire::timestamp(last)),
+        ..act(Action::Repair, schedule, text, command)
+    }
+}
+
+/// Replaces a run that waits for the executors of a former definition.
+pub(crate) fn replace(state: &State, run: &Run) -> Option<Step> {
+    if !state.has(Feature::Repairs) || !state.is_stranded(run) {
+        return None;
+    }
+    let key = &state.schedule(run.schedule)?.key;
+    Some(if state.may_have_run(run) {
+        let text = "The run waits for its former executors. If they are gone, check whether its work was done, then cancel it";
+        cancel(&names::run_name(key, run), text)
+    } else {
+        let text =
+            "The run waits for its former executors. If they are gone, run it with the current definition";
+        repair(&names::schedule_name(key), text)
+    })
+}
+
+pub(crate) fn check_blurred(schedule: &str, instants: (UnixMillis, UnixMillis)) -> Step {
+    advice(
+        "Belfry cannot tell which of this work was done. Check that first, and leave what was done out of the range",
+        backfill(schedule, instants, " --reprocess"),
+    )
+}
+
+/// The step that runs unserved work. A cluster without repairs gets one repeat or backfill.
+pub(crate) fn remedy(unserved: &Unserved) -> Step {
+    let Unserved { schedule, at, .. } = unserved;
+    let (flag, text) = match unserved.owing {
+        Owing::Failed => (" --failed", "Fix the cause, then run it again"),
+        Owing::Missed => ("", "Run it if its work is still needed"),
+        Owing::Blurred => return check_blurred(schedule, unserved.stretch),
+    };
+    if unserved.has_repair {
+        let range = (unserved.first, unserved.last);
+        return if unserved.presses { repair(schedule, text) } else { repair_within(schedule, range, text) };
+    }
+    match &unserved.run {
+        // An edit may be the fix, and a repeat would not have it.
+        Some(run) if !run.is_edited || !unserved.has_account => repeat(&run.name, text),
+        Some(_) if unserved.count == 0 => trigger(schedule, text),
+        Some(_) => advice(text, backfill(schedule, (*at, *at), flag)),
+        None => make_up(schedule, *at, flag, text),
+    }
+}
+
 /// Serves periods, or gives them up (STEP-2).
 pub(crate) fn serve(unserved: &Unserved) -> Vec<Step> {
-    let Unserved { schedule, owing, first, last, count, at, .. } = unserved;
+    let Unserved { schedule, owing, first, last, count, .. } = unserved;
     let run = unserved.run.as_ref().map(|run| run.name.as_str());
     let mut steps: Vec<_> = run.filter(|_| *owing == Owing::Failed).map(see_output).into_iter().collect();
-    let is_forgotten = unserved.run.as_ref().is_some_and(|run| run.is_forgotten);
-    let is_edited = unserved.run.as_ref().is_some_and(|run| run.is_edited);
     if unserved.is_deleted {
         return steps;
     }
-    let (flag, text) = match owing {
-        Owing::Failed => (" --failed", "Fix the cause, then run it again"),
-        Owing::Missed | Owing::Blurred => ("", "Run it if its work is still needed"),
-    };
-    match run {
-        _ if *owing == Owing::Blurred => steps.push(advice(
-            "Belfry cannot tell which of this work was done. Check that first, and leave what was done out of the range",
-            backfill(schedule, unserved.stretch, " --reprocess"),
-        )),
-        // The edit may be the fix, and a repeat would not have it.
-        Some(run) if is_edited && !is_forgotten && unserved.has_account => steps.extend([
-            match count {
-                0 => trigger(schedule, text),
-                _ => advice(text, backfill(schedule, (*at, *at), flag)),
-            },
-            repeat(run, "Or run it with the definition that it had then"),
-        ]),
-        Some(run) if !is_forgotten => steps.push(repeat(run, text)),
-        Some(_) if *count == 0 => steps.push(trigger(schedule, text)),
-        Some(_) | None => steps.push(make_up(schedule, *at, flag, text)),
-    }
+    steps.push(remedy(unserved));
     if !unserved.has_account {
         return steps;
     }
     let all = if unserved.may_be_more { "periods".to_owned() } else { counted(*count, "period", "periods") };
-    if *count > 1 && unserved.stretch != (*first, *last) {
+    if *count > 1 && (unserved.may_be_more || !unserved.has_repair) {
         steps.push(inspect(schedule, format!("List all {all} that are not served"), "schedule coverage"));
-    } else if *count > 1 && *owing != Owing::Blurred {
-        steps.push(advice(format!("Or run all {all}"), backfill(schedule, (*first, *last), flag)));
     }
     let text = match count {
         0 => "If the work is no longer needed, dismiss the failure".to_owned(),

@@ -228,7 +228,14 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
     let all = match why {
         Why::Vanished { executor } => return runs().map(|run| vec![steps::settle(run, executor)]).collect(),
         Why::PausedByFailures { .. } => {
-            return each(&|name, suspect| [serve(suspect), vec![steps::resume(name)]].concat());
+            return each(&|name, suspect| {
+                let mut all = serve(suspect);
+                // A repair lifts this pause.
+                if !all.iter().any(|step| step.action() == pb::step::Action::Repair) {
+                    all.push(steps::resume(name));
+                }
+                all
+            });
         }
         Why::CannotStart { .. } | Why::Alike { cause: Cause::CannotStart, .. } => {
             return runs().map(|run| vec![steps::inspect(run, steps::REMOVE_OBSTACLE, "why")]).collect();
@@ -316,7 +323,8 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
             vec![steps::advice("If the account is still in use, give it a new token", token)]
         }
     };
-    vec![all]
+    let replacements = affected.named().filter_map(|(_, suspect)| suspect?.replacement.as_deref().cloned());
+    vec![all.into_iter().chain(replacements).collect()]
 }
 
 /// The names of the executors on rosters that are missing.

@@ -1,10 +1,10 @@
-//! The headline and the steps of an explanation. They follow from its other fields alone.
+//! The headline and the steps of an explanation. They follow from its other fields, and a repair from the state.
 
 use belfry_core::UnixMillis;
 use belfry_proto::v1 as pb;
 use pb::fact::{Kind, Wait};
 use pb::period::{Cause as Excuse, State as Period};
-use pb::run::{Reason, State, Trigger};
+use pb::run::{Reason, State};
 use pb::run_explanation::Finding;
 
 use crate::account::Ended;
@@ -13,17 +13,34 @@ use crate::names::{self, last_segment, short};
 use crate::words::{self, time};
 use crate::{Owing, Unserved, steps, wire};
 
-/// Adds the headline, the sentences of the facts, and the steps.
+/// Adds the headline, the sentences of the facts, and the steps, for a cluster without repairs.
 pub fn complete(answer: &mut pb::RunExplanation) {
+    complete_with(answer, None);
+}
+
+/// Adds the headline, the sentences of the facts, and the steps.
+pub fn complete_by(state: &belfry_core::State, answer: &mut pb::RunExplanation) {
+    let repairs = super::repairs::steps(state, answer, standing(answer));
+    complete_with(answer, repairs);
+}
+
+fn complete_with(answer: &mut pb::RunExplanation, repairs: Option<Vec<pb::Step>>) {
     for fact in &mut answer.facts {
         fact.sentence = words::fact::sentence(fact);
     }
     answer.headline = headline(answer) + &of_period(answer).unwrap_or_default();
-    let own = match (standing(answer), fact(answer, Kind::Deleted)) {
+    let mut own = match (standing(answer), fact(answer, Kind::Deleted)) {
         (Some(run), Some(_)) => on_run_of_deleted(run),
         (Some(run), None) => on_run(answer, run),
         (None, _) => on_finding(answer),
     };
+    if let Some(repairs) = repairs {
+        let is_former =
+            |step: &pb::Step| matches!(step.action(), pb::step::Action::RepeatRun | pb::step::Action::MakeUp);
+        let place = own.iter().position(is_former).unwrap_or(0);
+        own.retain(|step| !is_former(step));
+        own.splice(place..place, repairs);
+    }
     let ahead = fact(answer, Kind::Ahead).map(|_| steps::create_again(&answer.schedule));
     // This answer is the one that such a step asks for.
     let is_new = |step: &&pb::Step| !step.command.starts_with("belfry why ");
@@ -168,11 +185,9 @@ fn on_run(answer: &pb::RunExplanation, run: &pb::Run) -> Vec<pb::Step> {
         State::Running => return steps::running(&run.name),
         State::Unknown => vec![steps::settle(&run.name, &run.executor_name)],
         State::Due => {
-            let older = fact(answer, Kind::OlderDefinition).map(|_| on_older_definition(schedule, run));
             let blocked =
                 fact(answer, Kind::Blocked).map(|_| vec![steps::advice(steps::REMOVE_OBSTACLE, "")]);
-            [on_waiting(schedule, &answer.facts), blocked.unwrap_or_default(), older.unwrap_or_default()]
-                .concat()
+            [on_waiting(schedule, &answer.facts), blocked.unwrap_or_default()].concat()
         }
         State::Skipped if run.reason() == Reason::MaxRuns => vec![steps::allow_more_runs(schedule)],
         // An extra run of a chain has no window. On its own it would run without its input.
@@ -227,21 +242,6 @@ fn on_debt(answer: &pb::RunExplanation) -> Vec<pb::Step> {
     };
     let run = (!period.run.is_empty()).then(|| Ended { name: period.run.clone(), ..Ended::default() });
     steps::serve(&Unserved { stretch: (first, at), first, ..Unserved::one(&answer.schedule, at, owing, run) })
-}
-
-/// The steps by which a waiting run gives way to one with the present definition of its schedule.
-fn on_older_definition(schedule: &str, run: &pb::Run) -> Vec<pb::Step> {
-    let cancel = steps::cancel(&run.name, "To use the new definition instead, cancel this run");
-    let (start, end) = (wire::instant(run.window_start_time), wire::instant(run.nominal_time));
-    let again = match end.filter(|_| run.trigger() != Trigger::Manual) {
-        Some(last) => {
-            let has_others = run.merged_count > 0 || run.trigger() == Trigger::Resume;
-            let first = start.filter(|_| has_others).map_or(last, |start| start.next().min(last));
-            steps::advice("Then run its period", steps::backfill(schedule, (first, last), " --reprocess"))
-        }
-        None => steps::trigger(schedule, "Then trigger a new one"),
-    };
-    vec![cancel, again]
 }
 
 /// The steps for a run that waits. Empty if only time helps.

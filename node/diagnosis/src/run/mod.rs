@@ -5,10 +5,11 @@ mod chain;
 pub mod facts;
 pub mod holders;
 mod period;
+mod repairs;
 
 #[cfg(test)]
 mod tests;
 
-pub use advice::{bears_on, complete, wait};
+pub use advice::{bears_on, complete, complete_by, wait};
 pub use chain::{left_out, passed};
 pub use period::{covering, period};

@@ -132,6 +132,22 @@ impl Api {
             Action::TriggerSchedule { key, .. } => ("TriggerSchedule", schedule_name(key)),
             Action::Downstream(action) => return self.note(permit, action),
             Action::MakeUp { key, .. } => ("MakeUp", schedule_name(key)),
+            Action::Repair { namespace, plan, .. } => {
+                // The backfills and rows of a repair have its actor and reason, too.
+                let mut changed = plan.targets.iter().filter(|target| target.has_work());
+                let only = match (changed.next(), changed.next()) {
+                    (Some(only), None) => {
+                        self.0.replica.read(|state| Some(state.schedule(only.schedule)?.key.clone()))
+                    }
+                    _none_or_several => None,
+                };
+                (
+                    "Repair",
+                    schedule_name(
+                        &only.unwrap_or_else(|| belfry_core::ScheduleKey::new(namespace.clone(), "-")),
+                    ),
+                )
+            }
             Action::DismissDebt { key, .. } => ("DismissDebt", schedule_name(key)),
             Action::CancelRun { run, .. } => ("CancelRun", run_name(*run)),
             Action::ResolveRun { run, .. } => ("ResolveRun", run_name(*run)),

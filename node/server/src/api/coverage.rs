@@ -138,7 +138,7 @@ fn dismissed(state: &State, outcome: &Outcome) -> Result<pb::DismissDebtResponse
 }
 
 /// Reads the range [from_time, to_time). An end that is not given is open.
-fn read_range(
+pub(super) fn read_range(
     from: Option<prost_types::Timestamp>,
     to: Option<prost_types::Timestamp>,
     found: &mut Violations,

@@ -111,7 +111,7 @@ impl Api {
         let mut concerns = belfry_diagnosis::now::concerns(&judged);
         concerns.retain(|concern| is_of_schedule || story::bears_on(concern, &answer));
         (answer.concerns, answer.unjudged) = (concerns, belfry_diagnosis::now::unjudged(&judged));
-        story::complete(&mut answer);
+        self.0.replica.read(|state| story::complete_by(state, &mut answer));
         if let Some(paused) = paused_with {
             items_of::resume_instead(&mut answer.steps, &paused);
         }

@@ -6,6 +6,7 @@
 use std::fmt::Write as _;
 
 use belfry_core::object::ObjectName;
+use belfry_core::repair::Position;
 use belfry_core::run::Series;
 use belfry_core::{BackfillId, RunId, ScheduleId, ScheduleKey, UnixMillis};
 use belfry_schedule::Violations;
@@ -30,6 +31,8 @@ pub(super) enum Place {
     Change(u64),
     /// At the calendar, pool or namespace of this name, or the one after it.
     Object(ObjectName),
+    /// In the plan of a repair: after this schedule of a namespace, or after all of it.
+    Repair(String, Option<Position>),
     /// In a report of this range: at this schedule, before this row of it.
     Report {
         range: (UnixMillis, UnixMillis),
@@ -71,6 +74,8 @@ pub(super) fn token(list: &str, place: &Place) -> String {
     let text = match place {
         Place::Schedule(key) => format!("s/{}/{}", key.namespace, key.name),
         Place::Row(schedule, at, series) => format!("r/{schedule}/{}/{}", at.0, series_text(*series)),
+        Place::Repair(namespace, None) => format!("f/{namespace}"),
+        Place::Repair(namespace, Some(at)) => format!("f/{namespace}/{}/{}", at.depth, at.schedule),
         Place::Run(run) => format!("c/{run}"),
         Place::Change(sequence) => format!("h/{sequence}"),
         Place::Object(ObjectName::Calendar(key)) => format!("k/{}/{}", key.namespace, key.name),
@@ -134,6 +139,12 @@ fn read(list: &str, token: &str) -> Option<Place> {
         ["p", name] => Some(Place::Object(ObjectName::Pool((*name).into()))),
         ["a", name] => Some(Place::Object(ObjectName::Account((*name).into()))),
         ["n", name] => Some(Place::Object(ObjectName::Namespace((*name).into()))),
+        ["f", namespace] => Some(Place::Repair((*namespace).into(), None)),
+        ["f", namespace, depth, schedule] => {
+            let position =
+                Position { depth: depth.parse().ok()?, schedule: ScheduleId(schedule.parse().ok()?) };
+            Some(Place::Repair((*namespace).into(), Some(position)))
+        }
         ["c", run] => Some(Place::Run(RunId(run.parse().ok()?))),
         ["h", sequence] => Some(Place::Change(sequence.parse().ok()?)),
         ["e", from, to, schedule, rest @ ..] => {

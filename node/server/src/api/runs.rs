@@ -162,19 +162,10 @@ impl Api {
         caller: &Caller,
         mut request: pb::ResolveRunRequest,
     ) -> Result<pb::Run, ApiError> {
-        use pb::resolve_run_request::Outcome as Wire;
         let mut found = Violations::default();
         let flags = Flags::take(request.validate_only, &mut request.explain);
         let request_key = request_key(&mut request, caller, &mut found);
-        let resolution = match request.outcome() {
-            Wire::Succeeded => Resolution::Succeeded,
-            Wire::Failed => Resolution::Failed,
-            Wire::DidNotRun => Resolution::DidNotRun,
-            Wire::Unspecified => {
-                found.add("outcome", "is required: SUCCEEDED, FAILED or DID_NOT_RUN");
-                Resolution::Failed
-            }
-        };
+        let resolution = found.take("outcome", resolution(request.outcome())).unwrap_or(Resolution::Failed);
         let (name, reason, actor) = (&request.name, &request.reason, &request.actor);
         let decision = self.read_decision(name, reason, actor, &mut found);
         let (key, run) = found.or(decision)?;
@@ -242,6 +233,17 @@ impl Api {
         };
         let view = self.0.replica.read(|state| RunView::of(state, &run));
         Ok(encode::run(view.ok_or(ApiError::WrongOutcome)?, Output::LeftOut))
+    }
+}
+
+/// Reads the verdict on an UNKNOWN run.
+pub(super) fn resolution(outcome: pb::resolve_run_request::Outcome) -> Result<Resolution, &'static str> {
+    use pb::resolve_run_request::Outcome as Wire;
+    match outcome {
+        Wire::Succeeded => Ok(Resolution::Succeeded),
+        Wire::Failed => Ok(Resolution::Failed),
+        Wire::DidNotRun => Ok(Resolution::DidNotRun),
+        Wire::Unspecified => Err("is required: SUCCEEDED, FAILED or DID_NOT_RUN"),
     }
 }
 

@@ -64,6 +64,7 @@ impl Update {
             | Rejection::ObjectInUse { .. }
             | Rejection::TooManySchedules { .. }
             | Rejection::BackfillNotFound { .. }
+            | Rejection::PlanChanged { .. }
             | Rejection::BackfillRunning { .. }
             | Rejection::LedgerTooShort { .. }
             | Rejection::RunNotFound { .. }

@@ -494,6 +494,7 @@ fn rejection_row(rejection: &Rejection) -> Row {
         Rejection::BackfillNotFound { backfill } => {
             Row::new(Code::NotFound, "BACKFILL_NOT_FOUND").with("backfill", backfill)
         }
+        Rejection::PlanChanged { .. } => Row::new(Code::FailedPrecondition, "PLAN_CHANGED"),
         Rejection::BackfillRunning { key, backfill } => {
             Row::new(Code::FailedPrecondition, "BACKFILL_RUNNING")
                 .with("name", names::schedule_name(key))

@@ -28,6 +28,7 @@ fn rejections() -> Vec<Rejection> {
         Rejection::ObjectInUse { name: ObjectName::Calendar(key.clone()), by: key.clone() },
         Rejection::TooManySchedules { namespace: "n".into(), max: 1 },
         Rejection::BackfillNotFound { backfill: belfry_core::BackfillId(3) },
+        Rejection::PlanChanged { key: Some(key.clone()) },
         Rejection::BackfillRunning { key: key.clone(), backfill: belfry_core::BackfillId(3) },
         Rejection::LedgerTooShort { key, pruned_until: belfry_core::UnixMillis(5) },
         Rejection::RunNotFound { run: belfry_core::RunId(7) },

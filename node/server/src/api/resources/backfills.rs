@@ -382,6 +382,7 @@ fn encode(key: &ScheduleKey, backfill: &Backfill) -> pb::Backfill {
             BackfillMode::Reprocess => pb::backfill::Mode::Reprocess,
         }
         .into(),
+        repair: backfill.repair.is_some(),
         include_failed: backfill.scope.failed,
         include_partial: backfill.scope.partial,
         left_out: Vec::new(),

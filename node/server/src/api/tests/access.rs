@@ -172,6 +172,11 @@ fn sample(method: &str) -> Vec<u8> {
         "MakeUp" => {
             pb::MakeUpRequest { name, nominal_time: time(1), reason, ..Default::default() }.encode_to_vec()
         }
+        "Repair" => pb::RepairRequest { parent, reason, ..Default::default() }.encode_to_vec(),
+        "CheckRepair" => {
+            let plan = crate::codec::repairs::write_plan(&Default::default()).into();
+            pb::CheckRepairRequest { parent, plan, start_time: time(1) }.encode_to_vec()
+        }
         "DismissDebt" => pb::DismissDebtRequest { name, reason, ..Default::default() }.encode_to_vec(),
         "PauseSchedule" => {
             pb::PauseScheduleRequest { name, actor, reason, ..Default::default() }.encode_to_vec()

@@ -81,21 +81,24 @@ impl Desk {
     async fn take(&self, steps: &[pb::Step], action: Do) {
         let step = steps.iter().find(|step| step.action() == action).unwrap_or_else(|| panic!("{steps:#?}"));
         let (name, reason) = (step.subject.clone(), "the step says so".to_owned());
+        let to_time =
+            step.time.map(|last| belfry_schedule::timestamp(belfry_schedule::instant(&last).unwrap() + 1));
         match action {
-            Do::RepeatRun => {
-                let request =
-                    pb::RepeatRunRequest { name, reason, unless_served: true, ..Default::default() };
-                self.alone.runs().repeat_run(request).await.unwrap();
-            }
-            Do::MakeUp => {
-                let request =
-                    pb::MakeUpRequest { name, reason, nominal_time: step.time, ..Default::default() };
-                self.alone.schedules().make_up(request).await.unwrap();
+            Do::Repair => {
+                let request = pb::RepairRequest {
+                    parent: "namespaces/team".into(),
+                    schedules: vec![name.rsplit('/').next().unwrap().into()],
+                    from_time: step.first_time,
+                    to_time,
+                    reason,
+                    ..Default::default()
+                };
+                pb::repair_service_client::RepairServiceClient::new(self.alone.channel.clone())
+                    .repair(request)
+                    .await
+                    .unwrap();
             }
             Do::Dismiss => {
-                let to_time = step
-                    .time
-                    .map(|last| belfry_schedule::timestamp(belfry_schedule::instant(&last).unwrap() + 1));
                 let request = pb::DismissDebtRequest {
                     name,
                     reason,
@@ -138,7 +141,7 @@ async fn a_failure_outlasts_a_resume_and_a_trigger_until_its_period_is_served() 
     let failed = desk.next_minute(false).await;
     desk.pause_and_resume().await;
     assert_eq!(desk.verdict().await, (vec![Cause::Failing], false));
-    assert_eq!(actions(&desk.attention().await.concerns[0].steps), [Do::Inspect, Do::RepeatRun, Do::Dismiss]);
+    assert_eq!(actions(&desk.attention().await.concerns[0].steps), [Do::Inspect, Do::Repair, Do::Dismiss]);
 
     // The schedule works again, and the period is still not served.
     desk.alone.trigger(NAME).await;
@@ -148,7 +151,7 @@ async fn a_failure_outlasts_a_resume_and_a_trigger_until_its_period_is_served() 
     assert_eq!(attention.summary, "1 period of 1 schedule is not served.");
     assert_eq!(desk.why(&failed).await.steps, attention.past_concerns[0].steps);
 
-    desk.take(&attention.past_concerns[0].steps, Do::RepeatRun).await;
+    desk.take(&attention.past_concerns[0].steps, Do::Repair).await;
     let repeat = desk.work(true).await;
     assert_eq!(desk.verdict().await, (vec![], true));
     let served = desk.why(&failed).await;
@@ -187,7 +190,7 @@ async fn report_2_dropped_rows_change_no_verdict() {
     assert!(served.headline.ends_with("Its period is served.") && served.steps.is_empty(), "{served:#?}");
     let owed = desk.why(&runs[1]).await;
     assert_eq!((owed.period.unwrap().state(), owed.concerns[0].cause()), (Period::Owed, Cause::NotServed));
-    desk.take(&owed.steps, Do::MakeUp).await;
+    desk.take(&owed.steps, Do::Repair).await;
     let made_up = desk.work(true).await;
     assert_eq!(desk.why(&runs[1]).await.period.unwrap().run, made_up);
 
@@ -218,7 +221,7 @@ async fn report_1_the_repeat_of_a_merged_run_serves_all_of_its_instants() {
     desk.work(false).await;
     let report = desk.report(None).await;
     assert_eq!((report.discrepancy_count, report.outcomes.unwrap().bad), (3, 3));
-    desk.take(&report.discrepancies[2].steps, Do::RepeatRun).await;
+    desk.take(&report.discrepancies[2].steps, Do::Repair).await;
     desk.work(true).await;
     assert_eq!(desk.verdict().await, (vec![], true));
     desk.alone.stop().await;

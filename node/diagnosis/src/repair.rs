@@ -1,0 +1,236 @@
+//! The plan and the progress of a repair, in words.
+
+use belfry_core::chain::When;
+use belfry_core::repair::{Entry, Hindrance, Mode, Progress, Request};
+use belfry_core::{RunId, Schedule, State};
+use belfry_proto::v1 as pb;
+
+use crate::words::{counted, time};
+use crate::{names, steps, wire};
+
+/// Number of steps for one entry, and for all that a repair has left.
+const ENTRY_STEPS_MAX: usize = 10;
+const LEFT_STEPS_MAX: usize = 100;
+
+/// The sums over the entries of a plan.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Sums {
+    runs: u64,
+    reruns: u64,
+    periods: u64,
+    resumed: u64,
+    under_way: u64,
+    hindered: u64,
+}
+
+impl Sums {
+    /// Adds an entry.
+    pub fn add(&mut self, entry: &Entry) {
+        let target = &entry.target;
+        self.runs += entry.runs + (target.triggers.len() + target.replaced.len()) as u64;
+        self.reruns += target.windows.stale.len() as u64;
+        self.periods += entry.periods;
+        self.resumed += u64::from(target.resumes);
+        self.under_way += u64::from(entry.is_under_way);
+        self.hindered += u64::from(!entry.hindrances.is_empty());
+    }
+
+    /// The plan in a sentence or two.
+    pub fn summary(&self, request: &Request) -> String {
+        let is_done = request.mode == Mode::Done;
+        let parts = [
+            (request.verdicts.len() as u64, "verdict", "verdicts"),
+            if is_done {
+                (self.periods, "period done by hand", "periods done by hand")
+            } else {
+                (self.periods, "owed period", "owed periods")
+            },
+            if is_done {
+                (self.runs, "triggered run done by hand", "triggered runs done by hand")
+            } else {
+                (self.runs, "run", "runs")
+            },
+            (self.reruns, "stale run to do again", "stale runs to do again"),
+            (self.resumed, "schedule to resume", "schedules to resume"),
+        ];
+        let parts: Vec<_> = parts
+            .iter()
+            .filter(|part| part.0 > 0)
+            .map(|(count, one, many)| counted(*count, one, many))
+            .collect();
+        let plan = if !parts.is_empty() {
+            format!("Plan: {}.", parts.join(", "))
+        } else if self.under_way > 0 {
+            "A repair is already under way.".to_owned()
+        } else if self.hindered > 0 {
+            "There is nothing to run yet.".to_owned()
+        } else if request.range.is_some() {
+            "Nothing is owed in that time.".to_owned()
+        } else {
+            "Nothing needs a repair. Give a range (--since) for debts that a later success has overtaken."
+                .to_owned()
+        };
+        match self.hindered {
+            0 => plan,
+            count => format!("{plan} {} a person.", counted(count, "schedule needs", "schedules need")),
+        }
+    }
+}
+
+/// The plan for one schedule.
+pub fn entry(state: &State, schedule: &Schedule, entry: &Entry, mode: Mode) -> pb::repair_response::Entry {
+    let target = &entry.target;
+    let hindrances = entry.hindrances.iter().filter_map(|it| hindrance(state, schedule, *it));
+    let (mut obstacles, steps): (Vec<_>, Vec<_>) = hindrances.take(ENTRY_STEPS_MAX).unzip();
+    obstacles.dedup();
+    let (parts, others) = match mode {
+        Mode::Done => (done_by_hand(entry), 0),
+        Mode::Run | Mode::Stale => (
+            work(state, schedule, entry),
+            target.triggers.len() + target.replaced.len() + target.windows.stale.len(),
+        ),
+    };
+    pb::repair_response::Entry {
+        schedule: names::schedule_name(&schedule.key),
+        first_time: entry.instants.map(|(first, _)| wire::timestamp(first)),
+        last_time: entry.instants.map(|(_, last)| wire::timestamp(last)),
+        period_count: entry.periods,
+        run_count: entry.runs + others as u64,
+        text: [parts, obstacles].concat().join("; "),
+        steps,
+    }
+}
+
+/// The resource name of a run.
+pub fn run_name(state: &State, id: RunId) -> Option<String> {
+    let run = state.run(id)?;
+    Some(names::run_name(&state.schedule(run.schedule)?.key, run))
+}
+
+fn done_by_hand(entry: &Entry) -> Vec<String> {
+    let mut parts = Vec::new();
+    if entry.periods > 0 {
+        parts.push(format!("{} done by hand", counted(entry.periods, "period", "periods")));
+    }
+    if !entry.target.triggers.is_empty() {
+        parts.push("triggered run done by hand".to_owned());
+    }
+    parts
+}
+
+fn work(state: &State, schedule: &Schedule, entry: &Entry) -> Vec<String> {
+    let target = &entry.target;
+    let mut parts = Vec::new();
+    if entry.is_under_way {
+        parts.push("under way".to_owned());
+    }
+    if target.resumes {
+        parts.push("resume".to_owned());
+    }
+    if entry.runs > 0 {
+        parts.push(owed_runs(state, schedule, entry));
+    }
+    for (count, one, many) in [
+        (target.triggers.len(), "triggered run again", "triggered runs again"),
+        (target.replaced.len(), "waiting run gets the new definition", "waiting runs get the new definition"),
+        (target.windows.stale.len(), "stale run again", "stale runs again"),
+    ] {
+        if count > 0 {
+            parts.push(counted(count as u64, one, many));
+        }
+    }
+    let after_failure = schedule.definition.links().iter().find(|link| link.when == When::Failed);
+    let upstream = entry.follows.and_then(|id| state.schedule(id));
+    if let Some(link) = after_failure
+        && (target.has_work() || upstream.is_some())
+    {
+        parts.push(format!("not needed if {} succeeds", link.schedule));
+    } else if let Some(upstream) = upstream {
+        parts.push(format!("released after {}", upstream.key.name));
+    }
+    parts
+}
+
+fn owed_runs(state: &State, schedule: &Schedule, entry: &Entry) -> String {
+    let mut text = counted(entry.runs, "run", "runs");
+    if entry.periods > entry.runs {
+        text = format!("{text} for {} periods", entry.periods);
+    }
+    if entry.runs > 1 {
+        text += ", one at a time";
+    }
+    let oldest = entry.instants.and_then(|(first, _)| state.debtor(schedule.id, first));
+    if oldest.is_some_and(|run| run.generation != schedule.generation) {
+        text += ", with the edited definition";
+    }
+    text
+}
+
+/// A clause for the plan, and the step for a person.
+fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option<(String, pb::Step)> {
+    let name = &names::schedule_name(&schedule.key);
+    let (clause, step) = match hindrance {
+        Hindrance::Unknown(run) => {
+            ("an UNKNOWN run needs a verdict", steps::settle(&run_name(state, run)?, ""))
+        }
+        Hindrance::Doubtful(run) => (
+            "a run waits for its former executors, and may have done its work",
+            steps::replace(state, state.run(run)?)?,
+        ),
+        Hindrance::Undoing(run) => (
+            "left out while a run handles its failure",
+            steps::inspect(&run_name(state, run)?, "Repair again once this run has ended", "run get"),
+        ),
+        Hindrance::Blurred(window) => {
+            let clause = format!("the time up to {} has no details, and is left out", time(window.end));
+            return Some((clause, steps::check_blurred(name, (window.start.next(), window.end))));
+        }
+        Hindrance::Paused => {
+            ("held by a pause", steps::resume(&crate::items::paused_with(state, &schedule.key)))
+        }
+        Hindrance::Params => (
+            "left out, because a parameter has no valid value",
+            steps::inspect(
+                name,
+                "Give the parameter a default, or trigger a run with a value",
+                "schedule describe",
+            ),
+        ),
+        Hindrance::NoItems => (
+            "it had no items, so nothing can run",
+            steps::inspect(name, "Look at those periods, then dismiss them", "schedule coverage"),
+        ),
+        Hindrance::Stale => ("stale runs are left out", steps::repair_stale(name)),
+        Hindrance::Upstream(id) => {
+            let upstream = &state.schedule(id)?.key;
+            let step = steps::inspect(&names::schedule_name(upstream), "See what holds it up", "why");
+            return Some((format!("waits for {}, which is not selected", upstream.name), step));
+        }
+    };
+    Some((clause.to_owned(), step))
+}
+
+/// The progress of a repair.
+pub fn progress(state: &State, progress: &Progress) -> pb::RepairProgress {
+    let Progress { goes_on, succeeded, unsuccessful, open, .. } = *progress;
+    let left_count = progress.left.len() as u64;
+    let failed = if unsuccessful > 0 { format!(", {unsuccessful} did not") } else { String::new() };
+    let rest = if goes_on {
+        format!("{} running or waiting.", counted(open, "is", "are"))
+    } else if left_count > 0 {
+        format!("{} a person.", counted(left_count, "schedule needs", "schedules need"))
+    } else {
+        "The repair is complete.".to_owned()
+    };
+    let left = progress.left.iter().filter_map(|id| state.schedule(*id)).take(LEFT_STEPS_MAX);
+    let step = |it: &Schedule| steps::inspect(&names::schedule_name(&it.key), "See what is left", "why");
+    pb::RepairProgress {
+        is_over: !goes_on,
+        succeeded_count: succeeded,
+        unsuccessful_count: unsuccessful,
+        open_count: open,
+        left_count,
+        steps: if goes_on { Vec::new() } else { left.map(step).collect() },
+        summary: format!("{} succeeded{failed}. {rest}", counted(succeeded, "run", "runs")),
+    }
+}

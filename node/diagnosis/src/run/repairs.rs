@@ -1,0 +1,64 @@
+//! The repairs that let an explained run or instant go on.
+
+use std::collections::BTreeSet;
+
+use belfry_core::chain::Obstacle;
+use belfry_core::{Feature, Run, State};
+use belfry_proto::v1 as pb;
+
+use crate::{Unserved, names, steps, wire};
+
+/// Number of runs that are followed upstream.
+const FOLLOWED_MAX: usize = 32;
+
+/// The steps that take the place of a repeat. `None` if no repair applies. `standing` is the run that stands for the instant.
+pub(super) fn steps(
+    state: &State,
+    answer: &pb::RunExplanation,
+    standing: Option<&pb::Run>,
+) -> Option<Vec<pb::Step>> {
+    if !state.has(Feature::Repairs) {
+        return None;
+    }
+    let schedule = state.schedule_named(&names::parse_schedule(&answer.schedule, usize::MAX).ok()?)?;
+    let run = standing.and_then(|run| {
+        let (_, key) = names::parse_run(&run.name, usize::MAX).ok()?;
+        state.run_at(schedule.id, key.nominal_at, key.series)
+    });
+    let unserved = match (run, &answer.period) {
+        (Some(run), _) if run.state.ending().is_none() => return Some(for_waiting(state, run)),
+        (Some(run), _) if state.failed_trigger(schedule) == Some(run) => {
+            Unserved::of_trigger(state, schedule)
+        }
+        (_, Some(period)) if period.owing => Unserved::at(state, schedule, wire::instant(period.end_time)?),
+        _owes_nothing => None,
+    };
+    Some(vec![steps::remedy(&unserved?)])
+}
+
+/// The repairs of the debts that a run waits for, and of the runs on the way that wait for former executors.
+fn for_waiting(state: &State, run: &Run) -> Vec<pb::Step> {
+    let mut all = Vec::new();
+    let mut seen = BTreeSet::new();
+    let mut next = vec![run];
+    while seen.len() < FOLLOWED_MAX
+        && let Some(run) = next.pop()
+    {
+        if !seen.insert(run.id) {
+            continue;
+        }
+        all.extend(steps::replace(state, run));
+        for wait in state.waits_of(run) {
+            match wait.obstacle {
+                Obstacle::Open(other) => next.extend(state.run(other)),
+                Obstacle::Debt { .. } => {
+                    let unserved =
+                        state.schedule(wait.schedule).and_then(|it| Unserved::at(state, it, wait.at));
+                    all.extend(unserved.as_ref().map(steps::remedy));
+                }
+                Obstacle::NoRow | Obstacle::Backfill | Obstacle::Unknown => {}
+            }
+        }
+    }
+    all
+}

@@ -1,0 +1,147 @@
+//! `RepairService`: plans a repair, proposes it, and follows it.
+
+mod planning;
+
+use belfry_core::account::Right;
+use belfry_core::repair::{PAGE_SIZE, Plan, Target, Tracker};
+use belfry_core::{Action, Feature, Outcome, UnixMillis};
+use belfry_proto::v1 as pb;
+use belfry_proto::v1::repair_service_server::RepairService;
+use belfry_schedule::Violations;
+
+use self::planning::Question;
+use super::consequences::Flags;
+use super::delegate::delegate;
+use super::encode::timestamp;
+use super::propose::request_key;
+use super::{Api, Freshness, report};
+use crate::access::Caller;
+use crate::codec::normal::instant;
+use crate::codec::repairs;
+use crate::errors::ApiError;
+use crate::names;
+use crate::shares::pace::breathe;
+
+/// Records that are read under one lock: about a millisecond.
+const READ_PER_SLICE: usize = 2_000;
+
+/// Size of an encoded plan. A full page has about 300 KB.
+const PLAN_BYTES_MAX: usize = 512 * 1024;
+
+impl RepairService for Api {
+    delegate! {
+        call repair(RepairRequest) -> pb::RepairResponse = start_repair;
+        call check_repair(CheckRepairRequest) -> pb::RepairProgress = track_repair;
+    }
+}
+
+impl Api {
+    async fn start_repair(
+        &self,
+        caller: &Caller,
+        mut request: pb::RepairRequest,
+    ) -> Result<pb::RepairResponse, ApiError> {
+        let mut found = Violations::default();
+        let mut explain = std::mem::take(&mut request.explain);
+        let request_key = request_key(&mut request, caller, &mut found);
+        if !request.validate_only || !request.reason.is_empty() {
+            self.check_words("", &request.reason, &request.actor, &mut found);
+        }
+        let given = if request.plan.is_empty() { None } else { read_plan(&request.plan, &mut found) };
+        let question = Question::read(&request, self.name_max(), &mut found);
+        let question = found.or(question)?;
+        let permit = match &question.namespace {
+            Some(namespace) => caller.may(Right::Run, namespace)?,
+            None => report::permit(caller, None)?.0,
+        };
+        self.barrier(&permit, Freshness::Linearizable).await?;
+        self.needs(Feature::Repairs, "a repair")?;
+        let (plan, mut answer) = match given {
+            Some(plan) => {
+                self.check_namespace(&plan, names::namespace_of(&request.parent))?;
+                (plan, pb::RepairResponse { parent: request.parent.clone(), ..Default::default() })
+            }
+            None => self.plan_page(caller, &question).await?,
+        };
+        answer.plan = repairs::write_plan(&plan).into();
+        answer.has_work = plan.has_work();
+        let action = Action::Repair {
+            namespace: names::namespace_of(&answer.parent).into(),
+            plan: Box::new(plan),
+            actor: caller.signed(&request.actor).into(),
+            reason: request.reason.into(),
+        };
+        if explain && answer.has_work {
+            let flags = Flags::take(request.validate_only, &mut explain);
+            let foreseen = self.look_ahead(&permit, flags, request_key.as_ref(), &action).await?;
+            answer.consequences = foreseen.consequences.map(|told| *told);
+        }
+        if request.validate_only {
+            return Ok(answer);
+        }
+        let mut started_at = self.0.clock.now();
+        if answer.has_work {
+            let Outcome::Repaired { at, .. } = self.propose(&permit, started_at, request_key, action).await?
+            else {
+                return Err(ApiError::WrongOutcome);
+            };
+            started_at = at;
+        }
+        Ok(pb::RepairResponse { start_time: Some(timestamp(started_at)), ..answer })
+    }
+
+    async fn track_repair(
+        &self,
+        caller: &Caller,
+        request: pb::CheckRepairRequest,
+    ) -> Result<pb::RepairProgress, ApiError> {
+        let mut found = Violations::default();
+        let namespace = found.take("parent", names::parse_namespace(&request.parent, self.name_max()));
+        let plan = read_plan(&request.plan, &mut found);
+        let started_at: Option<UnixMillis> = request.start_time.as_ref().and_then(instant);
+        let started_at =
+            found.take("start_time", started_at.ok_or("is required: pass that of the answer of Repair"));
+        let ((namespace, plan), started_at) = found.or(namespace.zip(plan).zip(started_at))?;
+        let permit = caller.may(Right::View, namespace)?;
+        self.barrier(&permit, Freshness::Linearizable).await?;
+        self.check_namespace(&plan, namespace)?;
+        let mut tracker = self.0.replica.read(|state| Tracker::new(state, plan, started_at));
+        self.in_slices(|state, read| tracker.step(state, read)).await;
+        Ok(self.0.replica.read(|state| belfry_diagnosis::repair::progress(state, &tracker.progress)))
+    }
+
+    /// Refuses the plan of another namespace, which the caller may not be allowed to see.
+    fn check_namespace(&self, plan: &Plan, namespace: &str) -> Result<(), Violations> {
+        let is_own = self
+            .0
+            .replica
+            .read(|state| plan.schedules(state).all(|schedule| schedule.key.namespace == namespace));
+        let mut found = Violations::default();
+        if !is_own {
+            found.add("plan", "belongs to another namespace: use the `parent` of its answer");
+        }
+        found.check()
+    }
+
+    /// Repeats a step until it returns false, and lets go of the state in between. The step counts the records that it reads.
+    async fn in_slices(&self, mut step: impl FnMut(&belfry_core::State, &mut usize) -> bool) {
+        let mut goes_on = true;
+        while goes_on {
+            self.0.replica.read(|state| {
+                let mut read = 0;
+                while goes_on && read < READ_PER_SLICE {
+                    goes_on = step(state, &mut read);
+                }
+            });
+            breathe().await;
+        }
+    }
+}
+
+fn read_plan(bytes: &[u8], found: &mut Violations) -> Option<Plan> {
+    let plan = if bytes.len() <= PLAN_BYTES_MAX { repairs::read_plan(bytes).ok() } else { None };
+    let size =
+        |plan: &Plan| plan.targets.iter().map(Target::size).sum::<usize>() + plan.request.verdicts.len();
+    let plan = plan.filter(|plan| size(plan) <= 2 * PAGE_SIZE);
+    found.take("plan", plan.ok_or("is not a plan that this API gives out: pass one back as it came"))
+}

@@ -1,0 +1,260 @@
+//! Reads the request for a repair, and plans one page of it.
+
+use belfry_core::account::Right;
+use belfry_core::coverage::Window;
+use belfry_core::repair::{Hindrance, Mode, PAGE_SIZE, Plan, Planner, Position, Request};
+use belfry_core::run::Resolution;
+use belfry_core::{Rejection, ScheduleKey, State};
+use belfry_diagnosis::repair::{self as words, Sums};
+use belfry_proto::v1 as pb;
+use belfry_schedule::Violations;
+use belfry_schedule::selector::Selector;
+use prost::Message as _;
+
+use super::READ_PER_SLICE;
+use crate::access::Caller;
+use crate::api::coverage::read_range;
+use crate::api::pages::{self, PAGE_BYTES_MAX, Place};
+use crate::api::{Api, runs};
+use crate::errors::ApiError;
+use crate::names::{self, RunKey};
+use crate::shares::pace::breathe;
+
+/// Number of the names in a request, of its verdicts, and of the UNKNOWN runs in an answer.
+const LISTED_MAX: usize = 1000;
+
+/// A parsed request.
+pub(super) struct Question {
+    /// `None` stands for all in which the caller may run.
+    pub(super) namespace: Option<String>,
+    named: Vec<ScheduleKey>,
+    selector: Selector,
+    mode: Mode,
+    range: Option<Window>,
+    verdicts: Vec<Verdict>,
+    /// The name of the list, for its tokens.
+    list: String,
+    /// The namespace of the former page, and its last schedule. `None` if that page ended the namespace.
+    after: Option<(String, Option<Position>)>,
+}
+
+struct Verdict {
+    name: String,
+    schedule: ScheduleKey,
+    run: RunKey,
+    resolution: Resolution,
+}
+
+impl Question {
+    pub(super) fn read(request: &pb::RepairRequest, name_max: usize, found: &mut Violations) -> Option<Self> {
+        let namespace = found.take("parent", names::parse_namespaces(&request.parent, name_max))?;
+        if namespace.is_none()
+            && !(request.validate_only && request.plan.is_empty() && request.schedules.is_empty())
+        {
+            found.add(
+                "parent",
+                "must name one namespace: `-` only plans, with validate_only and without names",
+            );
+            return None;
+        }
+        found.limit("schedules", request.schedules.len(), LISTED_MAX, "names");
+        found.limit("verdicts", request.verdicts.len(), LISTED_MAX, "verdicts");
+        let mut named = Vec::new();
+        for (place, name) in request.schedules.iter().take(LISTED_MAX).enumerate() {
+            let key = names::parse_schedule(&format!("{}/schedules/{name}", request.parent), name_max);
+            named.extend(found.take(format_args!("schedules[{place}]"), key));
+        }
+        let mut verdicts = Vec::new();
+        for (place, verdict) in request.verdicts.iter().take(LISTED_MAX).enumerate() {
+            let resolution =
+                found.take(format_args!("verdicts[{place}].outcome"), runs::resolution(verdict.outcome()));
+            let run =
+                found.take(format_args!("verdicts[{place}].run"), names::parse_run(&verdict.run, name_max));
+            let Some(((schedule, run), resolution)) = run.zip(resolution) else { continue };
+            if namespace.is_some_and(|namespace| schedule.namespace != namespace) {
+                found
+                    .add(format_args!("verdicts[{place}].run"), "belongs to another namespace than `parent`");
+            }
+            verdicts.push(Verdict { name: verdict.run.clone(), schedule, run, resolution });
+        }
+        let mode = pb::repair_request::Mode::try_from(request.mode).map_err(|_| "must be RUN, DONE or STALE");
+        let mode = match found.take("mode", mode)? {
+            pb::repair_request::Mode::Unspecified | pb::repair_request::Mode::Run => Mode::Run,
+            pb::repair_request::Mode::Done => Mode::Done,
+            pb::repair_request::Mode::Stale => Mode::Stale,
+        };
+        if mode == Mode::Done && request.schedules.is_empty() && request.plan.is_empty() {
+            found.add(
+                "schedules",
+                "is required in the mode DONE: name the schedules whose work was done by hand",
+            );
+        }
+        let selector = found.take("selector", Selector::parse(&request.selector))?;
+        if !selector.is_empty() && !request.schedules.is_empty() {
+            found.add("selector", "does not go with `schedules`: give one of them");
+        }
+        let has_range = request.from_time.is_some() || request.to_time.is_some();
+        let range = has_range.then(|| read_range(request.from_time, request.to_time, found));
+        let list = format!("Repair {} {:?} {selector} {mode:?} {range:?}", request.parent, request.schedules);
+        let after = match pages::place(&list, &request.page_token, found) {
+            Some(Place::Repair(namespace, position)) => Some((namespace, position)),
+            Some(_) | None => None,
+        };
+        Some(Self {
+            namespace: namespace.map(str::to_owned),
+            named,
+            selector,
+            mode,
+            range,
+            verdicts,
+            list,
+            after,
+        })
+    }
+
+    /// The request for one namespace. A verdict on a run that is settled by now is left out.
+    fn request_in(&self, state: &State, namespace: &str) -> Result<Request, ApiError> {
+        let mut request = Request { mode: self.mode, range: self.range, ..Request::default() };
+        for verdict in self.verdicts.iter().filter(|it| it.schedule.namespace == namespace) {
+            let run = runs::find(state, &verdict.schedule, verdict.run);
+            let run = run.ok_or_else(|| ApiError::RunNotFound { name: verdict.name.clone() })?;
+            if run.state.is_unknown() {
+                request.verdicts.insert(run.id, verdict.resolution);
+            }
+        }
+        Ok(request)
+    }
+
+    fn token(&self, namespace: &str, position: Option<Position>) -> String {
+        pages::token(&self.list, &Place::Repair(namespace.to_owned(), position))
+    }
+}
+
+impl Api {
+    /// Plans the next page that has anything to say.
+    pub(super) async fn plan_page(
+        &self,
+        caller: &Caller,
+        question: &Question,
+    ) -> Result<(Plan, pb::RepairResponse), ApiError> {
+        let (mut namespace, mut after) = question.after.clone().unwrap_or_default();
+        if let Some(only) = &question.namespace {
+            return self.plan_in(question, only, after).await;
+        }
+        loop {
+            if after.is_none() {
+                let Some(next) = self.0.replica.read(|state| namespace_after(state, &namespace)) else {
+                    break;
+                };
+                namespace = next;
+            }
+            let position = after.take();
+            if caller.may(Right::Run, &namespace).is_ok() {
+                let (plan, mut page) = self.plan_in(question, &namespace, position).await?;
+                if page.next_page_token.is_empty() {
+                    page.next_page_token = question.token(&namespace, None);
+                }
+                if plan.has_work() || !page.entries.is_empty() {
+                    return Ok((plan, page));
+                }
+            }
+            breathe().await;
+        }
+        let request = Request { mode: question.mode, range: question.range, ..Request::default() };
+        let summary = Sums::default().summary(&request);
+        Ok((
+            Plan::default(),
+            pb::RepairResponse { summary, parent: names::namespace_name("-"), ..Default::default() },
+        ))
+    }
+
+    /// Plans one page of a namespace. Earlier pages are planned again, because they pass their time downstream.
+    async fn plan_in(
+        &self,
+        question: &Question,
+        namespace: &str,
+        after: Option<Position>,
+    ) -> Result<(Plan, pb::RepairResponse), ApiError> {
+        let request = self.0.replica.read(|state| question.request_in(state, namespace))?;
+        let mut planner = Planner::new(request.clone());
+        self.select(&mut planner, question, namespace).await?;
+        let mut plan = Plan { request, targets: Vec::new() };
+        let mut page = pb::RepairResponse { parent: names::namespace_name(namespace), ..Default::default() };
+        let mut sums = Sums::default();
+        let mut last = after;
+        let mut size = 0;
+        let mut bytes = 0;
+        self.in_slices(|state, read| {
+            let Some((position, entry)) = planner.step(state, read) else { return false };
+            if Some(position) <= after || !entry.is_notable() {
+                return true;
+            }
+            if size >= PAGE_SIZE || bytes >= PAGE_BYTES_MAX {
+                page.next_page_token = question.token(namespace, last);
+                return false;
+            }
+            for hindrance in &entry.hindrances {
+                if let Hindrance::Unknown(run) = hindrance
+                    && page.unknown_runs.len() < LISTED_MAX
+                {
+                    page.unknown_runs.extend(words::run_name(state, *run));
+                }
+            }
+            let schedule = state.schedule(position.schedule).expect("the planner has just read it");
+            let told = words::entry(state, schedule, &entry, question.mode);
+            last = Some(position);
+            size += entry.target.size();
+            bytes += told.encoded_len();
+            sums.add(&entry);
+            page.entries.push(told);
+            plan.targets.push(entry.target);
+            true
+        })
+        .await;
+        page.summary = sums.summary(&plan.request);
+        Ok((plan, page))
+    }
+
+    /// Gives a planner the named schedules, or those of a namespace that fit the selector.
+    async fn select(
+        &self,
+        planner: &mut Planner,
+        question: &Question,
+        namespace: &str,
+    ) -> Result<(), Rejection> {
+        if !question.named.is_empty() {
+            return self.0.replica.read(|state| {
+                for key in &question.named {
+                    let schedule = state.schedule_named(key);
+                    planner.select(
+                        state,
+                        schedule.ok_or_else(|| Rejection::ScheduleNotFound { key: key.clone() })?,
+                    );
+                }
+                Ok(())
+            });
+        }
+        let mut next = Some(ScheduleKey::new(namespace, ""));
+        while let Some(from) = next {
+            next = self.0.replica.read(|state| {
+                let mut all =
+                    state.schedules_from(&from).take_while(|it| it.key.namespace == namespace).fuse();
+                for schedule in all.by_ref().take(READ_PER_SLICE) {
+                    if state.may_need_repair(schedule) && question.selector.fits(&schedule.definition.labels)
+                    {
+                        planner.select(state, schedule);
+                    }
+                }
+                all.next().map(|schedule| schedule.key.clone())
+            });
+            breathe().await;
+        }
+        Ok(())
+    }
+}
+
+/// The next namespace that has schedules.
+fn namespace_after(state: &State, namespace: &str) -> Option<String> {
+    let first = state.schedules_from(&ScheduleKey::new(format!("{namespace}\0"), "")).next()?;
+    Some(first.key.namespace.to_string())
+}
