@@ -12,7 +12,8 @@ use clap::{Arg, ArgAction, ArgMatches, Args, CommandFactory as _, FromArgMatches
 
 use crate::commands::{
     account, apply, audit, backfill, bench, calendar, channel, cluster, completion, dev, executor, import,
-    key, kubernetes, login, manual, namespace, node, pool, report, run, schedule, session, simulate, why,
+    key, kubernetes, login, manual, namespace, node, pool, repair, report, run, schedule, session, simulate,
+    why,
 };
 use crate::exit::{EXIT_CODES, Failure};
 use crate::login::Login;
@@ -119,6 +120,8 @@ pub(crate) enum Command {
     Report(report::ReportArgs),
     /// Explain why a run is in its state, or why there is none, and what to do.
     Why(why::WhyArgs),
+    /// Run the work that schedules owe, in chain order. Shows its plan first.
+    Repair(repair::RepairArgs),
     /// Manage the cluster.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),

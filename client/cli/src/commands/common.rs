@@ -83,6 +83,29 @@ fn account() -> String {
     user.map_or_else(|| format!("uid {id}"), |user| user.name)
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct RangeArgs {
+    /// Only the last hours or days: `12h`.
+    #[arg(long, value_name = "DURATION", value_parser = belfry_timing::parse_duration, conflicts_with = "from")]
+    since: Option<Duration>,
+    /// Instants from this one on: `2026-11-23T02:00:00Z`, or in --tz: `2026-11-23T03:00`. Default: from the first.
+    #[arg(long, value_name = "TIME")]
+    from: Option<String>,
+    /// Instants before this one. Default: up to now.
+    #[arg(long, value_name = "TIME")]
+    to: Option<String>,
+    /// Zone of times without an offset.
+    #[arg(long, value_name = "ZONE", default_value = "UTC")]
+    tz: String,
+}
+
+impl RangeArgs {
+    pub(crate) fn read(&self) -> Result<[Option<prost_types::Timestamp>; 2], Failure> {
+        let (from, to) = range(self.since, (self.from.as_deref(), self.to.as_deref()), &self.tz)?;
+        Ok([from, to].map(|at| at.map(text::timestamp)))
+    }
+}
+
 /// Reads the range that `--since` or `--from`, and `--to` give. Times without an offset are by the clocks of a
 /// zone.
 pub(crate) fn range(

@@ -23,6 +23,7 @@ pub(crate) mod manual;
 pub(crate) mod namespace;
 pub(crate) mod node;
 pub(crate) mod pool;
+pub(crate) mod repair;
 pub(crate) mod report;
 pub(crate) mod run;
 pub(crate) mod schedule;
@@ -156,6 +157,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
         Command::Key(command) => key::run(&context, command),
         Command::Kubernetes(command) => kubernetes::run(&context, command),
         Command::Report(args) => report::run(&context, &args),
+        Command::Repair(args) => repair::run(&context, &args),
         Command::Why(args) => why::run(&context, &args),
         Command::Cluster(command) => cluster::run(&context, command),
         Command::Bench(args) => bench::run(&context, &args),

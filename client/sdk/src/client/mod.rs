@@ -7,6 +7,7 @@ mod call;
 mod ensure;
 mod level;
 mod remedy;
+mod repair;
 mod snapshot;
 mod trigger;
 mod unary;
@@ -341,6 +342,12 @@ calls! {
         mutation resume_backfill(ControlBackfillRequest) -> pb::Backfill;
         /// Ends a backfill.
         mutation cancel_backfill(ControlBackfillRequest) -> pb::Backfill;
+    }
+    RepairService {
+        /// Plans or starts one page of a repair. [`Client::repair_all`] takes all pages.
+        mutation repair(RepairRequest) -> pb::RepairResponse;
+        /// Reads the progress of a repair.
+        read check_repair(CheckRepairRequest) -> pb::RepairProgress;
     }
     AccountService {
         /// Makes an account or replaces it. [`ClientError::Conflict`] when the etag is not the current one.

@@ -1,7 +1,5 @@
 //! `belfry schedule coverage` and `dismiss`: the account of a schedule.
 
-use std::time::Duration;
-
 use belfry_diagnosis::words::counted;
 use belfry_document::written;
 use belfry_sdk::pb;
@@ -9,13 +7,12 @@ use clap::Args;
 
 use super::matched::{Asks, MatchArgs};
 use crate::commands::Context;
-use crate::commands::common::{self, ActorArgs, CheckArgs, Failures, RequestArgs, range};
+use crate::commands::common::{self, ActorArgs, CheckArgs, Failures, RangeArgs, RequestArgs};
 use crate::commands::consequences::{Flags, said};
 use crate::exit::Failure;
 use crate::names;
 use crate::output::view::{Instant, enum_name};
 use crate::output::{Cell, Table, Tone, prose};
-use crate::text;
 
 #[derive(Debug, Args)]
 pub(crate) struct CoverageArgs {
@@ -40,29 +37,6 @@ pub(crate) struct DismissArgs {
     check: CheckArgs,
     #[command(flatten)]
     request: RequestArgs,
-}
-
-#[derive(Debug, Args)]
-struct RangeArgs {
-    /// Only the last hours or days: `12h`.
-    #[arg(long, value_name = "DURATION", value_parser = belfry_timing::parse_duration, conflicts_with = "from")]
-    since: Option<Duration>,
-    /// Instants from this one on: `2026-11-23T02:00:00Z`, or in --tz: `2026-11-23T03:00`. Default: from the first.
-    #[arg(long, value_name = "TIME")]
-    from: Option<String>,
-    /// Instants before this one. Default: up to now.
-    #[arg(long, value_name = "TIME")]
-    to: Option<String>,
-    /// Zone of times without an offset.
-    #[arg(long, value_name = "ZONE", default_value = "UTC")]
-    tz: String,
-}
-
-impl RangeArgs {
-    fn read(&self) -> Result<[Option<prost_types::Timestamp>; 2], Failure> {
-        let (from, to) = range(self.since, (self.from.as_deref(), self.to.as_deref()), &self.tz)?;
-        Ok([from, to].map(|at| at.map(text::timestamp)))
-    }
 }
 
 pub(super) async fn show(context: &Context, args: &CoverageArgs) -> Result<(), Failure> {

@@ -1,0 +1,251 @@
+//! `belfry repair`: shows the node's plan, asks for verdicts and consent, starts the repair, and follows it.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write as _};
+use std::time::Duration;
+
+use belfry_document::written;
+use belfry_sdk::{Client, Resolution, pb};
+use clap::Args;
+use pb::repair_request::{Mode, Verdict};
+
+use super::common::{self, ActorArgs, CheckArgs, RangeArgs, Selector};
+use super::{Context, consequences, converse};
+use crate::exit::{Exit, Failure};
+use crate::output::view::Instant;
+use crate::output::{Cell, Printer, Table, Tone, prose};
+use crate::{names, text};
+
+/// Entries and steps that a table shows: as many as a person reads. `-o wide` shows all.
+const SHOWN_MAX: usize = 100;
+
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Without a range, it takes the debts that need attention. With one, it takes all debts in that time.
+Each owed window runs once, with the current definition. Giving the command twice doubles nothing.
+
+Examples:
+  belfry repair -l team=fin --reason 'the database is back' --wait
+  belfry repair extract --done --reason 'loaded the file by hand'"
+)]
+pub(crate) struct RepairArgs {
+    /// Schedules or items, as NAME or NAMESPACE/NAME. Default: all of the namespace, or of all namespaces with `-N -`.
+    #[arg(value_name = "NAME")]
+    names: Vec<String>,
+    /// Only schedules with these labels: `team=billing,tier!=test`. Their downstream schedules follow.
+    #[arg(short = 'l', long, value_name = "SELECTOR", value_parser = Selector::parse, conflicts_with = "names")]
+    selector: Option<Selector>,
+    #[command(flatten)]
+    range: RangeArgs,
+    /// Record that the work of the named schedules was done by hand. Downstream runs continue.
+    #[arg(long, requires = "names", conflicts_with = "stale")]
+    done: bool,
+    /// Also run work again that went ahead without its input, and the work downstream of it.
+    #[arg(long)]
+    stale: bool,
+    /// Reason for the repair, for the audit.
+    #[arg(long, value_name = "TEXT", value_parser = common::reason, required_unless_present = "dry_run")]
+    reason: Option<String>,
+    /// Do not ask. UNKNOWN runs are left as they are.
+    #[arg(short, long)]
+    yes: bool,
+    /// Show the progress until the end. Exits with 8 if some work needs a person.
+    #[arg(long)]
+    wait: bool,
+    /// Stop waiting after this time, with exit code 8. The repair goes on.
+    #[arg(long, value_name = "DURATION", value_parser = belfry_timing::parse_duration, requires = "wait")]
+    wait_timeout: Option<Duration>,
+    #[command(flatten)]
+    check: CheckArgs,
+    #[command(flatten)]
+    actor: ActorArgs,
+}
+
+pub(crate) fn run(context: &Context, args: &RepairArgs) -> Result<(), Failure> {
+    let requests = requests(context, args)?;
+    converse(async {
+        let client = context.client()?;
+        let asks = !args.yes && !args.check.dry_run;
+        let mut pages = Vec::new();
+        for request in requests {
+            pages.extend(plan(&client, request, asks && consequences::can_ask()).await?);
+        }
+        show(context, &pages)?;
+        args.check.remark("repaired");
+        if args.check.dry_run {
+            return Ok(());
+        }
+        let has_work = pages.iter().any(|page| page.has_work);
+        if asks && has_work {
+            if !consequences::can_ask() {
+                return Err(Failure::usage("cannot ask for confirmation of this plan: add --yes"));
+            }
+            common::confirm("Continue?")?;
+        }
+        for (place, page) in pages.iter_mut().enumerate() {
+            let started = client
+                .start_repair(page, args.reason.as_deref().unwrap_or_default(), &args.actor.name())
+                .await;
+            if started.is_err() && place > 0 {
+                prose("A part of the repair has started. Give the command again for the rest.");
+            }
+            started?;
+        }
+        if args.wait {
+            let waited =
+                tokio::time::timeout(args.wait_timeout.unwrap_or(Duration::MAX), wait(&client, &pages)).await;
+            return waited.map_err(|_| {
+                Failure::new(
+                    Exit::ConditionFalse,
+                    "the repair has not ended within --wait-timeout, and goes on",
+                )
+            })?;
+        }
+        if has_work {
+            prose(if args.done {
+                "Recorded."
+            } else {
+                "The repair has started. `belfry report` shows what is left."
+            });
+        }
+        Ok(())
+    })
+}
+
+/// One request for each namespace of the names.
+fn requests(context: &Context, args: &RepairArgs) -> Result<Vec<pb::RepairRequest>, Failure> {
+    args.selector.iter().try_for_each(common::check_narrow)?;
+    let [from_time, to_time] = args.range.read()?;
+    let mut named = BTreeMap::<String, Vec<String>>::new();
+    for name in &args.names {
+        let name = context.schedule(name)?;
+        let (parent, own) = name.rsplit_once("/schedules/").expect("it is the resource name of a schedule");
+        named.entry(parent.to_owned()).or_default().push(own.to_owned());
+    }
+    if named.is_empty() {
+        named.insert(context.parent(), Vec::new());
+    }
+    let mode = if args.done {
+        Mode::Done
+    } else if args.stale {
+        Mode::Stale
+    } else {
+        Mode::Run
+    };
+    let request = |(parent, schedules)| pb::RepairRequest {
+        parent,
+        schedules,
+        selector: args.selector.as_ref().map(Selector::to_string).unwrap_or_default(),
+        from_time,
+        to_time,
+        mode: mode.into(),
+        validate_only: true,
+        explain: true,
+        ..Default::default()
+    };
+    Ok(named.into_iter().map(request).collect())
+}
+
+/// Plans, and plans again after verdicts. Those may bring further UNKNOWN runs into the plan.
+async fn plan(
+    client: &Client,
+    mut request: pb::RepairRequest,
+    asks: bool,
+) -> Result<Vec<pb::RepairResponse>, Failure> {
+    let mut left = Vec::new();
+    loop {
+        let pages = client.repair_all(request.clone()).await?;
+        let given = request.verdicts.len();
+        for run in pages.iter().flat_map(|page| &page.unknown_runs) {
+            if !asks || left.contains(run) {
+                continue;
+            }
+            match ask_for_verdict(run)? {
+                Some(outcome) => request.verdicts.push(Verdict { run: run.clone(), outcome: outcome.into() }),
+                None => left.push(run.clone()),
+            }
+        }
+        if request.verdicts.len() == given {
+            return Ok(pages);
+        }
+    }
+}
+
+fn ask_for_verdict(run: &str) -> io::Result<Option<Resolution>> {
+    loop {
+        let run = text::printable(&names::shown(run));
+        write!(io::stderr(), "{run} is UNKNOWN. Did it run? [did-run/failed/did-not-run/leave] ")?;
+        let mut answer = String::new();
+        io::stdin().read_line(&mut answer)?;
+        match answer.trim() {
+            "did-run" => return Ok(Some(Resolution::Succeeded)),
+            "failed" => return Ok(Some(Resolution::Failed)),
+            "did-not-run" => return Ok(Some(Resolution::DidNotRun)),
+            "leave" | "" => return Ok(None),
+            _other => prose("Check whether its work was done, then type one of the four answers."),
+        }
+    }
+}
+
+fn show(context: &Context, pages: &[pb::RepairResponse]) -> Result<(), Failure> {
+    let entries: Vec<_> = pages.iter().flat_map(|page| &page.entries).collect();
+    let listed: Vec<_> = entries.iter().map(|entry| entry.schedule.as_str()).collect();
+    let documents: Vec<_> =
+        if context.printer.is_document() { pages.iter().map(written).collect() } else { Vec::new() };
+    context.printer.one(&BTreeMap::from([("pages", documents)]), &listed.join("\n"), |printer| {
+        screen(printer, &entries)
+    })?;
+    for page in pages {
+        prose(&about(pages, page, &page.summary));
+        consequences::say(page.consequences.as_ref());
+    }
+    Ok(())
+}
+
+fn screen(printer: &Printer, entries: &[&pb::repair_response::Entry]) -> String {
+    if entries.is_empty() {
+        return String::new();
+    }
+    let max = if printer.is_wide() { usize::MAX } else { SHOWN_MAX };
+    let rows: Vec<_> = entries.iter().take(max).map(|entry| cells(entry)).collect();
+    let table = printer.lay_out(&mut Table::new(vec!["SCHEDULE", "TIME", "PLAN"]), &rows);
+    let more = match entries.len() - rows.len() {
+        0 => String::new(),
+        more => format!("and {more} more: -o wide shows all\n"),
+    };
+    let mut steps: Vec<_> =
+        entries.iter().flat_map(|entry| &entry.steps).take(max).map(names::step).collect();
+    steps.dedup();
+    let left =
+        if steps.is_empty() { String::new() } else { format!("\nLeft for you\n{}", printer.items(&steps)) };
+    format!("{table}{more}{left}\n")
+}
+
+fn cells(entry: &pb::repair_response::Entry) -> Vec<Cell> {
+    let ends = [entry.first_time, entry.last_time];
+    let mut times: Vec<_> =
+        ends.iter().filter_map(|at| Some(Instant::of(at.as_ref())?.to_string())).collect();
+    times.dedup();
+    let tone = if entry.steps.is_empty() { Tone::Plain } else { Tone::Bad };
+    vec![names::shown(&entry.schedule).into(), times.join(" to ").into(), Cell::new(&entry.text, tone)]
+}
+
+/// Waits for the pages in their order, which is that of the chains.
+async fn wait(client: &Client, pages: &[pb::RepairResponse]) -> Result<(), Failure> {
+    let mut is_complete = true;
+    for page in pages {
+        let end =
+            client.wait_for_repair(page, |progress| prose(&about(pages, page, &progress.summary))).await?;
+        end.steps.iter().for_each(|step| prose(&format!("  {}", names::step(step))));
+        is_complete &= end.left_count == 0;
+    }
+    if is_complete { Ok(()) } else { Err(Failure::silent(Exit::ConditionFalse)) }
+}
+
+/// A sentence about a page, with its namespace if there are several pages.
+fn about(pages: &[pb::RepairResponse], page: &pb::RepairResponse, sentence: &str) -> String {
+    if pages.len() == 1 {
+        return sentence.to_owned();
+    }
+    format!("{}: {sentence}", text::namespace_of(&page.parent))
+}
