@@ -27,7 +27,7 @@ fn serve(cluster: &Cluster, link: &'static str) -> DropGuard {
     stop.drop_guard()
 }
 
-async fn kill_the_leader(cluster: &mut Cluster) {
+pub(crate) async fn kill_the_leader(cluster: &mut Cluster) {
     let leader = cluster.wait_for_leader().await.unwrap();
     cluster.kill_node(leader).await.unwrap();
     cluster.wait_for_leader_of(&[leader % 3 + 1, (leader + 1) % 3 + 1]).await.unwrap();
@@ -61,9 +61,8 @@ async fn each_link_runs_once_after_a_repair_although_the_leader_dies_between_the
 
     until(&cluster, "report", "6 schedules wait for it").await;
     let why = until(&cluster, "why tell", "through load, for extract, whose run is FAILED").await;
-    let (_, repeat) = why.split_once("belfry run repeat ").expect(&why);
-    let run = repeat.split(' ').next().unwrap();
-    cli(&cluster, &format!("run repeat {run} --reason repaired")).await.ok().unwrap();
+    assert!(why.contains("belfry repair extract --reason"), "{why}");
+    cli(&cluster, "repair extract --reason repaired --yes").await.ok().unwrap();
     for link in ["extract", "load", "check", "publish", "tell"].windows(2) {
         until(&cluster, &format!("run list {}", link[0]), "SUCCEEDED").await;
         kill_the_leader(&mut cluster).await;

@@ -29,3 +29,9 @@ async fn depth_times_width() {
 async fn parameters_times_triggers() {
     check(Trial::ParamsTriggers).await;
 }
+
+#[tokio::test]
+async fn repair_of_items_times_links() {
+    let figures = Box::pin(limits::run(Trial::Repair, Scale::SMALL)).await.unwrap();
+    assert_eq!((figures.refused, figures.runs), (0, 2 * 40 + 4));
+}

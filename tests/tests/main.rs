@@ -24,6 +24,7 @@ mod notify;
 mod page;
 mod recovery;
 mod releases;
+mod repair;
 mod requests;
 mod rest;
 mod service;

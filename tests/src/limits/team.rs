@@ -231,6 +231,15 @@ impl Team {
         client.get_attention(pb::GetAttentionRequest { parent: parent(), ..Default::default() }).await?;
         self.step("timeline");
         client.get_timeline(pb::GetTimelineRequest { parent: parent(), ..Default::default() }).await?;
+        self.step("plan");
+        client
+            .repair_all(pb::RepairRequest {
+                parent: parent(),
+                validate_only: true,
+                explain: true,
+                ..Default::default()
+            })
+            .await?;
         self.step("report");
         client.report_runs(pb::ReportRunsRequest { parent: name("-"), ..Default::default() }).await?;
         Ok(())

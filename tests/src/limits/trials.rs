@@ -35,6 +35,8 @@ pub enum Trial {
     ItemsLinks,
     /// All dependents wait for all items, of which those of one schedule fail.
     LinksItems,
+    /// All items fail while all dependents wait for them, and one repair runs all of that.
+    Repair,
     /// One chain.
     Depth,
     /// Layers of all dependents, with all links.
@@ -64,6 +66,7 @@ impl Trial {
             Self::ItemsOutput => items_output(team).await,
             Self::ItemsLinks => items_links(team).await,
             Self::LinksItems => links_items(team).await,
+            Self::Repair => repair(team).await,
             Self::Depth => layers(team, 1).await,
             Self::DepthWidth => layers(team, team.scale.of(DEPENDENTS)).await,
             Self::Downstream => downstream(team).await,
@@ -134,6 +137,32 @@ async fn items_links(team: &Team) -> anyhow::Result<()> {
     let ids = team.create((1..).map(|number| after([0], group(team, number)))).await?;
     fire(team, &head).await?;
     team.until_runs(1 + ids.len() * team.scale.of(ITEMS)).await
+}
+
+async fn repair(team: &Team) -> anyhow::Result<()> {
+    let (items, count) = (team.scale.of(ITEMS), team.scale.of(DEPENDENTS));
+    let head = team.create([pb::Schedule { target: target(FAILS, String::new()), ..group(team, 0) }]).await?;
+    team.create((1..=count as u64).map(|number| after([0], plain(number)))).await?;
+    fire(team, &head).await?;
+    team.until_runs(items).await?;
+    team.edit(&head, "target", plain(0)).await?;
+    team.step("repair");
+    let request = pb::RepairRequest {
+        parent: PARENT.into(),
+        reason: "fixed".into(),
+        explain: true,
+        ..Default::default()
+    };
+    let end = tokio::time::Instant::now() + 3 * crate::cluster::PATIENCE;
+    // The last failures may be reported after the first plan.
+    while team.runs()? < 2 * items + count {
+        ensure!(tokio::time::Instant::now() < end, "only {} runs started", team.runs()?);
+        for page in team.client.repair_all(request.clone()).await? {
+            tokio::time::timeout_at(end, team.client.wait_for_repair(&page, |_| ())).await??;
+        }
+    }
+    ensure!(team.runs()? == 2 * items + count, "the repair has doubled work");
+    Ok(())
 }
 
 async fn links_items(team: &Team) -> anyhow::Result<()> {

@@ -8,6 +8,7 @@
 //! cargo build --release && cargo run --release -p belfry-tests --bin overload -- backlog
 //! cargo build --release && cargo run --release -p belfry-tests --bin overload -- teams
 //! cargo build --release && cargo run --release -p belfry-tests --bin overload -- limits
+//! cargo build --release && cargo run --release -p belfry-tests --bin overload -- repair
 //! ```
 
 mod backlog;
@@ -15,6 +16,7 @@ mod begins;
 mod callers;
 mod flood;
 mod limits;
+mod repair;
 mod teams;
 mod vices;
 
@@ -38,6 +40,8 @@ enum Command {
     Teams(teams::TeamsOptions),
     /// One team at the limits of the manual, beside another.
     Limits(limits::LimitsOptions),
+    /// The plan of a large repair and its forecast, beside another team.
+    Repair(repair::RepairOptions),
     /// An executor for this program, which starts it by itself.
     Executor(begins::ExecutorOptions),
     /// The callers of a flood, which this program starts by itself.
@@ -51,6 +55,7 @@ async fn main() -> anyhow::Result<()> {
         Command::Backlog(options) => backlog::run(options).await,
         Command::Teams(options) => Box::pin(teams::run(options)).await,
         Command::Limits(options) => Box::pin(limits::run(options)).await,
+        Command::Repair(options) => Box::pin(repair::run(options)).await,
         Command::Executor(options) => begins::run(options).await,
         Command::Callers(options) => callers::run(options).await,
     }

@@ -31,7 +31,7 @@ use crate::witness::Page;
 pub const KEEPERS: usize = 7;
 
 /// Everything that these operators must have done in a set of seeds.
-pub const DEEDS: [&str; 17] = [
+pub const DEEDS: [&str; 18] = [
     "edit",
     "hold",
     "lift",
@@ -40,6 +40,7 @@ pub const DEEDS: [&str; 17] = [
     "trigger_own",
     "own_values",
     "make_up",
+    "repair",
     "repeat_unserved",
     "repeat_named",
     "backfill_missing",

@@ -11,8 +11,11 @@ use crate::invariants::span;
 const OWED_MAX: i32 = 20;
 
 impl Keeper {
-    /// Runs owed periods, as `run repeat -l` does.
+    /// Runs owed periods, by a repair or as `run repeat -l` does.
     pub(super) async fn make_up(&mut self) {
+        if self.chance.one_in(2) {
+            return self.repair().await;
+        }
         for period in self.owed().await {
             let request = pb::MakeUpRequest {
                 name: self.name.clone(),
@@ -25,6 +28,29 @@ impl Keeper {
             })
             .await;
         }
+    }
+
+    /// Plans the repair of all debts, and sends the plan back.
+    async fn repair(&mut self) {
+        let (parent, name) = self.name.split_once("/schedules/").expect("it is a resource name");
+        let request = pb::RepairRequest {
+            parent: parent.to_owned(),
+            schedules: vec![name.to_owned()],
+            from_time: timestamp(UnixMillis(0)),
+            reason: "simulated".to_owned(),
+            ..Default::default()
+        };
+        let planned = self
+            .ask(None, |client, _| {
+                client.repair(pb::RepairRequest { validate_only: true, ..request.clone() })
+            })
+            .await;
+        let Some(planned) = planned.filter(|it| it.has_work) else { return };
+        self.intend(format!("repair: {}", planned.summary));
+        self.ask(Some("repair"), |client, request_id| {
+            client.repair(pb::RepairRequest { request_id, plan: planned.plan.clone(), ..request.clone() })
+        })
+        .await;
     }
 
     /// Repeats a run in any state: mostly as the page does, which must refuse work that is or may be done.
