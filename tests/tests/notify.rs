@@ -184,8 +184,12 @@ async fn a_dead_pool_is_one_message_and_its_recovery_one_more_and_restarts_lose_
     }
 
     let failed = "billing/bank FAILED: <!channel> the bank is away";
-    let titles =
-        [dead.clone(), format!("Resolved: {dead}"), failed.to_owned(), format!("Resolved: {failed}")];
+    let titles = [
+        dead.clone(),
+        format!("Resolved: {dead}"),
+        failed.to_owned(),
+        format!("Resolved: some work was excused and did not run: {failed}"),
+    ];
     let in_chat = titles.clone().map(|title| title.replace("<!channel>", "&lt;!channel&gt;"));
     let texts = each(&slack.book().taken, "/text");
     assert_eq!(texts.iter().map(|text| text.lines().next().unwrap()).collect::<Vec<_>>(), in_chat);

@@ -17,7 +17,7 @@ use belfry_core::{Run, RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMill
 use belfry_diagnosis::dropped::Dropped;
 use belfry_diagnosis::items;
 use belfry_diagnosis::now::{
-    self, EndingCalendar, Facts, FailingChannel, LastToken, Node, Suspect, Unsettled,
+    self, EndingCalendar, Facts, FailingChannel, LastToken, Node, Suspect, Unsettled, Upstream,
 };
 use belfry_diagnosis::range::ROW_GRACE;
 use belfry_internal::ChannelMemoryHead;
@@ -121,6 +121,54 @@ impl Inquiry {
             unsettled,
             ..Facts::default()
         }
+    }
+
+    /// Reports whether [`Self::candidates`] may leave out schedules.
+    pub(crate) fn omits_healthy(&self) -> bool {
+        self.replica.read(|state| state.schedule_count() > STEPS_PER_SLICE)
+    }
+
+    /// Adds the schedules outside a question that its runs wait for (OUTSIDE-1). A whole namespace has none.
+    pub(crate) fn add_upstream(&self, question: &Question<'_>, facts: &mut Facts) {
+        let mut upstream = Upstream::of(self.held_up(question, &facts.suspects));
+        if upstream.is_done() {
+            return;
+        }
+        while !upstream.is_done() && upstream.schedules().len() < LOOKED_AT_MAX {
+            self.replica.read(|state| {
+                let mut looked_at = 0;
+                while !upstream.is_done() && looked_at < STEPS_PER_SLICE {
+                    looked_at += upstream.step(state, question.now);
+                }
+            });
+        }
+        facts.is_partial |= !upstream.is_done();
+
+        let is_outside = |it: &Schedule| upstream.has(it.id) && !(question.is_about)(it);
+        let outside =
+            Question { namespaces: question.namespaces.clone(), is_about: &is_outside, now: question.now };
+        let suspects = self.suspects(&outside, upstream.schedules().take(LOOKED_AT_MAX).collect());
+        facts.groups.extend(self.groups(&suspects));
+        facts.suspects.extend(suspects.into_iter().map(|suspect| upstream.narrow(suspect)));
+
+        let needs_verdict = |it: &Schedule| is_outside(it) && upstream.needs_verdict(it.id);
+        let (unsettled, _) = self.unsettled(&Question { is_about: &needs_verdict, ..outside });
+        facts.unsettled.extend(unsettled);
+    }
+
+    /// The schedules in question with runs that wait in a chain.
+    fn held_up(&self, question: &Question<'_>, suspects: &[Suspect]) -> BTreeSet<ScheduleId> {
+        let mut ids = self.board.held_up(question.namespaces.as_ref(), OWN_SCHEDULES_MAX);
+        ids.extend(suspects.iter().map(Suspect::id));
+        let mut found = BTreeSet::new();
+        for slice in ids.chunks(STEPS_PER_SLICE) {
+            self.replica.read(|state| {
+                let schedules = slice.iter().filter_map(|id| state.schedule(*id));
+                let waiting = schedules.filter(|it| (question.is_about)(it) && now::is_held_up(state, it));
+                found.extend(waiting.map(|it| it.id));
+            });
+        }
+        found
     }
 
     /// The channels whose last message was not delivered, in one namespace or in all that a reader sees.

@@ -14,6 +14,7 @@ use belfry_proto::v1 as pb;
 
 use super::done::Late;
 use super::held_up::{ChainSearch, HeldUp};
+use super::undone::{self, Undone};
 use crate::dropped::Dropped;
 use crate::range::{USUAL_RANGE, is_overdue};
 use crate::stale::Stale;
@@ -21,7 +22,7 @@ use crate::words::clipped;
 use crate::{Unserved, account, names};
 
 /// Rows of a schedule that are searched for the run that has waited longest.
-const ROWS_MAX: usize = 256;
+pub(super) const ROWS_MAX: usize = 256;
 
 /// A blocked run counts as blocked for this long into its next try. Most tries that fail take less, and the stock
 /// handlers name the obstacle of a longer one.
@@ -38,6 +39,8 @@ pub struct Facts {
     pub is_leader: bool,
     /// True if a limit kept schedules or runs out of these facts.
     pub is_partial: bool,
+    /// True if schedules without a sign of a fault may be missing from `suspects`.
+    pub omits_healthy: bool,
     /// True if an instant in question has been without a row for longer than [`ROW_GRACE`](crate::range::ROW_GRACE).
     pub is_behind: bool,
     /// The members of the cluster.
@@ -130,6 +133,8 @@ pub struct Suspect {
     pub(super) id: ScheduleId,
     /// Its resource name.
     pub(super) name: String,
+    /// True if it is judged only because a run in the view waits for it.
+    pub(super) is_outside: bool,
     pub(super) need: Need,
     pub(super) waits: Option<Waits>,
     /// The way out for that run, if it waits for the executors of a former definition.
@@ -151,6 +156,9 @@ pub struct Suspect {
     pub(super) slow: Option<Slow>,
     pub(super) stale: Option<Stale>,
     pub(super) late: Option<Late>,
+    /// A run that will not be done by its limit, because it was skipped.
+    pub(super) skipped: Option<NamedRun>,
+    pub(super) undone: Undone,
     pub(super) success_missed_at: Option<UnixMillis>,
     pub(super) ahead_until: Option<UnixMillis>,
     pub(super) doubts: Doubts,
@@ -320,6 +328,7 @@ impl Suspect {
         let mut suspect = Self {
             id: schedule.id,
             name: names::schedule_name(&schedule.key),
+            is_outside: false,
             need: Need::of(schedule, generation),
             waits,
             replacement: waiting.and_then(|(_, run)| crate::steps::replace(state, run)).map(Box::new),
@@ -342,6 +351,8 @@ impl Suspect {
             slow,
             stale: Stale::of(state, schedule),
             late: Late::of(state, schedule, (now, freeze), looked_at),
+            skipped: undone::skipped(state, schedule, now),
+            undone: Undone::of(state, schedule, &periods, now),
             success_missed_at: judgement.get(Fault::SuccessMissed).map(|missed| missed.at),
             ahead_until: judgement.get(Fault::Ahead).map(|ahead| ahead.at),
             doubts,
@@ -386,7 +397,7 @@ impl Suspect {
     }
 }
 
-/// Reports whether a schedule is worth judging although its timing has no fault. It reads no row of a schedule without debts.
+/// Reports whether a schedule is worth judging although its timing has no fault. It reads no row of a healthy schedule.
 pub fn is_suspect(state: &State, schedule: &Schedule, now: UnixMillis) -> bool {
     let Schedule { counters, pause, definition, .. } = schedule;
     let counts = |debt: &Stretch| {
@@ -400,7 +411,10 @@ pub fn is_suspect(state: &State, schedule: &Schedule, now: UnixMillis) -> bool {
             && state.dependents(state.declared(schedule.id)).next().is_some()
             && state.periods(schedule.id).debts().pressing.is_some()
     };
-    let has_work = may_owe || !schedule.stale_windows().is_empty() || is_awaited();
+    let has_work = may_owe
+        || !schedule.stale_windows().is_empty()
+        || is_awaited()
+        || undone::skipped(state, schedule, now).is_some();
     // A run may wait for the executors of a former definition, or without alerts.
     let may_wait = !schedule.rare().retired.is_empty()
         || (definition.liveness.disabled && state.active_counts(schedule.id).0 > 0);
@@ -408,7 +422,7 @@ pub fn is_suspect(state: &State, schedule: &Schedule, now: UnixMillis) -> bool {
 }
 
 /// The range of the usual report. A clock that was set back does not hide what was booked before.
-fn last_day(now: UnixMillis) -> Window {
+pub(super) fn last_day(now: UnixMillis) -> Window {
     Window::of_range(now.minus(USUAL_RANGE), Window::ALL.end)
 }
 
@@ -477,6 +491,6 @@ fn limit(state: &State, schedule: &Schedule, definition: &Definition) -> Option<
     is_full.then(|| Limit::NamespaceRuns { namespace: namespace.to_string(), max })
 }
 
-fn named(schedule: &Schedule, run: &Run) -> NamedRun {
+pub(super) fn named(schedule: &Schedule, run: &Run) -> NamedRun {
     (run.nominal_at, names::run_name(&schedule.key, run))
 }

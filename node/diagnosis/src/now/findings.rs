@@ -77,6 +77,11 @@ pub fn findings(facts: &Facts) -> Option<Findings> {
             Why::Alike { message, .. } | Why::LongPause { reason: message, .. } => message.as_str(),
             Why::NoFittingExecutor { need } => &need.handler,
             Why::Dropped(dropped) => &dropped.parts,
+            // Without members it does not keep the urgent incident about the same deadline open.
+            Why::Skipped { .. } => {
+                members.clear();
+                "skipped"
+            }
             Why::KeptOff { .. } => "roster",
             Why::NodeAway { node, .. } | Why::ClockOff { node, .. } | Why::DiskLow { node, .. } => {
                 members.insert(NODE | node);

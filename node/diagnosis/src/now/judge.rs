@@ -127,6 +127,10 @@ pub(super) enum Why {
         cause: Cause,
         schedule: String,
     },
+    /// A run with such a limit was skipped. A person has excused the upstream work, so this can wait.
+    Skipped {
+        schedule: String,
+    },
     Slow {
         schedule: String,
         expected: Duration,
@@ -239,6 +243,7 @@ impl Why {
         | Why::After { schedule, .. }
         | Why::SuccessMissed { schedule }
         | Why::Late { schedule, .. }
+        | Why::Skipped { schedule }
         | Why::Slow { schedule, .. } = &mut self
         {
             name.clone_into(schedule);
@@ -264,6 +269,7 @@ impl Why {
             Why::SuccessMissed { .. } => Cause::SuccessMissed,
             Why::Ahead => Cause::Ahead,
             Why::Stale { .. } => Cause::StaleRuns,
+            Why::Skipped { .. } => Cause::NotDone,
             Why::Slow { .. } => Cause::Slow,
             Why::NodeAway { .. } => Cause::NodeAway,
             Why::ClockOff { .. } => Cause::ClockOff,
@@ -279,6 +285,7 @@ impl Why {
     pub(super) fn can_wait(&self) -> bool {
         match self {
             Why::NodeAway { is_led, .. } => *is_led,
+            Why::Skipped { .. } => true,
             Why::Unserved { can_wait, .. } | Why::Stale { can_wait, .. } => *can_wait,
             other => traits(other.cause()).can_wait,
         }
@@ -317,6 +324,7 @@ impl Why {
             | Why::After { schedule, .. }
             | Why::SuccessMissed { schedule }
             | Why::Late { schedule, .. }
+            | Why::Skipped { schedule }
             | Why::KeptOff { schedule, .. }
             | Why::Slow { schedule, .. } => schedule.clone(),
             Why::NodeAway { node, .. } | Why::ClockOff { node, .. } | Why::DiskLow { node, .. } => {
@@ -506,7 +514,10 @@ fn stale(suspect: &Suspect) -> Option<Found> {
 }
 
 fn late(suspect: &Suspect) -> Option<Found> {
-    let late = suspect.late.as_ref()?;
+    let Some(late) = &suspect.late else {
+        let run = suspect.skipped.as_ref()?;
+        return Some((Why::Skipped { schedule: suspect.name.clone() }, Some(run.clone()), run.0));
+    };
     Some((Why::Late { cause: late.cause, schedule: suspect.name.clone() }, late.run.clone(), late.since))
 }
 

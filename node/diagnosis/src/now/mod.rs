@@ -10,6 +10,8 @@ mod facts;
 mod findings;
 mod held_up;
 mod judge;
+mod undone;
+mod upstream;
 mod words;
 
 #[cfg(test)]
@@ -31,6 +33,8 @@ pub use self::findings::{Finding, Findings, findings};
 pub use self::held_up::ChainSearch;
 pub(crate) use self::judge::greatest_concern;
 pub use self::judge::{GRACE, concerns};
+pub use self::undone::has_excused;
+pub use self::upstream::{Upstream, is_held_up};
 use crate::words::counted;
 
 /// Concerns in one answer.
@@ -60,10 +64,8 @@ pub fn attention(facts: &Facts) -> pb::Attention {
         0 => "This answer is incomplete".to_owned(),
         urgent => format!("{} you", counted(urgent as u64, "thing needs", "things need")),
     };
-    let summary = if all_clear && facts.suspects.iter().any(|suspect| suspect.is_making_up) {
-        "Runs that make up for missed or failed work have not finished yet.".to_owned()
-    } else if all_clear {
-        "Everything that was due has run.".to_owned()
+    let summary = if all_clear {
+        undone::summary(facts)
     } else if unserved_schedule_count > 0 {
         let (periods, verb) =
             (counted(unserved_count, "period", "periods"), if unserved_count == 1 { "is" } else { "are" });

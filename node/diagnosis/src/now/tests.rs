@@ -40,6 +40,9 @@ fn suspect(name: &str) -> Suspect {
         slow: None,
         stale: None,
         late: None,
+        skipped: None,
+        undone: Default::default(),
+        is_outside: false,
         success_missed_at: None,
         ahead_until: None,
         doubts: Default::default(),
@@ -440,6 +443,10 @@ fn clear_1_the_all_clear_is_earned() {
     assert_eq!(
         verdict(well()),
         (true, "Nothing needs attention now. Everything that was due has run.".into(), 0)
+    );
+    assert_eq!(
+        attention(&Facts { omits_healthy: true, ..well() }).summary,
+        "No work of the last day is owed."
     );
     let incomplete = (false, "This answer is incomplete. ".to_owned(), 1);
     assert_eq!(verdict(Facts { is_leader: false, executors: None, ..well() }), incomplete);

@@ -125,6 +125,12 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
             let start = counted(count, "schedule starts", "schedules start");
             format!("A clock was ahead: {start} nothing until the time that it showed")
         }
+        Why::Skipped { schedule } => {
+            format!(
+                "{} misses its deadline: its run was skipped, because upstream work was excused",
+                short(schedule)
+            )
+        }
         Why::Slow { schedule, expected } => {
             let expected = belfry_timing::format_duration(*expected);
             format!("{} has been running for longer than {expected}", short(schedule))
@@ -270,6 +276,9 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
             "Start the nodes that do not answer, or fix their network",
             "belfry cluster status",
         )],
+        Why::Skipped { .. } => {
+            runs().take(1).map(|run| steps::inspect(run, "See why it was skipped", "why")).collect()
+        }
         Why::NoRow => vec![steps::see_leader()],
         Why::NoExecutor { .. } | Why::NoFittingExecutor { .. } => start(affected, None),
         Why::Away { .. } => {

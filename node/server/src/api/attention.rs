@@ -46,6 +46,7 @@ impl Api {
         } else {
             let suspects = self.0.stop.run_until_cancelled(inquiry.candidates(&question)).await;
             let mut facts = self.facts(&question, suspects.ok_or(ApiError::NodeStopping)?, freshness);
+            facts.omits_healthy = inquiry.omits_healthy();
             if selector.is_empty() {
                 facts.channels = inquiry.failing_channels(namespace, |namespace| caller.sees(namespace));
                 facts.calendars = inquiry
@@ -56,8 +57,11 @@ impl Api {
             }
             facts
         };
-        let has_calendars = selector.is_empty() && !matches!(scope, Scope::Schedule(_));
-        facts.dropped = inquiry.dropped(&question, |namespace| has_calendars && caller.sees(namespace));
+        let is_narrowed = !selector.is_empty() || matches!(scope, Scope::Schedule(_));
+        if is_narrowed {
+            inquiry.add_upstream(&question, &mut facts);
+        }
+        facts.dropped = inquiry.dropped(&question, |namespace| !is_narrowed && caller.sees(namespace));
         let attention = now::attention(&facts);
         let (schedule_count, next) = self.0.replica.read(|state| {
             // A count by a selector would have to look at each schedule.

@@ -97,6 +97,8 @@ pub(super) struct Slice {
     unwell: BTreeMap<ScheduleId, Condition>,
     owing: BTreeMap<ScheduleId, (Condition, Owed)>,
     noted: Vec<(ScheduleId, ArcStr)>,
+    /// Schedules with runs that wait in a chain, with their namespaces.
+    held_up: Vec<(ScheduleId, ArcStr)>,
 }
 
 impl Slice {
@@ -109,8 +111,14 @@ impl Slice {
 
 /// Judges a bounded number of schedules (LIVE-1).
 pub(super) fn judge_slice(state: &State, timings: &Timings, from: ScheduleId, now: UnixMillis) -> Slice {
-    let mut slice =
-        Slice { from, next: None, unwell: BTreeMap::new(), owing: BTreeMap::new(), noted: Vec::new() };
+    let mut slice = Slice {
+        from,
+        next: None,
+        unwell: BTreeMap::new(),
+        owing: BTreeMap::new(),
+        noted: Vec::new(),
+        held_up: Vec::new(),
+    };
     let mut looked_at = 0;
     for (seen, id) in state.schedule_ids_from(from).enumerate() {
         if seen == SLICE_MAX || looked_at >= ROWS_MAX {
@@ -127,6 +135,9 @@ pub(super) fn judge_slice(state: &State, timings: &Timings, from: ScheduleId, no
             || belfry_diagnosis::now::Late::of(state, schedule, moment, &mut looked_at).is_some()
         {
             slice.noted.push((id, schedule.key.namespace.clone()));
+        }
+        if belfry_diagnosis::now::is_held_up(state, schedule) {
+            slice.held_up.push((id, schedule.key.namespace.clone()));
         }
         if judgement.is_well() {
             continue;
@@ -162,6 +173,8 @@ struct Known {
     owing: BTreeMap<ScheduleId, (Condition, Owed)>,
     /// Other schedules that may need a person, with their namespaces.
     noted: BTreeMap<ScheduleId, ArcStr>,
+    /// Schedules with runs that wait in a chain. They are no suspects, so they cannot crowd one out.
+    held_up: BTreeMap<ScheduleId, ArcStr>,
     /// Recent recoveries, oldest first.
     recovered: VecDeque<Transition>,
     /// The end of the last whole round.
@@ -187,6 +200,10 @@ impl Board {
             known.noted.remove(&id);
         }
         known.noted.extend(slice.noted.iter().cloned());
+        for id in slice.ids_in(&known.held_up) {
+            known.held_up.remove(&id);
+        }
+        known.held_up.extend(slice.held_up.iter().cloned());
         let mut well = slice.ids_in(&known.unwell);
         well.retain(|id| !slice.unwell.contains_key(id));
         for (id, condition) in &slice.unwell {
@@ -249,6 +266,12 @@ impl Board {
         let unwell = known.unwell.iter().filter(|(_, condition)| is_inside(&condition.key.namespace));
         let noted = known.noted.iter().filter(|(id, of)| is_inside(of) && !known.unwell.contains_key(id));
         unwell.map(|(id, _)| *id).chain(noted.map(|(id, _)| *id)).take(max).collect()
+    }
+
+    /// Up to `max` schedules with runs that waited in a chain at the last round.
+    pub fn held_up(&self, namespaces: Option<&BTreeSet<String>>, max: usize) -> Vec<ScheduleId> {
+        let is_inside = |of: &ArcStr| namespaces.is_none_or(|wanted| wanted.contains(of.as_str()));
+        self.known().held_up.iter().filter(|(_, of)| is_inside(of)).map(|(id, _)| *id).take(max).collect()
     }
 
     pub(super) fn round_ended(&self, now: UnixMillis, has_state: bool) {
@@ -385,6 +408,7 @@ mod tests {
             unwell: unwell.iter().map(condition).collect(),
             owing: BTreeMap::new(),
             noted: Vec::new(),
+            held_up: Vec::new(),
         }
     }
 

@@ -23,6 +23,7 @@ use belfry_internal::{ChannelMemory, Incident, Notice};
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 
+use super::caveat;
 use super::outbox::{pack, unpack};
 
 /// Time from the first sight of a cause to its message. Schedules that fail together are one message then, and an
@@ -82,14 +83,17 @@ pub(super) fn decide(memory: &mut ChannelMemory, wishes: Wishes, seen: Option<&F
     }
 }
 
-/// Rewords the incidents that look over only because the channel has stopped to select a member: that is no all-clear.
-pub(super) fn mark_unwatched(memory: &mut ChannelMemory, has_left: impl Fn(u64) -> bool) {
-    const UNWATCHED: &str = "this channel no longer watches it, so it may still be open: ";
-    for incident in memory.incidents.iter_mut().filter(|incident| incident.quiet_unix_ms.is_some()) {
-        if let Some(last) = incident.last.as_mut().filter(|last| !last.text.starts_with(UNWATCHED))
-            && unpack(&incident.members).any(&has_left)
-        {
-            last.text.insert_str(0, UNWATCHED);
+/// Puts the [`caveat`] for its last message and its members before the text of each incident that looks over.
+pub(super) fn qualify_ends(memory: &mut ChannelMemory, caveat_of: impl Fn(&Notice, &[u64]) -> &'static str) {
+    for incident in &mut memory.incidents {
+        let Some(last) = &mut incident.last else { continue };
+        if let Some(former) = caveat::ALL.iter().find(|former| last.text.starts_with(**former)) {
+            last.text.drain(..former.len());
+        }
+        if incident.quiet_unix_ms.is_some() {
+            let members: Vec<_> = unpack(&incident.members).collect();
+            let caveat = caveat_of(last, &members);
+            last.text.insert_str(0, caveat);
         }
     }
 }

@@ -19,7 +19,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::incidents::{self, Wishes};
-use super::{Notifier, outbox, runs};
+use super::{Notifier, caveat, outbox, runs};
 use crate::channels;
 use crate::inquiry::Question;
 use crate::outbound::post::{Answer, Verdict};
@@ -170,13 +170,14 @@ impl Line {
             facts.calendars = inquiry.ending_calendars(|it| it == namespace);
             facts.channels = inquiry.failing_channels(Some(namespace), |_| true);
             facts.channels.retain(|other| other.name != shown.name);
+        } else {
+            inquiry.add_upstream(&question, &mut facts);
         }
         let remind = shown.remind.and_then(|remind| Duration::try_from(remind).ok());
         let wishes = Wishes { uid: self.id.0, urgent_only: shown.urgent_only, remind };
         incidents::decide(memory, wishes, now::findings(&facts).as_ref(), question.now);
         inquiry.replica.read(|state| {
-            let has_left = |member| state.schedule(ScheduleId(member)).is_some_and(|it| !is_about(it));
-            incidents::mark_unwatched(memory, has_left);
+            incidents::qualify_ends(memory, |last, members| caveat::of(state, &is_about, last, members));
         });
         for _slice in 0..SLICES_MAX {
             let wanted = runs::Wanted {

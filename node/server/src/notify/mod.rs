@@ -5,10 +5,12 @@
 //!   ledger ───► cursor ─► runs ───────┴──► outbox ──► letter ───┴──► mail
 //!                        └─ the memory of the channel, in the replicated state ─┘
 //! ```
-//! - NOTIFY-1: a channel is judged on its namespace and its selector alone. It learns nothing of other schedules.
+//! - NOTIFY-1: a channel is judged on its namespace and its selector alone. Of other schedules it learns only the
+//!   causes that hold up its own runs, and those are in its namespace.
 //! - NOTIFY-2: a channel sends only to `notify.hosts` and `mail.domains`. That is checked at each put and at each message.
 //! - NOTIFY-3: no channel waits for the receiver of another one.
 
+mod caveat;
 mod incidents;
 mod letter;
 mod line;

@@ -69,7 +69,7 @@ async fn pause_pool(alone: &Alone, pool: &str) {
 }
 
 /// Makes the outcome of a run unknown, as if its executor had been silent for too long.
-async fn lose(alone: &Alone, lease: &Lease) {
+pub(super) async fn lose(alone: &Alone, lease: &Lease) {
     let loss = LeaseLoss {
         run: RunId(lease.run_id),
         token: FencingToken(lease.fencing_token),

@@ -14,9 +14,9 @@ use super::*;
 const FRIDAY: UnixMillis = UnixMillis(1_799_971_200_000);
 
 /// A node and an executor.
-struct Site {
-    alone: Alone,
-    hand: Hand,
+pub(super) struct Site {
+    pub(super) alone: Alone,
+    pub(super) hand: Hand,
 }
 
 fn minutes(count: u64) -> Option<prost_types::Duration> {
@@ -24,7 +24,7 @@ fn minutes(count: u64) -> Option<prost_types::Duration> {
 }
 
 /// A schedule with a cron expression, or without a timing, that raises no other alert for some days.
-fn declared(id: &str, cron: &str, after: &[&str], done_within: Option<u64>) -> pb::Schedule {
+pub(super) fn declared(id: &str, cron: &str, after: &[&str], done_within: Option<u64>) -> pb::Schedule {
     let rule = pb::rule::Rule::Cron(pb::Cron { expression: cron.into(), ..Default::default() });
     let timing = pb::Timing { include: vec![pb::Rule { rule: Some(rule) }], ..Default::default() };
     pb::Schedule {
@@ -42,7 +42,7 @@ fn declared(id: &str, cron: &str, after: &[&str], done_within: Option<u64>) -> p
 }
 
 impl Site {
-    async fn with(schedules: Vec<pb::Schedule>) -> Self {
+    pub(super) async fn with(schedules: Vec<pb::Schedule>) -> Self {
         let tune = |config: &mut Config| config.notify.hosts = vec!["127.0.0.1".into()];
         let alone = Alone::start_by(Arc::new(StillClock(FRIDAY)), tune).await;
         for schedule in schedules.into_iter().map(Some) {
@@ -55,18 +55,18 @@ impl Site {
     }
 
     /// Moves the clock on to a time of a day after the first.
-    async fn at(&self, day: u64, hour: u64, minute: u64) {
+    pub(super) async fn at(&self, day: u64, hour: u64, minute: u64) {
         let at = FRIDAY.plus(Duration::from_mins((day * 24 + hour) * 60 + minute));
         pass(&self.alone, at.since(self.alone.clock.now())).await;
     }
 
-    async fn begin(&mut self, count: u32) -> Vec<Lease> {
+    pub(super) async fn begin(&mut self, count: u32) -> Vec<Lease> {
         let grants = self.hand.take(count).await;
         self.hand.begin(&grants).await
     }
 
     /// Lets the next runs succeed after some minutes.
-    async fn work(&mut self, count: u32, minutes: u64) {
+    pub(super) async fn work(&mut self, count: u32, minutes: u64) {
         let leases = self.begin(count).await;
         pass(&self.alone, Duration::from_mins(minutes)).await;
         self.hand.succeed(&leases).await;
@@ -84,7 +84,7 @@ impl Site {
     }
 
     /// Lets the next run fail.
-    async fn fail(&mut self) {
+    pub(super) async fn fail(&mut self) {
         let leases = self.begin(1).await;
         self.hand.fail(&leases, "disk full").await;
     }
@@ -180,7 +180,7 @@ async fn a_channel_hears_at_three_that_six_will_be_missed_and_that_the_repair_wa
 
 impl Site {
     /// The next message of a channel, which waits for some seconds on the clock.
-    async fn heard(&self, hook: &tokio::net::TcpListener) -> serde_json::Value {
+    pub(super) async fn heard(&self, hook: &tokio::net::TcpListener) -> serde_json::Value {
         let tick = async {
             loop {
                 tokio::time::sleep(Duration::from_millis(50)).await;
@@ -204,7 +204,7 @@ async fn a_failure_that_the_next_run_makes_up_for_in_time_is_no_risk() {
     site.alone.stop().await;
 }
 
-fn with_items(max_running: u32, done_within: Option<u64>) -> pb::Schedule {
+pub(super) fn with_items(max_running: u32, done_within: Option<u64>) -> pb::Schedule {
     let each = pb::Each {
         items: ["a", "b", "c", "d"].map(String::from).to_vec(),
         max_running,

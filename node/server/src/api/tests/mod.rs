@@ -41,6 +41,7 @@ mod tail;
 mod tasks;
 mod timeline;
 mod traces;
+mod views;
 mod watch;
 mod whole;
 

@@ -140,7 +140,7 @@ fn incident_2_a_schedule_that_leaves_the_selector_is_no_all_clear() {
     for second in (0..40).step_by(2) {
         let seen = if second < 10 { sees([failing(1), failing(2)]) } else { well() };
         decide(&mut memory, Wishes::default(), seen.as_ref(), UnixMillis(second * 1000));
-        mark_unwatched(&mut memory, |member| member == 2);
+        qualify_ends(&mut memory, |_, members| if members == [2] { caveat::UNWATCHED } else { "" });
     }
     let ends: Vec<_> = memory.outbox.iter().skip(2).map(|notice| &notice.text).collect();
     assert_eq!(ends, ["s1", "this channel no longer watches it, so it may still be open: s2"]);

@@ -1,0 +1,117 @@
+//! The schedules that the runs in a narrowed view wait for.
+//!
+//! - OUTSIDE-1: a view has the causes that hold up its runs, also those of schedules outside it.
+//!
+//! `extract` fails at 02:00, and `publish` waits for it through `load`. A report on `publish` alone then has the failure
+//! of `extract`, with its steps. It does not have last week's debt of `extract`, which holds up nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use belfry_core::chain::{Obstacle, Wait};
+use belfry_core::run::{Reason, RunState};
+use belfry_core::{Run, Schedule, ScheduleId, State, UnixMillis};
+use belfry_proto::v1::concern::Cause;
+
+use super::facts::{Suspect, is_suspect};
+
+/// Runs of one schedule whose waits are followed, the oldest first.
+const FOLLOWED_MAX: usize = 8;
+
+/// A search along the waits of runs. It goes step by step, so that no lock is held for long.
+#[derive(Debug, Default)]
+pub struct Upstream {
+    next: BTreeSet<ScheduleId>,
+    found: BTreeMap<ScheduleId, InTheWay>,
+    /// The schedules whose items were added.
+    groups: BTreeSet<ScheduleId>,
+}
+
+/// The ended work of a schedule that a run waits for.
+#[derive(Clone, Copy, Debug, Default)]
+struct InTheWay {
+    debt: bool,
+    unknown_run: bool,
+}
+
+/// Reports whether a run of a schedule may be waiting for an upstream schedule.
+pub fn is_held_up(state: &State, schedule: &Schedule) -> bool {
+    let is_held = |run: &Run| matches!(run.state, RunState::Due { held: Some(Reason::After), .. });
+    schedule.definition.chain.is_some() && state.active_runs(schedule.id).take(FOLLOWED_MAX).any(is_held)
+}
+
+impl Upstream {
+    /// Begins at the schedules of a view.
+    pub fn of(schedules: BTreeSet<ScheduleId>) -> Self {
+        Self { next: schedules, ..Self::default() }
+    }
+
+    /// Reports whether all waits were followed.
+    pub fn is_done(&self) -> bool {
+        self.next.is_empty()
+    }
+
+    /// Follows the waits of the next schedule. Returns the number of rows and schedules that it looked at.
+    pub fn step(&mut self, state: &State, now: UnixMillis) -> usize {
+        let mut looked_at = 1;
+        let Some(schedule) = self.next.pop_first().and_then(|id| state.schedule(id)) else {
+            return looked_at;
+        };
+        for wait in state.active_runs(schedule.id).take(FOLLOWED_MAX).flat_map(|run| state.waits_of(run)) {
+            looked_at += 1;
+            self.add(wait.schedule, &wait);
+            // A wait names one item, but the run needs them all.
+            let group = state.declared(wait.schedule);
+            if group == wait.schedule || !self.groups.insert(group) {
+                continue;
+            }
+            for item in state.schedule(group).into_iter().flat_map(|group| state.items_under(group)) {
+                looked_at += 1;
+                if is_suspect(state, item, now) {
+                    self.add(item.id, &wait);
+                }
+            }
+        }
+        looked_at
+    }
+
+    /// The schedules that were found. Some may be inside the view.
+    pub fn schedules(&self) -> impl ExactSizeIterator<Item = ScheduleId> {
+        self.found.keys().copied()
+    }
+
+    /// Reports whether a run waits for a schedule.
+    pub fn has(&self, id: ScheduleId) -> bool {
+        self.found.contains_key(&id)
+    }
+
+    /// Reports whether a run waits for the verdict on a run of a schedule.
+    pub fn needs_verdict(&self, id: ScheduleId) -> bool {
+        self.found.get(&id).is_some_and(|it| it.unknown_run)
+    }
+
+    /// Drops the facts about a schedule outside the view that hold up no run.
+    pub fn narrow(&self, mut suspect: Suspect) -> Suspect {
+        let is_debt_awaited = self.found.get(&suspect.id).is_some_and(|it| it.debt);
+        suspect.unserved.take_if(|unserved| !is_debt_awaited && unserved.cause != Cause::Failing);
+        Suspect {
+            is_outside: true,
+            reported: None,
+            is_late: false,
+            late: None,
+            stale: None,
+            skipped: None,
+            success_missed_at: None,
+            undone: Default::default(),
+            ..suspect
+        }
+    }
+
+    fn add(&mut self, id: ScheduleId, wait: &Wait) {
+        if !self.has(id) {
+            self.next.insert(id);
+        }
+        let found = self.found.entry(id).or_default();
+        found.debt |= matches!(wait.obstacle, Obstacle::Debt { .. });
+        found.unknown_run |= wait.obstacle == Obstacle::Unknown;
+    }
+}
