@@ -24,7 +24,7 @@ export class Refused extends Error {
 }
 
 /** True if a change was refused because it names an older version. @param {unknown} error */
-export const isConflict = (error) => error instanceof Refused && error.reason === "ETAG_MISMATCH";
+export const isConflict = (error) => error instanceof Refused && ["ETAG_MISMATCH", "PLAN_CHANGED"].includes(error.reason);
 
 /** A call without an answer of the node: the node, the network or a proxy between them failed. */
 export class Unanswered extends Error {}
@@ -112,6 +112,21 @@ export async function change(method, path, body) {
     changedAt = performance.now();
   }
 }
+
+/** The highest feature level that the cluster has shown. It never falls. */
+let level = 0;
+
+/** Says whether all nodes understand a feature level. @param {number} needed */
+export async function hasLevel(needed) {
+  if (level < needed) level = (await readLatest("v1/cluster")).feature_level ?? 0;
+  return level >= needed;
+}
+
+/** The feature level from which on a request can ask for its consequences. */
+const EXPLAIN_LEVEL = 8;
+
+/** The fields of a request that changes nothing, and asks for its consequences if the cluster can tell them. */
+export const dryRun = async () => ({ validate_only: true, explain: await hasLevel(EXPLAIN_LEVEL) || undefined });
 
 /** The feature level of the contract that this page knows. A test compares it with the node's. */
 const LEVEL = "8";

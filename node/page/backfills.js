@@ -1,7 +1,7 @@
 // Backfills: the dialog that counts and creates one, and the notice that steers an open one.
 
-import { change, may, withQuery } from "./api.js";
-import { ask, isStopped, reason, stops } from "./dialogs.js";
+import { change, dryRun, may, withQuery } from "./api.js";
+import { ask, isStopped, reason, sightOf, stops } from "./dialogs.js";
 import { h } from "./dom.js";
 import { TYPES } from "./fields.js";
 import { count, now, short } from "./words.js";
@@ -44,12 +44,14 @@ export function backfill(schedule, from = now() - DAY, to = now(), scope = "miss
       reason("the warehouse was rebuilt"),
     ],
     async look(values) {
-      const { instant_count: many = 0, left_out: rests = [] } = await create({ ...values, reason: "count" }, { validate_only: true });
-      return [
+      const { instant_count: many = 0, left_out: rests = [], consequences } = await create(values, await dryRun());
+      const sight = sightOf([consequences]);
+      const text = [
         h("p", {}, h("b", {}, `The range has ${count(many, "instant")}. `),
           values.scope === "reprocess" ? h("span.grave", {}, "All of them run, so work that is done is done twice.") : `It runs the periods ${SCOPES[values.scope][0]}.`),
         rests.map(({ start_time: start = "", end_time: end }) => h("p.soft", {}, `${brief(start)} to ${brief(end)} is only a part of a window, and is left out.`)),
       ];
+      return { ...sight, text: [text, sight.text] };
     },
     async send(values, request_id) {
       const { instant_count: many = 0 } = await create(values, { request_id });

@@ -1,8 +1,8 @@
 // The edits and pauses of a schedule, and the way back to a former definition.
 
-import { change, may, read, withQuery } from "./api.js";
+import { change, dryRun, may, read, withQuery } from "./api.js";
 import { SCHEDULE } from "./definition.js";
-import { about, ask, say } from "./dialogs.js";
+import { about, ask, say, sightOf } from "./dialogs.js";
 import { h } from "./dom.js";
 import { difference, isSame } from "./fields.js";
 import { consequences, preview } from "./timing.js";
@@ -85,6 +85,10 @@ async function goBack(schedule, undone) {
     isUnsigned: true,
     about: () => (changes ? [difference(SCHEDULE, schedule, former), fires && consequences(fires, former.timing.time_zone), h("p.soft", {}, "Pauses and past runs stay as they are.")]
       : [h("p", {}, "It already has that definition.")]),
+    async look() {
+      const { status } = await change("PATCH", withQuery(`v1/${name}`, { ...await dryRun(), update_mask: "*" }), { ...former, etag: undefined });
+      return sightOf([status?.consequences]);
+    },
     again: () => about(name, (present) => goBack(present, undone)),
     async send(_, request_id) {
       await change("PATCH", withQuery(`v1/${name}`, { request_id, update_mask: "*" }), { ...former, etag });

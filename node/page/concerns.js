@@ -5,6 +5,7 @@ import { backfill } from "./backfills.js";
 import { testChannel } from "./channels.js";
 import { about, aboutPool, cancel, dismiss, limitPool, makeUp, repeat, resolve, resume, resumePool, trigger } from "./dialogs.js";
 import { h } from "./dom.js";
+import { repairOne } from "./repair.js";
 import { strip } from "./strip.js";
 import { count, lasting, link, scheduleOf, short } from "./words.js";
 import { brief, retimed } from "./zone.js";
@@ -25,15 +26,16 @@ export function card(concern, known, here = "") {
   const steps = (concern.steps ?? [{ text: concern.remedy }]).filter((step) => !isAtHand(step, here));
   const own = (/** @type {string} */ name) => steps.filter((step) => isButton(step) && scheduleOf(step.subject ?? "") === name);
   const others = steps.filter((step) => !schedules.some((name) => own(name).includes(step)));
+  const isOther = (/** @type {string} */ name) => name !== scheduleOf(here);
   // A sentence about one schedule begins with its name.
   const [first] = schedules;
   const isNamed = schedules.length === 1 && text.startsWith(`${short(first)} `);
   return h(`article.concern.${canWait ? "idle" : cause === "UNKNOWN_OUTCOME" ? "unknown" : "bad"}`, { "data-key": `${cause} ${subject} ${first}`, "data-cause": cause },
     h("h2", {},
-      h("span", {}, isNamed && !here ? [h("a", { href: link(first) }, short(first)), text.slice(short(first).length)] : text),
+      h("span", {}, isNamed && isOther(first) ? [h("a", { href: link(first) }, short(first)), text.slice(short(first).length)] : text),
       since && h("time.soft", { datetime: since, "data-lasting": true }, lasting(since))),
     schedules.map((name) => h("div.affected", { "data-key": name },
-      !isNamed && !here && h("a.name", { href: link(name) }, short(name)),
+      !isNamed && isOther(name) && h("a.name", { href: link(name) }, short(name)),
       known && strip(known.get(name)?.status?.recent),
       buttons(own(name)))),
     many > schedules.length && h("p.soft", {}, `and ${count(many - schedules.length, "more schedule")}`),
@@ -54,6 +56,8 @@ export const isAtHand = ({ action, subject }, here) => subject === here && (acti
 
 /** The label and the dialog of each action. @type {Record<string, (step: Required<Step>) => [string, () => void]>} */
 const ACTIONS = {
+  REPAIR: (step) => ["Repair…", () => repairOne(step)],
+  REPAIR_STALE: (step) => ["Repair stale work…", () => repairOne(step)],
   REPEAT_RUN: ({ subject, time }) => [`Run ${brief(time)} again…`, () => about(subject, repeat)],
   MAKE_UP: ({ subject, time }) => [`Run ${brief(time)} again…`, () => about(subject, (schedule) => makeUp(schedule, time))],
   DISMISS: ({ subject, first_time: first, time }) => ["Dismiss…", () => dismiss(subject, first, time)],

@@ -4,15 +4,15 @@
 // - ACT-2: a change names the version (etag) that its author has seen. After a change by another person it is refused, and
 //   the dialog shows the present state for a new decision.
 // - ACT-3: the dialog names its schedule, because a list may have moved under the finger.
-// - ACT-4: only a red button does work twice or passes a pause or a freeze, and its dialog says who did or stopped the work.
+// - ACT-4: only a red button does work twice, drops work, or passes a pause or a freeze. The node tells the consequences.
 // - ACT-5: a pause adds a hold, and a resume lifts the holds of one reason. Other holds stay as they are.
 
-import { Refused, Unanswered, accountName, change, isConflict, readLatest, readSchedules, requestId } from "./api.js";
+import { Refused, Unanswered, accountName, change, dryRun, hasLevel, isConflict, readLatest, readSchedules, requestId } from "./api.js";
 import { h, once, patch } from "./dom.js";
 import { away, count, link, now, plain, scheduleOf, short } from "./words.js";
-import { dayAndClock } from "./zone.js";
+import { dayAndClock, retimed } from "./zone.js";
 
-/** @import { Attention, Child, Executor, Pause, Period, Pool, Run, Schedule } from "./types" */
+/** @import { Attention, Child, Consequence, Consequences, Executor, Pause, Period, Pool, Run, Schedule } from "./types" */
 /** @typedef {Record<string, string>} Values */
 
 /**
@@ -27,6 +27,16 @@ import { dayAndClock } from "./zone.js";
  */
 
 /**
+ * The node's answer to the question what a change will do.
+ *
+ * @typedef {object} Sight
+ * @property {Child[]} text
+ * @property {boolean} [isGrave]
+ * @property {boolean} [isBarred]
+ * @property {any} [kept] - Passed on to `send`.
+ */
+
+/**
  * @typedef {object} Question
  * @property {string} title
  * @property {string} button - What it does, not "OK".
@@ -35,10 +45,10 @@ import { dayAndClock } from "./zone.js";
  * @property {boolean} [isUnsigned] - The call takes no name of its author.
  * @property {(values: Values) => Child[]} [about] - What will happen, for the values so far.
  * @property {boolean} [isRepeated] - The call takes no request id, so a second try is carried out again.
- * @property {(values: Values) => Promise<Child[]>} [look] - Asks the node what will happen. The button waits for its answer.
+ * @property {(values: Values) => Promise<Sight>} [look] - Asks the node what will happen. The button waits for its answer.
  * @property {() => Promise<unknown>} [again] - Asks the question anew after a conflict.
  * @property {Field[]} [fields]
- * @property {(values: Values, id: string, progress: (text: string) => void) => Promise<Child[]>} send - Gives what is said when it is done.
+ * @property {(values: Values, id: string, progress: (text: string) => void, kept: any) => Promise<Child[]>} send - Gives what is said when it is done.
  */
 
 /** Sent to the window after a change, so that the page is loaded anew. */
@@ -62,21 +72,31 @@ export function ask({ title, button, isGrave, isBarred, isUnsigned, isRepeated, 
   const go = h("button", { onclick: once }, button);
   const values = () => /** @type {Values} */ (Object.fromEntries(new FormData(form)));
   let looked = "";
+  /** @type {Sight} */
+  let sight = { text: [] };
+  const paint = () => {
+    go.className = sight.isGrave || (typeof isGrave === "function" ? isGrave(values()) : isGrave) ? "grave" : "main";
+  };
   const oninput = () => {
     const given = values();
     patch(what, about(given));
-    go.className = (typeof isGrave === "function" ? isGrave(given) : isGrave) ? "grave" : "main";
+    paint();
     const key = JSON.stringify({ ...given, reason: "", actor: "" });
-    if (!look || key === looked) return;
+    if (!look || isBarred || key === looked) return;
+    const pause = looked ? TYPED : 0;
     [looked, go.disabled] = [key, true];
     setTimeout(async () => {
-      const answer = key === looked && await look(given).catch((error) => error);
       if (key !== looked) return;
-      go.disabled = answer instanceof Error;
-      patch(found, go.disabled ? [h("p.wrong", {}, inWords(answer, true))] : answer);
+      const isComplete = !form.querySelector("[name]:invalid:not([name=reason])");
+      const answer = isComplete ? await look({ ...given, reason: given.reason?.trim() || "dry run", actor: given.actor || "dashboard" }).catch((error) => error) : { text: [] };
+      if (key !== looked) return;
+      sight = answer instanceof Error ? { text: [h("p.wrong", {}, inWords(answer, true))], isBarred: true } : answer;
+      go.disabled = Boolean(sight.isBarred);
+      patch(found, sight.text);
+      paint();
       // The next key tries again.
       if (answer instanceof Unanswered) looked = "";
-    }, TYPED);
+    }, pause);
   };
   const form = h("form", { method: "dialog", oninput },
     h("h2", {}, title), what, !isBarred && [fields.map(control), !accountName() && !isUnsigned && control(ACTOR)], found, wrong,
@@ -89,7 +109,7 @@ export function ask({ title, button, isGrave, isBarred, isUnsigned, isRepeated, 
     go.disabled = true;
     wrong.textContent = "";
     try {
-      const done = await send({ ...given, actor: given.actor || "dashboard" }, id, (text) => { wrong.textContent = text; });
+      const done = await send({ ...given, actor: given.actor || "dashboard" }, id, (text) => { wrong.textContent = text; }, sight.kept);
       if (form.isConnected) dialog.close();
       say(done);
     } catch (error) {
@@ -105,6 +125,38 @@ export function ask({ title, button, isGrave, isBarred, isUnsigned, isRepeated, 
   dialog.close();
   dialog.showModal();
   oninput();
+}
+
+/** The consequences of some calls. An older cluster tells none. @param {(Consequences | undefined)[]} all @returns {Sight} */
+export function sightOf(all) {
+  // A list that is cut must keep the reasons for a red button.
+  const known = all.flatMap((one) => one ?? []).sort((one, other) => Number(Boolean(other.needs_confirmation)) - Number(Boolean(one.needs_confirmation)));
+  const sentence = (/** @type {Consequence} */ { text = "", work = [] }) => retimed(text, work.flatMap((one) => [one.first_time, one.last_time]));
+  const lines = new Set(known.flatMap(({ effects = [], notes = [] }) => [...effects.map(sentence), ...notes]));
+  const isGrave = known.some((one) => one.needs_confirmation);
+  return { text: [lines.size > 0 && h(isGrave ? "div.effects.grave" : "div.effects", {}, listed([...lines]))], isGrave };
+}
+
+/** Most calls whose consequences one dialog asks for. */
+const FORESEEN_MAX = 20;
+
+/**
+ * Asks for the consequences of calls (ACT-4). If they are not known the button is red, but it works: a pause must not
+ * depend on a forecast.
+ *
+ * @param {...[path: string, body: object]} calls
+ * @returns {Promise<Sight>}
+ */
+async function foresee(...calls) {
+  try {
+    const dry = await dryRun();
+    if (!dry.explain) return { text: [] };
+    const answers = await Promise.all(calls.slice(0, FORESEEN_MAX).map(([path, body]) => change("POST", `v1/${path}`, { ...body, ...dry })));
+    const rest = calls.length > FORESEEN_MAX ? { notes: [`This forecast covers only the first ${FORESEEN_MAX} schedules.`], needs_confirmation: true } : undefined;
+    return sightOf([rest, ...answers.map((answer) => answer.consequences ?? answer.status?.consequences)]);
+  } catch (error) {
+    return { text: [h("p.wrong", {}, inWords(error, true))], isGrave: true };
+  }
 }
 
 /** ACT-2: the dialog that was opened anew keeps what its reader typed. @param {HTMLDialogElement} dialog @param {Values} given */
@@ -183,8 +235,8 @@ export const isStopped = (schedule) => Boolean(schedule.pause || schedule.status
 const NAMED = 10;
 
 /** @param {Child[]} lines */
-const listed = (lines) => [h("ul.names", {}, lines.slice(0, NAMED).map((line) => h("li", {}, line))),
-  lines.length > NAMED && h("p", {}, `and ${lines.length - NAMED} more`)];
+export const listed = (lines, most = NAMED) => [h("ul.names", {}, lines.slice(0, most).map((line) => h("li", {}, line))),
+  lines.length > most && h("p", {}, `and ${lines.length - most} more`)];
 
 /** Lists the holds that a change leaves alone (ACT-5). @param {Schedule[]} schedules @param {string} [lifted] - The reason of those that go. */
 function staying(schedules, lifted) {
@@ -198,9 +250,15 @@ const HOLDS_LEVEL = 7;
 
 /** ACT-5, during an upgrade. @param {Schedule[]} schedules */
 async function mayAddHolds(schedules) {
-  if (!schedules.some(({ pause }) => pause) || (await readLatest("v1/cluster")).feature_level >= HOLDS_LEVEL) return;
+  if (!schedules.some(({ pause }) => pause) || await hasLevel(HOLDS_LEVEL)) return;
   throw new Error("Until all nodes are upgraded, a second pause would replace the first. Leave out the schedules that are paused.");
 }
+
+/** @param {Schedule[]} schedules @param {Values} values */
+const foreseePauses = (schedules, { reason, actor, hours }) => foreseeEach("pause", schedules, () => ({ reason, actor, until: end(hours) }));
+
+/** @param {"pause" | "resume"} verb @param {Schedule[]} schedules @param {(schedule: Schedule) => object} bodyOf */
+const foreseeEach = (verb, schedules, bodyOf) => foresee(...schedules.map((schedule) => /** @type {[string, object]} */ ([`${schedule.name}:${verb}`, bodyOf(schedule)])));
 
 /** @param {Schedule} schedule @returns {void} */
 export const pause = (schedule) => ask({
@@ -209,15 +267,9 @@ export const pause = (schedule) => ask({
   fields: [reason("storage is being moved"), HOW_LONG],
   about({ hours = "1" }) {
     const until = end(hours);
-    const next = schedule.status?.next_times ?? [];
-    const skipped = next.filter((time) => !until || time < until).length;
-    const many = skipped === next.length && skipped > 1 ? `${skipped} or more instants` : count(skipped, "instant");
-    return [
-      h("p", {}, until ? `Skips ${skipped ? many : "nothing"} until ${dayAndClock(until)}.` : "Skips every instant until someone resumes it.",
-        schedule.status?.running_count ? " The current run continues." : ""),
-      staying([schedule]),
-    ];
+    return [h("p", {}, `Skips every instant until ${until ? dayAndClock(until) : "someone resumes it"}.`), staying([schedule])];
   },
+  look: (values) => foreseePauses([schedule], values),
   again: () => about(schedule.name, pause),
   async send({ reason, actor, hours }, request_id) {
     await mayAddHolds([schedule]);
@@ -238,6 +290,7 @@ export const pauseMany = (schedules) => ask({
   button: `Pause ${schedules.length === 1 ? "it" : schedules.length}`,
   fields: [reason("storage is being moved"), HOW_LONG],
   about: () => [listed(schedules.map(({ name }) => short(name))), staying(schedules)],
+  look: (values) => foreseePauses(schedules, values),
   again: () => aboutAll(schedules, pauseMany),
   async send({ reason, actor, hours }, id, progress) {
     await mayAddHolds(schedules);
@@ -259,6 +312,13 @@ export function resume(schedules) {
   const choices = reasons.slice(0, NAMED).map(([reason, alike]) => [reason,
     `${reason} (by ${[...new Set(alike.map(({ actor }) => actor || "Belfry"))].slice(0, NAMED).join(", ")}${schedules.length > 1 ? `, ${count(alike.length, "schedule")}` : ""})`]);
   const [one] = schedules;
+  /** @param {Partial<Values>} values */
+  const lifting = ({ hold = only, missed, actor }) => {
+    const held = schedules.filter((schedule) => holdsOf(schedule).some(({ reason = "" }) => reason === hold));
+    const stays = (/** @type {Schedule} */ schedule) => holdsOf(schedule).some(({ reason = "" }) => reason !== hold);
+    // Skipped instants are made up for when the last hold goes. The etag says that no other one has come.
+    return { held, stays, bodyOf: (/** @type {Schedule} */ schedule) => (stays(schedule) ? { actor, reason: hold } : { actor, missed }) };
+  };
   ask({
     title: `Resume ${schedules.length > 1 ? count(schedules.length, "schedule") : short(one.name)}`,
     button: "Resume",
@@ -272,11 +332,13 @@ export function resume(schedules) {
       missed !== "MISSED_SKIP" && reasons.length > 1 && h("p", {}, "A schedule that stays paused makes up for nothing yet."),
     ],
     again: () => aboutAll(schedules, resume),
-    async send({ hold = only, missed, actor }, id, progress) {
-      const held = schedules.filter((schedule) => holdsOf(schedule).some(({ reason = "" }) => reason === hold));
-      const stays = (/** @type {Schedule} */ schedule) => holdsOf(schedule).some(({ reason = "" }) => reason !== hold);
-      // Skipped instants are made up for when the last hold goes. The etag says that no other one has come.
-      await changeEach("resume", held, (schedule) => (stays(schedule) ? { actor, reason: hold } : { actor, missed }), id, progress);
+    look(values) {
+      const { held, bodyOf } = lifting(values);
+      return foreseeEach("resume", held, bodyOf);
+    },
+    async send(values, id, progress) {
+      const { held, stays, bodyOf } = lifting(values);
+      await changeEach("resume", held, bodyOf, id, progress);
       const [free, left] = [held.filter((schedule) => !stays(schedule)).length, schedules.filter(stays).length];
       return [[free && `${count(free, "schedule")} resumed`, left && `${count(left, "schedule stays", "schedules stay")} paused`].filter(Boolean).join(", ")];
     },
@@ -285,6 +347,21 @@ export function resume(schedules) {
 
 /** Calls under way at once for a change of many schedules. */
 const SIDE_BY_SIDE = 4;
+
+/**
+ * Sorts schedules into rounds, each after those that it names. If `daily` were resumed before `hourly`, it would run
+ * without the hours that are made up for a moment later.
+ *
+ * @param {Schedule[]} schedules
+ * @returns {Schedule[][]}
+ */
+export function upstreamFirst(schedules) {
+  const names = new Set(schedules.map(({ name }) => name.split("@")[0]));
+  const waits = (/** @type {Schedule} */ { name, after = [] }) => after.some(({ schedule }) => names.has(name.replace(/[^/]+$/, schedule ?? "")));
+  const later = schedules.filter(waits);
+  if (!later.length || later.length === schedules.length) return [[...schedules]];
+  return [schedules.filter((one) => !waits(one)), ...upstreamFirst(later)];
+}
 
 /**
  * Changes schedules one by one: each has its own result.
@@ -299,16 +376,17 @@ async function changeEach(verb, schedules, bodyOf, id, progress) {
   /** @type {string[]} */
   const refused = [];
   let conflict;
-  const queue = [...schedules.entries()];
-  const work = async () => {
+  let begun = 0;
+  const work = async (/** @type {Schedule[]} */ queue) => {
     for (let next = queue.shift(); next; next = queue.shift()) {
-      const [index, schedule] = next;
-      if (schedules.length > 1) progress(`${schedules.length - queue.length} of ${schedules.length}`);
+      const schedule = next;
+      const index = begun++;
+      if (schedules.length > 1) progress(`${begun} of ${schedules.length}`);
       await change("POST", `v1/${schedule.name}:${verb}`, { ...bodyOf(schedule), etag: schedule.etag, request_id: `${id}-${index}` })
         .catch((error) => (schedules.length === 1 ? Promise.reject(error) : isConflict(error) ? conflict = error : refused.push(`${short(schedule.name)}: ${error.message}`)));
     }
   };
-  await Promise.all(Array.from({ length: SIDE_BY_SIDE }, work));
+  for (const round of upstreamFirst(schedules)) await Promise.all(Array.from({ length: SIDE_BY_SIDE }, () => work(round)));
   if (conflict) throw conflict;
   if (refused.length) throw new Error(`${refused.length} of ${schedules.length} were refused. ${refused.slice(0, NAMED).join(". ")}`);
 }
@@ -322,7 +400,12 @@ export async function trigger(schedule) {
   const has = (/** @type {string} */ cause) => concerns.some((concern) => concern.cause === cause);
   const before = runs.find((run) => run.trigger === "MANUAL");
   /** @type {Field[]} */
-  const followers = status.dependents ? [{ name: "downstream", label: "Its followers", choices: [["", "do not run"], ["yes", "run after it"]] }] : [];
+  const followers = status.dependents ? [{ name: "downstream", label: "Downstream schedules", choices: [["", "get no extra run"], ["yes", "run after it"]] }] : [];
+  /** @param {Values} values */
+  const bodyOf = ({ actor, downstream, ...given }) => ({
+    actor, downstream: downstream ? true : undefined,
+    params: params.length ? Object.fromEntries(params.map((one) => [one.name, given[`params.${one.name}`].trim()])) : undefined,
+  });
   ask({
     title: `Run ${short(name)} now`,
     fields: followers.concat(params.map(({ name: label, default_value: value = "", required = false, choices = [] }) => ({
@@ -332,22 +415,26 @@ export async function trigger(schedule) {
     button: has("UNKNOWN_OUTCOME") || isStopped(schedule) ? "Run it anyway" : "Run now",
     isGrave: has("UNKNOWN_OUTCOME") || isStopped(schedule),
     about: () => [
-      h("p", {}, status.running_count ? "It is running at the moment. The new run waits until that one has ended." : "This starts one extra run. The timing stays as it is."),
+      Boolean(status.running_count) && h("p", {}, "It is running at the moment."),
       params.some(({ required }) => !required) && h("p", {}, "With values other than the defaults, it does not make up for a lost run."),
       before && h("p", {}, "It was run by hand before: ", whoRan(before)),
       stops(schedule),
       concerns.filter(({ can_wait }) => !can_wait).map(({ text }) => h("p.notice.wait", {}, text)),
       !has("NO_EXECUTOR") && !executors.some((one) => one.pool === pool && !one.draining) && h("p.notice.wait", {}, `Pool ${pool} has no executor, so the run will wait.`),
     ],
-    async send({ actor, downstream, ...given }, request_id) {
-      const values = params.length ? Object.fromEntries(params.map((one) => [one.name, given[`params.${one.name}`].trim()])) : undefined;
-      return started(await change("POST", `v1/${name}:trigger`, { actor, request_id, params: values, downstream: downstream ? true : undefined }));
+    look: (values) => foresee([`${name}:trigger`, bodyOf(values)]),
+    async send(values, request_id) {
+      return started(await change("POST", `v1/${name}:trigger`, { ...bodyOf(values), request_id }));
     },
   });
 }
 
 /** @param {Run} run @returns {Child[]} */
-const started = ({ name }) => [`A run of ${short(scheduleOf(name))} is queued. `, h("a", { href: link(name) }, "See how it goes")];
+function started({ name, item_runs: all = [] }) {
+  const group = scheduleOf(name).split("@")[0];
+  const [text, page] = all.length > 1 ? [`${count(all.length, "run")} of ${short(group)} are`, group] : [`A run of ${short(scheduleOf(name))} is`, name];
+  return [`${text} queued. `, h("a", { href: link(page) }, "See how it goes")];
+}
 
 /** Reads a resource from the leader, and asks about it. @param {string} name @param {(resource: any) => unknown} question */
 export const about = async (name, question) => {
@@ -369,23 +456,26 @@ export const makeUp = (schedule, time) => ask({
   title: `Run ${short(schedule.name)} of ${dayAndClock(time)} again`,
   button: isStopped(schedule) ? "Run it anyway" : "Run it again",
   isGrave: isStopped(schedule),
-  about: () => [h("p", {}, "This starts a new run for that period. If an earlier run began, part of the work may already be done."), stops(schedule)],
+  about: () => [h("p", {}, "If an earlier run began, part of the work may already be done."), stops(schedule)],
+  look: ({ reason, actor }) => foresee([`${schedule.name}:makeUp`, { nominal_time: time, reason, actor }]),
   fields: [reason("the disk has space again")],
   async send({ reason, actor }, request_id) {
     return started(await change("POST", `v1/${schedule.name}:makeUp`, { nominal_time: time, reason, actor, request_id }));
   },
 });
 
+/** The range of a request for the instants from `first` to `last`, both included. @param {string} first @param {string} last */
+export const rangeOf = (first, last) => ({ from_time: first, to_time: new Date(Date.parse(last) + 1).toISOString() });
+
 /** Gives up the owed periods from `first` to `last`, both included. @param {string} name @param {string} first @param {string} last */
 export const dismiss = (name, first, last) => ask({
   title: `Dismiss the owed work of ${short(name)}`,
   button: "Dismiss it",
-  about: () => [h("p", {}, first === last ? `The period of ${dayAndClock(last)} is` : `The owed periods from ${dayAndClock(first)} to ${dayAndClock(last)} are`,
-    " excused without a run. The work stays undone, and is not reported any more.")],
-  fields: [reason("it was done by hand")],
+  about: () => [h("p", {}, `The work of ${dayAndClock(first)}${first === last ? "" : ` to ${dayAndClock(last)}`} stays undone, and is not reported any more.`)],
+  fields: [reason("the customer has left")],
+  look: ({ reason, actor }) => foresee([`${name}:dismiss`, { ...rangeOf(first, last), reason, actor }]),
   async send({ reason, actor }, request_id) {
-    const range = { from_time: first, to_time: new Date(Date.parse(last) + 1).toISOString() };
-    const { owed_count: owed } = await change("POST", `v1/${name}:dismiss`, { ...range, reason, actor, request_id });
+    const { owed_count: owed } = await change("POST", `v1/${name}:dismiss`, { ...rangeOf(first, last), reason, actor, request_id });
     return [`It is dismissed${owed ? `. ${count(owed, "period is", "periods are")} still owed` : ""}`];
   },
 });
@@ -394,6 +484,9 @@ export const dismiss = (name, first, last) => ask({
 
 /** @param {Run} run */
 const title = ({ name, nominal_time: time }) => `${short(scheduleOf(name))} of ${dayAndClock(time)}`;
+
+/** The verdicts on an UNKNOWN run. @type {[string, string][]} */
+export const OUTCOMES = [["SUCCEEDED", "did its work"], ["FAILED", "began, and did not do its work"], ["DID_NOT_RUN", "did nothing at all"]];
 
 /** The verdict DID_NOT_RUN, followed by a repeat. */
 const RUN_IT = "RUN_IT";
@@ -407,11 +500,11 @@ export const resolve = (run) => ask({
     h("p", {}, h("code", {}, run.idempotency_key)),
   ],
   fields: [
-    { name: "outcome", label: "The run", isOpen: true, choices: [
-      ["SUCCEEDED", "did its work"], ["FAILED", "began, and did not do its work"], ["DID_NOT_RUN", "did nothing at all"], [RUN_IT, "did nothing at all, so run it now"],
-    ] },
+    { name: "outcome", label: "The run", isOpen: true, choices: [...OUTCOMES, [RUN_IT, "did nothing at all, so run it now"]] },
     { ...reason("the bank has the transfer"), label: "How do you know?" },
   ],
+  // The node forecasts one call, and RUN_IT makes two.
+  look: ({ outcome, reason, actor }) => (outcome === RUN_IT ? foresee() : foresee([`${run.name}:resolve`, { outcome, reason, actor }])),
   async send({ outcome, reason, actor }, request_id) {
     await change("POST", `v1/${run.name}:resolve`, { outcome: outcome === RUN_IT ? "DID_NOT_RUN" : outcome, reason, actor, request_id });
     if (outcome !== RUN_IT) return ["The result is recorded"];
@@ -429,6 +522,7 @@ export const cancel = (run) => ask({
     ? "It is asked to stop, and killed if it does not. Work that it has done is not undone."
     : "It has not begun, and will not.")],
   fields: [reason("it works on the wrong data")],
+  look: ({ reason, actor }) => foresee([`${run.name}:cancel`, { reason, actor }]),
   async send({ reason, actor }, request_id) {
     await change("POST", `v1/${run.name}:cancel`, { reason, actor, request_id });
     return ["It was asked to stop"];
@@ -463,10 +557,11 @@ export async function repeat(run) {
       before && h("p", {}, "It was repeated before: ", whoRan(before)),
       stopped.map(stops),
       period?.state !== "OPEN" && h("p", {}, isUndone
-        ? ["This starts a new run for the same period.", (begun || period?.cause === "FAILED") && " An earlier run began, so part of the work may already be done."]
+        ? (begun || period?.cause === "FAILED") && "An earlier run began, so part of the work may already be done."
         : "Make sure that its work is safe to do twice: the new run has another idempotency key."),
     ],
     fields: [reason("the disk has space again")],
+    look: ({ reason, actor }) => foresee([`${name}:repeat`, { reason, actor, unless_served: isUndone || undefined }]),
     async send({ reason, actor }, request_id) {
       try {
         return started(await change("POST", `v1/${name}:repeat`, { reason, actor, request_id, unless_served: isUndone || undefined }));

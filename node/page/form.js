@@ -3,9 +3,10 @@
 // - FORM-3: a save names the version that its author has seen. After a conflict the draft is applied to the newer version,
 //   and its author sees both changes before the next save.
 // - FORM-4: a save without an answer keeps its request id, so a second try is carried out once.
+// - FORM-5: a save that redoes or drops work needs a press of the red button, below its consequences.
 
 import { Refused, isConflict, requestId } from "./api.js";
-import { say } from "./dialogs.js";
+import { say, sightOf } from "./dialogs.js";
 import { h, once } from "./dom.js";
 import { controls, difference, isSame, isWithin, keepKinds, merged, set } from "./fields.js";
 
@@ -46,6 +47,9 @@ export function formPage({ redraw }, { title, back, isNew, isAllowed, fields, re
   /** The paths that were edited. Others show no error before a save is tried. @type {Set<string>} */
   const touched = new Set();
   let [id, typing, edits, isTried, isSaving] = [requestId(), 0, 0, false, false];
+  let sight = sightOf([]);
+  /** The number of edits that `sight` takes into account. */
+  let foreseen = 0;
 
   const check = async () => {
     const asked = edits;
@@ -57,6 +61,8 @@ export function formPage({ redraw }, { title, back, isNew, isAllowed, fields, re
     refusal = answer instanceof Refused && !isConflict(answer) ? answer : undefined;
     if (!(answer instanceof Error)) checked = answer;
     means = said;
+    sight = sightOf([answer?.status?.consequences]);
+    foreseen = asked;
     redraw();
   };
   /** @param {string} path @param {any} value */
@@ -82,7 +88,15 @@ export function formPage({ redraw }, { title, back, isNew, isAllowed, fields, re
     event.preventDefault();
     if (isSaving) return;
     clearTimeout(typing);
+    // FORM-5: the reader may be faster than the check.
+    if (!isNew && foreseen !== edits) {
+      isSaving = true;
+      await check();
+      isSaving = false;
+      if (sight.isGrave || foreseen !== edits) return;
+    }
     [isSaving, isTried, edits] = [true, true, edits + 1];
+    foreseen = edits;
     const here = location.hash;
     try {
       const [name, address] = done(!isNew && isSame(stored, draft) ? stored : await write(draft, stored, { request_id: id }));
@@ -128,8 +142,9 @@ export function formPage({ redraw }, { title, back, isNew, isAllowed, fields, re
             h("div", { role: "alert" }, conflict.length > 0 && h("div.notice.wait.about", {}, conflict)),
             h("div.about", {}, !isNew && [h("h2", {}, "Your changes"), difference(fields, stored, draft) ?? h("p.soft", {}, "None so far.")]),
             h("div.about", {}, means),
+            h("div.about", { role: "status" }, sight.text),
             h("p.wrong", { role: "alert" }, wrong.filter(Boolean).join(" ")),
-            h("div.do", {}, h("a.button", { href: back }, isNew ? "Discard" : "Leave it as it is"), h("button.main", { onclick: once }, isNew ? "Create" : "Save")))),
+            h("div.do", {}, h("a.button", { href: back }, isNew ? "Discard" : "Leave it as it is"), h(sight.isGrave ? "button.grave" : "button.main", { onclick: once }, isNew ? "Create" : sight.isGrave ? "Save anyway" : "Save")))),
       ];
     },
   };

@@ -3,11 +3,12 @@
 // - NOW-1: the page concludes nothing. It shows the all-clear only if the leader gave it, in an answer that is not old.
 // - NOW-2: the verdict does not wait for the timeline or the forecast.
 
-import { read, readLatest, readSchedules, viewable } from "./api.js";
+import { may, read, readLatest, readSchedules, viewable } from "./api.js";
 import { aside } from "./chart.js";
 import { card, doubts } from "./concerns.js";
 import { h } from "./dom.js";
 import { forecastChart } from "./forecast.js";
+import { repairAll } from "./repair.js";
 import { legend } from "./strip.js";
 import { timelineChart } from "./timeline.js";
 import { FAILED, away, count, link, short } from "./words.js";
@@ -47,6 +48,7 @@ export function nowPage(shell) {
       const namespaces = viewable();
       // NOW-1
       const hasVerdict = !shell.isOld && namespaces.length > 0 && !(attention.all_clear && attention.is_stale);
+      const repairs = concerns.flatMap(({ steps = [] }) => steps).filter(({ action, subject }) => action === "REPAIR" && may("RUN", subject));
       const cards = (/** @type {Concern[]} */ some) => some.map((concern) => card(concern, known));
       const calmer = (/** @type {string} */ title, /** @type {Concern[]} */ some) => some.length > 0 && [h("h2", {}, title), h("div.concerns", {}, cards(some))];
       return [
@@ -55,6 +57,7 @@ export function nowPage(shell) {
         doubts(attention),
         hasVerdict && summary(attention),
         Boolean(attention.schedule_count) && h("p", {}, h("a", { href: `#/runs?state=${FAILED}&range=night` }, "What failed last night?")),
+        repairs.length > 1 && h("div.do", {}, h("button.main", { onclick: () => repairAll("namespaces/-/schedules/-") }, "Repair all…")),
         h("div.concerns", {}, cards(concerns.filter(({ can_wait }) => !can_wait))),
         further > 0 && h("p.soft", {}, `and ${further} more, less urgent ones`),
         calmer("Can wait until morning", concerns.filter(({ can_wait }) => can_wait)),

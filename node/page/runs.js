@@ -3,9 +3,9 @@
 // - QUERY-1: the address has the whole question, so it can be sent to others.
 
 import { Refused, may, read, withQuery } from "./api.js";
-import { runAgain } from "./again.js";
 import { aside } from "./chart.js";
 import { h } from "./dom.js";
+import { repairAll } from "./repair.js";
 import { badge } from "./strip.js";
 import { timelineChart } from "./timeline.js";
 import { FAILED, STATES, link, now, scheduleOf, short, why } from "./words.js";
@@ -47,6 +47,7 @@ export function runsPage({ query, redraw }) {
   const question = () => ({ filter, from_time: stamp(from), to_time: stamp(to) });
   /** @param {Record<string, string>} changes */
   const address = (changes) => withQuery("#/runs", { ...given, ...changes });
+  const repair = () => repairAll(parent, { filter, from_time: stamp(from || 0), to_time: stamp(to) || undefined });
   const chart = timelineChart(redraw, filter);
   const timeline = aside(() => /** @type {Promise<Timeline>} */ (read(`v1/namespaces/${namespace}:timeline`, question())), 10_000, redraw);
   const hasTimeline = () => own === "-" && !page && !wrong && from < now();
@@ -92,7 +93,7 @@ export function runsPage({ query, redraw }) {
       h("div.head", {},
         h("h1", {}, "Runs", namespace !== "-" && [h("span.soft", {}, " of "), own === "-" ? namespace : h("a", { href: link(parent) }, schedule)]),
         h("div.do", {}, schedule && h("a.button", { href: address({ schedule: "" }) }, "All schedules"),
-          !wrong && state !== "due,running" && may("RUN", namespace === "-" ? undefined : parent) && h("button", { onclick: () => runAgain(parent, { ...question(), states }, isOwed) }, "Run these again…"))),
+          !wrong && state !== "due,running" && may("RUN", namespace === "-" ? undefined : parent) && h("button", { onclick: repair }, "Repair all…"))),
       h("div.question", {},
         choices("State", CHOICES, "state", state),
         choices("Time", RANGES, "range", given.range ?? (given.from || given.to ? "other" : ""), { from: "", to: "" }),

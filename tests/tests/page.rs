@@ -126,9 +126,14 @@ impl Site {
             .unwrap();
     }
 
+    /// Waits for a dialog whose main button works.
+    async fn await_forecast(&self) {
+        self.browser.wait("Boolean(document.querySelector('dialog[open] .do > :last-child:enabled'))").await.unwrap();
+    }
+
     /// Waits for a dialog, and presses its main button.
     async fn submit(&self) {
-        self.browser.wait("Boolean(document.querySelector('dialog[open] form'))").await.unwrap();
+        self.await_forecast().await;
         self.run("document.querySelector('dialog form').requestSubmit()").await;
     }
 
@@ -140,6 +145,7 @@ impl Site {
     }
 
     async fn is_dialog_red(&self) -> bool {
+        self.await_forecast().await;
         self.run("return Boolean(document.querySelector('dialog[open] button.grave'))").await == true
     }
 
@@ -296,12 +302,11 @@ async fn people_change_schedules_with_a_reason_and_not_over_each_other() {
     }
     site.open(1, "#/namespaces/default/schedules/a").await;
     site.press("Pause…").await;
-    let pause = "document.querySelector('dialog form').requestSubmit()";
-    site.run(pause).await;
+    site.submit().await;
     assert_eq!(site.run("return document.querySelector('dialog').open").await, true, "a reason is required");
     site.fill("reason", "the disk is being swapped").await;
     site.fill("actor", "anna").await;
-    site.run(pause).await;
+    site.submit().await;
     site.see("Paused by anna").await;
     let paused = site.get("a").await;
     assert_eq!(paused["pause"]["reason"], "the disk is being swapped");
@@ -314,12 +319,12 @@ async fn people_change_schedules_with_a_reason_and_not_over_each_other() {
     site.press("Resume…").await;
     site.cli(&["schedule", "resume", "a"]).await.ok().unwrap();
     site.cli(&["schedule", "pause", "a", "--reason", "ben was first"]).await.ok().unwrap();
-    site.run(pause).await;
+    site.submit().await;
     site.see("Someone else changed this first").await;
     assert_eq!(site.get("a").await["pause"]["reason"], "ben was first");
     // ACT-2: the dialog has the present state, so a second try can succeed.
     site.browser.wait("document.querySelector('dialog').innerText.includes('ben was first')").await.unwrap();
-    site.run(pause).await;
+    site.submit().await;
     site.see("1 schedule resumed").await;
     site.cli(&["schedule", "pause", "a", "--reason", "again"]).await.ok().unwrap();
 
@@ -329,7 +334,7 @@ async fn people_change_schedules_with_a_reason_and_not_over_each_other() {
     site.press("Resume…").await;
     site.see("Resume 2 schedules").await;
     site.run("document.querySelector('dialog [name=hold]').click()").await;
-    site.run(pause).await;
+    site.submit().await;
     site.see("1 schedule resumed").await;
     assert_eq!(site.get("a").await["state"], "ACTIVE");
     site.has_no_complaints().await;
@@ -486,7 +491,7 @@ async fn lost_work_keeps_the_all_clear_away_until_it_is_done_or_dismissed() {
     site.see("It used this key").await;
     site.run("document.querySelector('dialog [value=DID_NOT_RUN]').click()").await;
     site.confirm("the bank has no transfer").await;
-    site.press_on_card("payout", "Run").await;
+    site.press_on_card("payout", "Repair").await;
     assert!(site.shows("3 things need").await);
     site.confirm("the executor is back").await;
     site.see("2 things need").await;
@@ -499,10 +504,10 @@ async fn lost_work_keeps_the_all_clear_away_until_it_is_done_or_dismissed() {
     assert!(!site.shows("Run now").await);
     site.cli(&["schedule", "trigger", "backup", "--wait"]).await.ok().unwrap();
     site.see("Not served in the last day").await;
-    assert!(!site.shows(ALL_CLEAR).await);
-    site.press_on_card("backup", "Run").await;
+    assert!(!site.shows("was excused").await);
+    site.press_on_card("backup", "Repair").await;
     site.confirm("the disk has space again").await;
-    site.see(ALL_CLEAR).await;
+    site.see("No work of the last day is owed. 1 period was excused and did not run").await;
     site.run_in("payout", "succeeded").await;
     site.open(1, "#/namespaces/default/schedules/backup").await;
     site.hurry().await;

@@ -21,9 +21,32 @@ async fn a_chain_is_drawn_run_and_changed() {
     site.open(1, "#/namespaces/default/schedules/extract").await;
     site.see_in("section.chain li:last-child", "after load").await;
     site.press("Run now…").await;
-    site.see("Its followers").await;
-    site.run("document.querySelector('dialog select[name=downstream]').value = 'yes'").await;
+    site.fill("downstream", "yes").await;
+    site.see_in("dialog .effects", "publish").await;
     site.submit().await;
     site.run_in("publish", "succeeded").await;
+    site.has_no_complaints().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_downstream_page_warns_of_a_dismissal_and_records_work_done_by_hand() {
+    let Some(site) = Site::start("the dashboard's repair of a chain", 1).await else { return };
+    site.schedule("extract", &["--cron", "@yearly", "--command", "exit 1"]).await;
+    site.schedule("load", &["--after", "extract", "--command", "true"]).await;
+    let range = ["--from", "2024-01-01T00:00:00Z", "--to", "2024-01-02T00:00:00Z"];
+    let backfill = ["backfill", "create", "extract", "--downstream", "--reason", "test"];
+    site.cli(&[&backfill[..], &range].concat()).await.ok().unwrap();
+    site.open(1, "#/namespaces/default/schedules/load").await;
+    site.hurry().await;
+    site.press_on_card("extract", "Dismiss").await;
+    site.see_in("dialog .effects", "load").await;
+    assert!(site.is_dialog_red().await);
+    site.press("Leave it as it is").await;
+
+    site.press_on_card("extract", "Repair").await;
+    site.see_in("dialog .plan", "default/extract").await;
+    site.fill("mode", "DONE").await;
+    site.confirm("the file was loaded by hand").await;
+    site.run_in("load", "succeeded").await;
     site.has_no_complaints().await;
 }

@@ -165,14 +165,13 @@ async fn a_backfill_is_counted_and_steered_and_waits_for_its_paused_pool() {
     site.see_in("dialog[open]", "the database is being moved").await;
     site.submit().await;
 
-    // All three fail. The card has a backfill for them.
+    // All three fail. The card has a repair for them.
     site.see("3 periods are owed").await;
     site.see_in(".failure", "exit code 1").await;
     site.mend();
     site.cli(&["schedule", "set", "dump", "--owes", "each"]).await.ok().unwrap();
-    site.see("Or run all 3 periods").await;
-    site.run("document.querySelector('.remedy button').click()").await;
-    site.see("The range has 3 instants. It runs the periods that never began or that failed").await;
+    site.press_on_card("dump", "Repair").await;
+    site.see_in("dialog .plan", "3 runs").await;
     site.confirm("the disk has space again").await;
     site.browser.wait("document.querySelectorAll('.durations .SUCCEEDED').length === 3").await.unwrap();
     site.see("usually").await;

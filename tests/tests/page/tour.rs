@@ -8,7 +8,7 @@ use super::*;
 /// `RUN` stands for the name of a failed run.
 const STOPS: &[(&str, &str, Option<&str>)] = &[
     ("#/", "Did not go as planned", None),
-    ("#/runs?range=24h", "Did not go as planned", Some("Run these again…")),
+    ("#/runs?range=24h", "Did not go as planned", Some("Repair all…")),
     ("#/runs?state=owed&schedule=billing/payout", "Still owed", None),
     ("#/schedules", "billing/payout", None),
     ("#/namespaces/billing/schedules/payout", "Is the work done?", Some("Backfill…")),
@@ -88,7 +88,7 @@ async fn every_page_is_accessible_and_keeps_to_its_host_and_its_screen() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn failed_work_of_two_namespaces_is_run_again_once() {
+async fn failed_work_of_two_namespaces_is_repaired_once() {
     let setup = Setup::new(1).secured();
     let Some(mut site) = Site::start_by("the dashboard's page Runs", setup).await else { return };
     let [owed, also_owed, served, foreign, payout] =
@@ -119,23 +119,29 @@ async fn failed_work_of_two_namespaces_is_run_again_once() {
     site.see("Made up for").await;
     assert!(!site.shows("foreign").await);
 
-    // AGAIN-1
-    site.press("Run these again…").await;
-    site.see("Start 2 runs again").await;
-    site.see("1 made up for already, 1 with an unknown outcome").await;
+    // PLAN-2
+    site.press("Repair all…").await;
+    site.see_in("dialog .plan", "shop/also-owed").await;
+    site.see("The UNKNOWN run billing/payout").await;
+    assert!(!site.is_dialog_red().await);
     site.fill("reason", "the disk has space again").await;
-    // AGAIN-2: the requests of the first try arrive, and their answers are lost.
-    site.run("window.real = fetch; window.fetch = (path, more) => real(path, more).then((answer) => (path.endsWith(':makeUp') ? Promise.reject() : answer))").await;
+    // PLAN-1: the first request arrives, and its answer is lost.
+    site.run("window.real = fetch; window.fetch = (path, more) => real(path, more).then((answer) => (path.endsWith(':repair') ? Promise.reject() : answer))").await;
     site.submit().await;
     site.see("No response").await;
     site.run("window.fetch = real; const form = document.querySelector('dialog form'); form.requestSubmit(); form.requestSubmit()").await;
-    site.see("2 runs are queued").await;
+    site.see("The repair has begun").await;
     site.hurry().await;
     site.see("1 unknown, 3 made up for").await;
-    site.press("Run these again…").await;
-    site.see("Nothing to run again").await;
+    site.press("Repair all…").await;
+    site.see("Nothing to repair").await;
     let done = ["owed", "also-owed", "served", "foreign", "payout"].map(|file| site.periods_done(file));
     assert_eq!(done, [1, 1, 1, 0, 0]);
+
+    site.browser.enter("dialog [name*='/payout/']", "DID_NOT_RUN").await.unwrap();
+    site.confirm("the bank has no transfer").await;
+    site.run_in("billing/payout", "succeeded").await;
+    assert_eq!(site.periods_done("payout"), 1);
     site.has_no_complaints().await;
 }
 
@@ -144,12 +150,10 @@ async fn failed_work_of_two_namespaces_is_run_again_once() {
 async fn only_a_red_button_passes_a_pause() {
     let Some(site) = Site::start("the dashboard's remedies in a pause", 1).await else { return };
     let run = site.daily("billing/letters", &["--command", "exit 1"], "failed").await;
-    site.ran("billing/by-hand", "exit 1").await;
     site.cli(&["schedule", "pause", "billing/letters", "--reason", "legal hold"]).await.ok().unwrap();
     site.open(1, "#/runs?range=24h").await;
-    site.press("Run these again…").await;
-    site.see("Nothing to run again").await;
-    site.see("1 started by hand (repeat each on its own page), 1 paused or frozen (billing/letters)").await;
+    site.press("Repair all…").await;
+    site.see_in("dialog .plan", "pause").await;
     let schedule = "#/namespaces/billing/schedules/letters";
     let run = format!("{schedule}/runs/{}", run.rsplit('/').next().unwrap());
     for (address, button) in [(schedule, "Backfill…"), (&run, "Run it again…")] {
