@@ -128,7 +128,10 @@ impl Site {
 
     /// Waits for a dialog whose main button works.
     async fn await_forecast(&self) {
-        self.browser.wait("Boolean(document.querySelector('dialog[open] .do > :last-child:enabled'))").await.unwrap();
+        self.browser
+            .wait("Boolean(document.querySelector('dialog[open] .do > :last-child:enabled'))")
+            .await
+            .unwrap();
     }
 
     /// Waits for a dialog, and presses its main button.

@@ -22,6 +22,7 @@ pub mod output;
 pub mod periods;
 pub mod range;
 pub mod repair;
+pub mod repairable;
 pub mod report;
 pub mod run;
 pub mod schedule;

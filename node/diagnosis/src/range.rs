@@ -21,6 +21,7 @@ use pb::discrepancy::Kind;
 
 use crate::account::{self, Ended};
 use crate::now::{self, Suspect};
+use crate::repairable::Repairable;
 use crate::run::facts::is_of_retry;
 use crate::{Owing, Unserved, names, steps, wire, words};
 
@@ -120,6 +121,11 @@ impl Tally {
     /// Reports whether any debt counts.
     pub fn has_debts(&self) -> bool {
         !self.debts.is_empty()
+    }
+
+    /// The work of its schedule that a repair can take. `is_current` says that the range goes on until now.
+    pub fn repairable(&self, state: &State, schedule: &Schedule, is_current: bool) -> Option<Repairable> {
+        Repairable::of(state, schedule, &self.periods, &self.debts, is_current)
     }
 
     /// Counts what no row of the range has to show: debts, and UNKNOWN runs of other instants. Once for each schedule.

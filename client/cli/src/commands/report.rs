@@ -146,6 +146,9 @@ struct Report {
     incomplete: Vec<String>,
     /// The causes for which a person is needed now, if the range goes on until now.
     attention: Vec<ConcernView>,
+    /// The sentence with one command for all owed work, if several schedules have some.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    repair: Option<String>,
     summary: Sum,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     groups: BTreeMap<String, Sum>,
@@ -282,6 +285,7 @@ async fn read(
         (given, _) => (given, end.attention),
     };
     let now = now.unwrap_or_default();
+    report.repair = end.repair.as_ref().map(belfry_diagnosis::words::step);
     report.clean = verdict == Verdict::Clean;
     report.attention = now.concerns.into_iter().map(ConcernView::from).collect();
     if verdict == Verdict::Incomplete {
@@ -308,7 +312,8 @@ impl Report {
 
 /// One screen for an engineer on call.
 fn screen(printer: &Printer, report: &Report, args: &ReportArgs) -> String {
-    let mut text = attention::screen(printer, &report.attention, text::now_millis());
+    let mut text = report.repair.as_ref().map_or_else(String::new, |repair| format!("{repair}\n\n"));
+    text.push_str(&attention::screen(printer, &report.attention, text::now_millis()));
     let (headers, rows) = counts(report, args);
     if !rows.is_empty() {
         text.push_str(&printer.lay_out(&mut Table::new(headers), &rows));
@@ -547,6 +552,7 @@ mod tests {
             to_time: Some(Instant(86_400_000)),
             clean: false,
             attention: Vec::new(),
+            repair: None,
             summary: Sum::default(),
             groups: BTreeMap::new(),
             schedules: Vec::new(),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
+use pb::step::Action;
 
 use super::facts::{Doubts, Facts};
 use super::judge::{self, Why};
@@ -61,6 +62,8 @@ pub struct Finding {
     pub concern: pb::Concern,
     /// The handles of all schedules that it affects, or a number for its node.
     pub members: BTreeSet<u64>,
+    /// The repair of the whole view, if that is the next step for all of its schedules.
+    pub repair_all: Option<pb::Step>,
 }
 
 /// Judges the facts. `None` if they cannot show that a cause has begun or is over, because executors are not known.
@@ -89,7 +92,14 @@ pub fn findings(facts: &Facts) -> Option<Findings> {
             }
             _named_by_its_subject => "",
         };
+        let next = concern.steps.iter().map(pb::Step::action).find(|action| *action != Action::Inspect);
+        let is_inside = affected.schedules.values().flatten().all(|suspect| !suspect.is_outside);
         Finding {
+            repair_all: if is_inside && next == Some(Action::Repair) {
+                facts.repair_all.clone()
+            } else {
+                None
+            },
             key: format!("{} {} {detail}", concern.cause().as_str_name(), concern.subject),
             concern,
             members,

@@ -9,6 +9,7 @@ use belfry_core::object::ObjectName;
 use belfry_core::repair::Position;
 use belfry_core::run::Series;
 use belfry_core::{BackfillId, RunId, ScheduleId, ScheduleKey, UnixMillis};
+use belfry_diagnosis::repairable::Repairable;
 use belfry_schedule::Violations;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -49,6 +50,8 @@ pub(super) struct Summary {
     pub(super) head: ScheduleId,
     /// True if an earlier page had a discrepancy.
     pub(super) has_discrepancy: bool,
+    /// The work of the earlier pages that a repair can take.
+    pub(super) repairable: Option<Repairable>,
 }
 
 /// Size limit of a page. Clients of other languages accept 4 MiB by default.
@@ -86,8 +89,7 @@ pub(super) fn token(list: &str, place: &Place) -> String {
         Place::Report { range: (from, to), schedule, before, summary } => {
             let before =
                 before.map_or_else(String::new, |(at, series)| format!("/{}/{}", at.0, series_text(series)));
-            let summary =
-                summary.map_or_else(String::new, |it| format!("/s/{}/{}", it.head, it.has_discrepancy));
+            let summary = summary.map_or_else(String::new, summary_text);
             format!("e/{}/{}/{schedule}{summary}{before}", from.0, to.0)
         }
     };
@@ -149,9 +151,14 @@ fn read(list: &str, token: &str) -> Option<Place> {
         ["h", sequence] => Some(Place::Change(sequence.parse().ok()?)),
         ["e", from, to, schedule, rest @ ..] => {
             let (summary, before) = match rest {
-                ["s", head, has_discrepancy, before @ ..] => {
+                ["s", head, has_discrepancy, repairable, before @ ..] => {
                     let head = ScheduleId(head.parse().ok()?);
-                    (Some(Summary { head, has_discrepancy: has_discrepancy.parse().ok()? }), before)
+                    let repairable =
+                        if repairable.is_empty() { None } else { Some(read_repairable(repairable)?) };
+                    (
+                        Some(Summary { head, has_discrepancy: has_discrepancy.parse().ok()?, repairable }),
+                        before,
+                    )
                 }
                 before => (None, before),
             };
@@ -169,6 +176,22 @@ fn read(list: &str, token: &str) -> Option<Place> {
 
 fn instant(text: &str) -> Option<UnixMillis> {
     text.parse().ok().map(UnixMillis)
+}
+
+fn summary_text(Summary { head, has_discrepancy, repairable }: Summary) -> String {
+    let text =
+        |it: Repairable| format!("{},{},{},{}", it.is_of_several, it.needs_range, it.first.0, it.last.0);
+    format!("/s/{head}/{has_discrepancy}/{}", repairable.map(text).unwrap_or_default())
+}
+
+fn read_repairable(text: &str) -> Option<Repairable> {
+    let mut parts = text.split(',');
+    Some(Repairable {
+        is_of_several: parts.next()?.parse().ok()?,
+        needs_range: parts.next()?.parse().ok()?,
+        first: instant(parts.next()?)?,
+        last: instant(parts.next()?)?,
+    })
 }
 
 fn series_text(series: Series) -> String {
@@ -221,7 +244,7 @@ mod tests {
                 range,
                 schedule: ScheduleId(4),
                 before,
-                summary: Some(Summary { head: ScheduleId(2), has_discrepancy: true }),
+                summary: Some(Summary { head: ScheduleId(2), has_discrepancy: true, repairable: None }),
             },
         ]
     }

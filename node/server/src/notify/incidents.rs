@@ -269,17 +269,23 @@ fn kind_of(finding: &Finding) -> &'static str {
 
 /// A notice with the words of some causes. Without any it keeps its words.
 fn worded(found: &[&Finding], notice: Notice) -> Notice {
-    let Some((Finding { concern, .. }, others)) = found.split_first() else { return notice };
+    let Some((Finding { concern, repair_all, .. }, others)) = found.split_first() else { return notice };
     let further = match others.len() as u64 {
         0 => String::new(),
         count => format!(" (and {})", words::counted(count, "more cause", "more causes")),
     };
-    let schedule_count = found.iter().map(|finding| finding.concern.schedule_count).sum();
+    let schedule_count: u64 = found.iter().map(|finding| finding.concern.schedule_count).sum();
     let schedules = found.iter().flat_map(|finding| &finding.concern.schedules);
     let page = match (concern.cause(), concern.schedules.first()) {
         (Cause::ChannelFailing, _) => "channels",
         (_, Some(schedule)) if schedule_count == 1 => schedule,
         _now => "",
+    };
+    let next_step = match repair_all {
+        Some(all) if schedule_count > 1 && others.iter().all(|other| other.repair_all.is_some()) => {
+            words::step(all)
+        }
+        Some(_) | None => next_step(concern),
     };
     Notice {
         cause: concern.cause().as_str_name().to_owned(),
@@ -287,7 +293,7 @@ fn worded(found: &[&Finding], notice: Notice) -> Notice {
         schedule_count,
         schedules: schedules.take(SINGLES_MAX).cloned().collect(),
         run: concern.runs.first().cloned().unwrap_or_default(),
-        next_step: next_step(concern),
+        next_step,
         page: page.to_owned(),
         ..notice
     }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use belfry_core::channel::{Amendment, Channel};
 use belfry_core::{Action, Command, ObjectId, Schedule, ScheduleId, UnixMillis};
 use belfry_diagnosis::now;
+use belfry_diagnosis::repairable::Scope;
 use belfry_internal::{ChannelMemory, Notice};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::channel::Receiver;
@@ -161,6 +162,8 @@ impl Line {
         suspects.extend(memory.incidents.iter().flat_map(|it| outbox::unpack(&it.members)).map(ScheduleId));
         let mut facts = inquiry.facts(&question, suspects);
         facts.dropped = inquiry.dropped(&question, |_| selector.is_empty());
+        facts.repair_all =
+            Some(Scope { namespace: Some(namespace), schedule: None, selector: &shown.selector }.repair());
         if shown.cluster {
             facts.tokens = inquiry.last_tokens();
         } else {

@@ -18,6 +18,7 @@ use belfry_core::{
     Definition, DrawnId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis, ledger, liveness,
 };
 use belfry_diagnosis::range::{Strictness, Tally, USUAL_RANGE, WrongNow};
+use belfry_diagnosis::repairable::{self, Repairable};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 use belfry_schedule::selector::Selector;
@@ -88,6 +89,7 @@ struct Draft {
     success_missed_at: Option<UnixMillis>,
     wrong_now: WrongNow,
     tally: Tally,
+    repairable: Option<Repairable>,
     /// For an item in a summary: the report of its schedule, without counts.
     group: Option<pb::ScheduleReport>,
 }
@@ -106,10 +108,11 @@ impl Api {
         let list = list_name(&request);
         let place = pages::place(&list, &request.page_token, &mut found);
         let now = self.0.clock.now();
-        let mut has_discrepancy = false;
+        let mut page = Page { only_discrepancies: request.only_discrepancies, ..Page::default() };
         let (range, mut cursor) = match place {
             Some(Place::Report { range, schedule, before, summary }) => {
-                has_discrepancy = summary.is_some_and(|it| it.has_discrepancy);
+                page.has_discrepancy = summary.is_some_and(|it| it.has_discrepancy);
+                page.repairable = summary.and_then(|it| it.repairable);
                 let head = summary.map_or(schedule, |it| it.head);
                 (range, Cursor { at: Position { head, schedule }, before })
             }
@@ -142,8 +145,6 @@ impl Api {
         };
         self.barrier(&permit, freshness).await?;
 
-        let mut page =
-            Page { only_discrepancies: request.only_discrepancies, has_discrepancy, ..Page::default() };
         let mut steps = 0;
         let mut draft = None;
         let mut more = true;
@@ -159,17 +160,17 @@ impl Api {
             steps += slice.steps;
             breathe().await;
             for done in slice.done {
-                page.add(encoded(done, &question).await);
+                page.add(done.repairable, encoded(done, &question).await);
             }
             more = slice.next.is_some();
             cursor = slice.next.unwrap_or(cursor);
             draft = slice.unfinished;
         }
         if let Some(unfinished) = draft {
-            page.add(encoded(unfinished, &question).await);
+            page.add(unfinished.repairable, encoded(unfinished, &question).await);
         }
         page.close_last();
-        let Page { schedules, has_discrepancy, .. } = page;
+        let Page { schedules, has_discrepancy, repairable, .. } = page;
         let mut response = pb::ReportRunsResponse {
             schedules,
             from_time: Some(encode::timestamp(from)),
@@ -178,10 +179,12 @@ impl Api {
         };
         if more {
             let Cursor { at: Position { head, schedule }, before } = cursor;
-            let summary = request.summarize.then_some(Summary { head, has_discrepancy });
+            let summary = request.summarize.then_some(Summary { head, has_discrepancy, repairable });
             response.next_page_token =
                 pages::token(&list, &Place::Report { range, schedule, before, summary });
         } else if request.summarize {
+            let scope = repairable::Scope { namespace, schedule: name, selector: &request.selector };
+            response.repair = repairable.and_then(|it| it.step(scope));
             response.attention = Box::pin(self.attention_for(caller, request, freshness)).await?;
             response
                 .set_verdict(belfry_diagnosis::report::verdict(has_discrepancy, response.attention.as_ref()));
@@ -214,10 +217,13 @@ struct Page {
     last: Option<pb::ScheduleReport>,
     /// True if this page or an earlier one has a discrepancy.
     has_discrepancy: bool,
+    /// The work of this page and the earlier ones that a repair can take.
+    repairable: Option<Repairable>,
 }
 
 impl Page {
-    fn add(&mut self, report: pb::ScheduleReport) {
+    fn add(&mut self, repairable: Option<Repairable>, report: pb::ScheduleReport) {
+        self.repairable = self.repairable.into_iter().chain(repairable).reduce(Repairable::and);
         self.has_discrepancy |= report.discrepancy_count > 0;
         match &mut self.last {
             Some(last) if last.schedule_uid == report.schedule_uid => {
@@ -397,6 +403,7 @@ fn begin(
         ledger_start,
         success_missed_at: judgement.get(Fault::SuccessMissed).map(|missed| missed.at),
         wrong_now,
+        repairable: if whole { tally.repairable(state, schedule, question.is_current) } else { None },
         tally,
         group: None,
     })

@@ -130,3 +130,31 @@ async fn clear_2_a_dismissed_chain_has_not_run_and_misses_its_deadline() {
     assert_eq!((&*told.summary, told.concerns.len()), ("Everything that was due has run.", 0));
     site.alone.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn several_failures_get_one_repair_for_the_whole_view() {
+    const ALL: &str = "namespaces/-/schedules/-";
+    let mut site =
+        Site::with(["extract", "rates"].map(|id| declared(id, "0 * * * *", &[], None)).into()).await;
+    let command = |report: pb::ReportRunsResponse| report.repair.unwrap_or_default().command;
+    site.at(0, 1, 0).await;
+    site.fail().await;
+    assert_eq!(command(site.report(ALL, "").await), "");
+    site.fail().await;
+    assert_eq!(command(site.report(ALL, "").await), "belfry repair -N - --reason …");
+    let selected = "belfry repair -N team -l '!owner' --reason …";
+    assert_eq!(command(site.report("namespaces/team/schedules/-", "!owner").await), selected);
+
+    let (hook, url) = listener().await;
+    put(&site.alone, pb::Channel { selector: "!owner".into(), ..webhook("own", &url) }).await.unwrap();
+    let opened = site.heard(&hook).await;
+    assert!(opened["next_step"].as_str().unwrap().contains(selected), "{opened}");
+
+    site.at(0, 2, 0).await;
+    site.work(2, 1).await;
+    assert_eq!(
+        command(site.report(ALL, "").await),
+        "belfry repair -N - --from 2027-01-15T01:00:00Z --to 2027-01-15T01:00:00.001Z --reason …"
+    );
+    site.alone.stop().await;
+}

@@ -14,7 +14,12 @@ fn cause(cause: Cause, subject: &str, members: Range<u64>) -> Finding {
         can_wait: cause == Cause::LongPause,
         ..Default::default()
     };
-    Finding { key: format!("{} {subject}", cause.as_str_name()), concern, members: members.collect() }
+    Finding {
+        key: format!("{} {subject}", cause.as_str_name()),
+        concern,
+        members: members.collect(),
+        repair_all: None,
+    }
 }
 
 fn dead(members: Range<u64>) -> Finding {
