@@ -24,7 +24,17 @@ from belfry.errors import (
     Unreachable,
 )
 from belfry.executor import Executor, Summary, Trial
-from belfry.results import Resolution, RunInfo, RunState, ScheduleInfo, ScheduleState
+from belfry.results import (
+    Repair,
+    RepairEntry,
+    RepairMode,
+    RepairResult,
+    Resolution,
+    RunInfo,
+    RunState,
+    ScheduleInfo,
+    ScheduleState,
+)
 from belfry.run import Run
 from belfry.run import current as current
 from belfry.settings import ReminderSettings, Settings
@@ -49,6 +59,10 @@ __all__ = [
     "OutcomeUnknown",
     "PermissionDenied",
     "ReminderSettings",
+    "Repair",
+    "RepairEntry",
+    "RepairMode",
+    "RepairResult",
     "Resolution",
     "ResourceExhausted",
     "ResultUnknown",

@@ -15,7 +15,20 @@ from typing import TYPE_CHECKING, Any, cast
 
 from belfry import _belfry
 from belfry.errors import BelfryError, NotEnded
-from belfry.results import Resolution, RunInfo, RunState, ScheduleInfo, result_of, run_of, schedule_of
+from belfry.results import (
+    Repair,
+    RepairMode,
+    RepairResult,
+    Resolution,
+    RunInfo,
+    RunState,
+    ScheduleInfo,
+    repair_of,
+    repair_result_of,
+    result_of,
+    run_of,
+    schedule_of,
+)
 from belfry.settings import ReminderSettings, Settings, for_rust
 
 if TYPE_CHECKING:
@@ -154,6 +167,30 @@ class Client(_Base):
         """Ends the debts of a schedule without a run, from ``start`` on and before ``end``. Gives back their number."""
         return int(_wait(self._client.dismiss(name, reason, start, end)))
 
+    def repair(
+        self,
+        schedules: str | Iterable[str] | None = None,
+        *,
+        reason: str = "",
+        selector: str = "",
+        start: datetime | None = None,
+        end: datetime | None = None,
+        mode: RepairMode = "run",
+        verdicts: Mapping[str, Resolution] | None = None,
+        dry_run: bool = False,
+    ) -> Repair:
+        """Runs the owed work of some schedules or of the namespace once, in the order of their chains.
+
+        It takes the debts that need attention, or all from ``start`` on and before ``end``. An UNKNOWN run is left out
+        unless ``verdicts`` has its outcome. ``dry_run`` only returns the plan, and needs no ``reason``.
+        """
+        call = self._client.repair(_names(schedules), reason, selector, start, end, mode, dict(verdicts or {}), dry_run)
+        return repair_of(_wait(call), dry_run)
+
+    def wait_for_repair(self, repair: Repair, timeout: float | None = None) -> RepairResult:
+        """Waits for a repair and its downstream runs. After ``timeout`` seconds it raises :class:`belfry.NotEnded`."""
+        return repair_result_of(_wait(self._client.wait_for_repair(_begun(repair), timeout)))
+
     def is_connected(self) -> bool:
         """True if a node answers and knows a leader: for a readiness probe."""
         return bool(_wait(self._client.is_connected()))
@@ -281,6 +318,26 @@ class AsyncClient(_Base):
         """Ends the debts of a schedule without a run, from ``start`` on and before ``end``. Gives back their number."""
         return int(await _answer(self._client.dismiss(name, reason, start, end)))
 
+    async def repair(
+        self,
+        schedules: str | Iterable[str] | None = None,
+        *,
+        reason: str = "",
+        selector: str = "",
+        start: datetime | None = None,
+        end: datetime | None = None,
+        mode: RepairMode = "run",
+        verdicts: Mapping[str, Resolution] | None = None,
+        dry_run: bool = False,
+    ) -> Repair:
+        """Runs owed work once, in the order of its chains: see :meth:`Client.repair`."""
+        call = self._client.repair(_names(schedules), reason, selector, start, end, mode, dict(verdicts or {}), dry_run)
+        return repair_of(await _answer(call), dry_run)
+
+    async def wait_for_repair(self, repair: Repair, timeout: float | None = None) -> RepairResult:
+        """Waits for a repair and its downstream runs. After ``timeout`` seconds it raises :class:`belfry.NotEnded`."""
+        return repair_result_of(await _answer(self._client.wait_for_repair(_begun(repair), timeout)))
+
     async def is_connected(self) -> bool:
         """True if a node answers and knows a leader: for a readiness probe."""
         return bool(await _answer(self._client.is_connected()))
@@ -355,6 +412,21 @@ def _request_id(given: str | None) -> str:
     if given == "":
         raise ValueError("request_id is empty, so it would not keep a second run from starting: give one, or None")
     return "" if given is None else given
+
+
+def _names(schedules: str | Iterable[str] | None) -> list[str]:
+    if schedules is None:
+        return []
+    names = [schedules] if isinstance(schedules, str) else list(schedules)
+    if not names:
+        raise ValueError("schedules is empty: name one, or give None to repair the whole namespace")
+    return names
+
+
+def _begun(repair: Repair) -> _belfry.Repair:
+    if repair.dry_run:
+        raise ValueError("a dry run starts nothing to wait for")
+    return repair._pages
 
 
 def _reminder(at: datetime, handler: object, payload: object, settings: ReminderSettings) -> Settings:

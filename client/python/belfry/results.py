@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field, fields
 from datetime import datetime
 from typing import Any, Literal, TypeVar
 
+from belfry import _belfry
+from belfry.errors import NotEnded
 from belfry.run import instant
 from belfry.settings import Settings, from_rust, payload_value
 
@@ -29,6 +31,9 @@ ScheduleState = Literal["ACTIVE", "PAUSED", "COMPLETED", "STATE_UNSPECIFIED"]
 
 Resolution = Literal["did-run", "failed", "did-not-run"]
 """The outcome of a run that was UNKNOWN: it did its work, it began and failed, or it did nothing at all."""
+
+RepairMode = Literal["run", "done", "stale"]
+"""A repair runs the owed work, records that it was done by hand, or also runs stale work again."""
 
 
 class _Result:
@@ -136,6 +141,51 @@ class ScheduleInfo(_Result):
         return payload_value(self._get("settings", {}).get("payload", b""))
 
 
+@dataclass(frozen=True, slots=True)
+class RepairEntry:
+    """The plan of a repair for one schedule or item."""
+
+    schedule: str
+    """The resource name, which includes the namespace."""
+    period_count: int
+    run_count: int
+    text: str
+    """The plan in words."""
+    steps: list[str]
+    """The work that the repair leaves for a person."""
+
+
+@dataclass(frozen=True, slots=True)
+class Repair:
+    """The plan of a repair. Unless it is a dry run, the cluster carries it out."""
+
+    dry_run: bool
+    has_work: bool
+    summary: str
+    entries: list[RepairEntry]
+    """Upstream schedules come first."""
+    unknown_runs: list[str]
+    """The names of the UNKNOWN runs that are left out, because they have no verdict."""
+    _pages: _belfry.Repair = field(repr=False, compare=False)
+
+
+@dataclass(frozen=True, slots=True)
+class RepairResult:
+    """The end of a repair: nothing more can run without a person."""
+
+    succeeded_count: int
+    unsuccessful_count: int
+    left_count: int
+    """The number of schedules and items whose work is not done."""
+    steps: list[str]
+    """The next steps for them."""
+    summary: str
+
+    @property
+    def succeeded(self) -> bool:
+        return self.left_count == 0
+
+
 _R = TypeVar("_R", bound=_Result)
 
 
@@ -163,3 +213,14 @@ def run_of(values: dict[str, Any]) -> RunInfo:
 
 def schedule_of(values: dict[str, Any]) -> ScheduleInfo:
     return result_of(ScheduleInfo, values | {"warnings": tuple(values["warnings"])})
+
+
+def repair_of(pages: _belfry.Repair, dry_run: bool) -> Repair:
+    entries = [RepairEntry(*entry) for entry in pages.entries()]
+    return Repair(dry_run, pages.has_work(), pages.summary(), entries, pages.unknown_runs(), pages)
+
+
+def repair_result_of(values: dict[str, Any] | None) -> RepairResult:
+    if values is None:
+        raise NotEnded("the repair has not ended in time, and goes on")
+    return RepairResult(**values)

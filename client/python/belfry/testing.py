@@ -5,7 +5,7 @@ stand-in has its own schedules and runs, which ``find_schedule``, ``schedules``,
 
 Nothing runs: a triggered run stays DUE, and an instant makes no run. Chains, calendars, pools and rights do not exist,
 and a schedule is ACTIVE or PAUSED and has no warnings. ``wait``, ``watch``, ``cancel``, ``resolve``, ``repeat``,
-``dismiss`` and a trigger with ``downstream`` raise :class:`NotImplementedError`.
+``repair``, ``dismiss`` and a trigger with ``downstream`` raise :class:`NotImplementedError`.
 """
 
 from __future__ import annotations

@@ -1,10 +1,11 @@
 //! Answers of the cluster as values for `belfry.results`.
 
-use belfry_sdk::{ClientError, Run, StoredSchedule, UnixMillis};
+use belfry_sdk::{ClientError, Run, StoredSchedule, UnixMillis, pb};
 use pyo3::types::{PyDict, PyDictMethods as _};
 use pyo3::{Bound, IntoPyObject, IntoPyObjectExt as _, Py, PyAny, PyResult, Python};
 
 use crate::errors;
+use crate::repair::{Repair, lines};
 
 pub(crate) enum Answer {
     Nothing,
@@ -14,6 +15,9 @@ pub(crate) enum Answer {
     Schedule(Box<StoredSchedule>),
     Runs(Vec<Run>),
     Schedules(Vec<StoredSchedule>),
+    Repair(Vec<pb::RepairResponse>),
+    /// The end of each page of a repair.
+    Repaired(Vec<pb::RepairProgress>),
     /// One answer for each item of a batch.
     Items(Vec<Result<Answer, ClientError>>),
 }
@@ -36,6 +40,8 @@ impl Answer {
                     schedules.iter().map(|schedule| schedule_fields(py, schedule)).collect();
                 schedules?.into_py_any(py)
             }
+            Self::Repair(pages) => Repair { pages: pages.clone() }.into_py_any(py),
+            Self::Repaired(ends) => repaired_fields(py, ends)?.into_py_any(py),
             Self::Items(items) => {
                 let items: PyResult<Vec<_>> = items
                     .iter()
@@ -80,6 +86,16 @@ fn schedule_fields<'py>(py: Python<'py>, schedule: &StoredSchedule) -> PyResult<
     fields.set("last_failure_time", millis(schedule.last_failure_time()))?;
     fields.set("warnings", schedule.warnings())?;
     fields.set("settings", crate::schedule::keywords(py, schedule.clone().into())?)?;
+    Ok(fields.0)
+}
+
+fn repaired_fields<'py>(py: Python<'py>, ends: &[pb::RepairProgress]) -> PyResult<Bound<'py, PyDict>> {
+    let fields = Fields::new(py);
+    fields.set("succeeded_count", ends.iter().map(|end| end.succeeded_count).sum::<u64>())?;
+    fields.set("unsuccessful_count", ends.iter().map(|end| end.unsuccessful_count).sum::<u64>())?;
+    fields.set("left_count", ends.iter().map(|end| end.left_count).sum::<u64>())?;
+    fields.set("steps", ends.iter().flat_map(|end| lines(&end.steps)).collect::<Vec<_>>())?;
+    fields.set("summary", ends.iter().map(|end| end.summary.as_str()).collect::<Vec<_>>().join("\n"))?;
     Ok(fields.0)
 }
 

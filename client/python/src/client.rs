@@ -8,6 +8,7 @@ use std::time::Duration;
 use belfry_sdk::{
     Client as SdkClient, ClientError, ClientOptions, Resolution, Run, StoredSchedule, UnixMillis, Watch, pb,
 };
+use pb::repair_request::{Mode, Verdict};
 use pyo3::exceptions::PyValueError;
 use pyo3::types::PyDict;
 use pyo3::{Bound, PyAny, PyResult, Python, pyclass, pymethods};
@@ -18,6 +19,7 @@ use crate::call::{Answered, Call};
 use crate::errors;
 use crate::options::Connection;
 use crate::process::Generation;
+use crate::repair::{self, Repair};
 use crate::schedule::{instant, schedule};
 
 /// A client. A forked process connects anew (FORK-1).
@@ -153,15 +155,7 @@ impl Client {
     }
 
     fn resolve(&self, py: Python<'_>, run: String, outcome: &str, reason: String) -> PyResult<Call> {
-        let outcome = match outcome {
-            "did-run" => Resolution::Succeeded,
-            "failed" => Resolution::Failed,
-            "did-not-run" => Resolution::DidNotRun,
-            other => {
-                let why = format!("outcome: unknown value {other:?}: write did-run, failed or did-not-run");
-                return Err(PyValueError::new_err(why));
-            }
-        };
+        let outcome = resolution("outcome", outcome)?;
         let client = self.client(py)?;
         Ok(Call::new(async move { client.resolve(run, outcome, reason).await.map(of_run) }))
     }
@@ -190,6 +184,55 @@ impl Client {
         );
         let client = self.client(py)?;
         Ok(Call::new(async move { client.dismiss(schedule, times, reason).await.map(Answer::Count) }))
+    }
+
+    #[expect(clippy::too_many_arguments, reason = "they are the keywords of the call in Python")]
+    fn repair(
+        &self,
+        py: Python<'_>,
+        schedules: Vec<String>,
+        reason: String,
+        selector: String,
+        start: Option<Bound<'_, PyAny>>,
+        end: Option<Bound<'_, PyAny>>,
+        mode: &str,
+        verdicts: BTreeMap<String, String>,
+        dry_run: bool,
+    ) -> PyResult<Call> {
+        let read =
+            |key, time: Option<_>| time.map(|time| instant(key, &time).map(UnixMillis::from)).transpose();
+        let verdict = |(run, word): (String, String)| {
+            Ok(Verdict { run: self.run_name(&run), outcome: resolution("verdicts", &word)?.into() })
+        };
+        let prefix = self.schedule_name("");
+        let request = pb::RepairRequest {
+            schedules: schedules
+                .iter()
+                .map(|name| name.strip_prefix(&prefix).unwrap_or(name).to_owned())
+                .collect(),
+            selector,
+            from_time: read("start", start)?.map(Into::into),
+            to_time: read("end", end)?.map(Into::into),
+            mode: repair_mode(mode)?.into(),
+            verdicts: verdicts.into_iter().map(verdict).collect::<PyResult<_>>()?,
+            reason,
+            validate_only: dry_run,
+            ..Default::default()
+        };
+        let client = self.client(py)?;
+        Ok(Call::new(async move { client.repair_all(request).await.map(Answer::Repair) }))
+    }
+
+    /// Waits for the end of a repair. The answer is `None` once the limit has passed.
+    fn wait_for_repair(&self, py: Python<'_>, repair: &Repair, limit: Option<f64>) -> PyResult<Call> {
+        let limit = limit.map(|limit| duration("timeout", limit)).transpose()?.unwrap_or(Duration::MAX);
+        let ends = repair::ends(self.client(py)?, repair.pages.clone());
+        Ok(Call::new(async move {
+            match tokio::time::timeout(limit, ends).await {
+                Ok(ends) => ends.map(Answer::Repaired),
+                Err(_elapsed) => Ok(Answer::Nothing),
+            }
+        }))
     }
 
     /// Waits for the end of a run.
@@ -235,6 +278,29 @@ impl Client {
         let (client, parent, states) = (self.client(py)?, self.schedule_name(schedule), states_of(&states)?);
         let request = pb::WatchRunsRequest { parent, states, ..Default::default() };
         Ok(Pages::new(Source::Runs(client.watch_runs(request))))
+    }
+}
+
+fn resolution(key: &str, word: &str) -> PyResult<Resolution> {
+    match word {
+        "did-run" => Ok(Resolution::Succeeded),
+        "failed" => Ok(Resolution::Failed),
+        "did-not-run" => Ok(Resolution::DidNotRun),
+        other => {
+            let why = format!("{key}: unknown value {other:?}: write did-run, failed or did-not-run");
+            Err(PyValueError::new_err(why))
+        }
+    }
+}
+
+fn repair_mode(word: &str) -> PyResult<Mode> {
+    match word {
+        "run" => Ok(Mode::Run),
+        "done" => Ok(Mode::Done),
+        "stale" => Ok(Mode::Stale),
+        other => {
+            Err(PyValueError::new_err(format!("mode: unknown value {other:?}: write run, done or stale")))
+        }
     }
 }
 

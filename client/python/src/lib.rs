@@ -26,6 +26,7 @@ mod memory;
 mod options;
 mod pool;
 mod process;
+mod repair;
 mod schedule;
 
 /// The module `belfry._belfry`. Forks and interrupts rely on the interpreter lock.
@@ -45,4 +46,6 @@ mod _belfry {
     use crate::pool::Seat;
     #[pymodule_export]
     use crate::process::forked;
+    #[pymodule_export]
+    use crate::repair::Repair;
 }

@@ -1,4 +1,4 @@
-"""Settling, repeating and dismissing, judged by the calls of the handler."""
+"""Settling, repeating, repairing and dismissing, judged by the calls of the handler."""
 
 from __future__ import annotations
 
@@ -113,6 +113,55 @@ def test_coroutines_settle_repeat_and_dismiss(client: belfry.Client, node: Node,
     assert client.dismiss("owing", "too late", start=at + moment) == 0
     assert client.dismiss("owing", "paid in cash", start=at, end=at + moment) == 1
     assert (client.dismiss("owing", "paid in cash"), bank.calls) == (0, 2)
+
+
+def test_a_repair_runs_unknown_work_once_and_only_with_a_verdict(client: belfry.Client, bank: Bank) -> None:
+    bank.errors = [belfry.ResultUnknown("the line broke")]
+    run = first_run(client, "repaired")
+    unsure = client.repair("repaired", reason="the line is back")
+    assert (unsure.has_work, unsure.unknown_runs) == (False, [run.name])
+    assert not client.wait_for_repair(unsure, 60).succeeded
+
+    verdicts: dict[str, belfry.Resolution] = {run.name: "did-not-run"}
+    plan = client.repair("repaired", verdicts=verdicts, dry_run=True)
+    assert ([entry.run_count for entry in plan.entries], bank.calls) == ([1], 1)
+    with pytest.raises(ValueError, match="dry run"):
+        client.wait_for_repair(plan)
+    with pytest.raises(ValueError, match="schedules is empty"):
+        client.repair([], reason="a search found nothing")
+
+    repair = client.repair([plan.entries[0].schedule], verdicts=verdicts, reason="the bank has no booking")
+    assert repair.entries == plan.entries
+    assert client.wait_for_repair(repair, 60).succeeded
+    assert (client.repair("repaired", reason="once more").has_work, bank.calls) == (False, 2)
+
+
+def test_coroutines_repair_and_record_work_done_by_hand(client: belfry.Client, node: Node, bank: Bank) -> None:
+    bank.errors = [ValueError("no funds"), ValueError("no funds")]
+    run = first_run(client, "cash")
+
+    async def main(client: belfry.AsyncClient) -> None:
+        assert not (await client.repair("cash", end=run.nominal_time, dry_run=True)).has_work
+        failed = await client.wait_for_repair(await client.repair("cash", reason="again"), 60)
+        assert (failed.succeeded, failed.unsuccessful_count, len(failed.steps)) == (False, 1, 1)
+        done = await client.repair("cash", mode="done", reason="paid in cash")
+        assert (await client.wait_for_repair(done, 60)).succeeded
+
+    asyncio.run(main(belfry.AsyncClient(node.endpoint)))
+    assert bank.calls == 2
+
+
+def test_a_wait_for_a_repair_ends_at_its_timeout(client: belfry.Client, node: Node) -> None:
+    executor, may_end = belfry.Executor(node.endpoint), threading.Event()
+    executor.handler("remedies")(lambda: 1 / 0)
+    executor.handler("lasting")(lambda: may_end.wait(60))
+    with serving(executor):
+        client.ensure("lasting", handler="remedies")
+        client.trigger("lasting").wait(60)
+        client.ensure("lasting", handler="lasting")
+        with pytest.raises(belfry.NotEnded):
+            client.wait_for_repair(client.repair("lasting", reason="it is fixed"), 0.05)
+        may_end.set()
 
 
 def test_a_running_run_has_its_progress(client: belfry.Client, node: Node) -> None:
