@@ -33,6 +33,21 @@ export interface WaitOptions {
  */
 export type Triggered = Promise<RunInfo> & { wait(options?: WaitOptions): Promise<RunInfo> };
 
+const REPAIR_FIELDS = ["schedules", "selector", "fromTime", "toTime", "mode", "reason", "actor"] as const;
+
+export interface RepairOptions extends Given<Pick<api.RepairRequest, (typeof REPAIR_FIELDS)[number]>> {
+  /** The outcomes of UNKNOWN runs, by their names. A run without one is left out. */
+  verdicts?: Record<string, Exclude<api.ResolveRunRequest_Outcome, "UNSPECIFIED">> | undefined;
+  /** Only returns the plan. */
+  dryRun?: boolean | undefined;
+}
+
+/** The plan of a repair. Unless it is a dry run, the cluster carries it out. */
+export interface Repair extends Pick<api.RepairResponse, "entries" | "unknownRuns" | "hasWork" | "summary"> {
+  /** Waits until nothing more can run without a person. The repair has succeeded if `leftCount` is 0. */
+  wait(options?: WaitOptions): Promise<api.RepairProgress>;
+}
+
 /** A wait reads its run often at first, and at last once a second. */
 const LOOK_FIRST_MS = 20;
 const LOOK_MAX_MS = 1000;
@@ -141,6 +156,38 @@ export class Client {
     return infoOf(await this.call("RepeatRun", { name: this.#run(run), reason, unlessServed: true, unlessUnknown: true }));
   }
 
+  /** Runs the owed work of some schedules or of the namespace once, in the order of their chains. */
+  async repair(options: RepairOptions): Promise<Repair> {
+    refuseUnknown(options, [...REPAIR_FIELDS, "verdicts", "dryRun"]);
+    const { schedules, verdicts = {}, dryRun = false, ...fields } = options;
+    if (schedules?.length === 0) throw invalid("schedules", "is empty: name one, or leave it out to repair the whole namespace");
+    const parent = `namespaces/${this.namespace}`;
+    const request = {
+      ...fields, parent, validateOnly: true,
+      schedules: schedules?.map((name) => this.#schedule(name).slice(`${parent}/schedules/`.length)),
+      verdicts: Object.entries(verdicts).map(([run, outcome]) => ({ run: this.#run(run), outcome })),
+    };
+    const pages: api.RepairResponse[] = [];
+    do {
+      pages.push(await this.call("Repair", { ...request, pageToken: pages.at(-1)?.nextPageToken }));
+    } while (pages.at(-1)?.nextPageToken);
+    const begun: api.RepairResponse[] = [];
+    if (!dryRun) {
+      const { reason, actor } = fields;
+      for (const { plan } of pages) begun.push(await this.call("Repair", { parent, plan, reason, actor }));
+    }
+    return {
+      entries: pages.flatMap((page) => page.entries),
+      unknownRuns: pages.flatMap((page) => page.unknownRuns),
+      hasWork: pages.some((page) => page.hasWork),
+      summary: pages.map((page) => page.summary).join("\n"),
+      wait: async (limits = {}) => {
+        if (dryRun) throw invalid("dryRun", "starts nothing to wait for");
+        return this.#repaired(begun, deadlineOf(limits), limits.signal);
+      },
+    };
+  }
+
   /** Makes any call of the API that has one answer. Its names are resource names, of any namespace. */
   call<Name extends keyof api.Calls>(method: Name, request: Given<api.Calls[Name][0]>): Promise<api.Calls[Name][1]> {
     return this.#caller.call(method, request as object) as Promise<api.Calls[Name][1]>;
@@ -152,15 +199,29 @@ export class Client {
   }
 
   async #ended(run: string, deadline: number, signal?: AbortSignal): Promise<RunInfo> {
-    for (let pause = LOOK_FIRST_MS; ; pause = Math.min(pause * 1.5, LOOK_MAX_MS)) {
-      const found = await this.call("GetRun", { name: this.#run(run) }).catch((error: unknown) => {
-        if (!(error instanceof Unreachable || error instanceof NoLeader)) throw error;
-      });
-      if (found && !["DUE", "RUNNING", "UNSPECIFIED"].includes(found.state)) return infoOf(found);
-      const left = deadline - performance.now();
-      if (left <= 0) throw new NotEnded(`${run} has not ended in time: it is ${found?.state ?? "out of reach"}`);
-      await sleep(Math.min(pause, left), undefined, { signal });
+    const hasEnded = ({ state }: api.Run) => !["DUE", "RUNNING", "UNSPECIFIED"].includes(state);
+    const found = await poll(() => this.call("GetRun", { name: this.#run(run) }), hasEnded, deadline, signal);
+    if (!found || !hasEnded(found)) throw new NotEnded(`${run} has not ended in time: it is ${found?.state ?? "out of reach"}`);
+    return infoOf(found);
+  }
+
+  async #repaired(pages: api.RepairResponse[], deadline: number, signal?: AbortSignal): Promise<api.RepairProgress> {
+    const ends: api.RepairProgress[] = [];
+    for (const { plan, startTime } of pages) {
+      const check = () => this.call("CheckRepair", { parent: `namespaces/${this.namespace}`, plan, startTime });
+      const found = await poll(check, ({ isOver }) => isOver, deadline, signal);
+      if (!found?.isOver) throw new NotEnded(`the repair has not ended in time: ${found?.summary ?? "it is out of reach"}`);
+      ends.push(found);
     }
+    return ends.reduce((sum, end) => ({
+      isOver: true,
+      succeededCount: sum.succeededCount + end.succeededCount,
+      unsuccessfulCount: sum.unsuccessfulCount + end.unsuccessfulCount,
+      openCount: sum.openCount + end.openCount,
+      leftCount: sum.leftCount + end.leftCount,
+      steps: [...sum.steps, ...end.steps],
+      summary: `${sum.summary}\n${end.summary}`,
+    }));
   }
 
   /** The names of the runs of all items that a trigger has made. */
@@ -188,6 +249,20 @@ export class Client {
     const short = text.startsWith(prefix) ? text.slice(prefix.length) : text;
     if (!form.test(short)) throw invalid("name", `"${text}" is not a name in the namespace ${this.namespace}: write ${words}`);
     return prefix + short.replace(form, resource);
+  }
+}
+
+/** Reads until an answer is final or the deadline has passed. Gives the last answer, or nothing during an outage. */
+async function poll<T>(
+  read: () => Promise<T>, isFinal: (answer: T) => boolean, deadline: number, signal?: AbortSignal,
+): Promise<T | undefined> {
+  for (let pause = LOOK_FIRST_MS; ; pause = Math.min(pause * 1.5, LOOK_MAX_MS)) {
+    const found = await read().catch((error: unknown): undefined => {
+      if (!(error instanceof Unreachable || error instanceof NoLeader)) throw error;
+    });
+    const left = deadline - performance.now();
+    if ((found !== undefined && isFinal(found)) || left <= 0) return found;
+    await sleep(Math.min(pause, left), undefined, { signal });
   }
 }
 

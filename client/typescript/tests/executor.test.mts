@@ -286,3 +286,27 @@ test("a handler or an option that cannot work is refused", async () => {
     await assert.rejects(refused.run(), InvalidArgument);
   }
 });
+
+test("a repair runs unknown work once, and only with a verdict", async (t) => {
+  const executor = executorWith();
+  let calls = 0;
+  executor.handler("repaired", () => {
+    if (++calls === 1) throw new ResultUnknown("the line broke");
+  });
+  serve(t, executor);
+  await client.ensure("repaired", { handler: "repaired", at: new Date(Date.now() - 1000), allowPast: true });
+  const schedules = ["repaired"];
+  const run = await until("a verdict is needed", async () => (await client.repair({ schedules, dryRun: true })).unknownRuns[0]);
+  const unsure = await client.repair({ schedules, reason: "the line is back" });
+  assert.deepEqual([unsure.hasWork, (await unsure.wait()).leftCount], [false, 1]);
+
+  const verdicts = { [run]: "DID_NOT_RUN" } as const;
+  const plan = await client.repair({ schedules, verdicts, dryRun: true });
+  assert.deepEqual([plan.entries.map((entry) => entry.runCount), calls], [[1], 1]);
+  await assert.rejects(plan.wait(), InvalidArgument);
+  await assert.rejects(client.repair({ schedules: [], reason: "a search found nothing" }), InvalidArgument);
+
+  const end = await (await client.repair({ schedules, verdicts, reason: "the bank has no booking" })).wait();
+  assert.deepEqual([end.succeededCount, end.leftCount], [1, 0]);
+  assert.deepEqual([(await client.repair({ schedules, reason: "once more" })).hasWork, calls], [false, 2]);
+});
