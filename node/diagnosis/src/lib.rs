@@ -14,6 +14,7 @@ mod account;
 mod causes;
 pub mod consequences;
 pub mod dropped;
+pub mod edits;
 pub mod fit;
 pub mod items;
 pub mod names;

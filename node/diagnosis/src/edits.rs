@@ -1,0 +1,318 @@
+//! The periods that an edit drops or doubles, and links that can never all hold.
+//!
+//! Windows have no gaps and no overlaps, whatever is edited. But a payment is made once per run, whatever its window is. So
+//! this compares the instants before and after an edit as a person would: by nearness, and by day, week, month or year.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use belfry_core::chain::When;
+use belfry_core::definition::{Owes, WindowPolicy};
+use belfry_core::{Definition, Schedule, ScheduleKey, State, UnixMillis};
+use belfry_timing::{Budget, TimeZone, Timing, format_clock, format_local};
+use jiff::civil::Date;
+
+use crate::items::listed;
+
+const HOUR_MS: i64 = 3_600_000;
+const DAY_MS: i64 = 24 * HOUR_MS;
+
+/// Number of gaps that tell the pace of a timing. One of them lies beside no weekend or holiday.
+const GAPS: usize = 4;
+
+/// Number of upstream schedules that one check of links visits. Lists ask for each schedule, under the lock.
+const UPSTREAM_MAX: usize = 64;
+
+/// The facts about a name before an edit of its timing or calendars, or before it is created again.
+#[derive(Clone, Debug)]
+pub struct Before {
+    key: ScheduleKey,
+    /// The definition of the schedule, or of its deleted namesake.
+    pub definition: Arc<Definition>,
+    is_deleted: bool,
+    /// The newest instant that has had a row.
+    last: Option<UnixMillis>,
+    /// The end of the last window.
+    handed_until: UnixMillis,
+    next: Option<UnixMillis>,
+}
+
+/// A schedule after an edit.
+#[derive(Clone, Copy, Debug)]
+pub struct After<'a> {
+    /// Its definition.
+    pub definition: &'a Definition,
+    /// Its timing, with the calendars after the edit.
+    pub timing: &'a Timing,
+    /// The instant that fires next.
+    pub next: UnixMillis,
+}
+
+impl Before {
+    /// Reads the schedule of a name, or else its newest deleted namesake.
+    pub fn of(state: &State, key: &ScheduleKey) -> Option<Self> {
+        let namesakes = || state.schedule_named(key).into_iter().chain(state.deleted_named(key).next());
+        let schedule = namesakes().next()?;
+        Some(Self {
+            key: key.clone(),
+            definition: state.timed_by(schedule).definition.clone(),
+            is_deleted: schedule.is_deleted(),
+            last: namesakes().find(|it| it.handed_until > it.created_at).map(|it| it.handed_until),
+            handed_until: schedule.handed_until,
+            next: state.next_instant(schedule),
+        })
+    }
+
+    /// Names the periods that an edit at `now` drops or doubles. `former` is the timing before it, if that is still known.
+    ///
+    /// A closing runs at 18:00 on the last day. At noon on 31 May, a move to 09:00 leaves May without a run. At 18:30, a
+    /// move to 20:00 closes May twice. An edit to another pace, such as from daily to hourly, has no periods to compare.
+    pub fn notes(
+        &self,
+        former: Option<&Timing>,
+        after: After<'_>,
+        now: UnixMillis,
+        budget: &mut Budget,
+    ) -> Vec<String> {
+        if self.next == Some(after.next) {
+            return Vec::new();
+        }
+        let Some(gap_ms) = shortest_gap(after.timing, now, budget) else { return Vec::new() };
+        let pace = Pace {
+            gap_ms,
+            zone: after.timing.time_zone().cloned().unwrap_or_else(TimeZone::utc),
+            has_new_rules: self.definition.timing != after.definition.timing,
+        };
+        let mut notes = Vec::from_iter(self.uncovered(after.definition, &pace));
+        let former_gap_ms = former.and_then(|former| shortest_gap(former, now, budget)).unwrap_or(gap_ms);
+        let keeps_pace = 2 * gap_ms.max(former_gap_ms) < 3 * gap_ms.min(former_gap_ms);
+        let counts_runs = gap_ms >= HOUR_MS || after.definition.liveness.owes == Owes::Each;
+        if keeps_pace && counts_runs {
+            let passed = budget.previous(after.timing, now.next().0).ok().flatten().map(UnixMillis);
+            let expected = match former {
+                Some(former) if self.is_deleted => budget.next(former, now.0).ok().flatten().map(UnixMillis),
+                // An instant that is due gets its row before the edit.
+                Some(_) | None => self.next.filter(|next| *next > now),
+            };
+            notes.extend(
+                self.doubled(after.next, &pace).or_else(|| self.dropped(expected?, after, passed, &pace)),
+            );
+        }
+        notes
+    }
+
+    fn doubled(&self, next: UnixMillis, pace: &Pace) -> Option<String> {
+        let last = self.last?;
+        let was_expected = self.next.is_some_and(|former| pace.is_one_period(last, former));
+        if was_expected || !pace.is_one_period(last, next) {
+            return None;
+        }
+        Some(format!(
+            "{} fired at {} and fires again at {}, so that period may be worked twice. A pause over that time leaves it out.",
+            self.key,
+            pace.show(last),
+            pace.show(next)
+        ))
+    }
+
+    /// `lost` was to fire next. `passed` is the last instant of the new timing that does not lie ahead.
+    fn dropped(
+        &self,
+        lost: UnixMillis,
+        after: After<'_>,
+        passed: Option<UnixMillis>,
+        pace: &Pace,
+    ) -> Option<String> {
+        // An occurrence that a holiday moves is never lost (ONCE-2).
+        if after.next <= lost || (after.definition.timing.moves && !pace.has_new_rules) {
+            return None;
+        }
+        let why = match passed.filter(|passed| pace.is_one_period(*passed, lost)) {
+            Some(passed) if passed > self.handed_until => {
+                format!("it moves to {}, which has passed", pace.show(passed))
+            }
+            None if !pace.is_one_period(lost, after.next) => "the change leaves it out".to_owned(),
+            Some(_) | None => return None,
+        };
+        Some(format!(
+            "{key} gets no run for {}: {why}. The next run, at {}, covers that time. For a run of its own, use `belfry schedule trigger {key}`.",
+            pace.show(lost),
+            pace.show(after.next),
+            key = self.key
+        ))
+    }
+
+    /// Names the time between a deleted schedule and the new one of its name, if its windows matter.
+    fn uncovered(&self, new: &Definition, pace: &Pace) -> Option<String> {
+        let needs_all_time = new.each.is_some()
+            || new.liveness.owes == Owes::Each
+            || new.policies.window == WindowPolicy::SinceSuccess;
+        (self.is_deleted && needs_all_time).then(|| {
+            format!(
+                "No run of {} covers the time from {} until now: the deleted schedule of this name ended there, and the first window of the new one starts now.",
+                self.key,
+                pace.show(self.handed_until)
+            )
+        })
+    }
+}
+
+/// The length of the periods of a timing.
+struct Pace {
+    gap_ms: i64,
+    zone: TimeZone,
+    /// The timing itself was edited. A holiday alone may move the run of 1 February into January, and that is no second run.
+    has_new_rules: bool,
+}
+
+impl Pace {
+    /// Reports whether a person would take two instants for the same period.
+    fn is_one_period(&self, one: UnixMillis, other: UnixMillis) -> bool {
+        let is_near = 2 * (one.0 - other.0).abs() < self.gap_ms;
+        is_near || (self.has_new_rules && self.unit(one).is_some_and(|unit| self.unit(other) == Some(unit)))
+    }
+
+    /// The year of an instant, and its day, week or month, if the timing fires about once in each.
+    fn unit(&self, at: UnixMillis) -> Option<(i16, i16)> {
+        let date: Date = format_local(at.0, &self.zone).get(..10)?.parse().ok()?;
+        // A change of the clocks takes an hour from a day.
+        match (self.gap_ms + HOUR_MS) / DAY_MS {
+            1 => Some((date.year(), date.day_of_year())),
+            5..=7 => Some((date.iso_week_date().year(), date.iso_week_date().week().into())),
+            24..=31 => Some((date.year(), date.month().into())),
+            358..=366 => Some((date.year(), 0)),
+            _other => None,
+        }
+    }
+
+    fn show(&self, at: UnixMillis) -> String {
+        format_clock(at.0, &self.zone)
+    }
+}
+
+/// The shortest time between the next instants, in milliseconds. `None` unless two are left.
+fn shortest_gap(timing: &Timing, now: UnixMillis, budget: &mut Budget) -> Option<i64> {
+    let instants = std::iter::successors(Some(now.0), |at| budget.next(timing, *at).ok().flatten());
+    let instants: Vec<_> = instants.skip(1).take(GAPS + 1).collect();
+    instants.array_windows().map(|[one, next]| next - one).min()
+}
+
+/// Names the items that a new definition removes although they have unfinished periods (EACH-7).
+pub fn kept_items(state: &State, key: &ScheduleKey, definition: &Definition) -> Option<String> {
+    definition.each.as_ref()?;
+    let removed = state.item_changes(key, definition).removed;
+    let kept =
+        removed.iter().filter_map(|id| state.schedule(*id)).filter(|item| state.outlasts_removal(item));
+    let names = listed(kept.filter_map(Schedule::item));
+    let until = match definition.liveness.owes {
+        Owes::Each => "until you repair or dismiss them",
+        Owes::Latest => "until the next instant, which dismisses them",
+    };
+    (!names.is_empty())
+        .then(|| format!("Removed items of {key} have unfinished periods: {names}. Those stay owed {until}."))
+}
+
+/// A warning about links that can never all hold.
+///
+/// `alert --after a:failed --after b:failed` never runs if `b` runs after `a`. When `a` fails at 02:00, `b` waits. When a
+/// repair lets `b` begin at 08:00, `a` has no failure left. With another timing in between, the links may mean other instants.
+pub fn contradiction(state: &State, key: &ScheduleKey, definition: &Definition) -> Option<String> {
+    let links = definition.links();
+    if links.len() < 2 || definition.leader().is_none() || links.iter().all(|link| link.when != When::Failed)
+    {
+        return None;
+    }
+    let named = |name: &str| state.schedule_named(&ScheduleKey::new(key.namespace.clone(), name));
+    let must_fail =
+        |it: &Schedule| links.iter().any(|link| link.when == When::Failed && *link.schedule == *it.key.name);
+    let head = state.timed_by(named(&links[0].schedule)?).id;
+    let mut seen = BTreeSet::new();
+    for link in links {
+        let mut next = vec![(named(&link.schedule)?, link.when)];
+        while let Some((upstream, when)) = next.pop() {
+            // A run that expires has ended without its own upstream runs.
+            let may_expire = when == When::Ended && upstream.definition.policies.start_deadline.is_some();
+            if may_expire || state.timed_by(upstream).id != head {
+                continue;
+            }
+            if when == When::Succeeded && must_fail(upstream) {
+                return Some(format!(
+                    "{key} never runs: all of its links must hold, but it needs {failed} to fail, and {} runs only after {failed} has succeeded. Use one schedule for each failure.",
+                    link.schedule,
+                    failed = upstream.key.name
+                ));
+            }
+            if seen.len() < UPSTREAM_MAX && seen.insert(upstream.id) {
+                next.extend(state.named_by(upstream));
+            }
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use belfry_core::definition::{self, Declaration, Target};
+    use belfry_timing::{NeverFiring, parse_time};
+
+    use super::*;
+
+    /// The notes on an edit between two Quartz expressions, without their seconds.
+    fn notes(former: &str, new: &str, now: &str) -> String {
+        let zone = TimeZone::utc();
+        let now = parse_time(&format!("2027-{now}"), &zone).unwrap();
+        let read = |text: &str| {
+            let target = Target { handler: "close".into(), payload: Default::default() };
+            let declaration = Declaration { bytes: Default::default(), former: None };
+            let definition = Definition::new(declaration, definition::Timing::of(text.to_owned()), target);
+            (
+                Arc::new(definition),
+                Timing::parse_quartz(&format!("0 {text}"), &zone, NeverFiring::Refuse).unwrap(),
+            )
+        };
+        let (definition, former) = read(former);
+        let last = UnixMillis(former.previous(now).unwrap());
+        let before = Before {
+            key: ScheduleKey::new("fin", "close"),
+            definition,
+            is_deleted: false,
+            last: Some(last),
+            handed_until: last,
+            next: former.next(now).map(UnixMillis),
+        };
+        let (definition, timing) = read(new);
+        let after =
+            After { definition: &definition, timing: &timing, next: UnixMillis(timing.next(now).unwrap()) };
+        before.notes(Some(&former), after, UnixMillis(now), &mut Budget::new(u32::MAX)).concat()
+    }
+
+    #[test]
+    fn an_edit_names_the_period_that_it_drops_or_doubles() {
+        for (former, new, now, said) in [
+            ("0 18 L * ?", "0 9 L * ?", "05-31T12:00", "which has passed"),
+            ("0 9 28 * ?", "0 9 1 * ?", "05-10T12:00", "which has passed"),
+            ("0 9 ? * MON-FRI", "0 9 ? * TUE-FRI", "05-30T12:00", "leaves it out"),
+            ("0 18 L * ?", "0 20 L * ?", "05-31T18:30", "worked twice"),
+            ("0 9 1 * ?", "0 9 28 * ?", "05-10T12:00", "worked twice"),
+            ("0 9 ? * MON", "0 9 ? * FRI", "06-01T12:00", "worked twice"),
+            ("0 1 * * ?", "0 23 * * ?", "06-01T12:00", "worked twice"),
+        ] {
+            let notes = notes(former, new, now);
+            assert!(notes.contains(said), "{former} to {new}: {notes}");
+        }
+    }
+
+    #[test]
+    fn an_edit_that_keeps_each_period_or_changes_the_pace_has_no_note() {
+        for (former, new, now) in [
+            ("0 18 L * ?", "0 9 L * ?", "05-20T12:00"),
+            ("0 18 L * ?", "0 20 L * ?", "05-31T12:00"),
+            ("0 18 L * ?", "0 20 L * ?", "05-31T21:00"),
+            ("0 18 L * ?", "0 9 L * ?", "05-31T19:00"),
+            ("0 9 * * ?", "0 * * * ?", "05-31T12:30"),
+            ("0/5 * * * ?", "2/5 * * * ?", "05-31T12:01"),
+        ] {
+            assert_eq!(notes(former, new, now), "", "{former} to {new} at {now}");
+        }
+    }
+}
