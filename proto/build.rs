@@ -27,6 +27,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".belfry.v1.ScheduleStatus.consequences")
         .boxed(".belfry.v1.Run.consequences")
         .boxed(".belfry.v1.DismissDebtResponse.consequences")
+        .boxed(".belfry.v1.Calendar.consequences")
         .boxed(".belfry.v1.Backfill.consequences")
         .boxed(".belfry.v1.BatchSchedulesResponse.Result.consequences")
         .build_transport(false) // see `connect!` in src/lib.rs

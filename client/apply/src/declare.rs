@@ -182,7 +182,8 @@ async fn declare(
                 Some(_) | None => String::new(),
             };
             let calendar = Some(pb::Calendar { etag, ..calendar });
-            let request = pb::PutCalendarRequest { calendar, request_id, validate_only };
+            let explain = !matches!(mode, Mode::Write);
+            let request = pb::PutCalendarRequest { calendar, request_id, validate_only, explain };
             client.put_calendar(request).await.map(Document::Calendar)
         }
         Document::Channel(channel) => {

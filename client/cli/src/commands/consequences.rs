@@ -123,6 +123,12 @@ impl Answer for pb::Run {
     }
 }
 
+impl Answer for pb::Calendar {
+    fn take_consequences(&mut self) -> Option<pb::Consequences> {
+        Some(*self.consequences.take()?)
+    }
+}
+
 impl Answer for pb::Backfill {
     fn take_consequences(&mut self) -> Option<pb::Consequences> {
         Some(*self.consequences.take()?)

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use belfry_core::account::Right;
-use belfry_core::command::RequestKey;
+use belfry_core::command::{RequestKey, Retime};
 use belfry_core::definition::{Definition, Timing};
 use belfry_core::object::ObjectName;
 use belfry_core::schedule::Pause;
@@ -90,7 +90,25 @@ impl Api {
         request: pb::CreateScheduleRequest,
     ) -> Result<pb::Schedule, ApiError> {
         let creation = self.read_creation(caller, request);
-        self.make_or_repeat(creation, NEXT_TIMES).await
+        let notes = creation.as_ref().map_or_else(|_| Vec::new(), |creation| self.creation_notes(creation));
+        let mut made = self.make_or_repeat(creation, NEXT_TIMES).await?;
+        let warnings = &mut made.status.get_or_insert_default().warnings;
+        warnings.retain(|warning| !notes.contains(warning));
+        warnings.extend(notes);
+        Ok(made)
+    }
+
+    /// The notes on a new schedule. Only one with links or with a deleted namesake can have any.
+    pub(super) fn creation_notes(&self, creation: &Creation) -> Vec<String> {
+        let Creation { key, definition, assumed, past, .. } = creation;
+        let has_namesake = self.0.replica.read(|state| state.deleted_named(key).next().is_some());
+        if (has_namesake || definition.chain.is_some())
+            && !matches!(past, Past::MissedAfter(_))
+            && let Ok((now, next, _)) = self.first_of(creation)
+        {
+            return self.edit_notes(key, definition, Retime::From(next), assumed, now);
+        }
+        Vec::new()
     }
 
     /// Creates the schedule, or returns the refusal.

@@ -40,6 +40,8 @@ pub(super) struct ScheduleView {
     /// The states of the newest runs, as [`recent`] gives them.
     pub(super) recent: String,
     pub(super) dropped: Option<Box<Dropped>>,
+    /// The warning about links that can never all hold.
+    pub(super) contradiction: Option<String>,
 }
 
 impl ScheduleView {
@@ -68,6 +70,7 @@ impl ScheduleView {
         let mut view = Self {
             by_hand: state.runs_by_hand(&schedule),
             dropped: Dropped::of(state, &schedule).map(Box::new),
+            contradiction: belfry_diagnosis::edits::contradiction(state, &schedule.key, &schedule.definition),
             schedule,
             timing,
             due,
@@ -213,6 +216,7 @@ pub(super) fn schedule(view: &ScheduleView, now: UnixMillis, next_times: usize) 
     status.warnings.extend(target.into_iter().flat_map(belfry_schedule::plain_secrets));
     status.warnings.extend(target.and_then(no_job));
     status.warnings.extend(view.dropped.iter().filter(|it| it.is_recent(now)).map(|it| it.warning()));
+    status.warnings.extend(view.contradiction.clone());
     // SENDER-2.
     let has_newer =
         belfry_schedule::level::newest("Schedule", &schedule.definition.declaration.bytes).is_some();
@@ -273,6 +277,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         items,
         recent,
         dropped: _,
+        contradiction: _,
     } = view;
     let (compiled, mut budget) = (timing.compile(), Budget::new(freeze::QUESTIONS_MAX));
     let counters = &schedule.counters;

@@ -26,6 +26,7 @@ mod delegate;
 mod deletions;
 mod downstream;
 mod edge;
+mod edit_notes;
 mod encode;
 mod executors;
 mod explain;

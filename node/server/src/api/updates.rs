@@ -14,6 +14,7 @@ use belfry_schedule::{CRON_JOB, Mask, Violations};
 use super::batch::Single;
 use super::consequences::with_consequences;
 use super::creation::{Creation, Past, only_too_late, read_assumed_schedules};
+use super::edit_notes::with_notes;
 use super::encode::{self, NEXT_TIMES, ScheduleView};
 use super::older_clients::Sender;
 use super::propose::{ANY_ETAG, Patience, check_revision, is_not_caught_up, request_key, revision};
@@ -120,6 +121,9 @@ impl Single for Update {
         if retime != Retime::Keep && is_due {
             return None;
         }
+        if self.explain && !api.edit_notes(&self.key, &definition, retime, &self.assumed, now).is_empty() {
+            return None;
+        }
         let action = self.action(&current, definition, retime, calendars);
         if self.explain && !api.0.replica.read(|state| state.meets_no_work(&action)) {
             return None;
@@ -209,11 +213,13 @@ impl Api {
             Err(ApiError::Rejected(Rejection::ScheduleNotFound { .. }))
                 if *allow_missing && etag.is_none() =>
             {
-                return match Box::pin(self.make(self.creation(update)?, *next_times)).await {
+                let creation = self.creation(update)?;
+                let notes = if update.explain { self.creation_notes(&creation) } else { Vec::new() };
+                return match Box::pin(self.make(creation, *next_times)).await {
                     Err(ApiError::Rejected(fired @ Rejection::AlreadyFired { .. })) => {
                         self.had_it(update, fired)
                     }
-                    made => made,
+                    made => Ok(with_notes(made?, update.explain.then(Box::default), notes)),
                 };
             }
             Err(error) if !validate_only => {
@@ -232,7 +238,9 @@ impl Api {
         let (retime, calendars) = self.retimed(update, &current.schedule, &definition, now)?;
         let action = update.action(&current.schedule, definition.clone(), retime, calendars);
         let mut consequences = None;
+        let mut notes = Vec::new();
         if update.explain {
+            notes = self.edit_notes(key, &definition, retime, assumed, now);
             consequences = self.explain_edit(now, request.as_ref(), &action, |excerpt| excerpt).await;
         }
         if *validate_only {
@@ -249,13 +257,13 @@ impl Api {
             let changed =
                 |state: &belfry_core::State| ScheduleView::assuming(state, &self.0.timings, changed, assumed);
             let changed = encode::schedule(&self.0.replica.read(changed), now, NEXT_TIMES);
-            return Ok(with_consequences(warned(changed, &dropped, now), consequences));
+            return Ok(with_notes(warned(changed, &dropped, now), consequences, notes));
         }
         if let Retime::From(next) = retime {
             self.fire_unreadable(permit, &current.schedule, next, now).await?;
         }
         let outcome = self.propose(&self.dropping(permit, &dropped), now, request.clone(), action).await?;
-        Ok(with_consequences(warned(self.encode_outcome(outcome, *next_times)?, &dropped, now), consequences))
+        Ok(with_notes(warned(self.encode_outcome(outcome, *next_times)?, &dropped, now), consequences, notes))
     }
 
     /// Answers a repeated declaration of a one-off that has run and is deleted: it is done, and that is no error.

@@ -7,7 +7,7 @@ use prost::Message as _;
 use crate::commands::consequences::Answer as _;
 use crate::commands::schedule::deletion::Order;
 
-/// Checks the documents that change a stored schedule. The write itself reports those that are refused.
+/// Checks the documents that change a calendar or a schedule, or create one. The write itself reports those that are refused.
 pub(super) async fn of_edits(
     client: &Client,
     documents: &[Document],
@@ -18,12 +18,17 @@ pub(super) async fn of_edits(
     {
         let stored = client.batch_get_schedules(declared.iter().map(|it| it.name.clone()).collect()).await?;
         for (declared, stored) in declared.into_iter().zip(stored) {
-            if stored.is_ok_and(|stored| !differences(declared, &stored).is_empty()) {
+            if stored.ok().is_none_or(|stored| !differences(declared, &stored).is_empty()) {
                 checks.push(update(declared.clone(), &mode));
             }
         }
     }
     let mut all = Vec::new();
+    for document in documents.iter().filter(|document| matches!(document, Document::Calendar(_))) {
+        if let Ok((_, Document::Calendar(mut checked))) = belfry_apply::made(client, document, &mode).await {
+            all.extend(checked.take_consequences());
+        }
+    }
     for checks in in_calls(checks, pb::UpdateScheduleRequest::encoded_len) {
         let checked = client.batch_update_schedules(checks).await?;
         all.extend(checked.into_iter().filter_map(|checked| checked.ok()?.take_consequences()));

@@ -378,6 +378,9 @@ async fn made(
 }
 
 fn say_consequences(after: &Document) {
+    if let Document::Calendar(calendar) = after {
+        say(calendar.consequences.as_deref());
+    }
     say(after.schedule().and_then(|schedule| schedule.status.as_ref()?.consequences.as_deref()));
 }
 

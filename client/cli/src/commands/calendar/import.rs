@@ -9,6 +9,7 @@ use jiff::civil::{Date, date};
 
 use super::ics::{self, Event};
 use crate::commands::Context;
+use crate::commands::consequences::YesArgs;
 use crate::commands::documents::ChangeArgs;
 use crate::exit::Failure;
 use crate::output::{Cell, Table, prose, warning};
@@ -41,6 +42,8 @@ pub(crate) struct ImportArgs {
     until: Option<Date>,
     #[command(flatten)]
     change: ChangeArgs,
+    #[command(flatten)]
+    yes: YesArgs,
 }
 
 pub(super) async fn run(context: &Context, args: &ImportArgs) -> Result<(), Failure> {
@@ -88,7 +91,7 @@ pub(super) async fn run(context: &Context, args: &ImportArgs) -> Result<(), Fail
         calendar.complete_until = until.to_string();
         Ok(())
     };
-    super::set::change(context, &args.name, &args.change, replace).await
+    super::set::change(context, &args.name, &args.change, args.yes, replace).await
 }
 
 impl ImportArgs {

@@ -8,6 +8,7 @@ use clap::Args;
 
 use super::show;
 use crate::commands::Context;
+use crate::commands::consequences::{Flags, YesArgs, said};
 use crate::commands::documents::{self, ChangeArgs};
 use crate::exit::Failure;
 
@@ -45,6 +46,8 @@ pub(crate) struct SetArgs {
     description: Option<String>,
     #[command(flatten)]
     change: ChangeArgs,
+    #[command(flatten)]
+    yes: YesArgs,
 }
 
 /// A period, or `none`.
@@ -134,7 +137,7 @@ pub(super) async fn run(context: &Context, args: &SetArgs) -> Result<(), Failure
             "nothing to change: give at least one flag, see `belfry calendar set --help`",
         ));
     }
-    change(context, &args.name, &args.change, |calendar| args.apply(calendar)).await
+    change(context, &args.name, &args.change, args.yes, |calendar| args.apply(calendar)).await
 }
 
 /// Changes a calendar or creates it, and shows it.
@@ -142,19 +145,30 @@ pub(super) async fn change(
     context: &Context,
     name: &str,
     change: &ChangeArgs,
+    yes: YesArgs,
     apply: impl Fn(&mut pb::Calendar) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let (name, client) = (context.calendar(name)?, context.client()?);
     let read = async || read(&client, &name).await;
-    let write = async |calendar: pb::Calendar| {
-        let calendar = pb::Calendar { etag: change.etag(&calendar.etag), ..calendar };
+    let put = async |calendar: &pb::Calendar, flags: Flags| {
+        let calendar = pb::Calendar { etag: change.etag(&calendar.etag), ..calendar.clone() };
         let request = pb::PutCalendarRequest {
             calendar: Some(calendar),
             request_id: change.request.id(),
-            validate_only: change.check.dry_run,
+            validate_only: flags.validate_only,
+            explain: flags.explain,
         };
         client.put_calendar(request).await
     };
+    let consent = yes.consent(change.check.dry_run);
+    let mut checked = Vec::new();
+    if consent.may_ask() {
+        let mut calendar = read().await?;
+        apply(&mut calendar)?;
+        checked.push(calendar);
+    }
+    let flags = consent.obtain(&checked, &put).await?;
+    let write = async |calendar: pb::Calendar| put(&calendar, flags).await.map(said);
     let calendar = documents::change(change, read, apply, write).await?;
     show(context, calendar, &TimeZone::utc())
 }

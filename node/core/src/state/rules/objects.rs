@@ -295,6 +295,11 @@ impl State {
 
     // ---- readers
 
+    /// The schedules and items whose own timing uses a calendar.
+    pub fn users_of_calendar(&self, key: &ScheduleKey) -> impl Iterator<Item = ScheduleId> {
+        self.calendar_users.get(key).into_iter().flatten().copied()
+    }
+
     /// Reports whether any schedule uses a calendar.
     pub fn uses_calendars(&self) -> bool {
         !self.calendar_users.is_empty()

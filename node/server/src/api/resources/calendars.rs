@@ -32,6 +32,7 @@ impl CalendarService for Api {
         let caller = Caller::of(&request);
         let mut request = request.into_inner();
         let mut found = Violations::default();
+        let explain = std::mem::take(&mut request.explain);
         let request_key = request_key(&mut request, &caller, &mut found);
         let validate_only = request.validate_only;
         let given = request.calendar.unwrap_or_default();
@@ -39,12 +40,20 @@ impl CalendarService for Api {
         let read = self.read_calendar("calendar", given, &mut found);
         let (declared, compiled) = found.or(read).map_err(ApiError::from)?;
         let permit = caller.may(Right::Edit, &declared.key.namespace).map_err(ApiError::from)?;
-        if compiled.is_some_and(|it| it.recurs()) || !declared.complete_until.is_empty() {
+        if compiled.as_ref().is_some_and(belfry_timing::Calendar::recurs)
+            || !declared.complete_until.is_empty()
+        {
             self.needs(Feature::RecurringCalendars, "a calendar that recurs or ends")?;
+        }
+        let mut consequences = None;
+        if explain && let Some(compiled) = compiled {
+            self.barrier(&permit, Freshness::Linearizable).await?;
+            let assumed = Assumed::from([(declared.key.clone(), Arc::new(compiled))]);
+            consequences = Some(Box::new(self.explain_calendar(&declared.key, &assumed).await));
         }
         let declared = Declared::Calendar(declared);
         let putting = Putting { permit, declared, expected, request: request_key, validate_only };
-        Ok(Response::new(encode(&self.put(putting).await?)?))
+        Ok(Response::new(pb::Calendar { consequences, ..encode(&self.put(putting).await?)? }))
     }
 
     async fn get_calendar(

@@ -57,13 +57,43 @@ impl Office {
         self.rest().await;
     }
 
-    async fn holidays(&self, days: &[&str]) {
+    /// Stores the holidays. Returns the notes on that change.
+    async fn holidays(&self, days: &[&str]) -> String {
         let days = days.iter().map(|day| format!("2027-{day}")).collect();
         let calendar =
             pb::Calendar { name: "namespaces/ops/calendars/holidays".into(), days, ..Default::default() };
-        let request = pb::PutCalendarRequest { calendar: Some(calendar), ..Default::default() };
-        CalendarServiceClient::new(self.0.channel.clone()).put_calendar(request).await.unwrap();
+        let request =
+            pb::PutCalendarRequest { calendar: Some(calendar), explain: true, ..Default::default() };
+        let stored = CalendarServiceClient::new(self.0.channel.clone()).put_calendar(request).await.unwrap();
         self.rest().await;
+        stored.into_inner().consequences.unwrap().notes.concat()
+    }
+
+    /// Checks a schedule and then stores it. Returns the notes, which both answers must have.
+    async fn notes(&self, schedule: pb::Schedule) -> String {
+        let mut all = Vec::new();
+        for validate_only in [true, false] {
+            let schedule = Some(schedule.clone());
+            let request = pb::UpdateScheduleRequest {
+                schedule,
+                allow_missing: true,
+                explain: true,
+                validate_only,
+                ..Default::default()
+            };
+            let answer = self.0.schedules().update_schedule(request).await.unwrap().into_inner();
+            let told = answer.status.unwrap().consequences.unwrap();
+            assert!(told.notes.is_empty() || told.needs_confirmation);
+            all.push(told.notes.concat());
+        }
+        self.rest().await;
+        assert_eq!(all[0], all[1]);
+        all.remove(0)
+    }
+
+    async fn delete(&self, id: &str) {
+        let request = pb::DeleteScheduleRequest { name: name(id), ..Default::default() };
+        self.0.schedules().delete_schedule(request).await.unwrap();
     }
 
     async fn put(&self, schedule: pb::Schedule) {
@@ -213,5 +243,81 @@ async fn a_payday_that_moves_past_the_end_is_named() {
     assert!(
         office.outlook("pay").await.starts_with("2027-01-22 gets no run: it moves to 2027-01-25T09:00:00Z")
     );
+    office.0.stop().await;
+}
+
+#[tokio::test]
+async fn a_payday_that_fires_again_is_named_by_the_edit_that_causes_it() {
+    for (recreates, is_calendar_first) in [(true, true), (true, false), (false, true), (false, false)] {
+        let office = Office::open(&["01-22"]).await;
+        office.put(payday()).await;
+        office.go_to("01-21T12:00").await;
+        let edit = async || {
+            if recreates {
+                office.delete("pay").await;
+                return office.notes(payday()).await;
+            }
+            office.notes(paying("workdays=-6 times=09:00", pb::OnHoliday::Unspecified)).await
+        };
+        let [first, second] = if is_calendar_first {
+            [office.holidays(&[]).await, edit().await]
+        } else {
+            [edit().await, office.holidays(&[]).await]
+        };
+        assert_eq!(first, "");
+        assert!(
+            second.contains("fires again at Fri 2027-01-22 09:00"),
+            "{recreates} {is_calendar_first}: {second}"
+        );
+        office.0.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn a_payday_that_an_edit_or_a_holiday_drops_is_named() {
+    let office = Office::open(&[]).await;
+    office.put(paying("days=22 times=18:00", pb::OnHoliday::Unspecified)).await;
+    office.go_to("01-22T12:00").await;
+    let notes = office.notes(paying("days=22 times=09:00", pb::OnHoliday::Unspecified)).await;
+    assert!(notes.starts_with("ops/pay gets no run for Fri 2027-01-22 18:00"), "{notes}");
+    let notes = office.holidays(&["02-22"]).await;
+    assert!(notes.starts_with("ops/pay gets no run for Mon 2027-02-22 09:00"), "{notes}");
+    office.0.stop().await;
+}
+
+#[tokio::test]
+async fn the_time_before_the_first_items_and_the_debt_of_a_removed_one_are_named() {
+    let with = |item: &str| {
+        let each = pb::Each { items: vec![item.to_owned()], ..Default::default() };
+        pb::Schedule { each: Some(Box::new(each)), ..payday() }
+    };
+    let office = Office::open(&[]).await;
+    office.put(payday()).await;
+    office.go_to("02-05T12:00").await;
+    office.delete("pay").await;
+    let notes = office.notes(with("lyon")).await;
+    assert!(notes.starts_with("No run of ops/pay covers the time from Fri 2027-01-22 09:00"), "{notes}");
+    office.go_to("02-22T12:00").await;
+    let notes = office.notes(with("lyons")).await;
+    assert!(notes.contains("unfinished periods: lyon."), "{notes}");
+    let office = Office(office.0.be_away_for(1).await);
+    let key = belfry_core::ScheduleKey::new("ops", "pay@lyon");
+    assert!(office.0.replica().read(|state| state.schedule_named(&key).unwrap().is_removed()));
+    office.0.stop().await;
+}
+
+#[tokio::test]
+async fn links_that_can_never_all_hold_get_a_warning() {
+    let alert = |links: [&str; 2]| {
+        let after = links.map(|link| belfry_schedule::after::parse(link).unwrap()).into();
+        pb::Schedule { name: name("alert"), after, ..follower() }
+    };
+    let office = Office::open(&[]).await;
+    office.put(payday()).await;
+    office.put(follower()).await;
+    assert_eq!(office.notes(alert(["pay", "book:failed"])).await, "");
+    let notes = office.notes(alert(["pay:failed", "book:failed"])).await;
+    assert!(notes.contains("book runs only after pay has succeeded"), "{notes}");
+    assert!(office.outlook("alert").await.ends_with(&notes));
     office.0.stop().await;
 }

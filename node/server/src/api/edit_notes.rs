@@ -1,0 +1,120 @@
+//! Reads and compiles the facts for [`belfry_diagnosis::edits`], and puts its sentences into answers.
+
+use std::collections::HashMap;
+
+use belfry_core::command::Retime;
+use belfry_core::{Definition, ScheduleKey, UnixMillis};
+use belfry_diagnosis::edits::{After, Before, contradiction, kept_items};
+use belfry_proto::v1 as pb;
+use belfry_timing::Budget;
+
+use super::consequences::{Told, with_consequences};
+use super::{Api, QUESTIONS_MAX};
+use crate::freeze;
+use crate::shares::pace;
+use crate::timings::{Assumed, CompiledTiming, occurrences};
+
+/// Number of schedules and items that the edit of a calendar looks at, and of different timings that it compiles.
+const USERS_MAX: usize = 50_000;
+const TIMINGS_MAX: usize = 1000;
+
+/// Number of sentences about one calendar: a screenful.
+const NOTES_MAX: usize = 20;
+
+impl Api {
+    /// The notes on a new definition of a name.
+    pub(super) fn edit_notes(
+        &self,
+        key: &ScheduleKey,
+        definition: &Definition,
+        retime: Retime,
+        assumed: &Assumed,
+        now: UnixMillis,
+    ) -> Vec<String> {
+        let mut notes = Vec::new();
+        let before = self.0.replica.read(|state| {
+            let stored = state.schedule_named(key).map(|schedule| &schedule.definition);
+            if stored.is_none_or(|stored| stored.chain != definition.chain) {
+                notes.extend(contradiction(state, key, definition));
+            }
+            notes.extend(kept_items(state, key, definition));
+            let keeps_timing = stored.is_some_and(|stored| stored.timing == definition.timing);
+            if keeps_timing { None } else { Before::of(state, key) }
+        });
+        if let Some(before) = before
+            && let Retime::From(Some(next)) = retime
+            && let Some(timing) = self.timing_assuming(key, definition, assumed)
+        {
+            let former = self.timing_assuming(key, &before.definition, &Assumed::new());
+            let after = After { definition, timing: &timing, next };
+            notes.extend(before.notes(former.as_ref(), after, now, &mut Budget::new(freeze::QUESTIONS_MAX)));
+        }
+        notes
+    }
+
+    /// The consequences of a new version of a calendar, which `assumed` has, for the next run of each of its schedules.
+    pub(super) async fn explain_calendar(&self, key: &ScheduleKey, assumed: &Assumed) -> pb::Consequences {
+        let users: Vec<_> =
+            self.0.replica.read(|state| state.users_of_calendar(key).take(USERS_MAX + 1).collect());
+        let now = self.0.clock.now();
+        let mut told = pb::Consequences { incomplete: users.len() > USERS_MAX, ..Default::default() };
+        let mut budget = Budget::new(QUESTIONS_MAX);
+        let mut compiled = HashMap::new();
+        for id in users {
+            pace::breathe().await;
+            if told.notes.len() >= NOTES_MAX || compiled.len() >= TIMINGS_MAX || budget.pay(1).is_err() {
+                told.incomplete = true;
+                break;
+            }
+            let read = self.0.replica.read(|state| {
+                // The group speaks for its items.
+                let schedule = state.schedule(id).filter(|it| it.item().is_none() && !it.is_exhausted())?;
+                let passed = occurrences(schedule, &schedule.definition.timing);
+                Some((Before::of(state, &schedule.key)?, passed, schedule.watermark))
+            });
+            let Some((before, passed, watermark)) = read else { continue };
+            let definition = &*before.definition;
+            let timing = compiled
+                .entry(definition.timing.declared.to_vec())
+                .or_insert_with(|| self.timing_assuming(key, definition, assumed));
+            if let Some(timing) = timing.as_ref()
+                && let Ok(Some(next)) = passed.next(timing, now.max(watermark).0, &mut budget)
+            {
+                let after = After { definition, timing, next: UnixMillis(next) };
+                told.notes.extend(before.notes(None, after, now, &mut budget));
+            }
+        }
+        if told.incomplete {
+            told.notes.push("More schedules use this calendar, and were not checked.".to_owned());
+        }
+        told.needs_confirmation = !told.notes.is_empty();
+        told
+    }
+
+    /// Compiles a timing in the namespace of a key. `None` if it has no instants of its own, or cannot be read.
+    fn timing_assuming(
+        &self,
+        key: &ScheduleKey,
+        definition: &Definition,
+        assumed: &Assumed,
+    ) -> Option<CompiledTiming> {
+        let timing = &definition.timing;
+        if timing.fixed_delay.is_some() || definition.leader().is_some() {
+            return None;
+        }
+        let timings = &self.0.timings;
+        let calendars =
+            self.0.replica.read(|state| timings.calendars_assuming(state, &key.namespace, timing, assumed));
+        timings.compile(timing, &calendars.ok()?).ok()
+    }
+}
+
+/// Puts consequences into an answer, with notes that need a confirmation. No warning repeats a note.
+pub(super) fn with_notes(mut schedule: pb::Schedule, mut told: Told, notes: Vec<String>) -> pb::Schedule {
+    if let Some(told) = &mut told {
+        schedule.status.get_or_insert_default().warnings.retain(|warning| !notes.contains(warning));
+        told.needs_confirmation |= !notes.is_empty();
+        told.notes.extend(notes);
+    }
+    with_consequences(schedule, told)
+}
