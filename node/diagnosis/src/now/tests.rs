@@ -27,6 +27,7 @@ fn suspect(name: &str) -> Suspect {
         id: belfry_core::ScheduleId(name.bytes().map(u64::from).sum()),
         name: format!("namespaces/ops/schedules/{name}"),
         need: Need { pool: "default".into(), handler: "command".into(), ..Default::default() },
+        replacement: None,
         waits: None,
         no_row_since: None,
         pause: None,

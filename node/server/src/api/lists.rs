@@ -60,7 +60,12 @@ impl Api {
         let from = match place {
             Some(Place::Schedule(key)) => key,
             Some(
-                Place::Row(..) | Place::Run(_) | Place::Object(_) | Place::Report { .. } | Place::Change(_),
+                Place::Row(..)
+                | Place::Run(_)
+                | Place::Object(_)
+                | Place::Report { .. }
+                | Place::Change(_)
+                | Place::Repair(..),
             )
             | None => ScheduleKey::new(namespace.unwrap_or_default(), ""),
         };

@@ -166,7 +166,8 @@ fn read_slice(state: &State, question: &Question, place: Option<Place>, room: us
                     | Place::Run(_)
                     | Place::Object(_)
                     | Place::Report { .. }
-                    | Place::Change(_),
+                    | Place::Change(_)
+                    | Place::Repair(..),
                 )
                 | None => (listed(state, key)?, end),
             };
@@ -183,7 +184,8 @@ fn read_slice(state: &State, question: &Question, place: Option<Place>, room: us
                     | Place::Row(..)
                     | Place::Object(_)
                     | Place::Report { .. }
-                    | Place::Change(_),
+                    | Place::Change(_)
+                    | Place::Repair(..),
                 )
                 | None => RunId(u64::MAX),
             };

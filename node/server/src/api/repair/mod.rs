@@ -106,7 +106,7 @@ impl Api {
         self.barrier(&permit, Freshness::Linearizable).await?;
         self.check_namespace(&plan, namespace)?;
         let mut tracker = self.0.replica.read(|state| Tracker::new(state, plan, started_at));
-        self.in_slices(|state, read| tracker.step(state, read)).await;
+        self.take_steps(|state, read| tracker.step(state, read)).await;
         Ok(self.0.replica.read(|state| belfry_diagnosis::repair::progress(state, &tracker.progress)))
     }
 
@@ -124,7 +124,7 @@ impl Api {
     }
 
     /// Repeats a step until it returns false, and lets go of the state in between. The step counts the records that it reads.
-    async fn in_slices(&self, mut step: impl FnMut(&belfry_core::State, &mut usize) -> bool) {
+    async fn take_steps(&self, mut step: impl FnMut(&belfry_core::State, &mut usize) -> bool) {
         let mut goes_on = true;
         while goes_on {
             self.0.replica.read(|state| {

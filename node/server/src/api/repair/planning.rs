@@ -184,7 +184,7 @@ impl Api {
         let mut last = after;
         let mut size = 0;
         let mut bytes = 0;
-        self.in_slices(|state, read| {
+        self.take_steps(|state, read| {
             let Some((position, entry)) = planner.step(state, read) else { return false };
             if Some(position) <= after || !entry.is_notable() {
                 return true;

@@ -117,7 +117,12 @@ impl Api {
                 (range, Cursor { at: Position { head, schedule }, before })
             }
             Some(
-                Place::Schedule(_) | Place::Row(..) | Place::Run(_) | Place::Object(_) | Place::Change(_),
+                Place::Schedule(_)
+                | Place::Row(..)
+                | Place::Run(_)
+                | Place::Object(_)
+                | Place::Change(_)
+                | Place::Repair(..),
             )
             | None => (read_range(&request, now, &mut found), Cursor::default()),
         };

@@ -201,7 +201,12 @@ impl Api {
         let from = match place {
             Some(Place::Object(name)) => name,
             Some(
-                Place::Schedule(_) | Place::Row(..) | Place::Run(_) | Place::Report { .. } | Place::Change(_),
+                Place::Schedule(_)
+                | Place::Row(..)
+                | Place::Run(_)
+                | Place::Report { .. }
+                | Place::Change(_)
+                | Place::Repair(..),
             )
             | None => listing.first,
         };
