@@ -116,7 +116,7 @@ macro_rules! documented {
 
 documented!(Account Backfill Calendar Change ClusterStatus Concern Discrepancy ExecutorStatus Member Namespace);
 documented!(Coverage DismissDebtResponse NodeStatus Period Pool Run Schedule ScheduleReport Step Timing);
-documented!(Channel Session);
+documented!(Channel RepairResponse Session);
 
 /// The fields of a message, in the order of its documents.
 #[derive(Debug)]

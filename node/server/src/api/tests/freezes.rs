@@ -25,7 +25,7 @@ async fn freeze(alone: &Alone, from: i64, until: i64) {
 
 /// A node on which a run of the timing waits. Its schedule has a freeze calendar that covers nothing to come.
 async fn waiting() -> (Alone, String) {
-    waiting_with(None).await
+    Box::pin(waiting_with(None)).await
 }
 
 /// Such a node, which may have a second schedule named `send`.
@@ -130,7 +130,8 @@ async fn a_retry_waits_for_the_end_of_a_freeze() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_downstream_run_waits_for_the_freeze_in_which_its_upstream_run_ends() {
     let after = vec![belfry_schedule::after::parse("invoices").unwrap()];
-    let (alone, upstream) = waiting_with(Some(pb::Schedule { timing: None, after, ..schedule() })).await;
+    let (alone, upstream) =
+        Box::pin(waiting_with(Some(pb::Schedule { timing: None, after, ..schedule() }))).await;
     let run = upstream.replace("invoices", "send");
     let mut hand = Hand::dial(&alone, "bill", 4).await;
     let grants = hand.take(1).await;

@@ -56,7 +56,7 @@ impl Site {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn outside_1_a_downstream_schedule_has_the_failure_that_it_waits_for() {
-    let mut site = chain(None).await;
+    let mut site = Box::pin(chain(None)).await;
     let leases = site.begin(1).await;
     for parent in [TEAM, PUBLISH] {
         assert_eq!(site.attention(parent, "").await.summary, "Some runs are still waiting to begin.");
@@ -75,7 +75,7 @@ async fn outside_1_a_downstream_schedule_has_the_failure_that_it_waits_for() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn outside_1_an_unknown_upstream_run_counts_while_it_is_in_the_way() {
-    let mut site = chain(None).await;
+    let mut site = Box::pin(chain(None)).await;
     let leases = site.begin(1).await;
     lose(&site.alone, &leases[0]).await;
     assert_eq!(site.attention(PUBLISH, "").await.concerns[0].cause(), Cause::UnknownOutcome);
@@ -99,7 +99,7 @@ async fn outside_1_all_failed_upstream_items_are_named() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_team_hears_of_an_upstream_failure_and_that_the_work_was_given_up() {
-    let mut site = chain(None).await;
+    let mut site = Box::pin(chain(None)).await;
     let (hook, url) = listener().await;
     site.fail().await;
     put(&site.alone, pb::Channel { selector: "owner=ann".into(), ..webhook("own", &url) }).await.unwrap();
@@ -115,7 +115,7 @@ async fn a_team_hears_of_an_upstream_failure_and_that_the_work_was_given_up() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clear_2_a_dismissed_chain_has_not_run_and_misses_its_deadline() {
-    let mut site = chain(Some(240)).await;
+    let mut site = Box::pin(chain(Some(240))).await;
     site.fail().await;
     site.dismiss_extract().await;
     let told = site.attention(TEAM, "").await;
