@@ -181,6 +181,17 @@ fn hindrance(state: &State, schedule: &Schedule, hindrance: Hindrance) -> Option
             "left out while a run handles its failure",
             steps::inspect(&run_name(state, run)?, "Repair again once this run has ended", "run get"),
         ),
+        Hindrance::Open(run) => (
+            "a run that is not over is left out",
+            steps::cancel(
+                &run_name(state, run)?,
+                "If you have done its work too, cancel this run and give --done again",
+            ),
+        ),
+        Hindrance::PausedRepair(id) => {
+            let command = format!("belfry backfill resume {}/{id}", schedule.key);
+            ("its repair is paused", steps::advice("Resume the repair once the reason is gone", command))
+        }
         Hindrance::Blurred(window) => {
             let clause = format!("the time up to {} has no details, and is left out", time(window.end));
             return Some((clause, steps::check_blurred(name, (window.start.next(), window.end))));

@@ -6,9 +6,9 @@ use super::walk::{Position, Walk};
 use super::{Mode, Plan, Request, Target, WINDOWS_MAX, joined, touches};
 use crate::chain::{Obstacle, When};
 use crate::coverage::{Kind, Periods, Window};
-use crate::ids::{RunId, ScheduleId, UnixMillis};
+use crate::ids::{BackfillId, RunId, ScheduleId, UnixMillis};
 use crate::params::have_defaults;
-use crate::run::{Resolution, Run, RunState};
+use crate::run::{Resolution, Run};
 use crate::schedule::Schedule;
 use crate::state::State;
 
@@ -69,6 +69,10 @@ pub enum Hindrance {
     Doubtful(RunId),
     /// This run takes the failure back, so it must end before the work is done again.
     Undoing(RunId),
+    /// This run is not over, so its work cannot be recorded as done by hand.
+    Open(RunId),
+    /// A person has paused the earlier repair, which this one extends.
+    PausedRepair(BackfillId),
     /// Some of this time may be served.
     Blurred(Window),
     /// The pause of a person holds the runs.
@@ -140,7 +144,9 @@ impl Planner {
         let mut entry = Entry { target, ..Entry::default() };
         look.add_debts(&mut entry, read);
         look.add_triggers(&mut entry);
-        if self.request.mode != Mode::Done {
+        if self.request.mode == Mode::Done {
+            look.add_leftovers(&mut entry);
+        } else {
             look.add_replacements(&mut entry);
             look.add_stale(&mut entry);
             look.add_pause(&mut entry);
@@ -249,7 +255,6 @@ impl Look<'_> {
         if wanted.is_empty() {
             return;
         }
-        let undoing = self.undoing(read);
         let mut owed = Vec::new();
         for debt in wanted.iter().flat_map(|window| periods.ending_in(*window)).filter(|it| it.kind.is_debt())
         {
@@ -257,7 +262,7 @@ impl Look<'_> {
                 entry.hindrances.insert(Hindrance::Blurred(debt.window()));
             } else if self.schedule.is_group() {
                 entry.hindrances.insert(Hindrance::NoItems);
-            } else if let Some(run) = undoing.iter().find(|run| touches(&[run.window()], debt.window())) {
+            } else if let Some(run) = self.undoing(debt.window()) {
                 entry.hindrances.insert(Hindrance::Undoing(run.id));
             } else if self.request.mode != Mode::Done && !self.has_defaults() {
                 entry.hindrances.insert(Hindrance::Params);
@@ -280,19 +285,18 @@ impl Look<'_> {
         have_defaults(&self.schedule.key, &self.schedule.definition).is_ok()
     }
 
-    /// The running runs of the schedules that wait for a failure of this one.
-    fn undoing(&self, read: &mut usize) -> Vec<&Run> {
-        let id = self.state.declared(self.schedule.id);
-        let mut runs = Vec::new();
-        for downstream in self.state.dependents(id) {
-            *read += 1;
-            if self.state.named_by(downstream).any(|(other, when)| other.id == id && when == When::Failed) {
-                let all = self.state.items_under(downstream).chain([downstream]).inspect(|_| *read += 1);
-                runs.extend(all.flat_map(|it| self.state.open_runs(it.id)));
-            }
+    /// The run that keeps a person from calling the work of a window done. The run of a repair would wait for it.
+    fn undoing(&self, window: Window) -> Option<&Run> {
+        if self.request.mode == Mode::Done { self.state.undoing(self.schedule.id, window) } else { None }
+    }
+
+    /// Names the runs that would do the work again which a person has done by hand, and a pause that stays.
+    fn add_leftovers(&self, entry: &mut Entry) {
+        let open = self.state.active_runs(self.schedule.id).filter(|run| self.concerns(run.window()));
+        entry.hindrances.extend(open.map(|run| Hindrance::Open(run.id)));
+        if self.schedule.pause.as_ref().is_some_and(|pause| pause.is_automatic()) {
+            entry.hindrances.insert(Hindrance::Paused);
         }
-        runs.retain(|run| matches!(run.state, RunState::Running(_)));
-        runs
     }
 
     fn add_triggers(&self, entry: &mut Entry) {
@@ -302,7 +306,9 @@ impl Look<'_> {
                 continue;
             }
             entry.reach(run.nominal_at);
-            if self.request.mode != Mode::Done && self.schedule.holds_repair_of(run) {
+            if let Some(undo) = self.state.undoing(self.schedule.id, run.window()) {
+                entry.hindrances.insert(Hindrance::Undoing(undo.id));
+            } else if self.request.mode != Mode::Done && self.schedule.holds_repair_of(run) {
                 entry.hindrances.insert(Hindrance::Paused);
             } else if self.request.mode == Mode::Done || run.values_under(&self.schedule.definition).is_some()
             {
@@ -350,6 +356,7 @@ impl Look<'_> {
 
     fn add_pause(&self, entry: &mut Entry) {
         entry.is_under_way = self.state.open_repair(self.schedule.id).is_some();
+        entry.hindrances.extend(self.state.paused_repair(self.schedule.id).map(Hindrance::PausedRepair));
         let Some(pause) = &self.schedule.pause else { return };
         let mut waiting = self.state.active_runs(self.schedule.id);
         let has_work = entry.target.windows.all().next().is_some()

@@ -85,11 +85,18 @@ impl Tracker {
         self.count_ended(state, schedule, read);
         let open: Vec<_> = state.active_runs(schedule.id).filter(|run| self.is_part(schedule, run)).collect();
         self.progress.open += open.len() as u64;
-        self.progress.goes_on |= open.iter().any(|run| state.can_go_on(run) || waits_briefly(state, run));
+        // Such a run keeps its place, and the others wait behind it.
+        let is_blocked =
+            state.open_runs(schedule.id).any(|run| state.is_stranded(run) && state.may_have_run(run));
+        self.progress.goes_on |=
+            !is_blocked && open.iter().any(|run| state.can_go_on(run) || waits_briefly(state, run));
+        // A repair without a row waits for the handler of its failure.
+        self.progress.goes_on |=
+            open.is_empty() && schedule.pause.is_none() && state.repair_ahead(schedule.id).is_some();
         // A chore may still release a run, or mark one as stale.
         self.progress.goes_on |=
             schedule.definition.chain.is_some() && state.chores().count_in(&schedule.key.namespace) > 0;
-        if !open.is_empty() || self.has_work_left(state, schedule, planned.as_ref()) {
+        if is_blocked || !open.is_empty() || self.has_work_left(state, schedule, planned.as_ref()) {
             self.progress.left.push(schedule.id);
         }
         true

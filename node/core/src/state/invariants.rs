@@ -191,7 +191,11 @@ impl State {
             let backfill = self.backfill(*id).expect("every backfill is an object");
             let wants = backfill.state == BackfillState::Running && !self.has_open_row(*schedule, *id);
             let is_stuck = if backfill.repair.is_some() {
-                (wants && self.slots[schedule].schedule.pause.is_none())
+                let declared = &self.slots[schedule].schedule;
+                let may_wait = declared.pause.is_some()
+                    || self.undoing(*schedule, crate::coverage::Window::ALL).is_some()
+                    || self.chores().count_in(&declared.key.namespace) > 0;
+                (wants && !may_wait)
                     || backfill.state.has_ended() == (self.open_repair(*schedule) == Some(*id))
             } else {
                 wants != self.advancing.contains(id)

@@ -149,6 +149,7 @@ impl Step<'_> {
 
     /// Takes back [`State::watch_links`]. A named schedule may have waited for that to delete itself.
     pub(super) fn unwatch_links(&mut self, id: ScheduleId) {
+        self.wake_repairs_above(id);
         self.state.lineages.remove(&id);
         let named = self.state.named_by(&self.state.slots[&id].schedule);
         for other in named.map(|(other, _)| other.id).collect::<Vec<_>>() {

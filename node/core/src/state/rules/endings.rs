@@ -26,8 +26,10 @@ impl Step<'_> {
         let RunState::Ended { ending, at, .. } = &run.state else { return };
         let (ending, ended_at, schedule, generation) = (*ending, *at, run.schedule, run.generation);
         // A repeat that succeeds mends the schedule. One that fails says nothing of how the timing is doing.
-        let mends =
-            (run.trigger == Trigger::Repeat || self.state.is_repair(run)) && ending == Ending::Succeeded;
+        // The repair of a period does not answer a failed trigger, which has a repair of its own.
+        let is_repair = self.state.is_repair(run)
+            && self.state.failed_trigger(&self.state.slots[&schedule].schedule).is_none();
+        let mends = (run.trigger == Trigger::Repeat || is_repair) && ending == Ending::Succeeded;
         let is_past = self.state.is_past(run) && !mends;
         let is_aside = self.state.is_aside(run);
         if let Trigger::Backfill(backfill) = run.trigger {
@@ -160,7 +162,11 @@ impl Hold {
 impl State {
     /// Reports whether a run makes up for the past. It says nothing of how the timing is doing.
     fn is_past(&self, run: &Run) -> bool {
-        matches!(run.trigger, Trigger::Backfill(_) | Trigger::Repeat) && !self.continues_chain(run)
+        // The repair of a trigger leaves no debt, so only the count of failures remembers it.
+        let repairs_trigger = run.window().is_empty() && run.repeats.as_ref().is_some_and(|it| it.is_guarded);
+        matches!(run.trigger, Trigger::Backfill(_) | Trigger::Repeat)
+            && !self.continues_chain(run)
+            && !repairs_trigger
     }
 
     /// Reports whether a run repeats the extra run that failed last, and the guard has found it needless.

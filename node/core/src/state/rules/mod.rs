@@ -34,6 +34,7 @@ mod schedules;
 mod sessions;
 mod stale_runs;
 mod triggers;
+mod undoing;
 mod unfinished;
 mod verdicts;
 mod windows;

@@ -15,6 +15,7 @@ use crate::run::{
 };
 use crate::schedule::Schedule;
 use crate::state::State;
+use crate::state::rules::endings::failed_at;
 use crate::state::rules::repeats::{Repeats, repeat};
 use crate::state::rules::{BELFRY, MANUAL_WAITING_MAX};
 use crate::state::step::Step;
@@ -36,9 +37,10 @@ impl Step<'_> {
             }
         }
         let until = plan.request.range.unwrap_or(Window::ALL).end;
+        let mut repaired = BTreeSet::new();
         for mut target in plan.targets.into_iter().filter(Target::has_work) {
             // A one-off may have deleted itself after its verdict.
-            if self.state.slots[&target.schedule].schedule.is_deleted() {
+            if self.state.slots[&target.schedule].schedule.is_deleted() || !repaired.insert(target.schedule) {
                 continue;
             }
             if plan.request.mode != Mode::Stale {
@@ -49,6 +51,7 @@ impl Step<'_> {
                 Mode::Run | Mode::Stale => self.start_repair(target, until, asked),
             }
         }
+        self.hold_handlers(repaired);
         Ok(Outcome::Repaired { first, at: self.now })
     }
 
@@ -57,6 +60,8 @@ impl Step<'_> {
         if target.resumes {
             self.lift_automatic_holds(id);
         }
+        // An earlier repair stops if its row is replaced. This one takes over the rest.
+        let earlier = self.state.repair_ahead(id).cloned().unwrap_or_default();
         let mut repeated = Vec::new();
         for run in target.replaced {
             match self.withdraw(id, run, asked) {
@@ -81,7 +86,9 @@ impl Step<'_> {
         let schedule = &self.state.slots[&id].schedule;
         if !schedule.is_group() && !schedule.is_deleted() {
             let may_grow = target.resumes || !schedule.definition.repairs_each_period();
-            let windows = self.state.still_needed(schedule, windows, may_grow.then_some(until));
+            let mut windows = self.state.still_needed(schedule, windows, may_grow.then_some(until));
+            windows.owed.extend(earlier.owed);
+            windows.stale.extend(earlier.stale);
             self.queue_windows(id, windows, asked);
         }
         self.settle(id);
@@ -157,7 +164,10 @@ impl Step<'_> {
         if schedule.is_group() {
             return;
         }
-        let owed = self.state.still_needed(schedule, target.windows, None).owed;
+        let planned = target.windows.owed.len();
+        let mut owed = self.state.still_needed(schedule, target.windows, None).owed;
+        owed.truncate(planned);
+        owed.retain(|window| self.state.undoing(id, *window).is_none());
         let row_of =
             |window: Window| repeat(schedule, self.state.debtor(id, window.end), window, asked, true);
         let mut rows: Vec<_> = owed.into_iter().map(row_of).collect();
@@ -198,11 +208,14 @@ impl Step<'_> {
         let declared = &self.state.slots[&schedule].schedule;
         let windows = self.state.still_needed(declared, windows, None);
         let runs = self.state.count_runs(declared, &windows);
+        let is_paused = self.state.paused_repair(schedule).is_some();
         let backfill = self.backfill_mut(id);
         backfill.from_at = backfill.from_at.min(from_at);
         backfill.until_at = windows.all().map(|window| window.end.next()).fold(backfill.until_at, Ord::max);
         backfill.expected = backfill.counts.created + runs;
-        backfill.state = BackfillState::Running;
+        if !is_paused {
+            backfill.state = BackfillState::Running;
+        }
         self.keep_windows(id, windows);
     }
 
@@ -232,7 +245,7 @@ impl Step<'_> {
             backfill.expected = backfill.counts.created;
             return self.end_repair(id, BackfillState::Completed { at: self.now });
         };
-        if declared.pause.is_some() {
+        if declared.pause.is_some() || self.state.undoing(schedule, window).is_some() {
             return;
         }
         if have_defaults(&declared.key, &declared.definition).is_err() {
@@ -362,11 +375,12 @@ impl State {
 
     /// Reports whether a trigger has ended without success, and no repeat has taken its work up since.
     fn is_unanswered(&self, run: &Run) -> bool {
-        let has_begun_since =
-            |other: &Run| other.id > run.id && other.attempt.0 > 0 && other.window().is_empty();
+        let has_failed_since =
+            |other: &Run| other.id > run.id && failed_at(other).is_some() && other.window().is_empty();
         run.window().is_empty()
             && self.state_of_window(run).is_none()
-            && !self.repeats_at(run.schedule, run.nominal_at).any(has_begun_since)
+            && !self.repeats_at(run.schedule, run.nominal_at).any(has_failed_since)
+            && self.undoing(run.schedule, run.window()).is_none()
             && self.waiting_triggers(run.schedule) < MANUAL_WAITING_MAX
     }
 
@@ -397,6 +411,9 @@ impl State {
 
     /// Reports whether a run that is not over needs only time and an executor.
     pub(crate) fn can_go_on(&self, run: &Run) -> bool {
+        if self.is_stranded(run) && self.may_have_run(run) {
+            return false;
+        }
         if self.is_running(run.id) || self.ready.contains(&run.id) {
             return true;
         }
@@ -407,6 +424,12 @@ impl State {
     #[inline]
     pub fn open_repair(&self, schedule: ScheduleId) -> Option<BackfillId> {
         self.repairs.get(&schedule).copied()
+    }
+
+    /// The repair of a schedule, if a person has paused it. Another repair ends only the pause after a restore.
+    pub(crate) fn paused_repair(&self, schedule: ScheduleId) -> Option<BackfillId> {
+        let id = self.open_repair(schedule)?;
+        matches!(&self.backfill(id)?.state, BackfillState::Paused(by) if by.actor != BELFRY).then_some(id)
     }
 
     /// The time for which the repair of a schedule has yet to make rows. A paused repair has none.
