@@ -620,20 +620,25 @@ fn a_person_is_asked_before_work_is_redone_and_a_script_is_told() {
     dev.json(&["schedule", "create", "pay", "--cron", "0 0 1 1 *", "--command", "true"]);
     let backfill = ["backfill", "create", "pay", "--from", "2020-01-01T00:00", "--to", "2021-01-01T00:00"];
     let backfill = [&backfill[..], &["--reason", "history", "--reprocess"]].concat();
-    let at_terminal = |answer: &str, flags: &[&str]| {
+    let at_terminal = |answer: &str, line: &str| {
         let terminal = nix::pty::openpty(None, None).unwrap();
         nix::unistd::write(&terminal.master, answer.as_bytes()).unwrap();
         let side = || terminal.slave.try_clone().unwrap();
-        let mut belfry = Command::new(env!("CARGO_BIN_EXE_belfry"));
-        belfry.env_clear().env("BELFRY_ENDPOINT", &dev.endpoint).env("BELFRY_TIMEOUT", "60s");
-        belfry.args(&backfill).arg("--wait").args(flags).stdin(side()).stdout(side()).stderr(side());
-        belfry.status().unwrap().code()
+        // The shell leads the foreground job of this terminal, and `exec` passes that on.
+        let mut shell = Command::new("setsid");
+        shell.args(["--ctty", "--wait", "/bin/sh", "-c", line, "sh", env!("CARGO_BIN_EXE_belfry")]);
+        shell.env_clear().env("BELFRY_ENDPOINT", &dev.endpoint).env("BELFRY_TIMEOUT", "60s");
+        shell.args(&backfill).arg("--wait").stdin(side()).stdout(side()).stderr(side());
+        shell.status().unwrap().code()
     };
-    assert_eq!(at_terminal("n\n", &[]), Some(0), "the first run redoes nothing");
-    assert_eq!(at_terminal("n\n", &[]), Some(1));
-    assert_eq!(at_terminal("y\n", &[]), Some(0));
-    assert_eq!(at_terminal("n\n", &["--yes"]), Some(0));
-    assert_eq!(dev.run(&["run", "list", "pay", "-o", "name"]).stdout.lines().count(), 3);
+    let typed = r#"exec "$@""#;
+    assert_eq!(at_terminal("n\n", typed), Some(0), "the first run redoes nothing");
+    assert_eq!(at_terminal("n\n", typed), Some(1));
+    assert_eq!(at_terminal("y\n", typed), Some(0));
+    for unasked in [r#"exec "$@" --yes"#, r#"export BELFRY_YES=1; exec "$@""#, r#""$@"; exit $?"#] {
+        assert_eq!(at_terminal("n\n", unasked), Some(0), "{unasked}");
+    }
+    assert_eq!(dev.run(&["run", "list", "pay", "-o", "name"]).stdout.lines().count(), 5);
 
     let script = dev.run(&[&backfill[..], &["-o", "json"]].concat());
     let told = "Starts 1 run for work that may already be done: pay (2020-01-01T00:00:00Z).\n";

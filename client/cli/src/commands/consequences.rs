@@ -1,16 +1,24 @@
 //! Prints what a change will do, and asks before one that redoes or drops work.
 //!
 //! At a terminal the change is checked first, and made after the answer. A script makes it at once, and gets the same
-//! sentences on stderr. A node of an older release gives no sentences, and then nothing further is asked.
+//! sentences on stderr. A node of an older release gives no sentences.
 
 use std::io::{self, IsTerminal as _};
+use std::time::{Duration, Instant};
 
 use belfry_sdk::{ClientError, pb};
 use clap::Args;
+use nix::unistd::{getpid, tcgetpgrp};
 
 use super::common::confirm;
 use crate::exit::Failure;
 use crate::output::prose;
+
+/// Subjects that get forecasts however long those take. Each forecast may copy a whole chain with all its items.
+pub(crate) const FEW_SUBJECTS: usize = 10;
+/// A command asks for no further forecast after this many subjects, or this time.
+const CHECKED_MAX: usize = 100;
+const CHECKING_MAX: Duration = Duration::from_secs(5);
 
 /// The flag that answers the question.
 #[derive(Clone, Copy, Debug, Args)]
@@ -44,7 +52,7 @@ pub(crate) struct Consent {
 
 impl Consent {
     pub(crate) fn new(yes: bool, dry_run: bool) -> Self {
-        Self { dry_run, may_ask: !yes && !dry_run && can_ask(), question: None }
+        Self { dry_run, may_ask: !yes && !dry_run && can_ask() && is_typed(), question: None }
     }
 
     /// Adds a question that is always asked. The caller has found a terminal.
@@ -56,29 +64,18 @@ impl Consent {
         self.may_ask
     }
 
-    /// At a terminal, checks the change of each subject and asks once. Returns the flags for the change itself.
+    /// Checks the changes first if a person may be asked, or if only some can get a forecast. Returns the flags for the
+    /// changes themselves.
     pub(crate) async fn obtain<S, A: Answer>(
         &self,
         subjects: &[S],
         call: impl AsyncFn(&S, Flags) -> Result<A, ClientError>,
     ) -> Result<Flags, Failure> {
-        if self.may_ask {
-            let mut all = Vec::new();
-            for subject in subjects {
-                match Box::pin(call(subject, Flags { validate_only: true, explain: true })).await {
-                    Ok(mut answer) => all.extend(answer.take_consequences()),
-                    // The change itself reports these, or finds that its request id was answered before.
-                    Err(
-                        ClientError::NotFound(_)
-                        | ClientError::FailedPrecondition(_)
-                        | ClientError::Conflict(_),
-                    ) => {}
-                    Err(error) => return Err(error.into()),
-                }
-            }
-            self.agree_to(&all)?;
+        let checks_first = self.may_ask || subjects.len() > FEW_SUBJECTS;
+        if checks_first {
+            self.agree_to(&check(subjects, call).await?)?;
         }
-        Ok(Flags { validate_only: self.dry_run, explain: !self.may_ask })
+        Ok(Flags { validate_only: self.dry_run, explain: !checks_first })
     }
 
     /// Prints consequences, and asks if that is needed.
@@ -93,8 +90,56 @@ impl Consent {
     }
 }
 
-/// Reports whether a person sees a question and can answer. A script that reads the output is never asked, even if it was
-/// started at a terminal.
+/// The forecasts of the first subjects, and a note about the others.
+async fn check<S, A: Answer>(
+    subjects: &[S],
+    call: impl AsyncFn(&S, Flags) -> Result<A, ClientError>,
+) -> Result<Vec<pb::Consequences>, ClientError> {
+    let began = Instant::now();
+    let mut all = Vec::new();
+    let mut left = 0;
+    for (done, subject) in subjects.iter().enumerate() {
+        if has_checked_enough(done, began) {
+            left += subjects.len() - done;
+            break;
+        }
+        match Box::pin(call(subject, Flags { validate_only: true, explain: true })).await {
+            Ok(mut answer) => all.extend(answer.take_consequences()),
+            // The limit may admit the change a moment later.
+            Err(ClientError::ResourceExhausted(_)) => left += 1,
+            // The change itself reports a refusal, or finds that its request id was answered before.
+            Err(error) if error.refusal().is_some() && !matches!(error, ClientError::NoLeader(_)) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    if left > 0 {
+        all.push(not_checked(left));
+    }
+    Ok(all)
+}
+
+/// Reports whether a command has used up its forecasts.
+pub(crate) fn has_checked_enough(done: usize, began: Instant) -> bool {
+    done >= CHECKED_MAX || (done >= FEW_SUBJECTS && began.elapsed() >= CHECKING_MAX)
+}
+
+/// Stands in for the forecasts that were not made.
+pub(crate) fn not_checked(count: usize) -> pb::Consequences {
+    pb::Consequences {
+        effects: Vec::new(),
+        notes: vec![format!("{count} change(s) were not checked: they may start, redo or drop work.")],
+        needs_confirmation: true,
+        incomplete: true,
+    }
+}
+
+/// Reports whether this process leads the terminal's foreground job, as a command typed into a shell does. A command in
+/// `./deploy.sh` inherits the terminal, but the script leads the job.
+fn is_typed() -> bool {
+    tcgetpgrp(io::stdin()) == Ok(getpid())
+}
+
+/// Reports whether a person sees a question and can answer.
 pub(crate) fn can_ask() -> bool {
     io::stdin().is_terminal() && io::stdout().is_terminal() && io::stderr().is_terminal()
 }
@@ -150,6 +195,18 @@ impl Answer for pb::Schedule {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_bulk_check_passes_refusals_and_stops_at_its_limit() {
+        let calls = std::cell::Cell::new(0);
+        let refuse = async |(): &(), _: Flags| {
+            calls.set(calls.get() + 1);
+            Err::<pb::Run, _>(ClientError::PermissionDenied(Box::default()))
+        };
+        let all = check(&[(); 1000], refuse).await.unwrap();
+        assert!((FEW_SUBJECTS..=CHECKED_MAX).contains(&calls.get()));
+        assert_eq!(all, [not_checked(1000 - calls.get())]);
+    }
 
     #[test]
     fn only_a_person_is_asked_and_only_once() {

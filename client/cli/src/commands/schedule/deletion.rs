@@ -1,11 +1,13 @@
 //! The order in which schedules are deleted: each goes after those that name it in `after`.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use belfry_schedule::after;
 use belfry_sdk::{Client, pb};
 
 use crate::commands::common::DELETED_TOGETHER;
+use crate::commands::consequences::{FEW_SUBJECTS, has_checked_enough, not_checked};
 use crate::output::warning;
 use crate::text;
 
@@ -47,7 +49,14 @@ impl Order {
             ..like.clone()
         };
         let mut all = Vec::new();
-        for names in self.statuses.keys().collect::<Vec<_>>().chunks(DELETED_TOGETHER) {
+        let began = Instant::now();
+        let mut done = 0;
+        for names in self.statuses.keys().collect::<Vec<_>>().chunks(FEW_SUBJECTS) {
+            if has_checked_enough(done, began) {
+                all.push(not_checked(self.statuses.len() - done));
+                break;
+            }
+            done += names.len();
             match client.explain_deletions(names.iter().map(check).collect()).await {
                 Ok(more) => all.extend(more),
                 Err(error) => {
