@@ -58,9 +58,6 @@ impl ScheduleView {
         if self.freeze().is_some() {
             return Cell::new("FROZEN", Tone::Open);
         }
-        if self.is_completed() && self.status().by_hand {
-            return Cell::new("BY_HAND", Tone::Good);
-        }
         let tone = if self.is_paused() {
             Tone::Open
         } else if self.is_completed() {
