@@ -12,7 +12,7 @@ use belfry_schedule::names::check_segment;
 use belfry_schedule::{CRON_JOB, Mask, Violations};
 
 use super::batch::Single;
-use super::consequences::with_consequences;
+use super::consequences::{Told, with_consequences};
 use super::creation::{Creation, Past, only_too_late, read_assumed_schedules};
 use super::edit_notes::with_notes;
 use super::encode::{self, NEXT_TIMES, ScheduleView};
@@ -146,10 +146,15 @@ impl Single for Update {
     }
 
     async fn carry_out(&self, api: &Api) -> Result<pb::Schedule, ApiError> {
+        let mut consequences = None;
+        if self.explain {
+            api.barrier(&self.permit, Freshness::Linearizable).await?;
+            consequences = Box::pin(api.explain_update(self)).await;
+        }
         let mut patience = Patience::new(api);
         let mut races = 0;
         loop {
-            match api.update_once(self).await {
+            match api.update_once(self, consequences.clone()).await {
                 Err(error) if self.lost_race(&error) && races < UPDATE_RACES_MAX => races += 1,
                 Err(error) if patience.again(&error).await => {}
                 other => return other,
@@ -202,7 +207,18 @@ impl Api {
         })
     }
 
-    async fn update_once(&self, update: &Update) -> Result<pb::Schedule, ApiError> {
+    /// Forecasts an update. That can take long, so the update itself reads the clock and the schedule anew. It also
+    /// reports all errors.
+    async fn explain_update(&self, update: &Update) -> Told {
+        let current = self.0.replica.read(|state| state.schedule_named(&update.key).cloned())?;
+        let (definition, _) = self.merge(update, &current.definition).ok()?;
+        let now = self.0.clock.now();
+        let (retime, calendars) = self.retimed(update, &current, &definition, now).ok()?;
+        let action = update.action(&current, definition, retime, calendars);
+        self.explain_edit(now, update.request.as_ref(), &action, |excerpt| excerpt).await
+    }
+
+    async fn update_once(&self, update: &Update, consequences: Told) -> Result<pb::Schedule, ApiError> {
         let Update { permit, key, etag, request, allow_missing, validate_only, assumed, next_times, .. } =
             update;
         self.barrier(permit, Freshness::Linearizable).await?;
@@ -237,12 +253,8 @@ impl Api {
         };
         let (retime, calendars) = self.retimed(update, &current.schedule, &definition, now)?;
         let action = update.action(&current.schedule, definition.clone(), retime, calendars);
-        let mut consequences = None;
-        let mut notes = Vec::new();
-        if update.explain {
-            notes = self.edit_notes(key, &definition, retime, assumed, now);
-            consequences = self.explain_edit(now, request.as_ref(), &action, |excerpt| excerpt).await;
-        }
+        let notes =
+            if update.explain { self.edit_notes(key, &definition, retime, assumed, now) } else { Vec::new() };
         if *validate_only {
             check_revision(&current.schedule, *etag)?;
             self.0.replica.read(|state| state.check_links(key, &definition, &update.assumed_schedules))?;
