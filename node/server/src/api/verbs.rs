@@ -4,9 +4,12 @@ use arcstr::ArcStr;
 use belfry_core::account::Right;
 use belfry_core::command::{RequestKey, ResumeMissed, TriggerOverlap};
 use belfry_core::definition::MisfirePolicy;
+use belfry_core::params::Values;
 use belfry_core::run::Trigger;
 use belfry_core::schedule::Pause;
-use belfry_core::{Action, Feature, Outcome, Run, ScheduleKey, State, UnixMillis};
+use belfry_core::{
+    Action, Feature, Outcome, Rejection, Run, RunId, Schedule, ScheduleKey, State, UnixMillis,
+};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
 use belfry_schedule::defaults::FIRE_ALL;
@@ -120,11 +123,29 @@ impl Api {
             self.barrier(&permit, Freshness::Linearizable).await?;
         }
         let params = request.params.clone();
-        let action = Action::TriggerSchedule { key: key.clone(), actor, params, overlap };
+        let action = Action::TriggerSchedule { key: key.clone(), actor: actor.clone(), params, overlap };
         let action = self.downstream(action, request.downstream)?;
         let schedules_left_out = self.schedules_left_out(&key, &action);
-        let Foreseen { checked, consequences } =
-            self.look_ahead(&permit, flags, request_key.as_ref(), &action).await?;
+        let foreseen = self.look_ahead(&permit, flags, request_key.as_ref(), &action).await;
+        if flags.validate_only
+            && let Some(group) =
+                self.0.replica.read(|state| state.schedule_named(&key).filter(|it| it.is_group()).cloned())
+        {
+            let consequences = match foreseen {
+                Err(ApiError::Rejected(Rejection::Items { .. }))
+                    if self.lacks_only_hosts(&group, &action) =>
+                {
+                    None
+                }
+                other => other?.consequences,
+            };
+            return Ok(pb::Run {
+                consequences,
+                schedules_left_out,
+                ..self.run_of_group(group, actor, &request)?
+            });
+        }
+        let Foreseen { checked, consequences } = foreseen?;
         let read = |state: &State, run: &Run| {
             let passed = belfry_diagnosis::run::passed(state.schedule(run.schedule)?, run);
             let downstream = if request.downstream { triggered_with(state, run) } else { Vec::new() };
@@ -142,6 +163,30 @@ impl Api {
         self.0.metrics.count_rows_created("manual", 1);
         let made = self.0.replica.read(|state| read(state, &run)).ok_or(ApiError::WrongOutcome)?;
         Ok(pb::Run { consequences, schedules_left_out, item_runs: self.item_runs(&run), ..made })
+    }
+
+    /// Reports whether only an empty roster is in the way of a trigger. The real call updates the roster first.
+    fn lacks_only_hosts(&self, group: &Schedule, action: &Action) -> bool {
+        self.0.replica.read(|state| {
+            let is_refused =
+                matches!(action, Action::Downstream(inner) if state.downstream_of(inner).is_err());
+            !is_refused && group.definition.has_roster() && state.items_under(group).next().is_none()
+        })
+    }
+
+    /// The answer to the check of a group's trigger: one run that stands for those of all items.
+    fn run_of_group(
+        &self,
+        group: Schedule,
+        actor: ArcStr,
+        request: &pb::TriggerScheduleRequest,
+    ) -> Result<pb::Run, ApiError> {
+        let params = Values::resolve(&group.definition.params, &request.params)
+            .map_err(|error| Rejection::Params { key: group.key.clone(), error })?;
+        let now = self.0.clock.now();
+        let run = Run { actor, params, ..Run::due(RunId::default(), &group, now, Trigger::Manual, now) };
+        let passed = belfry_diagnosis::run::passed(&group, &run);
+        Ok(pb::Run { passed, ..encode::run(RunView::preview(run, group), Output::LeftOut) })
     }
 
     /// The names of the runs that a trigger has made for items, if this is the first of them. Their handles follow its own.

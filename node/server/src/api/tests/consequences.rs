@@ -118,3 +118,20 @@ async fn checks_name_the_work_that_is_dropped_or_released_downstream() {
     assert_eq!(alone.get(LOAD).await.status.unwrap().owed_count, 1, "a check changes nothing");
     alone.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_check_of_a_trigger_names_the_group_even_if_its_roster_is_empty() {
+    let alone = start().await;
+    let listed = pb::Each { items: vec!["a".into()], ..Default::default() };
+    let roster = pb::Each { executors: true, ..Default::default() };
+    for (id, each) in [("listed", listed), ("roster", roster)] {
+        let schedule = Some(pb::Schedule { each: Some(Box::new(each)), ..schedule() });
+        let request = pb::CreateScheduleRequest { schedule, ..creation("team", id) };
+        let name = alone.schedules().create_schedule(request).await.unwrap().into_inner().name;
+        let request =
+            pb::TriggerScheduleRequest { name: name.clone(), validate_only: true, ..Default::default() };
+        let run = alone.schedules().trigger_schedule(request).await.unwrap().into_inner();
+        assert!(run.name.starts_with(&format!("{name}/")), "{}", run.name);
+    }
+    alone.stop().await;
+}
