@@ -1,10 +1,11 @@
 //! The consequences of a call in words.
 
 use belfry_core::consequences::{Consequences, Fate, Work};
-use belfry_core::{Schedule, ScheduleKey, State};
+use belfry_core::{Action, Feature, Schedule, ScheduleKey, State};
 use belfry_proto::v1 as pb;
 use pb::consequence::Kind;
 
+use crate::account::owes_each;
 use crate::names;
 use crate::wire::timestamp;
 use crate::words::{counted, time};
@@ -42,6 +43,23 @@ pub fn of_pause(state: &State, schedule: &Schedule) -> Option<String> {
         );
     }
     Some(note)
+}
+
+/// The note about the debts that a trigger leaves under `--owes each`. Other actions have none.
+pub fn of_trigger(state: &State, action: &Action) -> Option<String> {
+    if let Action::Downstream(inner) = action {
+        return of_trigger(state, inner);
+    }
+    let Action::TriggerSchedule { key, .. } = action else { return None };
+    let schedule = state.schedule_named(key)?;
+    if !state.has(Feature::Repairs) || !owes_each(schedule) {
+        return None;
+    }
+    // The trigger of a failed one-off holds its period, which then is no debt.
+    let has_debt = |it: &Schedule| state.has_debts(it.id) && state.periods(it.id).debts().all.is_some();
+    let owes = state.items_under(schedule).chain([schedule]).any(has_debt);
+    let name = names::short(&names::schedule_name(key));
+    owes.then(|| format!("A trigger serves no owed period. `belfry repair {name} --reason …` does."))
 }
 
 /// The work of one fate. It has at least one schedule.

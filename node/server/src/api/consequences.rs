@@ -8,7 +8,7 @@ use belfry_core::backfill::Backfill;
 use belfry_core::command::RequestKey;
 use belfry_core::consequences::{Consequences, Excerpt, Forecast, Timetable};
 use belfry_core::{Action, Run, State, UnixMillis};
-use belfry_diagnosis::consequences::{of_pause, told};
+use belfry_diagnosis::consequences::{of_pause, of_trigger, told};
 use belfry_proto::v1 as pb;
 use belfry_timing::Budget;
 
@@ -76,6 +76,7 @@ impl Api {
             let state = &forecast.state;
             consequences.notes.extend(state.schedule_named(key).and_then(|paused| of_pause(state, paused)));
         }
+        consequences.notes.extend(of_trigger(&forecast.state, action));
         Ok(Foreseen {
             checked: flags.validate_only.then_some(forecast),
             consequences: explain.then(|| Box::new(consequences)),

@@ -135,3 +135,27 @@ async fn the_check_of_a_trigger_names_the_group_even_if_its_roster_is_empty() {
     }
     alone.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_trigger_that_leaves_debts_points_to_repair() {
+    let (alone, _) = after_a_failure().await;
+    let notes = async || {
+        let request = pb::TriggerScheduleRequest {
+            name: LOAD.into(),
+            validate_only: true,
+            explain: true,
+            ..Default::default()
+        };
+        alone.schedules().trigger_schedule(request).await.unwrap().into_inner().consequences.unwrap().notes
+    };
+    assert!(notes().await.is_empty());
+    let liveness = Some(pb::Liveness { owes: pb::Owes::Each.into(), ..Default::default() });
+    let schedule = Some(pb::Schedule { liveness, ..alone.get(LOAD).await });
+    alone
+        .schedules()
+        .update_schedule(pb::UpdateScheduleRequest { schedule, ..Default::default() })
+        .await
+        .unwrap();
+    assert!(notes().await[0].contains("`belfry repair team/load "));
+    alone.stop().await;
+}
