@@ -126,7 +126,18 @@ impl Guard<'_> {
         // No run will ever serve an instant that has no item.
         let is_asked_for = run.is_forced() || matches!(run.trigger, Trigger::Backfill(_));
         let is_awaited = newest > group.created_at.max(self.state.own_start(run)) && !is_asked_for;
-        decided.unwrap_or(own.and(if is_awaited { Err(Reason::AfterExcused) } else { Ok(None) }))
+        let is_excused = is_awaited && !self.has_begun(run);
+        decided.unwrap_or(own.and(if is_excused { Err(Reason::AfterExcused) } else { Ok(None) }))
+    }
+
+    /// Reports whether the work of a run may be half done, by an earlier attempt or by a failed run of its period.
+    ///
+    /// `load` fails at 02:00, and `undo` fails at 02:05. A dismissal of `load` at 09:00 has undone nothing, so `undo` is
+    /// still owed. Likewise, a failed `close` is still owed after the items that released it were replaced.
+    fn has_begun(&self, run: &Run) -> bool {
+        let stored = self.schedule.coverage().and_then(|coverage| coverage.stretch_at(run.nominal_at));
+        self.state.has(Feature::GuardedAttempts)
+            && (run.attempt.0 > 0 || stored.is_some_and(|stretch| stretch.kind == Kind::Failed))
     }
 
     /// The wait of a run for one schedule, or the reason to skip it.
@@ -168,6 +179,16 @@ impl Guard<'_> {
             let stored = self.schedule.coverage().and_then(|coverage| coverage.stretch_at(run.nominal_at));
             stored.is_some_and(|stretch| stretch.kind == Kind::Missed)
         };
+        let is_dismissed = || {
+            let awaited = Window::new(own.start.min(UnixMillis(newest.0.saturating_sub(1))), newest);
+            let all = named.periods.spans(awaited).map(|span| span.kind);
+            let mut kinds = all.filter(|kind| *kind == Kind::Dismissed || !kind.is_excused());
+            if is_lenient {
+                kinds.last() == Some(Kind::Dismissed)
+            } else {
+                kinds.any(|kind| kind == Kind::Dismissed)
+            }
+        };
         match named.when.rule(&named.periods, own, newest, is_lenient) {
             // An instant that was skipped beside a running run ends with that run.
             Ruling::Go
@@ -178,6 +199,8 @@ impl Guard<'_> {
                 cause.map_or(Ok(None), |cause| wait(newest, Obstacle::Open(cause.id)))
             }
             Ruling::Go => Ok(None),
+            Ruling::Excused if self.has_begun(run) => Ok(None),
+            Ruling::NotNeeded if self.has_begun(run) && is_dismissed() => Ok(None),
             // A missed period was never judged, so it may not need its run.
             Ruling::NotNeeded if is_missed() => Err(Reason::NotNeeded),
             // A person has asked for this very period.
