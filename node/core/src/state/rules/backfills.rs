@@ -279,6 +279,10 @@ impl State {
         instants: &[UnixMillis],
     ) -> Option<Window> {
         let periods = self.periods(backfill.schedule);
+        // A removed item is kept only for the work that it has left (EACH-7).
+        if self.slots[&backfill.schedule].schedule.is_removed() {
+            return periods.ending_in(ahead).find(|span| span.kind.is_owed())?.periods().next();
+        }
         let starts = instants.iter().scan(previous, |previous, at| {
             Some(previous.replace(*at).unwrap_or(UnixMillis(at.0.saturating_sub(1))))
         });

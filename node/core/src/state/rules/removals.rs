@@ -138,10 +138,13 @@ impl State {
         self.has(Feature::KeptItems) && may_stay && self.has_unfinished_periods(item.id)
     }
 
-    /// Reports whether some time of a schedule is owed, UNKNOWN or held by a run.
+    /// Reports whether some time of a schedule is owed, UNKNOWN, held by a run, or stale under `Owes::Each`.
     pub fn has_unfinished_periods(&self, id: ScheduleId) -> bool {
         let mut runs = self.active_runs(id).chain(self.unknown_runs(id));
-        self.has_debts(id) || runs.any(|run| !run.window().is_empty())
+        let schedule = &self.slots[&id].schedule;
+        let is_stale =
+            schedule.definition.liveness.owes == Owes::Each && !schedule.stale_windows().is_empty();
+        self.has_debts(id) || is_stale || runs.any(|run| !run.window().is_empty())
     }
 
     /// The items on the list or the roster of a group, without the removed ones that are kept.
