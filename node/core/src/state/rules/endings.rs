@@ -32,6 +32,7 @@ impl Step<'_> {
         let mends = (run.trigger == Trigger::Repeat || is_repair) && ending == Ending::Succeeded;
         let is_past = self.state.is_past(run) && !mends;
         let is_aside = self.state.is_aside(run);
+        let is_stopped = self.state.is_stopped_trigger(run);
         if let Trigger::Backfill(backfill) = run.trigger {
             self.count_backfilled(backfill, &ending);
         }
@@ -39,6 +40,8 @@ impl Step<'_> {
             0
         } else if is_past || is_aside {
             self.state.slots[&schedule].schedule.counters.consecutive_failures
+        } else if is_stopped {
+            self.state.failures_with(schedule, Ending::Failed(None), ended_at)
         } else {
             self.state.failures_with(schedule, ending, ended_at)
         };
@@ -46,6 +49,9 @@ impl Step<'_> {
         let counters = &mut self.state.slot_mut(schedule).schedule.counters;
         counters.consecutive_failures = in_a_row;
         add(counters, (id, ended_at), ending, |last| !is_aside && ended_by(last, ended_at));
+        if is_stopped && ended_by(counters.last_failure, ended_at) {
+            counters.last_failure = (id, ended_at).into();
+        }
         self.book_ending(id);
         match ending {
             Ending::Succeeded if self.state.has(Feature::Durations) => self.note_duration(schedule, id),
@@ -169,6 +175,22 @@ impl State {
             && !repairs_trigger
     }
 
+    /// Reports whether a trigger has failed by a cancel. It leaves no debt, so only the count of failures remembers it.
+    ///
+    /// `extract` is triggered at 09:00 and cancelled at 09:10, so `load` is skipped. A repair runs both. It must not run
+    /// a trigger whose last attempt may have done the work.
+    pub(super) fn is_stopped_trigger(&self, run: &Run) -> bool {
+        run.window().is_empty()
+            && self.has_failed_by_cancel(run)
+            && !self.is_past(run)
+            && !self.may_have_run(run)
+    }
+
+    /// The end of a run that counts as a failure.
+    fn failure_time(&self, run: &Run) -> Option<UnixMillis> {
+        if self.is_stopped_trigger(run) { run.state.ended_at() } else { failed_at(run) }
+    }
+
     /// Reports whether a run repeats the extra run that failed last, and the guard has found it needless.
     fn settles_last_failure(&self, id: RunId, ending: Ending) -> bool {
         if ending != Ending::Skipped(Reason::NotNeeded) {
@@ -239,13 +261,13 @@ impl State {
 
     /// Number of runs of a schedule that did not succeed and ended after an instant.
     fn failures_since(&self, schedule: ScheduleId, since: UnixMillis) -> u32 {
-        let failed = |run: &&Run| failed_at(run).is_some_and(|at| at > since) && !self.is_past(run);
+        let failed = |run: &&Run| self.failure_time(run).is_some_and(|at| at > since) && !self.is_past(run);
         u32::try_from(self.rows(schedule).filter(failed).count()).unwrap_or(u32::MAX)
     }
 
     /// The run of a schedule that did not succeed and ended last, as far as the ledger has it.
     fn last_failure_of(&self, schedule: ScheduleId) -> LastRun {
-        let failures = self.rows(schedule).filter_map(|run| Some((failed_at(run)?, run.id)));
+        let failures = self.rows(schedule).filter_map(|run| Some((self.failure_time(run)?, run.id)));
         failures.max().map(|(at, id)| (id, at)).into()
     }
 }

@@ -392,7 +392,8 @@ impl State {
             return None;
         }
         let run = self.run(schedule.counters.last_failure.get()?.0)?;
-        let has_failed = matches!(run.state.ending(), Some(Ending::Failed(_) | Ending::TimedOut));
+        let has_failed = matches!(run.state.ending(), Some(Ending::Failed(_) | Ending::TimedOut))
+            || self.is_stopped_trigger(run);
         (has_failed && run.window().is_empty() && self.held_by(run).is_none()).then_some(run)
     }
 
