@@ -187,13 +187,22 @@ async fn chain_ended(client: &Client, first: &RunView, limit: Duration) -> Resul
     Ok(runs)
 }
 
-/// The run of a name, or the one that it was merged into.
+/// The run of a name, or the one that it was merged into. It names such a run, which may wait for more than the chain.
 async fn standing_for(client: &Client, mut name: String) -> Result<RunView, Failure> {
+    let mut is_merged = false;
     loop {
         let run = client.get_run(pb::GetRunRequest { name }).await?;
         if run.merged_into.is_empty() {
-            return Ok(run.into());
+            let run = RunView::from(run);
+            if is_merged && run.is_due() {
+                let name = run.short_name();
+                prose(&format!(
+                    "waiting for {name}, which does the work of an extra run: `belfry why {name}` says what it waits for"
+                ));
+            }
+            return Ok(run);
         }
+        is_merged = true;
         name = run.merged_into;
     }
 }

@@ -90,6 +90,8 @@ impl Step<'_> {
     ///
     /// `extract` fails at 02:00, and `pay` waits. A trigger of the chain succeeds at 09:00, which releases both runs of
     /// `pay`. Only that of 02:00 begins, and the extra runs further down wait for it (MANUAL-1).
+    ///
+    /// That holds even if the run of 02:00 still waits for `approve` or a freeze. Otherwise it would pay again later.
     pub(super) fn merge_extra(&mut self, extra: RunId, waits: &mut Waits) {
         let state = &*self.state;
         let run = &state.runs[&extra];
