@@ -122,7 +122,7 @@ impl Timeline {
     /// Adds the owed periods of a schedule (TIMELINE-1), and its pause after failures, which the audit does not have.
     /// Returns the cost, in rows that could be read meanwhile.
     pub fn add_debts(&mut self, state: &State, schedule: &Schedule) -> usize {
-        let (periods, mut cost) = (state.periods(schedule.id), account_cost(schedule));
+        let (periods, mut cost) = (state.periods_alone(schedule.id), account_cost(schedule));
         for debt in periods.ending_in(self.window(0, CELLS_MAX)).filter(|span| span.kind.is_debt()) {
             let [first, last] = [debt.first, debt.end].map(|at| (at.0 - self.from.0) / self.step);
             for cell in first..=last {

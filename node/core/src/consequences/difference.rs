@@ -87,7 +87,7 @@ impl Difference<'_> {
         }
         let window = run.window();
         if !window.is_empty() {
-            let periods = self.before.periods(run.schedule);
+            let periods = self.before.periods_alone(run.schedule);
             return periods.spans(window).any(|span| span.kind == Kind::Served || span.kind.is_blurred())
                 || self
                     .with
@@ -95,7 +95,7 @@ impl Difference<'_> {
                     .any(|other| !other.window().within(window).is_empty());
         }
         if run.trigger == Trigger::Manual {
-            let periods = self.without.periods(run.schedule);
+            let periods = self.without.periods_alone(run.schedule);
             let newest = periods.state_at(periods.handed_until());
             return !run.has_own_values() && matches!(newest, Some(Kind::Served | Kind::Unknown));
         }
@@ -126,8 +126,8 @@ impl Difference<'_> {
         if schedule.coverage().is_none() || self.without.schedule(schedule.id).is_none() {
             return;
         }
-        let with = self.with.periods(schedule.id);
-        let without = self.without.periods(schedule.id);
+        let with = self.with.periods_alone(schedule.id);
+        let without = self.without.periods_alone(schedule.id);
         let is_given_up = |kind: Kind| kind.is_excused() || kind == Kind::Blurred;
         let not_needed = self.with.rows(schedule.id).filter(|run| self.fate_of(run) == Some(Fate::NotNeeded));
         let not_needed: Vec<_> = not_needed.map(Run::window).collect();

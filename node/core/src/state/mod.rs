@@ -83,6 +83,10 @@ pub struct State {
     calendar_users: BTreeMap<ScheduleKey, BTreeSet<ScheduleId>>,
     /// Schedules that others name in their chains, each with one of those.
     dependents: BTreeSet<(ScheduleId, ScheduleId)>,
+    /// The pairs of `dependents` whose link waits for a failure. Each item asks for those of its group.
+    failure_links: BTreeSet<(ScheduleId, ScheduleId)>,
+    /// The pairs of `dependents` whose downstream schedule needs every upstream period.
+    strict_links: BTreeSet<(ScheduleId, ScheduleId)>,
     /// The facts that each follower takes from its leaders.
     lineages: BTreeMap<ScheduleId, rules::Lineage>,
     /// Schedules whose calendars changed since their next instant was computed.

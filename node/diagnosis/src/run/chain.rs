@@ -55,7 +55,7 @@ fn awaited<'a>(state: &'a State, wait: &Wait) -> (Option<&'a Run>, String) {
         Obstacle::Unknown => (state.unknown_runs(wait.schedule).find(|run| run.window().has(wait.at)))
             .or_else(|| state.part_in_chain(wait.schedule, wait.at)),
         Obstacle::Debt { .. } => {
-            let period = state.periods(wait.schedule).period_at(wait.at);
+            let period = state.periods_alone(wait.schedule).period_at(wait.at);
             period.and_then(|(period, _)| state.debtor(wait.schedule, period.end))
         }
     };

@@ -66,7 +66,7 @@ impl ScheduleView {
         let (due, running) = state.active_counts(schedule.id);
         let timing = Uncompiled::assuming(state, timings, &schedule, assumed);
         let has_account = schedule.coverage().is_some() && state.schedule(schedule.id).is_some();
-        let owed = has_account.then(|| state.periods(schedule.id).debts().all).flatten();
+        let owed = has_account.then(|| state.periods_alone(schedule.id).debts().all).flatten();
         let mut view = Self {
             by_hand: state.runs_by_hand(&schedule),
             dropped: Dropped::of(state, &schedule).map(Box::new),
@@ -94,7 +94,7 @@ impl ScheduleView {
     fn add_item(&mut self, state: &State, item: &Schedule) {
         let (due, running) = state.active_counts(item.id);
         (self.due, self.running) = (self.due + due, self.running + running);
-        if let Some(more) = item.coverage().and_then(|_| state.periods(item.id).debts().all) {
+        if let Some(more) = item.coverage().and_then(|_| state.periods_alone(item.id).debts().all) {
             let oldest = self.owed.filter(|owed| owed.oldest.end < more.oldest.end).unwrap_or(more);
             self.owed = Some(Owed { count: self.owed.map_or(0, |owed| owed.count) + more.count, ..oldest });
         }

@@ -51,7 +51,7 @@ const GAUGES: [(&str, &str, Read); 11] = [
     }),
     ("running_since_timestamp_seconds", "Start of the oldest attempt that is running.", running_since),
     ("owed_periods", "Periods that are neither served nor excused.", |state, schedule, _| {
-        let owed = schedule.coverage().and_then(|_| state.periods(schedule.id).debts().all);
+        let owed = schedule.coverage().and_then(|_| state.periods_alone(schedule.id).debts().all);
         Some(owed.map_or(0.0, |owed| owed.count as f64))
     }),
     ("owing", "1 if the schedule has owed periods that need attention.", |state, schedule, now| {

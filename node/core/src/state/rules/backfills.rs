@@ -253,7 +253,7 @@ impl State {
                 declared.rare().pruned_until.filter(|until| from_at <= *until)
             }
             BackfillMode::Missing => {
-                let blurred = self.periods(schedule).parts(Window::ALL, Kind::is_blurred);
+                let blurred = self.periods_alone(schedule).parts(Window::ALL, Kind::is_blurred);
                 let range = Window::of_range(from_at, until_at);
                 blurred.iter().rfind(|part| !part.within(range).is_empty()).map(|part| part.end)
             }
@@ -278,7 +278,7 @@ impl State {
         previous: Option<UnixMillis>,
         instants: &[UnixMillis],
     ) -> Option<Window> {
-        let periods = self.periods(backfill.schedule);
+        let periods = self.periods_alone(backfill.schedule);
         // A removed item is kept only for the work that it has left (EACH-7).
         if self.slots[&backfill.schedule].schedule.is_removed() {
             return periods.ending_in(ahead).find(|span| span.kind.is_owed())?.periods().next();

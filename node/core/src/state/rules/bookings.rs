@@ -172,7 +172,7 @@ impl Step<'_> {
             matches!(ending, Ending::Skipped(_)) && run.attempt.0 <= 1 && run.trigger != Trigger::Repeat;
         let (schedule, window, now) = (run.schedule, run.window(), self.now);
         self.settle_stale(id, None);
-        let Some((own, _)) = self.state.periods(schedule).period_at(window.end) else { return };
+        let Some((own, _)) = self.state.periods_alone(schedule).period_at(window.end) else { return };
         let debt = if never_began { Kind::Missed } else { Kind::Failed };
         self.state.change_coverage(schedule, |coverage| {
             coverage.rename(own.within(window), now, |kind| (kind == Kind::Failed).then_some(debt));
@@ -204,7 +204,7 @@ impl Step<'_> {
     pub(super) fn dismiss_debt(&mut self, key: &ScheduleKey, within: Window) -> Result<Outcome, Rejection> {
         let id = self.state.find(key)?;
         let debts: Vec<_> =
-            self.state.periods(id).ending_in(within).filter(|span| span.kind.is_debt()).collect();
+            self.state.periods_alone(id).ending_in(within).filter(|span| span.kind.is_debt()).collect();
         let windows: Vec<_> = debts.iter().map(|debt| debt.window()).collect();
         self.rename(id, &windows, Kind::dismissed);
         // A failed trigger has no period. The dismissal answers it, too.
@@ -228,7 +228,7 @@ impl Step<'_> {
     pub(super) fn blur_predecessor(&mut self, id: ScheduleId) {
         let schedule = &self.state.slots[&id].schedule;
         let Some(former) = self.state.deleted_named(&schedule.key).next() else { return };
-        let periods = self.state.periods(former.id);
+        let periods = self.state.periods_alone(former.id);
         let Some(first) = periods.spans(Window::ALL).find(|span| span.kind != Kind::Before) else { return };
         self.book(
             id,
@@ -319,6 +319,8 @@ impl State {
 
     /// The time of a schedule, by state. Below feature level 7 it is computed from the rows.
     ///
+    /// It reads downstream schedules to learn which debts press. [`State::periods_alone`] is cheaper for other questions.
+    ///
     /// # Panics
     /// If the schedule does not exist.
     pub fn periods(&self, id: ScheduleId) -> Periods {
@@ -330,7 +332,7 @@ impl State {
     }
 
     /// The time of a schedule, with debts that press by its own rules alone. It reads no downstream schedule.
-    pub(super) fn periods_alone(&self, id: ScheduleId) -> Periods {
+    pub fn periods_alone(&self, id: ScheduleId) -> Periods {
         self.periods_beside(&self.slots[&id].schedule, self.unknown_runs(id))
     }
 
@@ -415,7 +417,7 @@ impl State {
             Kind::Blurred | Kind::BlurredOwing => 1,
             Kind::Served => 0,
         };
-        self.periods(run.schedule).spans(run.window()).map(|span| span.kind).max_by_key(rank)
+        self.periods_alone(run.schedule).spans(run.window()).map(|span| span.kind).max_by_key(rank)
     }
 
     /// The rows whose windows have the instant of a run. For a trigger: its own row and its repeats.

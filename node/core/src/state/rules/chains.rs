@@ -14,6 +14,7 @@ use crate::params::Values;
 use crate::run::{Run, Series, Trigger};
 use crate::schedule::Schedule;
 use crate::state::State;
+use crate::state::rules::guard::needs_each_period;
 use crate::state::step::Step;
 use crate::state::tables::Slot;
 
@@ -154,6 +155,8 @@ impl Step<'_> {
         let named = self.state.named_by(&self.state.slots[&id].schedule);
         for other in named.map(|(other, _)| other.id).collect::<Vec<_>>() {
             self.state.dependents.remove(&(other, id));
+            self.state.failure_links.remove(&(other, id));
+            self.state.strict_links.remove(&(other, id));
             self.cause(other, Duty::JUDGE);
         }
     }
@@ -183,9 +186,17 @@ impl State {
         if self.slots[&id].schedule.item().is_some() {
             return;
         }
-        let named: Vec<_> =
-            self.named_by(&self.slots[&id].schedule).map(|(other, _)| (other.id, id)).collect();
-        self.dependents.extend(named);
+        let schedule = &self.slots[&id].schedule;
+        let named: Vec<_> = self.named_by(schedule).map(|(other, when)| (other.id, when)).collect();
+        for (other, when) in named {
+            self.dependents.insert((other, id));
+            if when == When::Failed {
+                self.failure_links.insert((other, id));
+            }
+            if needs_each_period(schedule, when) {
+                self.strict_links.insert((other, id));
+            }
+        }
     }
 
     /// Refuses a definition whose links break AFTER-4. The `assumed` schedules will be written before it.

@@ -230,8 +230,16 @@ pub(super) fn both_owe_latest(one: &Schedule, other: &Schedule) -> bool {
 }
 
 /// Reports whether a link of a schedule waits for every upstream period, whatever the upstream schedule owes.
-fn needs_each_period(downstream: &Schedule, when: When) -> bool {
+pub(super) fn needs_each_period(downstream: &Schedule, when: When) -> bool {
     when == When::Succeeded && downstream.definition.liveness.owes == Owes::Each
+}
+
+/// The downstream schedules that an index of links has for a schedule, in order of creation.
+pub(super) fn linked_to(
+    links: &BTreeSet<(ScheduleId, ScheduleId)>,
+    id: ScheduleId,
+) -> impl Iterator<Item = ScheduleId> {
+    links.range((id, ScheduleId(0))..=(id, ScheduleId(u64::MAX))).map(|(_, downstream)| *downstream)
 }
 
 impl State {
@@ -283,7 +291,7 @@ impl State {
         let named = self.declared(upstream.id);
         let just_before = |at: UnixMillis| UnixMillis(at.0.saturating_sub(1));
         let mut awaited = BTreeSet::new();
-        for (dependent, _) in self.links_to(named).filter(|(it, when)| needs_each_period(it, *when)) {
+        for dependent in linked_to(&self.strict_links, named).map(|id| &self.slots[&id].schedule) {
             if self.goes_on(dependent) {
                 awaited.insert(Window::new(dependent.handed_until, Window::ALL.end));
             }
@@ -321,8 +329,7 @@ impl State {
     }
 
     pub(in crate::state) fn dependent_ids(&self, id: ScheduleId) -> impl Iterator<Item = ScheduleId> {
-        let named = self.dependents.range((id, ScheduleId(0))..=(id, ScheduleId(u64::MAX)));
-        named.map(|(_, dependent)| *dependent)
+        linked_to(&self.dependents, id)
     }
 
     /// The schedules without a timing of their own that run after a schedule, directly or not, in order of creation.

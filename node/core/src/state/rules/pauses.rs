@@ -117,7 +117,7 @@ impl Step<'_> {
         let is_wanted =
             |kind: Kind| (is_skipped(kind) || kind == Kind::Blurred) && missed != ResumeMissed::Skip;
         let wanted: Vec<_> =
-            self.state.periods(id).ending_in(inside).filter(|span| is_wanted(span.kind)).collect();
+            self.state.periods_alone(id).ending_in(inside).filter(|span| is_wanted(span.kind)).collect();
         let paused = || wanted.iter().filter(|span| is_skipped(span.kind));
         let backfill = match missed {
             ResumeMissed::FireAll { from_at, expected } => {

@@ -116,7 +116,7 @@ impl Step<'_> {
         let is_named = matches!(run.trigger, Trigger::Manual | Trigger::Repeat);
         let window = run.window();
         self.cancel(id, Cancellation { cause: Reason::Replaced, verdict: asked.clone() });
-        let is_owed = self.state.periods(schedule).state_at(window.end).is_some_and(Kind::is_owed);
+        let is_owed = self.state.periods_alone(schedule).state_at(window.end).is_some_and(Kind::is_owed);
         Some(if is_owed && !is_named { Withdrawn::Owed(window) } else { Withdrawn::AskedFor })
     }
 
@@ -235,7 +235,7 @@ impl Step<'_> {
             return;
         }
         let declared = &self.state.slots[&schedule].schedule;
-        let periods = self.state.periods(schedule);
+        let periods = self.state.periods_alone(schedule);
         let mut ahead = ahead.clone();
         let next = std::iter::from_fn(|| take_next(&mut ahead, declared, &periods))
             // RUN-1. Time that this repair has had before waits for another one.
@@ -349,7 +349,7 @@ impl State {
         windows: Windows,
         grows_until: Option<UnixMillis>,
     ) -> Windows {
-        let periods = self.periods(schedule.id);
+        let periods = self.periods_alone(schedule.id);
         let mut planned = joined(windows.owed.into_iter().map(|window| window.within(Window::ALL)));
         if let Some((newest, until)) = planned.last_mut().zip(grows_until) {
             let later = periods.ending_in(Window::new(newest.end, until).within(Window::ALL));
@@ -368,7 +368,7 @@ impl State {
         if !schedule.definition.repairs_each_period() {
             return windows.all().count() as u64;
         }
-        let periods = self.periods(schedule.id);
+        let periods = self.periods_alone(schedule.id);
         let spans = windows.owed.iter().flat_map(|window| periods.spans(*window));
         spans.map(|span| u64::from(span.count)).sum::<u64>() + windows.stale.len() as u64
     }

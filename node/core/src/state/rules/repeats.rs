@@ -107,7 +107,7 @@ impl State {
     ) -> Result<Repeats, Rejection> {
         let schedule = &self.slots[&self.find(key)?].schedule;
         self.runs_itself(schedule.id)?;
-        let periods = self.periods(schedule.id);
+        let periods = self.periods_alone(schedule.id);
         let period =
             periods.period_at(nominal_at).filter(|(window, kind)| window.end == nominal_at && kind.is_owed());
         let refusal = || Rejection::NotOwed { key: key.clone(), state: periods.state_at(nominal_at) };
@@ -138,7 +138,7 @@ impl State {
             kind.is_owed() || kind.is_excused() || (kind == Kind::Unknown && run.state.is_unknown())
         };
         let wants_all = !unless_served && run.state.ending() == Some(Ending::Succeeded);
-        let left = self.periods(run.schedule).parts(run.window(), |kind| is_left(kind) && !wants_all);
+        let left = self.periods_alone(run.schedule).parts(run.window(), |kind| is_left(kind) && !wants_all);
         let state = match self.held_by(run) {
             _ if !left.is_empty() => None,
             Some(_) if unless_served || !run.window().is_empty() => Some(Kind::Open),

@@ -153,7 +153,7 @@ impl Step<'_> {
         for id in self.state.slots.keys().collect::<Vec<_>>() {
             // A person has asked for the periods that an open backfill has ahead.
             if let Some(backfill) = self.state.open_backfill(id).and_then(|open| self.state.backfill(open)) {
-                let (periods, scope) = (self.state.periods(id), backfill.scope);
+                let (periods, scope) = (self.state.periods_alone(id), backfill.scope);
                 let ahead = periods.ending_in(Window::of_range(backfill.cursor.next(), backfill.until_at));
                 let wanted: Vec<_> =
                     ahead.filter(|span| scope.takes(span.kind)).map(|span| span.window()).collect();

@@ -422,7 +422,7 @@ impl State {
     pub(super) fn may_delete_alone(&self, id: ScheduleId, dismiss: bool) -> Result<(), Rejection> {
         let schedule = &self.slots[&id].schedule;
         let asks = schedule.definition.liveness.owes == Owes::Each && !dismiss;
-        match asks.then(|| self.periods(id).debts().all).flatten() {
+        match asks.then(|| self.periods_alone(id).debts().all).flatten() {
             Some(owed) => Err(Rejection::Owing { key: schedule.key.clone(), count: owed.count }),
             None => Ok(()),
         }

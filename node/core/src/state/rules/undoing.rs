@@ -12,6 +12,7 @@ use crate::ids::{RunId, ScheduleId};
 use crate::run::Run;
 use crate::schedule::Schedule;
 use crate::state::State;
+use crate::state::rules::guard::linked_to;
 use crate::state::step::Step;
 
 impl Step<'_> {
@@ -52,7 +53,6 @@ impl State {
     }
 
     fn failure_handlers(&self, named: ScheduleId) -> impl Iterator<Item = &Schedule> {
-        let links = self.links_to(named).filter(|(_, when)| *when == When::Failed);
-        links.flat_map(|(handler, _)| self.with_items(handler))
+        linked_to(&self.failure_links, named).flat_map(|id| self.with_items(&self.slots[&id].schedule))
     }
 }

@@ -131,7 +131,7 @@ impl State {
         if self.next_instant(schedule).is_some() || schedule.coverage().is_none() || run.has_own_values() {
             return None;
         }
-        let periods = self.periods(run.schedule);
+        let periods = self.periods_alone(run.schedule);
         let is_inherited = |span: &Stretch| span.kind == Kind::Blurred && span.end <= schedule.created_at;
         let mut spans =
             periods.spans(Window::ALL).filter(|span| span.kind != Kind::Before && !is_inherited(span));

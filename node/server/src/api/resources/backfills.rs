@@ -217,7 +217,7 @@ impl Api {
             let definition = state.timed_by(schedule).definition.clone();
             let calendars = self.0.timings.calendars(state, &key.namespace, &definition.timing)?;
             let account = (state.has(Feature::Coverage) && mode == BackfillMode::Missing)
-                .then(|| state.periods(schedule.id));
+                .then(|| state.periods_alone(schedule.id));
             Ok::<_, ApiError>((definition, calendars, account))
         });
         let mut left_out = Vec::new();
