@@ -153,12 +153,19 @@ def test_coroutines_repair_and_record_work_done_by_hand(client: belfry.Client, n
 
 def test_a_wait_for_a_repair_ends_at_its_timeout(client: belfry.Client, node: Node) -> None:
     executor, may_end = belfry.Executor(node.endpoint), threading.Event()
-    executor.handler("remedies")(lambda: 1 / 0)
-    executor.handler("lasting")(lambda: may_end.wait(60))
+
+    @executor.handler("broken")
+    def broken() -> None:
+        raise ValueError("no funds")
+
+    @executor.handler("lasting")
+    def lasting() -> None:
+        may_end.wait(60)
+
     with serving(executor):
-        client.ensure("lasting", handler="remedies")
+        client.ensure("lasting", handler=broken)
         client.trigger("lasting").wait(60)
-        client.ensure("lasting", handler="lasting")
+        client.ensure("lasting", handler=lasting)
         with pytest.raises(belfry.NotEnded):
             client.wait_for_repair(client.repair("lasting", reason="it is fixed"), 0.05)
         may_end.set()
