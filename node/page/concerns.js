@@ -48,7 +48,7 @@ export const advice = (steps) => [
     const [label, onclick] = forCommand(step) ?? [];
     return h("p.remedy", {}, step.text, step.command && [": ", label ? h("button", { onclick }, label) : h("code", {}, step.command)]);
   }),
-  buttons(steps.filter(isButton)),
+  buttons(steps.filter(isButton), true),
 ];
 
 /** True for a step that the page of `here` has already. @param {Step} step @param {string} here */
@@ -83,12 +83,13 @@ function forCommand({ action, command = "" }) {
 const isButton = ({ action, subject }) =>
   action === "INSPECT" || (action !== undefined && action in ACTIONS && (action === "RESUME_POOL" ? isAdmin() : may("RUN", subject)));
 
-/** @param {Step[]} steps */
-export const buttons = (steps) => steps.some(isButton) && h("div.do", {}, steps.filter(isButton).map((step) => {
+/** @param {Step[]} steps @param {boolean} [isApart] - They stand beside no name, and may be about an upstream schedule. */
+export const buttons = (steps, isApart) => steps.some(isButton) && h("div.do", {}, steps.filter(isButton).map((step) => {
   const { action = "", subject = "", text } = step;
   if (action === "INSPECT") return h("a.button", { href: link(subject) }, text);
   const [label, onclick] = ACTIONS[action](/** @type {Required<Step>} */ (step));
-  return h("button", { onclick, title: text }, label);
+  const needsName = isApart && (action === "REPAIR" || action === "DISMISS");
+  return h("button", { onclick, title: text }, needsName ? label.replace("…", ` ${short(subject)}…`) : label);
 }));
 
 /** Says what an answer could not judge. @param {{ unjudged?: string[], is_stale?: boolean }} answer */

@@ -132,9 +132,9 @@ export function sightOf(all) {
   // A list that is cut must keep the reasons for a red button.
   const known = all.flatMap((one) => one ?? []).sort((one, other) => Number(Boolean(other.needs_confirmation)) - Number(Boolean(one.needs_confirmation)));
   const sentence = (/** @type {Consequence} */ { text = "", work = [] }) => retimed(text, work.flatMap((one) => [one.first_time, one.last_time]));
-  const lines = new Set(known.flatMap(({ effects = [], notes = [] }) => [...effects.map(sentence), ...notes]));
+  const lines = known.flatMap(({ effects = [], notes = [] }) => [...effects.map(sentence), ...notes]);
   const isGrave = known.some((one) => one.needs_confirmation);
-  return { text: [lines.size > 0 && h(isGrave ? "div.effects.grave" : "div.effects", {}, listed([...lines]))], isGrave };
+  return { text: [lines.length > 0 && h(isGrave ? "div.effects.grave" : "div.effects", {}, listed(lines))], isGrave };
 }
 
 /** Most calls whose consequences one dialog asks for. */

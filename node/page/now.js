@@ -48,7 +48,8 @@ export function nowPage(shell) {
       const namespaces = viewable();
       // NOW-1
       const hasVerdict = !shell.isOld && namespaces.length > 0 && !(attention.all_clear && attention.is_stale);
-      const repairs = concerns.flatMap(({ steps = [] }) => steps).filter(({ action, subject }) => action === "REPAIR" && may("RUN", subject));
+      const steps = concerns.flatMap(({ steps = [] }) => steps).filter(({ action, subject }) => action === "REPAIR" && may("RUN", subject));
+      const repairs = new Set(steps.map(({ subject }) => subject));
       const cards = (/** @type {Concern[]} */ some) => some.map((concern) => card(concern, known));
       const calmer = (/** @type {string} */ title, /** @type {Concern[]} */ some) => some.length > 0 && [h("h2", {}, title), h("div.concerns", {}, cards(some))];
       return [
@@ -57,7 +58,7 @@ export function nowPage(shell) {
         doubts(attention),
         hasVerdict && summary(attention),
         Boolean(attention.schedule_count) && h("p", {}, h("a", { href: `#/runs?state=${FAILED}&range=night` }, "What failed last night?")),
-        repairs.length > 1 && h("div.do", {}, h("button.main", { onclick: () => repairAll("namespaces/-/schedules/-") }, "Repair all…")),
+        repairs.size > 1 && h("div.do.all", {}, h("button.main", { onclick: () => repairAll("namespaces/-/schedules/-") }, "Repair all…")),
         h("div.concerns", {}, cards(concerns.filter(({ can_wait }) => !can_wait))),
         further > 0 && h("p.soft", {}, `and ${further} more, less urgent ones`),
         calmer("Can wait until morning", concerns.filter(({ can_wait }) => can_wait)),

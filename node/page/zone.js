@@ -101,7 +101,7 @@ export const alsoIn = (at, zone = "UTC") => (formatOf(zone) && wall(at, zone) !=
  * @param {string} sentence
  * @param {(string | undefined)[]} instants
  */
-export const retimed = (sentence, instants) => sentence.replace(/(?<= )\d{4}-\d\d-\d\dT[\d:.]+Z/g, (time) =>
+export const retimed = (sentence, instants) => sentence.replace(/(?<=[ (])\d{4}-\d\d-\d\dT[\d:.]+Z/g, (time) =>
   (instants.some((at) => at && Date.parse(at) === Date.parse(time)) ? moment(time) : time));
 
 /**
