@@ -255,6 +255,7 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
             let mut groups: Vec<Vec<_>> = each(&|_, suspect| serve(suspect));
             if let Some(first) = groups.first_mut() {
                 first.splice(..0, start(affected, None));
+                repair_upstream_items(why, affected, first);
             }
             return groups;
         }
@@ -334,6 +335,17 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
     };
     let replacements = affected.named().filter_map(|(_, suspect)| suspect?.replacement.as_deref().cloned());
     vec![all.into_iter().chain(replacements).collect()]
+}
+
+/// Widens the repair of one item to all, if several hold up the view. The repair of the view does not reach them.
+fn repair_upstream_items(why: &Why, affected: &Affected<'_>, first: &mut [pb::Step]) {
+    let Why::Unserved { schedule, .. } = why else { return };
+    let outside = affected.schedules.values().flatten().filter(|suspect| suspect.is_outside);
+    if outside.count() > 1
+        && let Some(step) = first.iter_mut().find(|step| step.action() == pb::step::Action::Repair)
+    {
+        *step = steps::repair(schedule, &step.text);
+    }
 }
 
 /// The names of the executors on rosters that are missing.

@@ -94,6 +94,7 @@ async fn outside_1_all_failed_upstream_items_are_named() {
     site.hand.fail(&leases[..2], "locked").await;
     let concerns = site.attention(PUBLISH, "").await.concerns;
     assert_eq!((concerns.len(), concerns[0].schedule_count), (1, 2));
+    assert!(concerns[0].remedy.contains("`belfry repair team/vacuum --reason"), "{concerns:?}");
     site.alone.stop().await;
 }
 
