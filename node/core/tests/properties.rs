@@ -31,7 +31,7 @@ use belfry_core::{
 };
 use proptest::prelude::*;
 
-use crate::consequences::{self, Every};
+use crate::script::consequences::{self, Every};
 
 /// The unit of instants. Every schedule fires every second, so that a test can count the expected rows.
 const SECOND: i64 = 1000;

@@ -7,8 +7,8 @@ use belfry_core::UnixMillis;
 use belfry_core::chain::{Chain, Link, When};
 use belfry_core::channel::{Channel, Secrets};
 use belfry_core::definition::{
-    CompletionAction, Declaration, Definition, Liveness, MisfirePolicy, OverlapPolicy, Owes, Policies, Retry,
-    Target, Timing, UnknownOutcomePolicy, WindowPolicy,
+    CompletionAction, Declaration, Definition, History, Liveness, MisfirePolicy, OverlapPolicy, Owes,
+    Policies, Retry, Target, Timing, UnknownOutcomePolicy, WindowPolicy,
 };
 use belfry_core::each::Each;
 use belfry_core::object::{Calendar, Declared, Namespace, Pool};
@@ -91,7 +91,15 @@ pub(super) fn definition(words: &Words<'_>) -> Definition {
         pool: words.options.get("in-pool").copied().unwrap_or("default").to_owned(),
         liveness: Liveness {
             owes: if words.options.contains_key("owes-each") { Owes::Each } else { Owes::Latest },
-            ..Liveness::default()
+            start_grace: words.seconds("start-grace"),
+            success_within: words.seconds("success-within"),
+            warn_after: words.seconds("warn-after"),
+            done_within: words.seconds("done-within"),
+            disabled: words.options.contains_key("no-alerts"),
+        },
+        history: History {
+            keep_for: words.seconds("keep-for"),
+            keep_count: words.options.get("keep").map(|count| count.parse().unwrap()),
         },
         max_runs: words.options.get("max-runs").map(|max| max.parse().unwrap()),
         completion: if words.options.contains_key("then-delete") {
@@ -111,7 +119,7 @@ pub(super) fn with_items(definition: Definition, words: &Words<'_>) -> Definitio
         return definition;
     }
     let running_max = words.options.get("each-max").map(|max| max.parse().unwrap());
-    crate::group(definition, Each { items, is_roster, running_max, ..Each::default() })
+    super::group(definition, Each { items, is_roster, running_max, ..Each::default() })
 }
 
 fn policies(words: &Words<'_>) -> Policies {

@@ -2,11 +2,15 @@
 //!
 //! Times are seconds. Runs are named `#1`, `#2`, …, tokens `t1`, `t2`, …. `NAME@10..50/10` is the chain of
 //! instants with which the ticker catches up. `tally NAME` counts rows that are too many to read.
+//!
+//! `tests/lives` writes its commands in this language, and includes this module.
 
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 
 mod actions;
+pub(crate) mod consequences;
 mod declarations;
+mod items;
 mod render;
 mod repairs;
 mod words;
@@ -15,11 +19,12 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use belfry_core::change::Note;
-use belfry_core::command::{Action, Command, Outcome, RequestKey};
+use belfry_core::command::{Action, Applied, Command, Outcome, RequestKey};
 use belfry_core::state::{BlockId, Record, Restoration};
 use belfry_core::{BackfillId, LogPosition, RunId, ScheduleId, State};
 
-use crate::consequences::{self, Every};
+use consequences::Every;
+pub(crate) use items::group;
 use render::{render, render_object};
 use words::{Words, at};
 
@@ -121,6 +126,15 @@ impl World {
             }
             _ => {}
         }
+        let applied = self.apply(self.command(line));
+        assert_eq!(self.state.violations(), [], "after {line}");
+        self.checkpoint(line);
+        render(&applied)
+    }
+
+    /// Reads a line that changes the state.
+    pub(crate) fn command(&self, line: &str) -> Command {
+        let words = Words::of(line);
         let now = at(words.words[0]);
         let action = self.whole_action(&words);
         if self.checks_forecasts {
@@ -132,17 +146,20 @@ impl World {
         });
         // A change with by=NAME is kept, with the definition that it replaced.
         let note = words.options.get("by").map(|by| Note { caller: (*by).into(), ..Note::default() });
+        Command { now, request, note, action }
+    }
+
+    /// Applies a command without any check.
+    pub(crate) fn apply(&mut self, command: Command) -> Applied {
         self.index += 1;
         let position = LogPosition { term: 1, index: self.index };
-        let applied = self.state.apply(position, Command { now, request, note, action });
-        assert_eq!(self.state.violations(), [], "after {line}");
-        self.checkpoint(line);
+        let applied = self.state.apply(position, command);
         if let Ok(Outcome::Schedule(schedule)) = &applied.outcome {
             self.schedules.insert(schedule.key.name.to_string(), schedule.id);
         }
         let items = self.state.groups().flat_map(|group| self.state.items_under(group));
         self.schedules.extend(items.map(|item| (item.key.name.to_string(), item.id)));
-        render(&applied)
+        applied
     }
 
     fn whole_action(&self, words: &Words<'_>) -> Action {

@@ -28,7 +28,7 @@ impl<'a> Words<'a> {
 }
 
 pub(super) fn at(seconds: &str) -> UnixMillis {
-    UnixMillis((seconds.parse::<f64>().unwrap() * 1000.0) as i64)
+    UnixMillis((seconds.parse::<f64>().unwrap() * 1000.0).round() as i64)
 }
 
 pub(super) fn instant(option: Option<&&str>) -> Option<UnixMillis> {
