@@ -278,7 +278,8 @@ impl State {
             let is_held_by_guard =
                 self.is_guarded_retry(&self.runs[&id]) && slot.schedule.released_since(id).is_none();
             if held_by_pause(&id) || is_held_by_guard {
-                held += 1;
+                // A run beside the others has no place to give up.
+                held += usize::from(!self.runs[&id].beside);
             } else if self.runs[&id].beside {
                 ready.push(id);
             } else if room > 0 {
