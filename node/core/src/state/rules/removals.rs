@@ -99,10 +99,17 @@ impl Step<'_> {
         }
         let mut ends = Vec::new();
         for item in items.iter().map(|id| &self.state.slots[id].schedule) {
-            // The first window of a downstream item is that of its upstream schedule anyway.
-            let starts_upstream = item.definition.leader().is_some() && item.handed_until == item.created_at;
-            if item.is_deleted() && !starts_upstream {
-                ends.extend(item.item().map(|name| (ArcStr::from(name), item.handed_until)));
+            let mut end = item.handed_until;
+            // The first window of a downstream item begins with that of its upstream schedule.
+            if end == item.created_at
+                && item.coverage().is_none()
+                && let Some(upstream) =
+                    item.definition.leader().and_then(|name| self.state.beside(&item.key, name))
+            {
+                end = end.min(upstream.handed_until);
+            }
+            if item.is_deleted() {
+                ends.extend(item.item().map(|name| (ArcStr::from(name), end)));
             }
         }
         self.change_departed(group, |rare| {
