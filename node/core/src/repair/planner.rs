@@ -232,6 +232,15 @@ impl Look<'_> {
                 let spans = self.periods.spans(Window::ALL);
                 let pressing = spans.filter(|span| self.periods.presses(span) || span.kind == Kind::Unknown);
                 wanted.extend(pressing.map(|span| span.window()));
+                // The verdict "failed" on 02:00 makes a new debt. An older one of 03:00 joins its stretch, and presses with it.
+                let undone =
+                    self.state.unknown_runs(self.schedule.id).filter(|run| self.is_called_undone(run));
+                let undone = joined(undone.map(Run::window));
+                if !undone.is_empty() {
+                    let unserved =
+                        self.periods.parts(Window::ALL, |kind| kind.is_owed() || kind == Kind::Unknown);
+                    wanted.extend(unserved.into_iter().filter(|part| touches(&undone, *part)));
+                }
             }
         }
         joined(wanted)

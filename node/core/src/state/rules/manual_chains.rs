@@ -100,6 +100,10 @@ impl Step<'_> {
         if run.has_own_values() || state.covers_since_success(run) || slot.schedule.pause.is_some() {
             return;
         }
+        // The repeat of a failed link has released nothing. A scheduled run that is skipped later would leave it failed.
+        if state.rows_in_chain(run.schedule, run.nominal_at).any(|row| state.has_failed(row)) {
+            return;
+        }
         let is_released = waits.get(&extra).is_some_and(Vec::is_empty);
         // One repair may repeat the trigger and run the failed period, too.
         let is_being_repaired = |wait: &Wait| {

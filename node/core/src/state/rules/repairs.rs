@@ -57,9 +57,6 @@ impl Step<'_> {
 
     fn start_repair(&mut self, target: Target, until: UnixMillis, asked: &Verdict) {
         let Target { schedule: id, mut windows, .. } = target;
-        if target.resumes {
-            self.lift_automatic_holds(id);
-        }
         // An earlier repair stops if its row is replaced. This one takes over the rest.
         let earlier = self.state.repair_ahead(id).cloned().unwrap_or_default();
         let mut repeated = Vec::new();
@@ -90,6 +87,10 @@ impl Step<'_> {
             windows.owed.extend(earlier.owed);
             windows.stale.extend(earlier.stale);
             self.queue_windows(id, windows, asked);
+        }
+        // The pause ends last, or an earlier repair would make its next row before this one has joined it.
+        if target.resumes {
+            self.lift_automatic_holds(id);
         }
         self.settle(id);
     }
@@ -394,7 +395,24 @@ impl State {
         let run = self.run(schedule.counters.last_failure.get()?.0)?;
         let has_failed = matches!(run.state.ending(), Some(Ending::Failed(_) | Ending::TimedOut))
             || self.is_stopped_trigger(run);
-        (has_failed && run.window().is_empty() && self.held_by(run).is_none()).then_some(run)
+        (has_failed
+            && run.window().is_empty()
+            && self.held_by(run).is_none()
+            && self.served_by(run).is_none()
+            && !self.is_refused_by_guard(run))
+        .then_some(run)
+    }
+
+    /// Reports whether the guard has skipped the last repeat of a failed trigger. That answers the failure, as it ends a debt.
+    fn is_refused_by_guard(&self, run: &Run) -> bool {
+        self.repeats_at(run.schedule, run.nominal_at).rfind(|repeat| repeat.window().is_empty()).is_some_and(
+            |repeat| {
+                matches!(
+                    repeat.state.ending(),
+                    Some(Ending::Skipped(Reason::AfterExcused | Reason::NotNeeded))
+                )
+            },
+        )
     }
 
     /// Reports whether a run waits for other executors than its schedule has now.
