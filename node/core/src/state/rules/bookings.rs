@@ -1,6 +1,8 @@
 //! Bookings: what the end of a run, a dismissal and a deletion write into the account of a schedule.
 //!
-//! The invariants are those of [`crate::coverage`].
+//! The invariants are those of [`crate::coverage`], and:
+//!
+//! - EXCUSE-1: from feature level 8 on, every excused moment traces to a person's command or setting.
 
 use crate::command::{Outcome, Rejection};
 use crate::coverage::{Coverage, Kind, Periods, STRETCHES_MAX, Window};

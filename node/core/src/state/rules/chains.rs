@@ -1,26 +1,34 @@
 //! Chains: their links, the rows of followers, and actions that go downstream. The invariants are those of [`crate::chain`].
 
+use std::cell::OnceCell;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter::empty;
 
-use crate::chain::{ChainProblem, DEPENDENTS_MAX, Link, When};
+use crate::chain::{ChainProblem, DEPENDENTS_MAX, Link, Ruling, When};
 use crate::chores::Duty;
 use crate::command::{Action, Fire, FireTally, Outcome, Prune, Rejection, TriggerOverlap};
-use crate::coverage::{Kind, Window};
+use crate::coverage::{Kind, Periods, Stretch, Window};
 use crate::definition::{Definition, OverlapPolicy};
 use crate::feature::Feature;
 use crate::ids::{ScheduleId, ScheduleKey};
 use crate::params::Values;
+use crate::repair::joined;
 use crate::run::{Run, Series, Trigger};
 use crate::schedule::Schedule;
 use crate::state::State;
+use crate::state::rules::chores::READS_PER_ROW;
 use crate::state::rules::guard::needs_each_period;
 use crate::state::step::Step;
 use crate::state::tables::Slot;
 
+/// Number of upstream coverages that one chore reads for excuses. Further periods become debts, and the guard skips their runs.
+const EXCUSES_READ_MAX: usize = 1024;
+
 impl Step<'_> {
     /// Makes the row of a follower for a row of its leader (AFTER-3). Returns false if it takes no such row.
     pub(super) fn fire_follower(&mut self, id: ScheduleId, window: Window, tally: &mut FireTally) -> bool {
+        let keeps_time = self.state.has(Feature::ExcusesByPeople);
         let is_backfilled = self.state.open_backfill(id).is_some();
         let Some(Slot { schedule, .. }) = self.state.slots.get_mut(&id) else { return false };
         if window.end <= schedule.watermark || schedule.is_exhausted() || schedule.is_deleted() {
@@ -28,7 +36,9 @@ impl Step<'_> {
         }
         // The first window is that of the leader, too.
         if schedule.handed_until == schedule.created_at && schedule.coverage().is_none() && !is_backfilled {
-            schedule.handed_until = window.start;
+            // A schedule from 09:00 has had no instant when it is put behind an hourly one at 11:30. It still covers 09:00 to 11:00.
+            schedule.handed_until =
+                if keeps_time { window.start.min(schedule.created_at) } else { window.start };
         }
         let fire = Fire::new(id, schedule.generation, None);
         self.fire_one(window.end, fire, tally);
@@ -46,7 +56,13 @@ impl Step<'_> {
     /// Prunes. The time of an UNKNOWN run changes its state when the row goes.
     pub(super) fn prune(&mut self, prune: Prune) -> Outcome {
         for id in &prune.runs {
-            if !self.state.dependents.is_empty() && self.state.unknown.contains(id) {
+            // A removed item goes with its last row, and guards have counted its work.
+            let is_of_removed = |run: &Run| {
+                self.state.has(Feature::KeptItems) && self.state.slots[&run.schedule].schedule.is_deleted()
+            };
+            if !self.state.dependents.is_empty()
+                && (self.state.unknown.contains(id) || self.state.run(*id).is_some_and(is_of_removed))
+            {
                 self.wake_dependents(self.state.runs[id].schedule);
             }
         }
@@ -70,13 +86,22 @@ impl Step<'_> {
 
     /// Makes debts of the periods that a schedule has skipped because another one was excused for these windows.
     pub(super) fn owe(&mut self, id: ScheduleId, made_up: &[Window]) {
-        let periods = self.state.periods_alone(id);
+        let schedule = &self.state.slots[&id].schedule;
+        let periods = match schedule.coverage() {
+            // A run may hold a skipped period now, and end without serving it.
+            Some(stored) if self.state.has(Feature::DebtsGoDownstream) => {
+                Periods::of(schedule, (stored, schedule.handed_until), empty(), empty())
+            }
+            Some(_) | None => self.state.periods_alone(id),
+        };
         let touched = made_up.iter().flat_map(|window| {
             let end = periods.period_at(window.end).map_or(window.end, |(period, _)| period.end);
             periods.ending_in(Window::new(window.start, end))
         });
         let skipped = touched.filter(|span| span.kind == Kind::Upstream);
-        let skipped: Vec<_> = skipped.map(|span| span.window()).collect();
+        let mut reads = 0;
+        let skipped = self.state.without_other_excuses(id, &periods, skipped, &mut reads);
+        self.spend(reads / READS_PER_ROW);
         if !skipped.is_empty() {
             self.rename(id, &skipped, |_| Some(Kind::Missed));
             self.owe_downstream(id, &skipped);
@@ -163,6 +188,75 @@ impl Step<'_> {
 }
 
 impl State {
+    /// The time among some skipped periods of a schedule that no link excuses any more.
+    ///
+    /// `close` runs after `post` and `rates`. At 18:00 `post` fails and `rates` is paused, so `close` is skipped. The
+    /// repair of `post` leaves it excused, because `rates` still is.
+    fn without_other_excuses(
+        &self,
+        id: ScheduleId,
+        periods: &Periods,
+        skipped: impl Iterator<Item = Stretch>,
+        reads: &mut usize,
+    ) -> Vec<Window> {
+        let schedule = &self.slots[&id].schedule;
+        let has_same_periods =
+            schedule.definition.links().len() == 1 && schedule.definition.leader().is_some();
+        if has_same_periods || !self.has(Feature::DebtsGoDownstream) {
+            return skipped.map(|span| span.window()).collect();
+        }
+        let mut owed = Vec::new();
+        for span in skipped {
+            for period in span.periods() {
+                if *reads >= EXCUSES_READ_MAX {
+                    owed.push(Window::new(period.start, span.end));
+                    break;
+                }
+                if !self
+                    .named_by(schedule)
+                    .any(|(upstream, when)| self.excuses(upstream, when, period, reads))
+                {
+                    owed.push(period);
+                }
+            }
+        }
+        // One run for 18:00 and 19:00 was skipped because the daily work of 18:00 was excused. Both hours are owed again.
+        let end = owed.last().map_or(Window::ALL.end, |last| last.end);
+        let later =
+            periods.spans(Window::new(end, Window::ALL.end)).take_while(|span| span.kind == Kind::Upstream);
+        for period in later.flat_map(Stretch::periods) {
+            if *reads >= EXCUSES_READ_MAX
+                || self.named_by(schedule).any(|(upstream, when)| self.excuses(upstream, when, period, reads))
+            {
+                break;
+            }
+            if self.named_by(schedule).all(|(upstream, _)| {
+                self.newest_instant(upstream, period.end, &OnceCell::new()) > period.start
+            }) {
+                break;
+            }
+            owed.push(period);
+        }
+        joined(owed)
+    }
+
+    /// Reports whether a link skips a period because all upstream work for it is excused.
+    fn excuses(&self, upstream: &Schedule, when: When, period: Window, reads: &mut usize) -> bool {
+        *reads += 1 + self.item_count_of(upstream) + self.removed_items_of(&upstream.key).count();
+        let newest = self.newest_instant(upstream, period.end, &OnceCell::new());
+        let is_excused =
+            |it: &Schedule| when.rule(&self.periods_alone(it.id), period, newest, false) == Ruling::Excused;
+        let mut items = self.items_under(upstream).filter(|item| item.created_at < newest).peekable();
+        if self.is_released_by_former_items(upstream, Window::new(period.start, newest)) {
+            return false;
+        }
+        if items.peek().is_some() {
+            return items.all(is_excused);
+        }
+        let has_lost_its_items = upstream.is_group() && newest > upstream.created_at.max(period.start);
+        has_lost_its_items || is_excused(upstream)
+    }
+
     /// The schedules that get an instant from a follower, the first one last.
     pub(super) fn fired_after(&self, id: ScheduleId) -> impl Iterator<Item = ScheduleId> {
         self.followers(id).chain(self.items_under(&self.slots[&id].schedule).rev().map(|item| item.id))

@@ -15,6 +15,10 @@ use crate::state::State;
 /// Number of rows among which to look for one near an instant. The others are triggers and remedies.
 pub(super) const NEAR_MAX: usize = 256;
 
+/// Number of downstream schedules whose backfills make a debt press. Each item asks, so it is small. The backfill of a
+/// further one is reported once its run is overdue.
+const BACKFILLS_ASKED_MAX: usize = 16;
+
 /// The schedules that one schedule names, with their accounts.
 pub(super) struct Guard<'a> {
     state: &'a State,
@@ -123,8 +127,15 @@ impl Guard<'_> {
         {
             return Ok(Some(wait));
         }
+        if decided != Some(Ok(None))
+            && named.when != When::Failed
+            && self.state.is_released_by_former_items(group, Window::new(self.state.own_start(run), newest))
+        {
+            return Ok(own.unwrap_or(None));
+        }
         // No run will ever serve an instant that has no item.
-        let is_asked_for = run.is_forced() || matches!(run.trigger, Trigger::Backfill(_));
+        let is_asked_for =
+            run.is_forced() || (matches!(run.trigger, Trigger::Backfill(_)) && !self.state.is_repair(run));
         let is_awaited = newest > group.created_at.max(self.state.own_start(run)) && !is_asked_for;
         let is_excused = is_awaited && !self.has_begun(run);
         decided.unwrap_or(own.and(if is_excused { Err(Reason::AfterExcused) } else { Ok(None) }))
@@ -291,6 +302,20 @@ impl State {
         let named = self.declared(upstream.id);
         let just_before = |at: UnixMillis| UnixMillis(at.0.saturating_sub(1));
         let mut awaited = BTreeSet::new();
+        // A backfill waits for each period, whatever the schedules owe.
+        let asked = if self.backfills.is_empty() { 0 } else { BACKFILLS_ASKED_MAX };
+        let downstream = self.links_to(named).take(asked).filter(|(_, when)| *when == When::Succeeded);
+        for schedule in downstream.flat_map(|(it, _)| self.with_items(it)).take(asked) {
+            let Some(backfill) = self.open_backfill(schedule.id).and_then(|id| self.backfill(id)) else {
+                continue;
+            };
+            let row = self.active_runs(schedule.id).find(|run| run.trigger == Trigger::Backfill(backfill.id));
+            let mut start = row.map_or(backfill.cursor, |run| run.window_start_at);
+            if let Some(newest) = row.and_then(|run| schedule.awaited(run.id, named)) {
+                start = start.min(just_before(newest));
+            }
+            awaited.insert(Window::new(start, just_before(backfill.until_at)));
+        }
         for dependent in linked_to(&self.strict_links, named).map(|id| &self.slots[&id].schedule) {
             if self.goes_on(dependent) {
                 awaited.insert(Window::new(dependent.handed_until, Window::ALL.end));
@@ -315,6 +340,23 @@ impl State {
             let name = &self.slots[&id].schedule.key.name;
             let links = dependent.definition.links().iter().filter(move |link| *link.schedule == **name);
             links.map(move |link| (dependent, link.when))
+        })
+    }
+
+    /// Reports whether items that were removed, or have returned since, let a run with some input begin.
+    ///
+    /// `lyon` does its work of 18:00, and is renamed at 18:10 while `close` still waits for something else. That work counts.
+    pub(super) fn is_released_by_former_items(&self, group: &Schedule, input: Window) -> bool {
+        if !group.is_group() || !self.has(Feature::KeptItems) {
+            return false;
+        }
+        let returned = self.items_under(group).filter(|item| item.created_at >= input.end);
+        self.removed_items_of(&group.key).chain(returned).any(|item| {
+            if item.handed_until <= input.start {
+                // It was there all that time and got no instant, so there was no work to wait for.
+                return item.created_at <= input.start && item.watermark >= input.end;
+            }
+            self.periods_alone(item.id).spans(input).any(|span| span.kind == Kind::Served)
         })
     }
 

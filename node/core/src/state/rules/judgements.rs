@@ -286,7 +286,7 @@ impl State {
 
     /// The newest instant of a schedule up to a moment. Where the ledger has dropped it, the moment itself stands for it.
     /// `oldest` remembers the item whose rows tell.
-    fn newest_instant<'a>(
+    pub(super) fn newest_instant<'a>(
         &'a self,
         schedule: &'a Schedule,
         until: UnixMillis,
@@ -301,7 +301,17 @@ impl State {
         let older =
             self.rows_before(schedule.id, (until.next(), Series::Timing)).take(NEAR_MAX).find(has_window);
         let newer = self.rows_from(schedule.id, until.next()).take(NEAR_MAX).find(has_window);
-        let adjoins = |older: &&Run| newer.is_some_and(|newer| newer.window_start_at <= older.nominal_at);
+        // The row of 15:00 may stand for 13:00 and 14:00, whose rows are dropped. Then 12:00 is not the instant before it.
+        let hides_instants = |older: &Run, newer: &Run| {
+            self.has(Feature::GuardedAttempts)
+                && newer.merged_count > 0
+                && newer.window_start_at == older.nominal_at
+        };
+        let adjoins = |older: &&Run| {
+            newer.is_some_and(|newer| {
+                newer.window_start_at <= older.nominal_at && !hides_instants(older, newer)
+            })
+        };
         older.filter(adjoins).map_or(until, |older| older.nominal_at)
     }
 }
