@@ -47,6 +47,7 @@ impl Step<'_> {
 
     /// Makes the row of an instant. Gives its window.
     pub(super) fn fire_one(&mut self, nominal_at: UnixMillis, fire: Fire, tally: &mut FireTally) -> Window {
+        self.hand_out_triggered(fire.schedule);
         let window = Window::new(self.move_on(nominal_at, &fire), nominal_at);
         if !self.state.groups.is_empty() && self.leaves_to_items(fire.schedule, nominal_at) {
             self.settle(fire.schedule);

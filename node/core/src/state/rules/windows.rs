@@ -10,6 +10,7 @@
 
 use crate::coverage::{Kind, Stretch, Window};
 use crate::definition::WindowPolicy;
+use crate::feature::Feature;
 use crate::ids::{RunId, ScheduleId, UnixMillis};
 use crate::run::{Run, RunState, Series, Trigger};
 use crate::state::State;
@@ -29,6 +30,8 @@ impl Step<'_> {
             if !self.state.covers_since_success(run) || !self.state.ready.contains(&id) {
                 continue;
             }
+            self.hand_out_triggered(schedule);
+            let run = &self.state.runs[&id];
             let own = match run.trigger == Trigger::Manual {
                 true => self.state.hand_out(schedule, run.nominal_at),
                 false => run.window_start_at,
@@ -54,6 +57,26 @@ impl Step<'_> {
         if let Some(period) = self.state.unsent_period(run).filter(|_| !self.state.covers_since_success(run))
         {
             self.set_window(id, period.start, run.nominal_at);
+        }
+    }
+
+    /// Keeps the next window out of the time of a trigger that has taken an unsent period (COVER-1).
+    ///
+    /// A reminder of 09:00 fails, and its trigger of 09:30 covers the time up to then. An edit adds the instant 10:00
+    /// while that run is under way or UNKNOWN. The new window begins at 09:30.
+    pub(super) fn hand_out_triggered(&mut self, id: ScheduleId) {
+        let schedule = &self.state.slots[&id].schedule;
+        let Some(coverage) = schedule.coverage() else { return };
+        if coverage.stretches.is_empty() || !self.state.has(Feature::ManualChains) {
+            return;
+        }
+        let runs = coverage.own_starts.keys().copied().chain(self.state.unknown_run_ids(id).next_back());
+        let windows = runs.filter_map(|run| self.state.run(run)).map(Run::window);
+        if let Some(end) = windows.filter(|window| !window.is_empty()).map(|window| window.end).max()
+            && end > schedule.handed_until
+        {
+            let start = self.state.hand_out(id, end);
+            self.book(id, Window::new(start, end), Kind::Missed);
         }
     }
 
