@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::chain::{Judgement, Obstacle, Wait, When};
 use crate::chores::Duty;
+use crate::coverage::{Kind, Window};
 use crate::feature::Feature;
 use crate::ids::{RunId, ScheduleId, UnixMillis};
 use crate::run::{Reason, Report, Run, RunEvent, RunState, Series};
@@ -303,8 +304,15 @@ impl State {
         let newer = self.rows_from(schedule.id, until.next()).take(NEAR_MAX).find(has_window);
         // The row of 15:00 may stand for 13:00 and 14:00, whose rows are dropped. Then 12:00 is not the instant before it.
         let hides_instants = |older: &Run, newer: &Run| {
+            let between = Window::new(older.nominal_at, until);
+            let unserved = schedule.coverage().and_then(|coverage| coverage.stretch_at(between.start.next()));
+            // A failed repair joins its periods, so a debt in a widened window may have had any instants.
+            let is_widened = unserved.is_some_and(|stretch| {
+                between.has(stretch.first)
+                    || (stretch.kind == Kind::Failed && self.covers_since_success(newer))
+            });
             self.has(Feature::GuardedAttempts)
-                && newer.merged_count > 0
+                && (newer.merged_count > 0 || is_widened)
                 && newer.window_start_at == older.nominal_at
         };
         let adjoins = |older: &&Run| {
