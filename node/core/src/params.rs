@@ -120,7 +120,7 @@ pub(crate) fn have_defaults(key: &ScheduleKey, definition: &Definition) -> Resul
 
 impl Run {
     /// Its values for a run with another definition, if they fit that one. A rehearsal stays a rehearsal (PARAMS-2).
-    pub(crate) fn values_under(&self, definition: &Definition) -> Option<Values> {
+    pub fn values_under(&self, definition: &Definition) -> Option<Values> {
         let declared = &definition.params;
         let values = Values::resolve(declared, &self.params.by_name(declared)).ok()?;
         Some(if self.has_own_values() { values.as_own(declared) } else { values })

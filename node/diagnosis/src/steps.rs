@@ -203,9 +203,13 @@ pub(crate) fn replace(state: &State, run: &Run) -> Option<Step> {
     if !state.has(Feature::Repairs) || !state.is_stranded(run) {
         return None;
     }
-    let key = &state.schedule(run.schedule)?.key;
+    let schedule = state.schedule(run.schedule)?;
+    let key = &schedule.key;
     Some(if state.may_have_run(run) {
         let text = "The run waits for its former executors. If they are gone, check whether its work was done, then cancel it";
+        cancel(&names::run_name(key, run), text)
+    } else if run.values_under(&schedule.definition).is_none() {
+        let text = "The run waits for its former executors, and its values do not fit the current parameters. If they are gone, cancel it";
         cancel(&names::run_name(key, run), text)
     } else {
         let text =
