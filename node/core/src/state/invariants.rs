@@ -244,7 +244,12 @@ impl State {
         let apart = windows.windows(2).filter(|pair| pair[0].end != pair[1].start).count();
         let waiting_max = overlap.waiting_max() + if self.has(Feature::Coverage) { apart } else { 0 };
         // Neither do rows that have waited for different runs of another schedule.
-        let has_waited = |id: &&RunId| self.runs[id].state.reason() == Some(Reason::After);
+        // An edit that removes the links makes no new generation, and leaves their rows apart.
+        let has_waited = |id: &&RunId| {
+            let run = &self.runs[id];
+            let is_older = slot.schedule.pause.is_none() && run.created_at <= slot.schedule.updated_at;
+            run.state.reason() == Some(Reason::After) || is_older
+        };
         let waiting_max = waiting_max + 2 * lanes.waiting.iter().filter(has_waited).count();
         if !edited
             && (open > overlap.running_max() || (lanes.waiting.len() > waiting_max && !self.may_lag(slot)))
