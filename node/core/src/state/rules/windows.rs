@@ -23,7 +23,8 @@ impl Step<'_> {
         let slot = &self.state.slots[&schedule];
         let is_decided = |id: &RunId| self.state.has_decided_window(&self.state.runs[id]);
         let ready = slot.lanes().ready.clone();
-        let undecided: Vec<_> = ready.into_iter().filter(|id| !is_decided(id)).collect();
+        let (decided, undecided): (Vec<_>, Vec<_>) = ready.into_iter().partition(is_decided);
+        decided.into_iter().for_each(|id| self.narrow_retry(id));
         for id in undecided {
             let run = &self.state.runs[&id];
             // A trigger may have taken in a row that was ready beside it.
@@ -88,6 +89,31 @@ impl Step<'_> {
             waiting.map(|run| (run.id, Window::new(run.window_start_at, self.state.own_start(run))));
         for (id, wider) in widened.filter(|(_, wider)| !wider.within(served).is_empty()).collect::<Vec<_>>() {
             self.set_window(id, served.end.min(wider.end), wider.end);
+        }
+    }
+
+    /// Takes time out of a widened window that turned out to be served during an attempt.
+    ///
+    /// The run of 03:00 covers the UNKNOWN hour of 02:00, too. A person settles that as done at 03:05, and the attempt
+    /// fails at 03:10. The next one covers only its own hour.
+    fn narrow_retry(&mut self, id: RunId) {
+        let run = &self.state.runs[&id];
+        if run.attempt.0 == 0
+            || !self.state.covers_since_success(run)
+            || !self.state.has(Feature::GuardedAttempts)
+        {
+            return;
+        }
+        let Some(coverage) = self.state.slots[&run.schedule].schedule.coverage() else { return };
+        let own = self.state.own_start(run);
+        let mut start = own;
+        while start > run.window_start_at
+            && let Some(stretch) = coverage.stretch_at(start)
+        {
+            start = stretch.start;
+        }
+        if start > run.window_start_at {
+            self.set_window(id, start, own);
         }
     }
 
