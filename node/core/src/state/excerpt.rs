@@ -246,6 +246,11 @@ impl<'a> Choice<'a> {
             if is_affected || deletes_itself(schedule) {
                 next.extend(state.dependent_ids(id).map(|downstream| (downstream, true)));
             }
+            // A repair waits for the runs that take a failure back.
+            if !state.repairs.is_empty() {
+                let handlers = state.failure_links.range((id, ScheduleId(0))..=(id, ScheduleId(u64::MAX)));
+                next.extend(handlers.map(|(_, handler)| (*handler, false)));
+            }
             next.extend(state.named_by(schedule).map(|(upstream, _)| (upstream.id, false)));
         }
         Ok(())
