@@ -131,7 +131,7 @@ impl Guard<'_> {
             && named.when != When::Failed
             && self.state.is_released_by_former_items(group, Window::new(self.state.own_start(run), newest))
         {
-            return Ok(own.unwrap_or(None));
+            return Ok(None);
         }
         // No run will ever serve an instant that has no item.
         let is_asked_for =
