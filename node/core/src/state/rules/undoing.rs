@@ -48,7 +48,9 @@ impl State {
         let mut open = self.failure_handlers(self.declared(id)).flat_map(|it| self.open_runs(it.id));
         open.find(|run| {
             self.is_running(run.id)
-                && (run.nominal_at == window.end || !run.window().within(window).is_empty())
+                && (window == Window::ALL
+                    || run.nominal_at == window.end
+                    || !run.window().within(window).is_empty())
         })
     }
 
