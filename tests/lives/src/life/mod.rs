@@ -1,0 +1,209 @@
+//! One life: the night with its acts, and the morning after. Time passes in whole seconds.
+
+mod executors;
+
+mod leader;
+mod operator;
+mod people;
+mod repairs;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use belfry_core::{Action, Outcome, RunId, Schedule, ScheduleKey, State, UnixMillis};
+
+use crate::draw::{Act, Options, Verb};
+use crate::script::World;
+use crate::witness::{Breach, Checked, Witness, breach};
+
+/// Seconds from the last act to the morning.
+const LAST_HOURS: u64 = 20;
+
+/// The commands of a life, and the breach that ended it.
+pub(crate) struct Story {
+    pub(crate) lines: Vec<String>,
+    pub(crate) breach: Option<Breach>,
+}
+
+#[derive(Default)]
+struct Life {
+    world: World,
+    witness: Witness,
+    executors: executors::Executors,
+    now: u64,
+    /// All commands so far.
+    lines: Vec<String>,
+    /// The options of each schedule, as its author has them in a file.
+    files: BTreeMap<&'static str, Options>,
+    /// The seconds of the last freeze.
+    freeze: Range<u64>,
+    /// True while commands get a forecast first. That takes as long as hundreds of commands.
+    forecasts: bool,
+    /// True while chores take seconds, so that commands come between them.
+    has_slow_chores: bool,
+}
+
+/// Plays acts at a feature level.
+pub(crate) fn live(acts: &[Act], level: u32) -> Story {
+    let mut life = Life::default();
+    let ended = catch_unwind(AssertUnwindSafe(|| life.play(acts, level))).unwrap_or_else(|panic| {
+        let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref().copied());
+        let text = text.unwrap_or_default();
+        breach(
+            if text.contains("FORECAST-1") { "FORECAST-1: the excerpt lacks records" } else { "panic" },
+            text,
+        )
+    });
+    Story { lines: life.lines, breach: ended.err() }
+}
+
+impl Life {
+    fn play(&mut self, acts: &[Act], level: u32) -> Checked {
+        self.now = acts.first().map_or(0, |act| act.at);
+        self.apply(&format!("raise {level}"));
+        for act in acts {
+            self.pass(act.at.saturating_sub(self.now))?;
+            self.forecasts = act.pick.is_multiple_of(7) && act.verb != Verb::Create;
+            self.act(act)?;
+        }
+        self.pass(LAST_HOURS)?;
+        self.restart()?;
+        self.has_slow_chores = false;
+        self.finish_chores();
+        self.morning(acts.first().map_or(0, |act| act.pick))?;
+        self.check_state()
+    }
+
+    fn pass(&mut self, seconds: u64) -> Checked {
+        for _ in 0..seconds {
+            self.now += 1;
+            self.lead();
+            self.work()?;
+            self.note_deletions()?;
+        }
+        Ok(())
+    }
+
+    /// Applies a line of a golden script, and the chores that it leaves. Gives `None` for a rejection.
+    fn apply(&mut self, line: &str) -> Option<Outcome> {
+        let outcome = self.apply_alone(line);
+        if !self.has_slow_chores {
+            self.finish_chores();
+        }
+        outcome
+    }
+
+    fn finish_chores(&mut self) {
+        for _ in 0..10_000 {
+            if self.state().chores().is_empty() {
+                return;
+            }
+            self.apply_alone(&format!("chores {}", self.state().chores().batch));
+        }
+        panic!("the chores never end");
+    }
+
+    fn apply_alone(&mut self, line: &str) -> Option<Outcome> {
+        let line = format!("{} {line}", self.now);
+        let command = self.world.command(&line);
+        self.lines.push(line);
+        self.world.apply(command).outcome.ok()
+    }
+
+    /// Applies the command of a person in the hearing of the witness. Reports whether it was accepted.
+    fn say(&mut self, line: &str) -> Checked<bool> {
+        let action = self.world.command(&format!("{} {line}", self.now)).action;
+        let named =
+            people::named_run(&action).and_then(|run| self.state().run(run)).map(|run| self.offer(run));
+        if self.forecasts {
+            // Checks FORECAST-1.
+            self.ask(format!("forecast {} {line}", self.now));
+        }
+        let first_new = self.next_run();
+        if self.apply(line).is_none() {
+            return Ok(false);
+        }
+        let made: Vec<_> = self.state().runs_from(first_new).map(|run| self.offer(run)).collect();
+        self.witness.hear(self.now, &action, named.as_ref(), &made);
+        if let Action::ChangeRoster(change) = &action {
+            let group = self.schedule(change.group).key.clone();
+            change
+                .left
+                .iter()
+                .for_each(|(host, _)| self.witness.remove_item(&group.with_item(host).name, false));
+            change
+                .joined
+                .iter()
+                .for_each(|host| self.witness.add_item(self.now, &group.with_item(host).name));
+        }
+        if let Action::Repair { plan, .. } = &action {
+            self.agree(plan, made)?;
+        }
+        self.note_deletions()?;
+        Ok(true)
+    }
+
+    fn note_deletions(&mut self) -> Checked {
+        for (name, file) in &self.files {
+            if file.contains_key("then-delete") && self.world.state.schedule_named(&key(name)).is_none() {
+                self.witness.retire(name, self.now)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Plays a line that changes nothing in the state.
+    fn ask(&mut self, line: String) {
+        self.lines.push(line.clone());
+        self.world.step(&line);
+    }
+
+    /// Builds the state anew from its records, as a new leader may have done.
+    fn restart(&mut self) -> Checked {
+        self.check_state()?;
+        self.lines.push("restart".into());
+        let state = self.state();
+        match State::restore(state.blocks().into_iter().flat_map(|block| state.block(block))) {
+            Ok(restored) if restored.ready() == state.ready() => self.world.state = restored,
+            Ok(_) => return breach("APPLY-1: a restart changes the runs that may begin", ""),
+            Err(error) => return breach("APPLY-1: the records cannot be restored", error),
+        }
+        Ok(())
+    }
+
+    fn check_state(&self) -> Checked {
+        match self.state().violations().first() {
+            Some(violation) => breach("the state breaks its own invariants", format!("{violation:?}")),
+            None => Ok(()),
+        }
+    }
+
+    fn state(&self) -> &State {
+        &self.world.state
+    }
+
+    fn clock(&self) -> UnixMillis {
+        UnixMillis(self.now as i64 * 1000)
+    }
+
+    fn next_run(&self) -> RunId {
+        self.state().runs_before(RunId(u64::MAX)).next().map_or(RunId(0), |run| run.id.next())
+    }
+
+    /// All schedules and items, in order of creation.
+    fn schedules(&self) -> impl Iterator<Item = &Schedule> {
+        let state = self.state();
+        let all = state.schedule_ids_from(Default::default()).filter_map(|id| state.schedule(id));
+        all.filter(|schedule| !schedule.is_deleted())
+    }
+}
+
+fn key(name: &str) -> ScheduleKey {
+    ScheduleKey::new("default", name)
+}
+
+/// An instant as scripts write it.
+fn seconds(at: UnixMillis) -> f64 {
+    at.0 as f64 / 1000.0
+}

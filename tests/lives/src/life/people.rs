@@ -1,0 +1,214 @@
+//! The acts of the night. Any act meets any schedule, and the core refuses those that make no sense.
+
+use belfry_core::coverage::Window;
+use belfry_core::{Action, Feature, Run, RunId, Schedule};
+
+use super::leader::{next_instant, or_never};
+use super::{Life, key, seconds};
+use crate::draw::{Act, Options, Verb};
+use crate::witness::Checked;
+
+/// The options that belong to a timing.
+const OF_TIMING: [&str; 5] = ["every", "delay", "end", "freeze", "spread"];
+
+impl Life {
+    pub(super) fn act(&mut self, act: &Act) -> Checked {
+        match act.verb {
+            Verb::Create => self.declare("create", act.schedule, act.options.clone())?,
+            Verb::Edit => self.edit(act.schedule, &act.options)?,
+            Verb::Resolve => self.settle_one(act.pick)?,
+            Verb::Repair | Verb::Plan | Verb::GivePlan => self.repair(act, &self.range(act))?,
+            Verb::Ask => {
+                if let Some(run) = self.pick_run(act, |_| true) {
+                    self.follow(&self.why(run))?;
+                }
+            }
+            Verb::Break(trouble, seconds) => {
+                if let Some(name) = self.subject(act).map(|it| it.key.name.to_string()) {
+                    self.executors.troubles.insert(name, (trouble, self.now + seconds));
+                }
+            }
+            Verb::Freeze(seconds) => {
+                self.freeze = self.now + 1..self.now + seconds;
+                self.apply(&format!("calendar ice days={}", self.now));
+                self.lead();
+            }
+            Verb::Outage(seconds) => {
+                self.now += seconds;
+                self.lead();
+            }
+            Verb::RetirePool => self.executors.is_pool_retired = true,
+            Verb::Restart => self.restart()?,
+            Verb::Prune => self.prune(),
+            Verb::SmallBatches if self.state().has(Feature::Chores) => {
+                self.apply("chores 1");
+                self.has_slow_chores = true;
+            }
+            _command => {
+                if let Some(line) = self.line_of(act) {
+                    self.say(&(line + &written(&act.options)))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The command of an act without its options, or `None` if it finds nothing to act on.
+    fn line_of(&self, act: &Act) -> Option<String> {
+        let subject = self.subject(act)?;
+        let name = &subject.key.name;
+        let range = self.range(act);
+        let is_over = |run: &Run| run.state.ending().is_some();
+        Some(match act.verb {
+            Verb::Delete => format!("delete {name}"),
+            Verb::Pause => format!("pause {name} reason=why"),
+            Verb::Resume => format!("resume {name} from=0"),
+            Verb::Trigger => format!("trigger {name}"),
+            Verb::Cancel => format!("cancel #{} reason=why", self.pick_run(act, |run| !is_over(run))?),
+            Verb::Repeat => format!("repeat #{} reason=why", self.pick_run(act, is_over)?),
+            Verb::MakeUp => {
+                let periods = self.state().periods(subject.id);
+                let debt = pick(periods.spans(Window::ALL).filter(|span| span.kind.is_debt()), act.pick)?;
+                format!("make-up {name} {}", seconds(debt.first))
+            }
+            Verb::Dismiss => format!("dismiss {name} {range}"),
+            Verb::Backfill => format!("backfill {name} {range}"),
+            Verb::ControlBackfill => {
+                let open = self
+                    .schedules()
+                    .flat_map(|it| self.state().backfills_of(it.id))
+                    .filter(|it| !it.state.has_ended());
+                format!(
+                    "control {} {}",
+                    pick(open, act.pick / 3)?.id,
+                    ["pause", "resume", "cancel"][act.pick % 3]
+                )
+            }
+            Verb::Roster if subject.definition.has_roster() => format!("roster {}", act.schedule),
+            Verb::Pool => "pool default".into(),
+            Verb::Namespace => "namespace default".into(),
+            Verb::DeleteObject => format!(
+                "delete-object {}",
+                ["pool default", "calendar ice", "namespace default"][act.pick % 3]
+            ),
+            _other => return None,
+        })
+    }
+
+    /// Some of the last minute.
+    fn range(&self, act: &Act) -> String {
+        let until = self.now - (act.pick % 3 * 7) as u64;
+        format!("from={} until={until}", until.saturating_sub(5 + (act.pick % 47) as u64).max(1))
+    }
+
+    pub(super) fn edit(&mut self, name: &'static str, changes: &Options) -> Checked {
+        let Some(mut file) = self.files.get(name).cloned() else { return Ok(()) };
+        file.extend(changes.clone());
+        file.retain(|option, value| !value.is_empty() && *option != "paused");
+        self.declare("update", name, file)
+    }
+
+    /// Creates or updates a schedule, as the API would.
+    fn declare(&mut self, verb: &str, name: &'static str, mut file: Options) -> Checked {
+        make_valid(&mut file);
+        let can_freeze = file.contains_key("freeze");
+        if can_freeze && self.calendars(true) == 0 {
+            self.apply("calendar ice");
+        }
+        let mut line = format!("{verb} {name}{}", written(&file));
+        let differs = |option: &&str| self.files[name].get(option) != file.get(option);
+        if verb == "create" || OF_TIMING.iter().chain(&["max-runs"]).any(differs) {
+            let begun = self.state().schedule_named(&key(name)).map_or(0, |it| it.counters.begun);
+            let is_exhausted =
+                file.get("max-runs").is_some_and(|max| max.parse().is_ok_and(|max: u64| begun >= max));
+            let next = if is_exhausted { None } else { next_instant(&file, self.now) };
+            line += &format!(" next={}", or_never(next));
+        }
+        if can_freeze {
+            line += &format!(" calendars={}", self.calendars(true));
+        }
+        if file.get("every").is_some_and(|every| every == "never") {
+            line += " by-hand=yes";
+        }
+        if verb == "update" {
+            line += " by=ops";
+        }
+        if self.say(&line)? {
+            if verb == "create" && file.contains_key("roster") {
+                self.say(&format!("roster {name} join=p,q"))?;
+            }
+            self.files.insert(name, file);
+            self.note_deletions()?;
+        }
+        Ok(())
+    }
+
+    /// Settles an UNKNOWN run: its executor comes back, or a person finds out the truth.
+    fn settle_one(&mut self, number: usize) -> Checked {
+        let Some(run) = pick(self.state().unknown().iter(), number / 2) else { return Ok(()) };
+        if number.is_multiple_of(2) {
+            return self.say(&format!("resolve #{run} {} reason=seen", self.verdict(run))).map(drop);
+        }
+        let (token, has_worked) = self.executors.lost[&run];
+        self.apply(&format!("complete #{run} t{token} {}", if has_worked { "succeeded" } else { "failed" }));
+        self.witness.end(run, has_worked);
+        Ok(())
+    }
+
+    /// The true verdict on an UNKNOWN run.
+    pub(super) fn verdict(&self, run: RunId) -> &'static str {
+        match self.executors.lost[&run] {
+            (_, true) => "succeeded",
+            (token, false) if token.0.is_multiple_of(2) => "failed",
+            (_, false) => "did-not-run",
+        }
+    }
+
+    /// The schedule of an act, or one of its items.
+    pub(super) fn subject(&self, act: &Act) -> Option<&Schedule> {
+        let schedule = self.state().schedule_named(&key(act.schedule))?;
+        pick(self.state().items_under(schedule).chain([schedule]), act.pick / 64)
+    }
+
+    /// One of the newest fitting runs of the subject of an act.
+    fn pick_run(&self, act: &Act, fits: impl Fn(&Run) -> bool) -> Option<RunId> {
+        let runs: Vec<_> = self.state().rows(self.subject(act)?.id).filter(|run| fits(run)).collect();
+        pick(runs.iter().rev().take(4), act.pick).map(|run| run.id)
+    }
+}
+
+/// Drops the options that the API refuses beside the others.
+fn make_valid(file: &mut Options) {
+    if !file.contains_key("after") {
+        file.entry("every").or_insert("10".into());
+    }
+    if file.get("every").is_none_or(|every| every == "never") {
+        file.retain(|option, _| !OF_TIMING[1..].contains(option));
+    }
+    if file.get("every").is_none_or(|every| every != "never") {
+        file.entry("params").and_modify(|params| *params = "mode:final".into());
+    }
+    if file.contains_key("roster") {
+        file.remove("each");
+    }
+    if file.contains_key("roster") || file.contains_key("each") {
+        file.retain(|option, _| !["delay", "max-runs", "then-delete"].contains(option));
+    }
+}
+
+/// The run that a command names.
+pub(super) fn named_run(action: &Action) -> Option<RunId> {
+    match action {
+        Action::CancelRun { run, .. } | Action::RepeatRun { run, .. } => Some(*run),
+        _other => None,
+    }
+}
+
+fn pick<T>(all: impl Iterator<Item = T>, number: usize) -> Option<T> {
+    let mut all: Vec<_> = all.collect();
+    Some(all.swap_remove(number.checked_rem(all.len())?))
+}
+
+fn written(options: &Options) -> String {
+    options.iter().map(|(name, value)| format!(" {name}={value}")).collect()
+}

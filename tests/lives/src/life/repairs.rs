@@ -1,0 +1,154 @@
+//! Repairs: those of the night, and the one that must be enough in the morning.
+//!
+//! - Checks REPAIR-3: once faults are healed and doubts settled, one repair and one for stale runs clear the report.
+
+use belfry_core::coverage::Window;
+use belfry_core::definition::WindowPolicy;
+use belfry_core::repair::{Hindrance, Plan, Planner, Request};
+use belfry_core::run::{Reason, Resolution};
+use belfry_core::{Feature, Run, Schedule};
+use belfry_proto::v1::concern::Cause;
+
+use super::Life;
+use crate::draw::{Act, Verb};
+use crate::witness::{Checked, Offer, breach};
+
+/// Seconds after which the slow runs and the start deadlines of the night have passed.
+const CALM_AFTER: u64 = 28;
+
+/// Seconds that the runs of a repair may take in all.
+const REPAIR_FOR: u64 = 300;
+
+impl Life {
+    pub(super) fn repair(&mut self, act: &Act, range: &str) -> Checked {
+        if !self.state().has(Feature::Repairs) {
+            return Ok(());
+        }
+        let mut request = String::new();
+        if let Some(subject) = self.subject(act)
+            && act.options.contains_key("named")
+        {
+            request += &format!(" {}", subject.key.name);
+        }
+        if act.options.contains_key("range") {
+            request += &format!(" {range}");
+        }
+        if act.options.contains_key("verdicts") {
+            request += &self.verdicts();
+        }
+        request.extend(act.options.get("mode").map(|mode| format!(" mode={mode}")));
+        if act.verb != Verb::GivePlan {
+            self.ask(format!("plan{request}"));
+        }
+        if act.verb != Verb::Plan {
+            self.say("repair plan=kept")?;
+        }
+        Ok(())
+    }
+
+    /// Tells the witness of a plan that was accepted.
+    pub(super) fn agree(&mut self, plan: &Plan, made: Vec<Offer>) -> Checked {
+        for (run, verdict) in &plan.request.verdicts {
+            self.witness.end(*run, *verdict == Resolution::Succeeded);
+        }
+        for target in &plan.targets {
+            let Some(name) = self.state().schedule(target.schedule).map(|it| it.key.name.clone()) else {
+                continue;
+            };
+            let replaced = target.replaced.iter().filter_map(|run| self.state().run(*run));
+            let replaced: Vec<_> = replaced.map(|run| self.offer(run)).collect();
+            self.witness.agree(&name, plan.request.mode, target, &replaced, &made);
+        }
+        self.witness.record_done(made)
+    }
+
+    /// Repairs the namespace by one command. Without a range, that leaves the debts which need no attention.
+    pub(super) fn repair_at_once(&mut self, dawn: u64, has_range: bool) -> Checked {
+        // Runs that wait keep the definition of the night.
+        self.executors.is_payload_fixed = true;
+        for run in self.open_runs(dawn).map(|run| run.id).filter(|run| self.hangs(*run)).collect::<Vec<_>>() {
+            self.follow(&self.why(run))?;
+        }
+        self.pass(CALM_AFTER)?;
+        if self.needs_further_steps() {
+            return Ok(());
+        }
+        let range = if has_range { format!(" from=0 until={}", self.now + 1) } else { String::new() };
+        self.say(&format!("repair{range}{}", self.verdicts()))?;
+        self.wait(self.now)?;
+        if self.state().stale_schedules().next().is_some() {
+            // A stale run makes the overtaken debts upstream press, whose repair can make further runs stale.
+            let has_debts = self.schedules().any(|it| self.state().has_debts(it.id));
+            self.say("repair mode=stale")?;
+            self.wait(dawn)?;
+            if has_debts && !has_range {
+                return Ok(());
+            }
+        }
+        let attention = self.attention();
+        // The runs of the morning may be late, because the repair was in their way.
+        let mut urgent = attention.concerns.iter().filter(|it| !it.can_wait);
+        if urgent.any(|it| !matches!(it.cause(), Cause::NotDone | Cause::AtRisk))
+            || (has_range && attention.unserved_count > 0)
+        {
+            return breach("REPAIR-3: one repair does not clear the report", self.left(dawn));
+        }
+        Ok(())
+    }
+
+    /// Reports whether the morning lacks a condition of REPAIR-3. The printed steps must clear it all the same.
+    fn needs_further_steps(&self) -> bool {
+        let state = self.state();
+        // One skipped remedy excuses all its periods, also those that lie in the next upstream period.
+        let shares_excuse = |schedule: &Schedule| {
+            state.rows(schedule.id).any(|run| run.is_remedy() && run.reason() == Some(Reason::AfterExcused))
+        };
+        // Work on excused time makes new debts downstream when it succeeds. So may a link that is newer than an excuse.
+        let may_reopen = |schedule: &Schedule| {
+            let mut stored = schedule.coverage().into_iter().flat_map(|it| &it.stretches);
+            let is_asked_for =
+                |run: &Run| (run.is_remedy() && !state.is_repair(run)) || self.offer(run).may_be_widened();
+            stored.any(|it| it.kind.is_excused())
+                && (schedule.definition.policies.window == WindowPolicy::SinceSuccess
+                    || state.open_backfill(schedule.id).is_some()
+                    || state.active_runs(schedule.id).any(is_asked_for)
+                    || self.witness.is_relinked(&schedule.key.name)
+                    || shares_excuse(schedule))
+        };
+        let mut unknown = state.unknown().iter().filter_map(|run| state.run(run));
+        if self.schedules().any(may_reopen) || unknown.any(|run| self.schedule(run.schedule).is_deleted()) {
+            return true;
+        }
+        let mut planner = Planner::new(Request { range: Some(Window::ALL), ..Request::default() });
+        self.schedules().for_each(|schedule| planner.select(state, schedule));
+        let mut named =
+            std::iter::from_fn(|| planner.step(state, &mut 0)).flat_map(|(_, entry)| entry.hindrances);
+        named.any(|it| {
+            matches!(
+                it,
+                Hindrance::Doubtful(_)
+                    | Hindrance::Undoing(_)
+                    | Hindrance::Blurred(_)
+                    | Hindrance::NoItems
+                    | Hindrance::Params
+            )
+        })
+    }
+
+    fn wait(&mut self, dawn: u64) -> Checked {
+        for _ in 0..REPAIR_FOR {
+            self.pass(1)?;
+            if self.is_calm(dawn) {
+                return Ok(());
+            }
+        }
+        breach("REPAIR-3: runs still wait after one repair", self.left(dawn))
+    }
+
+    /// The option with the true verdicts on all UNKNOWN runs.
+    fn verdicts(&self) -> String {
+        let all: Vec<_> =
+            self.state().unknown().iter().map(|run| format!("#{run}:{}", self.verdict(run))).collect();
+        if all.is_empty() { String::new() } else { format!(" verdicts={}", all.join(",")) }
+    }
+}

@@ -1,0 +1,98 @@
+//! The gate's share of lives, and checks of the simulation itself.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use belfry_core::FEATURE_LEVEL;
+use belfry_proto::methods::METHODS;
+
+use crate::{draw, life, shrink};
+
+fn check(seeds: Range<u64>) {
+    for seed in seeds {
+        let acts = draw::acts(seed);
+        if let Some(breach) = life::live(&acts, FEATURE_LEVEL).breach {
+            panic!("seed {seed} fails:\n{}", shrink::script(acts, FEATURE_LEVEL, breach.kind));
+        }
+    }
+}
+
+#[test]
+fn the_first_lives_keep_all_invariants() {
+    check(0..700);
+}
+
+#[test]
+fn further_lives_keep_all_invariants() {
+    check(700..1400);
+}
+
+/// The rules of level 7 still replay, with their faults. A witness that finds none of them has gone blind.
+#[test]
+fn the_faults_of_level_7_are_found() {
+    let mut missing = BTreeSet::from([
+        "AFTER-1: a run for a failure begins without one",
+        "AFTER-1: a run begins before its input",
+        "EXCUSE-1: work never runs",
+        "EXCUSE-1: failed work is dropped",
+        "MANUAL-1",
+    ]);
+    let mut breaches = (0..5000).filter_map(|seed| life::live(&draw::acts(seed), 7).breach);
+    while !missing.is_empty() {
+        let breach = breaches.next().unwrap_or_else(|| panic!("no life shows {missing:?}"));
+        missing.retain(|kind| !breach.kind.starts_with(kind));
+    }
+}
+
+#[test]
+fn a_life_is_a_golden_script() {
+    let story = life::live(&draw::acts(1), FEATURE_LEVEL);
+    let script =
+        crate::script::play(&story.lines.iter().map(|line| format!("> {line}\n")).collect::<String>());
+    let begins = story.lines.iter().filter(|line| line.contains(" begin "));
+    assert_eq!(script.matches("begun t").count(), begins.count());
+}
+
+#[test]
+fn every_setting_and_verb_of_the_contract_is_drawn() {
+    let mut lives = (0..3000).map(|seed| life::live(&draw::acts(seed), FEATURE_LEVEL));
+    let mut commands = String::new();
+    let mut listed = BTreeSet::new();
+    for line in
+        include_str!("../contract.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'))
+    {
+        let (names, text) = line.split_once(" -> ").unwrap_or((line, ""));
+        while !commands.contains(text) {
+            let story =
+                lives.next().unwrap_or_else(|| panic!("no command has `{text}`, so {names} is never drawn"));
+            commands += &story.lines.join("\n");
+        }
+        listed.extend(names.split_whitespace().map(str::to_owned));
+    }
+    let mut contract = BTreeSet::new();
+    add_settings("belfry.v1.Schedule", &listed, &mut contract);
+    for method in METHODS.iter().filter(|method| method.is_change) {
+        let service = method.path.split(['.', '/']).nth(3).unwrap();
+        contract.insert(if listed.contains(service) { service } else { method.name() }.to_owned());
+    }
+    let differing: Vec<_> = contract.symmetric_difference(&listed).collect();
+    assert!(differing.is_empty(), "contract.txt and the contract differ in {differing:?}");
+}
+
+/// Adds the fields of a message that users write. A field that is not listed stands for its own fields or values.
+fn add_settings(message: &str, listed: &BTreeSet<String>, found: &mut BTreeSet<String>) {
+    let message = belfry_proto::descriptors().get_message_by_name(message).unwrap();
+    for field in message.fields().filter(|field| !belfry_proto::marks(field).output_only) {
+        let name = format!("{}.{}", message.name(), field.name());
+        let kind = field.kind();
+        if listed.contains(&name) {
+            found.insert(name);
+        } else if let Some(values) = kind.as_enum() {
+            found.extend(values.values().skip(1).map(|value| value.name().to_owned()));
+        } else if let Some(inner) = kind.as_message().filter(|it| it.package_name() == "belfry.v1") {
+            add_settings(inner.full_name(), listed, found);
+        } else {
+            found.insert(name);
+        }
+    }
+}

@@ -1,0 +1,395 @@
+//! The witness keeps its own book of each second of each schedule and item. It never reads the state.
+//!
+//! It hears the commands of people, the instants of timings, and the work of executors. Second 70 stands for the time
+//! from 69 to 70, so a run with the window (60, 70] works on the seconds 61 to 70.
+//!
+//! - Checks COVER-3: no second is worked on twice, unless a person or a policy has asked for that.
+//! - Checks EXCUSE-1: in the end each second is done, or a person has excused it.
+
+mod links;
+mod repairs;
+mod words;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use belfry_core::backfill::BackfillMode;
+use belfry_core::coverage::Window;
+use belfry_core::definition::{Owes, UnknownOutcomePolicy, WindowPolicy};
+use belfry_core::run::{Series, Trigger};
+use belfry_core::{Definition, Run, RunId, UnixMillis};
+
+/// A broken promise.
+#[derive(Debug)]
+pub(crate) struct Breach {
+    /// The invariant, and the way in which it is broken. Shrinking keeps it.
+    pub(crate) kind: &'static str,
+    pub(crate) details: String,
+}
+
+pub(crate) type Checked<T = ()> = Result<T, Breach>;
+
+pub(crate) fn breach<T>(kind: &'static str, details: impl ToString) -> Checked<T> {
+    Err(Breach { kind, details: details.to_string() })
+}
+
+/// A run as an executor or a person sees it.
+pub(crate) struct Offer {
+    /// The name of its schedule or item.
+    pub(crate) name: String,
+    pub(crate) run: Run,
+    pub(crate) definition: Arc<Definition>,
+    pub(crate) backfill: Option<BackfillMode>,
+    pub(crate) is_repair: bool,
+}
+
+#[derive(Default)]
+pub(crate) struct Witness {
+    /// True while a person follows a printed step.
+    pub(crate) is_advised: bool,
+    schedules: BTreeMap<String, Declared>,
+    /// A book for each schedule and item. That of a schedule with items has only its holds.
+    books: BTreeMap<String, Book>,
+    /// The attempts that run, or whose result is in doubt.
+    attempts: BTreeMap<RunId, Attempt>,
+    /// The repeats that a person has asked for by name, served or not.
+    forced: BTreeSet<RunId>,
+    /// The triggers that went downstream, by nominal time.
+    by_hand: BTreeMap<UnixMillis, links::ByHand>,
+    /// Number of instants, begins and ends so far. It orders the events of one second.
+    events: u32,
+    /// The repairs with a run that has failed for good.
+    failed_repairs: BTreeSet<Trigger>,
+    /// The second of the last command of a person.
+    last_word_at: u64,
+    /// The runs that this command has made.
+    last_made: Vec<RunId>,
+}
+
+struct Declared {
+    definition: Arc<Definition>,
+    /// Its creation, and its instants so far.
+    instants: Vec<u64>,
+    is_edited: bool,
+}
+
+#[derive(Default)]
+struct Book {
+    seconds: Vec<Second>,
+    /// The seconds at which periods end: instants, and the borders of the windows of triggers and backfills.
+    borders: BTreeSet<u64>,
+    /// The second since which its work is expected. `None` for a schedule with items, and for an item that is gone.
+    since: Option<u64>,
+    /// True for an item that a person has removed.
+    is_removed: bool,
+    /// The holds of people: each reason with its end.
+    holds: BTreeMap<String, u64>,
+    paused_at: u64,
+    /// Number of runs of the timing that have begun.
+    begun: u64,
+    /// The event of the last success.
+    succeeded: u32,
+    /// The event at which a person last changed its links, or the debts that count.
+    linked: u32,
+    /// The end of the last window that a repair has served since the last command of a person.
+    repaired_until: Option<UnixMillis>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Second {
+    /// The instant that has made its work due.
+    due_at: Option<u64>,
+    /// The event of that instant.
+    due_event: u32,
+    /// The events at which the attempt that did its work began and ended.
+    done: Option<(u32, u32)>,
+    /// The event of its first success.
+    first_done: Option<u32>,
+    /// The event of its last failure.
+    failed: Option<u32>,
+    /// A person's pause excuses it. A resume can take that back.
+    is_paused: bool,
+    /// Another word of a person excuses it.
+    is_waived: bool,
+    /// An attempt for it was lost. If a person dismisses such time, it may count as done.
+    was_lost: bool,
+    /// A pause or a freeze has skipped it, and no person has asked for it since.
+    is_skipped: bool,
+    /// A person has asked to reprocess it.
+    may_redo: bool,
+    /// The plan of a repair has it as owed.
+    is_planned: bool,
+    /// The plan of a repair has it as stale.
+    may_refresh: bool,
+    /// The end of the window that did it. `None` for a trigger and for work by hand, which wait for no input.
+    done_for: Option<u64>,
+}
+
+struct Attempt {
+    offer: Offer,
+    begun: u32,
+    is_lost: bool,
+    /// A person has cancelled it on their own accord.
+    is_cancelled: bool,
+}
+
+impl Witness {
+    /// Notes an instant of a timing, for its schedule and all that takes its instants from there.
+    pub(crate) fn instant(&mut self, name: &str, at: u64, is_frozen: bool) {
+        let Some(declared) = self.schedules.get_mut(name) else { return };
+        let former = declared.newest(u64::MAX);
+        if at <= former || declared.definition.max_runs.is_some_and(|max| self.books[name].begun >= max) {
+            return;
+        }
+        declared.instants.push(at);
+
+        // Triggers, backfills and upstream runs can take time before or after its instant has skipped it.
+        let is_plain = !declared.is_edited
+            && declared.definition.chain.is_none()
+            && !declared.definition.has_roster()
+            && declared.definition.timing.fixed_delay.is_none()
+            && declared.definition.policies.window == WindowPolicy::SinceInstant;
+        let event = self.next_event();
+        for book in self.books_mut(name) {
+            if book.is_removed {
+                book.since = None;
+            }
+            let Some(since) = book.since else { continue };
+            book.borders.extend([since, at]);
+            let is_paused = book.is_held(at);
+
+            for second in book.within(former.max(since) + 1..at + 1) {
+                second.due_at = Some(at);
+                second.due_event = event;
+                second.is_paused = is_paused;
+                second.is_skipped = (is_paused || is_frozen) && is_plain;
+                second.is_waived |= is_frozen;
+            }
+        }
+        let removed = self.books_of(name).filter(|(_, book)| book.is_removed);
+        for item in removed.map(|(item, _)| item.clone()).collect::<Vec<_>>() {
+            self.remove_item(&item, false);
+        }
+        let downstream = self.schedules.iter().filter(|(_, it)| it.definition.leader() == Some(name));
+        for name in downstream.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            self.instant(&name, at, is_frozen);
+        }
+    }
+
+    /// Judges the begin of an attempt.
+    pub(crate) fn begin(&mut self, offer: Offer) -> Checked {
+        self.check_once(&offer)?;
+        self.check_links(&offer)?;
+        if offer.is_repair {
+            self.check_repair(&offer)?;
+        }
+        self.note_begin(offer);
+        Ok(())
+    }
+
+    fn note_begin(&mut self, offer: Offer) {
+        let book = self.book_mut(&offer.name);
+        book.note_borders(offer.run.window());
+        book.within(seconds_of(offer.run.window())).iter_mut().for_each(|it| it.is_skipped = false);
+        if offer.counts_as_run() {
+            self.book_mut(&offer.name).begun += 1;
+            self.apply_max_runs(&offer.name);
+        }
+        let begun = self.next_event();
+        self.attempts.insert(offer.run.id, Attempt { offer, begun, is_lost: false, is_cancelled: false });
+    }
+
+    fn check_once(&self, offer: &Offer) -> Checked {
+        let Offer { name, run, .. } = offer;
+        let book = &self.books[name];
+        let is_asked_for = |at: u64| {
+            self.forced.contains(&run.id)
+                || (offer.backfill == Some(BackfillMode::Reprocess) && book.at(at).may_redo)
+                || (offer.is_repair && book.at(at).may_refresh && book.at(at).done.is_some())
+        };
+        if let Some(at) =
+            seconds_of(run.window()).find(|at| book.at(*at).done.is_some() && !is_asked_for(*at))
+        {
+            return breach("COVER-3: work is done twice", format!("#{} of {name} has second {at}", run.id));
+        }
+        for other in self.attempts.values().filter(|other| other.offer.name == *name) {
+            let Some(at) = seconds_of(other.offer.run.window().within(run.window())).next() else { continue };
+            let details = format!("#{} and #{} of {name} have second {at}", other.offer.run.id, run.id);
+            if !other.is_lost {
+                return breach("COVER-1: two runs work on one period", details);
+            }
+            // WINDOW-1 lets a window grow over UNKNOWN time.
+            if !is_asked_for(at) && !offer.may_be_widened() {
+                return breach("REPAIR-1: UNKNOWN work runs again", details);
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes the true result of an attempt.
+    pub(crate) fn end(&mut self, run: RunId, is_done: bool) {
+        let Some(attempt) = self.attempts.remove(&run) else { return };
+        let event = self.next_event();
+        let Attempt { offer, begun, .. } = &attempt;
+        let is_by_hand = offer.run.trigger == Trigger::Manual || offer.run.resolution.is_some();
+        let done_for = if is_by_hand { None } else { Some(second(offer.run.nominal_at)) };
+        let is_waived = attempt.is_cancelled && self.cancel_excuses(&offer.name);
+        if is_done {
+            self.note_by_hand(offer);
+        }
+        if offer.is_repair {
+            self.note_repair(offer, is_done);
+        }
+        let book = self.book_mut(&offer.name);
+        if is_done {
+            book.succeeded = event;
+        }
+        for second in book.within(seconds_of(offer.run.window())) {
+            if is_done {
+                second.done = Some((*begun, event));
+                second.first_done.get_or_insert(event);
+                second.done_for = done_for;
+            } else if (offer.run.is_remedy() && !attempt.is_lost)
+                || second.done.is_none_or(|(_, ended)| ended < *begun)
+            {
+                // A second try that fails may have destroyed the former result.
+                second.done = None;
+                second.failed = Some(event);
+                second.is_waived |= is_waived;
+            }
+        }
+    }
+
+    /// Notes that an attempt did not start.
+    pub(crate) fn hand_back(&mut self, run: RunId) {
+        let Some(attempt) = self.attempts.remove(&run) else { return };
+        if attempt.offer.counts_as_run() {
+            self.book_mut(&attempt.offer.name).begun -= 1;
+        }
+        if attempt.is_cancelled {
+            self.cancel_waiting(&attempt.offer);
+        }
+    }
+
+    /// Notes that an executor has vanished. The policy may say to take that for a failure.
+    pub(crate) fn lose(&mut self, run: RunId, is_in_doubt: bool) {
+        let Some(attempt) = self.attempts.get_mut(&run) else { return };
+        attempt.is_lost = true;
+        let book = self.books.entry(attempt.offer.name.clone()).or_default();
+        book.within(seconds_of(attempt.offer.run.window())).iter_mut().for_each(|second| {
+            second.was_lost = true;
+            second.done.take_if(|(_, ended)| *ended < attempt.begun || attempt.offer.run.is_remedy());
+        });
+        let policy = attempt.offer.definition.policies.unknown_outcome;
+        if !is_in_doubt && matches!(policy, UnknownOutcomePolicy::Fail | UnknownOutcomePolicy::Retry) {
+            self.end(run, false);
+        }
+    }
+
+    /// Judges the night, once the report is clean.
+    pub(crate) fn close(&self, dawn: u64) -> Checked {
+        for (name, book) in &self.books {
+            if let Some(at) = self.first_gap(name, 0..dawn + 1) {
+                let kind = if book.at(at).failed.is_some() {
+                    "EXCUSE-1: failed work is dropped"
+                } else {
+                    "EXCUSE-1: work never runs"
+                };
+                return breach(kind, format!("second {at} of {name}"));
+            }
+            self.check_fresh(name, dawn)?;
+        }
+        Ok(())
+    }
+
+    fn next_event(&mut self) -> u32 {
+        self.events += 1;
+        self.events
+    }
+
+    fn declared(&self, name: &str) -> &Declared {
+        &self.schedules[declared_name(name)]
+    }
+
+    fn book_mut(&mut self, name: &str) -> &mut Book {
+        self.books.entry(name.to_owned()).or_default()
+    }
+
+    /// The books of a schedule and its items, or that of one item.
+    fn books_of<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a String, &'a Book)> {
+        self.books.iter().filter(move |(own, _)| is_within(own, name))
+    }
+
+    fn books_mut<'a>(&'a mut self, name: &'a str) -> impl Iterator<Item = &'a mut Book> {
+        self.books.iter_mut().filter(move |(own, _)| is_within(own, name)).map(|(_, book)| book)
+    }
+}
+
+impl Offer {
+    /// Reports whether its begin counts against `max_runs`.
+    fn counts_as_run(&self) -> bool {
+        self.run.series() == Series::Timing && self.run.attempt.0 == 0
+    }
+
+    pub(crate) fn may_be_widened(&self) -> bool {
+        let since_success = self.definition.policies.window == WindowPolicy::SinceSuccess;
+        (since_success && !self.run.is_remedy()) || self.run.trigger == Trigger::Manual
+    }
+}
+
+impl Declared {
+    /// Its last instant up to a second, or else its creation.
+    fn newest(&self, until: u64) -> u64 {
+        self.instants.iter().rfind(|at| **at <= until).copied().unwrap_or(0)
+    }
+
+    fn owes_each(&self) -> bool {
+        self.definition.liveness.owes == Owes::Each
+    }
+}
+
+impl Book {
+    fn at(&self, at: u64) -> Second {
+        self.seconds.get(at as usize).copied().unwrap_or_default()
+    }
+
+    fn within(&mut self, range: Range<u64>) -> &mut [Second] {
+        let end = range.end as usize;
+        self.seconds.resize(self.seconds.len().max(end), Second::default());
+        &mut self.seconds[end.min(range.start as usize)..end]
+    }
+
+    fn note_borders(&mut self, window: Window) {
+        if !window.is_empty() {
+            self.borders.extend([window.start, window.end].map(second));
+        }
+    }
+
+    fn period_at(&self, at: u64) -> Range<u64> {
+        let start = self.borders.range(..at).next_back().unwrap_or(&0);
+        let end = self.borders.range(at..).next().unwrap_or(&at);
+        start + 1..end + 1
+    }
+
+    fn is_held(&self, at: u64) -> bool {
+        self.holds.values().any(|until| at < *until)
+    }
+}
+
+/// The last whole second up to an instant.
+pub(crate) fn second(at: UnixMillis) -> u64 {
+    at.0.max(0) as u64 / 1000
+}
+
+fn seconds_of(window: Window) -> Range<u64> {
+    second(window.start) + 1..second(window.end) + 1
+}
+
+fn declared_name(name: &str) -> &str {
+    name.split_once('@').map_or(name, |(group, _)| group)
+}
+
+fn is_within(name: &str, other: &str) -> bool {
+    name.strip_prefix(other).is_some_and(|rest| rest.is_empty() || rest.starts_with('@'))
+}

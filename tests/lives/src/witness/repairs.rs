@@ -1,0 +1,118 @@
+//! The witness's view of repairs.
+//!
+//! - Checks REPAIR-1: a repair runs no excused time, and served time only if that is stale and a person has asked.
+//! - Checks REPAIR-2: a repair runs only the time of its plan, and the debts that have adjoined it since.
+//! - Checks REPAIR-4: adjoining periods share a run, and a repair stops at its first failure.
+
+use belfry_core::chain::When;
+use belfry_core::definition::MisfirePolicy;
+use belfry_core::repair::{Mode, Target};
+use belfry_core::run::Ending;
+
+use super::{Checked, Offer, Witness, breach, seconds_of};
+
+impl Witness {
+    /// Hears the part of a plan for one schedule or item. `replaced` are the waiting runs that it names.
+    pub(crate) fn agree(
+        &mut self,
+        name: &str,
+        mode: Mode,
+        target: &Target,
+        replaced: &[Offer],
+        made: &[Offer],
+    ) {
+        if !self.books.contains_key(name) || mode == Mode::Done {
+            return;
+        }
+        for former in replaced {
+            let successors =
+                made.iter().filter(|it| it.name == name && it.run.window() == former.run.window());
+            if self.forced.contains(&former.run.id) || former.backfill.is_some() || former.may_be_widened() {
+                self.forced.extend(successors.filter(|it| !it.is_repair).map(|it| it.run.id));
+            }
+        }
+        let may_grow = target.resumes || self.shares_runs(name);
+        let book = self.book_mut(name);
+        let owed = target.windows.owed.iter().copied().chain(replaced.iter().map(|it| it.run.window()));
+        let planned: Vec<_> = owed.filter(|window| !window.is_empty()).map(seconds_of).collect();
+        for mut seconds in planned {
+            while may_grow && seconds.end < book.seconds.len() as u64 && book.at(seconds.end).done.is_none() {
+                seconds.end += 1;
+            }
+            book.within(seconds).iter_mut().for_each(|second| second.is_planned = true);
+        }
+        if mode == Mode::Stale {
+            for window in &target.windows.stale {
+                book.within(seconds_of(*window)).iter_mut().for_each(|second| second.may_refresh = true);
+            }
+        }
+    }
+
+    /// Takes the rows of `repair --done` for work that a person has done.
+    pub(crate) fn record_done(&mut self, made: Vec<Offer>) -> Checked {
+        for offer in made.into_iter().filter(|it| it.run.state.ending() == Some(Ending::Succeeded)) {
+            let run = offer.run.id;
+            self.check_once(&offer)?;
+            self.note_begin(offer);
+            self.end(run, true);
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_repair(&self, offer: &Offer) -> Checked {
+        let Offer { name, run, .. } = offer;
+        let book = &self.books[name];
+        let details = format!("#{} of {name}", run.id);
+        let links = self.declared(name).definition.links();
+        let inputs = || links.iter().flat_map(|link| self.books_of(&link.schedule)).map(|(_, book)| book);
+        let newest_input = inputs().map(|input| input.succeeded).max();
+        // A plan has the runs downstream of a stale one, even if the guard then refuses that rerun.
+        let follows_rerun = inputs().any(|input| input.seconds.iter().any(|second| second.may_refresh));
+        for second in seconds_of(run.window()).map(|at| book.at(at)) {
+            match second.done {
+                _ if second.is_skipped => return breach("REPAIR-1: excused work runs", details),
+                Some((begun, _)) if newest_input < Some(begun) && book.linked < begun && !follows_rerun => {
+                    return breach("REPAIR-1: fresh work runs again", details);
+                }
+                None if !second.is_planned && !second.may_refresh => {
+                    return breach("REPAIR-2: work outside the plan runs", details);
+                }
+                Some(_) | None => {}
+            }
+        }
+        if self.failed_repairs.contains(&run.trigger) {
+            return breach("REPAIR-4: a repair goes on after a failure", details);
+        }
+        let seconds = seconds_of(run.window());
+        if book.repaired_until == Some(run.window_start_at)
+            && !book.at(seconds.start).may_refresh
+            && self.shares_runs(name)
+        {
+            return breach("REPAIR-4: adjoining periods get several runs", details);
+        }
+        Ok(())
+    }
+
+    /// Notes the end of an attempt of a repair, before its work is booked.
+    pub(super) fn note_repair(&mut self, offer: &Offer, is_done: bool) {
+        let run = &offer.run;
+        if !is_done && run.attempt.0 + 1 >= offer.definition.policies.retry.max_attempts {
+            self.failed_repairs.insert(run.trigger);
+        }
+        // A later command may have extended the repair, or taken a part of its time.
+        let is_undisturbed =
+            super::second(run.created_at) > self.last_word_at || self.last_made.contains(&run.id);
+        let book = self.book_mut(&offer.name);
+        if is_done && is_undisturbed && !book.at(seconds_of(run.window()).start).may_refresh {
+            book.repaired_until = Some(run.nominal_at);
+        }
+    }
+
+    /// Reports whether one run of a repair covers several periods of a schedule.
+    fn shares_runs(&self, name: &str) -> bool {
+        let own = self.declared(name);
+        !own.owes_each()
+            && !matches!(own.definition.policies.misfire, MisfirePolicy::FireAll { .. })
+            && own.definition.links().iter().all(|link| link.when != When::Failed)
+    }
+}

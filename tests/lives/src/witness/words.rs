@@ -1,0 +1,214 @@
+//! The words of people: the commands and settings that excuse work, or ask for it a second time.
+
+use std::sync::Arc;
+
+use belfry_core::backfill::BackfillMode;
+use belfry_core::command::ResumeMissed;
+use belfry_core::coverage::Window;
+use belfry_core::definition::CompletionAction;
+use belfry_core::run::Resolution;
+use belfry_core::{Action, Definition};
+
+use super::{Checked, Declared, Offer, Witness, breach, declared_name, is_within, second, seconds_of};
+
+impl Witness {
+    /// Hears a command that was accepted. `named` is the run that it names, and `made` are the runs that it has made.
+    pub(crate) fn hear(&mut self, now: u64, action: &Action, named: Option<&Offer>, made: &[Offer]) {
+        self.last_word_at = now;
+        self.last_made = made.iter().map(|offer| offer.run.id).collect();
+        self.books.values_mut().for_each(|book| book.repaired_until = None);
+        match (action, named) {
+            (Action::CreateSchedule { key, definition, pause, .. }, _) => {
+                self.forget(&key.name);
+                self.schedules.insert(
+                    key.name.to_string(),
+                    Declared { definition: definition.clone(), instants: vec![now], is_edited: false },
+                );
+                self.declare(now, &key.name, definition);
+                if let Some(pause) = pause {
+                    self.pause(now, &key.name, &pause.reason, u64::MAX);
+                }
+            }
+            (Action::UpdateSchedule { key, definition, .. }, _) => self.declare(now, &key.name, definition),
+            (Action::DeleteSchedule { key, .. }, _) if key.item().is_some() => {
+                self.remove_item(&key.name, true)
+            }
+            (Action::DeleteSchedule { key, .. }, _) => self.forget(&key.name),
+            (Action::PauseSchedule { key, reason, until, .. }, _) => {
+                self.pause(now, &key.name, reason, until.map_or(u64::MAX, second))
+            }
+            (Action::ResumeSchedule { key, reason, missed, .. }, _) => {
+                self.resume(now, &key.name, reason.as_deref(), *missed)
+            }
+            (Action::CancelRun { run, .. }, Some(named)) if !self.is_advised || named.run.attempt.0 > 0 => {
+                let excuses = self.cancel_excuses(&named.name);
+                match self.attempts.get_mut(run) {
+                    Some(attempt) => attempt.is_cancelled = excuses || !self.is_advised,
+                    None => self.cancel_waiting(named),
+                }
+            }
+            (Action::ResolveRun { run, resolution, .. }, _) => {
+                self.end(*run, *resolution == Resolution::Succeeded)
+            }
+            // Released clients repeat an UNKNOWN run with `unless_served`.
+            (Action::RepeatRun { unless_served, .. }, Some(named))
+                if !unless_served || named.run.state.is_unknown() =>
+            {
+                self.forced.extend(made.iter().map(|offer| offer.run.id));
+            }
+            (Action::DismissDebt { key, within, .. }, _) => self.dismiss(now, &key.name, *within),
+            (Action::CreateBackfill { key, request }, _)
+                if request.mode == BackfillMode::Reprocess && !self.is_advised =>
+            {
+                self.permit_redo(&key.name, second(request.until_at));
+            }
+            (Action::Downstream(action), _) => match &**action {
+                Action::TriggerSchedule { key, params, .. } => {
+                    self.trigger_chain(&key.name, params.contains_key("mode"), made)
+                }
+                Action::CreateBackfill { request, .. } if request.mode == BackfillMode::Reprocess => {
+                    for name in self.schedules.keys().cloned().collect::<Vec<_>>() {
+                        self.permit_redo(&name, second(request.until_at));
+                    }
+                }
+                _other => {}
+            },
+            _other => {}
+        }
+    }
+
+    fn declare(&mut self, now: u64, name: &str, definition: &Arc<Definition>) {
+        let former = self.declared(name).definition.clone();
+        if former.chain != definition.chain || former.liveness.owes != definition.liveness.owes {
+            self.keep_excuses(name);
+            let event = self.next_event();
+            self.books_mut(name).for_each(|book| book.linked = event);
+        }
+        let declared = self.schedules.get_mut(name).expect("it was created");
+        declared.is_edited |= former != *definition;
+        declared.definition = definition.clone();
+        let book = self.book_mut(name);
+        let Some(each) = &definition.each else {
+            book.since.get_or_insert(now);
+            return self.apply_max_runs(name);
+        };
+        if each.is_roster && former.pool == definition.pool {
+            return;
+        }
+        let listed: Vec<_> = each.items.iter().map(|item| format!("{name}@{item}")).collect();
+        let known: Vec<_> = self.books_of(name).map(|(item, _)| item.clone()).collect();
+        for item in known.iter().filter(|item| *item != name && !listed.contains(item)) {
+            self.remove_item(item, false);
+        }
+        listed.iter().for_each(|item| self.add_item(now, item));
+    }
+
+    /// Expects work of an item. A name that returns before the next instant goes on without a gap.
+    pub(crate) fn add_item(&mut self, now: u64, name: &str) {
+        let holds = self.books[declared_name(name)].holds.clone();
+        let book = self.book_mut(name);
+        if book.since.is_none() || book.is_removed {
+            book.holds.extend(holds);
+            book.paused_at = now;
+        }
+        book.since.get_or_insert(now);
+        book.is_removed = false;
+    }
+
+    /// Expects no further work of an item. Under `--owes each` its debts stay.
+    pub(crate) fn remove_item(&mut self, name: &str, dismiss: bool) {
+        self.keep_excuses(name);
+        let keeps_debts = self.declared(name).owes_each() && !dismiss;
+        let book = self.book_mut(name);
+        book.is_removed = true;
+        book.seconds
+            .iter_mut()
+            .for_each(|second| second.is_waived |= !keeps_debts || second.is_paused || second.done.is_some());
+    }
+
+    /// Notes that a schedule has deleted itself. Under `--owes each` it must have done all its work.
+    pub(crate) fn retire(&mut self, name: &str, now: u64) -> Checked {
+        let Some(own) = self.schedules.get(name) else { return Ok(()) };
+        if own.definition.completion != CompletionAction::Delete
+            || (own.owes_each() && self.first_gap(name, 0..now + 1).is_some())
+        {
+            return breach("EXCUSE-1: a schedule deletes itself with its debts", name);
+        }
+        self.forget(name);
+        Ok(())
+    }
+
+    fn forget(&mut self, name: &str) {
+        self.schedules.remove(name);
+        self.books.retain(|own, _| !is_within(own, name));
+        self.attempts.retain(|_, attempt| !is_within(&attempt.offer.name, name));
+    }
+
+    fn pause(&mut self, now: u64, name: &str, reason: &str, until: u64) {
+        for book in self.books_mut(name) {
+            if !book.is_held(now) {
+                book.paused_at = now;
+            }
+            book.holds.insert(reason.to_owned(), until);
+        }
+    }
+
+    fn resume(&mut self, now: u64, name: &str, reason: Option<&str>, missed: ResumeMissed) {
+        for book in self.books_mut(name) {
+            if missed != ResumeMissed::Skip {
+                book.seconds.iter_mut().for_each(|second| second.is_skipped = false);
+            }
+            if missed != ResumeMissed::Skip && book.is_held(now) {
+                let inside = book.seconds.iter_mut().filter(|second| second.due_at > Some(book.paused_at));
+                inside.for_each(|second| second.is_paused = false);
+            }
+            book.holds.retain(|own, _| reason.is_some_and(|reason| reason != own));
+        }
+    }
+
+    /// Reports whether the cancel of a begun run excuses it. In a chain or under `--owes each` it is a failure.
+    pub(super) fn cancel_excuses(&self, name: &str) -> bool {
+        let name = declared_name(name);
+        let mut links = self.schedules.values().flat_map(|other| other.definition.links());
+        let is_alone = |own: &Declared| !own.owes_each() && own.definition.chain.is_none();
+        self.schedules.get(name).is_some_and(is_alone) && !links.any(|link| link.schedule == name)
+    }
+
+    pub(super) fn cancel_waiting(&mut self, offer: &Offer) {
+        if !offer.run.is_remedy() && (offer.run.attempt.0 == 0 || self.cancel_excuses(&offer.name)) {
+            let book = self.book_mut(&offer.name);
+            book.note_borders(offer.run.window());
+            let seconds = book.within(seconds_of(offer.run.window()));
+            seconds.iter_mut().for_each(|second| second.is_waived = true);
+        }
+    }
+
+    /// A dismissal names the ends of periods. A merged period may begin long before, where the last success ends.
+    fn dismiss(&mut self, now: u64, name: &str, within: Window) {
+        let named = seconds_of(within);
+        for book in self.books_mut(name) {
+            let first = book.at(named.start).done;
+            let start = (0..named.start).rfind(|at| book.at(*at).done != first).map_or(0, |at| at + 1);
+            book.within(start..named.end.min(now + 1)).iter_mut().for_each(|second| second.is_waived = true);
+        }
+    }
+
+    /// Notes a backfill beyond the end of a timing. The timing asks for none of that time, even if an edit lets it go on.
+    pub(crate) fn pass_end(&mut self, name: &str, until: u64) {
+        let last = self.declared(name).newest(u64::MAX);
+        self.book_mut(name).within(last + 1..until + 1).iter_mut().for_each(|second| second.is_waived = true);
+    }
+
+    fn permit_redo(&mut self, name: &str, until: u64) {
+        self.book_mut(name).within(0..until + 1).iter_mut().for_each(|second| second.may_redo = true);
+    }
+
+    /// Excuses the work that `max_runs` leaves no run for.
+    pub(super) fn apply_max_runs(&mut self, name: &str) {
+        let max_runs = self.declared(name).definition.max_runs;
+        let book = self.book_mut(name);
+        if max_runs.is_some_and(|max| book.begun >= max) {
+            book.seconds.iter_mut().for_each(|second| second.is_waived |= second.failed.is_none());
+        }
+    }
+}
