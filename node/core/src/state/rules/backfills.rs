@@ -95,8 +95,9 @@ impl Step<'_> {
         if !self.state.has(Feature::Coverage) {
             return self.advance_by_rows(id, previous, instants, last);
         }
-        let backfill = self.state.backfill(id).expect("a backfill that advances exists");
-        let schedule = backfill.schedule;
+        let schedule = self.state.backfill(id).expect("a backfill that advances exists").schedule;
+        self.hand_out_triggered(schedule);
+        let backfill = self.state.backfill(id).expect("it was just found");
         let (instants, last) =
             if backfill.scope.owed_only { (&[][..], LastInstants::Yes) } else { (instants, last) };
         let mut ahead = Window::of_range(backfill.cursor.next(), backfill.until_at);

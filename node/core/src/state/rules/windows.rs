@@ -68,7 +68,7 @@ impl Step<'_> {
     pub(super) fn hand_out_triggered(&mut self, id: ScheduleId) {
         let schedule = &self.state.slots[&id].schedule;
         let Some(coverage) = schedule.coverage() else { return };
-        if coverage.stretches.is_empty() || !self.state.has(Feature::ManualChains) {
+        if !self.state.has(Feature::ManualChains) {
             return;
         }
         let runs = coverage.own_starts.keys().copied().chain(self.state.unknown_run_ids(id).next_back());
