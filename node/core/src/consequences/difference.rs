@@ -57,7 +57,7 @@ impl Difference<'_> {
         }
     }
 
-    /// The same run at the end of the play without the actions.
+    /// The counterpart of a run at the end of the play without the actions.
     fn otherwise(&self, run: &Run) -> Option<&Run> {
         self.without.run_at(run.schedule, run.nominal_at, run.series())
     }

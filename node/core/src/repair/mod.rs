@@ -157,7 +157,7 @@ impl Schedule {
     }
 }
 
-/// The same moments as the fewest windows, in order.
+/// Sorts windows, and joins those that overlap or adjoin.
 pub(crate) fn joined(windows: impl IntoIterator<Item = Window>) -> Vec<Window> {
     let mut all: Vec<_> = windows.into_iter().filter(|window| !window.is_empty()).collect();
     all.sort_unstable();
