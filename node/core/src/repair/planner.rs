@@ -1,6 +1,6 @@
 //! Plans a repair from the coverage of schedules, one schedule at a time, so that the caller can let go of the state in between.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::walk::{Position, Walk};
 use super::{Mode, Plan, Request, Target, WINDOWS_MAX, joined, touches};
@@ -23,6 +23,8 @@ pub struct Planner {
     visited: BTreeSet<ScheduleId>,
     /// The time that each schedule has passed downstream. All items of a schedule pass the same, as a rule.
     passed: BTreeSet<(ScheduleId, Window, Passed)>,
+    /// Number of the items of each group that the plan names.
+    item_counts: BTreeMap<ScheduleId, usize>,
 }
 
 /// The reasons for which a plan looks at a schedule.
@@ -52,7 +54,7 @@ pub struct Entry {
     pub runs: u64,
     /// The first and the last nominal time of its work.
     pub instants: Option<(UnixMillis, UnixMillis)>,
-    /// A run of the schedule waits for this one, which is part of the repair.
+    /// A run of the schedule waits for this one, which is part of the repair. A group stands for several items.
     pub follows: Option<ScheduleId>,
     /// An earlier repair is not over.
     pub is_under_way: bool,
@@ -110,7 +112,13 @@ impl State {
 impl Planner {
     /// A planner without schedules.
     pub fn new(request: Request) -> Self {
-        Self { request, walk: Walk::default(), visited: BTreeSet::new(), passed: BTreeSet::new() }
+        Self {
+            request,
+            walk: Walk::default(),
+            visited: BTreeSet::new(),
+            passed: BTreeSet::new(),
+            item_counts: BTreeMap::new(),
+        }
     }
 
     /// Adds a schedule, with its items, to the selection. All calls come before the first step.
@@ -153,6 +161,14 @@ impl Planner {
             look.add_waits(&mut entry, &self.visited, read);
             let passed = look.passed_on(&entry);
             self.pass_on(state, schedule.id, passed, read);
+        }
+        if schedule.item().is_some() && entry.is_notable() {
+            *self.item_counts.entry(state.declared(schedule.id)).or_default() += 1;
+        }
+        if let Some(group) = entry.follows.map(|id| state.declared(id))
+            && self.item_counts.get(&group).is_some_and(|count| *count > 1)
+        {
+            entry.follows = Some(group);
         }
         Some((position, entry))
     }
