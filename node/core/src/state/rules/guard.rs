@@ -171,9 +171,11 @@ impl Guard<'_> {
         let own = Window::new(self.state.own_start(run), run.nominal_at);
         // `load` failed at 01:00 and 02:00, and its repair is at 01:00. The `undo` of 02:00 waits to see if it is needed.
         let is_repair = self.state.is_repair(run);
-        if (is_repair || named.when == When::Failed)
-            && self.state.will_repair(other.id, Window::new(own.start.min(UnixMillis(newest.0 - 1)), newest))
-        {
+        let input = input_of(own, newest);
+        if (is_repair || named.when == When::Failed) && self.state.will_repair(other.id, input) {
+            return wait(newest, Obstacle::Backfill);
+        }
+        if is_repair && self.state.has_paused_rerun(other.id, input) && self.state.is_stale_rerun(run) {
             return wait(newest, Obstacle::Backfill);
         }
         // A backfill works by period, whatever the schedules owe. A repair keeps the usual strictness of each link.
@@ -191,8 +193,7 @@ impl Guard<'_> {
             stored.is_some_and(|stretch| stretch.kind == Kind::Missed)
         };
         let is_dismissed = || {
-            let awaited = Window::new(own.start.min(UnixMillis(newest.0.saturating_sub(1))), newest);
-            let all = named.periods.spans(awaited).map(|span| span.kind);
+            let all = named.periods.spans(input_of(own, newest)).map(|span| span.kind);
             let mut kinds = all.filter(|kind| *kind == Kind::Dismissed || !kind.is_excused());
             if is_lenient {
                 kinds.last() == Some(Kind::Dismissed)
@@ -233,6 +234,11 @@ impl Guard<'_> {
             }
         }
     }
+}
+
+/// The upstream time that a run with the window `own` reads. `newest` is the last upstream instant up to its end.
+pub(super) fn input_of(own: Window, newest: UnixMillis) -> Window {
+    Window::new(own.start.min(UnixMillis(newest.0.saturating_sub(1))), newest)
 }
 
 /// Reports whether a link between two schedules is lenient: it reads only the newest moment.

@@ -77,6 +77,9 @@ impl Step<'_> {
             match decision {
                 Decision::Skip(reason, other) => self.skip_because_of(run, reason, other),
                 Decision::Waits(found) => {
+                    if found.is_empty() && self.stop_futile_rerun(run) {
+                        continue;
+                    }
                     if self.state.has_advanced(&self.state.runs[&run], &found) {
                         extras.push(run);
                     }

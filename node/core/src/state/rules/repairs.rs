@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::backfill::{BackfillMode, BackfillRequest, BackfillScope, BackfillState};
+use crate::backfill::{Backfill, BackfillMode, BackfillRequest, BackfillScope, BackfillState};
+use crate::chain::When;
 use crate::chores::Duty;
 use crate::command::{Outcome, Rejection};
 use crate::coverage::{Kind, Periods, Window};
@@ -16,6 +17,7 @@ use crate::run::{
 use crate::schedule::Schedule;
 use crate::state::State;
 use crate::state::rules::endings::failed_at;
+use crate::state::rules::guard::input_of;
 use crate::state::rules::repeats::{Repeats, repeat};
 use crate::state::rules::{BELFRY, MANUAL_WAITING_MAX};
 use crate::state::step::Step;
@@ -276,6 +278,17 @@ impl Step<'_> {
         }
     }
 
+    /// Cancels a released rerun and its repair if its input [stays stale](State::stopped_upstream). Reports whether it did.
+    pub(super) fn stop_futile_rerun(&mut self, id: RunId) -> bool {
+        let run = &self.state.runs[&id];
+        let Trigger::Backfill(repair) = run.trigger else { return false };
+        let Some(upstream) = self.state.stopped_upstream(run, repair) else { return false };
+        let reason = format!("the repair of {} has stopped, so its input is still stale", upstream.key.name);
+        self.stop_repair(repair, &reason);
+        self.end_waiting(id, &RunEvent::Cancel(Reason::BackfillCancelled));
+        true
+    }
+
     pub(super) fn stop_repair(&mut self, id: BackfillId, reason: &str) {
         let verdict = Verdict { actor: BELFRY.into(), reason: reason.into(), at: self.now };
         self.end_repair(id, BackfillState::Cancelled(verdict));
@@ -460,6 +473,38 @@ impl State {
     /// Reports whether the repair of a schedule has yet to reach some moment of a window.
     pub(super) fn will_repair(&self, schedule: ScheduleId, window: Window) -> bool {
         self.repair_ahead(schedule).is_some_and(|it| touches(&it.owed, window) || touches(&it.stale, window))
+    }
+
+    /// Reports whether a person has paused the repair of a schedule before a stale moment of a window.
+    pub(super) fn has_paused_rerun(&self, schedule: ScheduleId, window: Window) -> bool {
+        let ahead = self.paused_repair(schedule).and_then(|id| self.backfill(id)?.repair.as_ref());
+        ahead.is_some_and(|ahead| touches(&ahead.stale, window))
+    }
+
+    /// Reports whether a run is the row of a repair for stale time.
+    pub(super) fn is_stale_rerun(&self, run: &Run) -> bool {
+        self.is_repair(run) && touches(self.slots[&run.schedule].schedule.stale_windows(), run.window())
+    }
+
+    /// The upstream schedule or item whose repair has stopped before it renewed the input of a waiting rerun.
+    ///
+    /// A repair of 09:00 is to rerun `close` and then `statements`. A person cancels the part of `close` at 09:01. A rerun
+    /// of `statements` would read the old closing, and be needed once more later. So it stops too, and both stay stale.
+    fn stopped_upstream(&self, run: &Run, repair: BackfillId) -> Option<&Schedule> {
+        let schedule = &self.slots[&run.schedule].schedule;
+        if run.attempt.0 > 0 || !self.is_stale_rerun(run) {
+            return None;
+        }
+        let began_at = self.backfill(repair)?.created.at;
+        let has_stopped = |it: &Backfill| {
+            it.repair.is_some() && matches!(&it.state, BackfillState::Cancelled(by) if by.at >= began_at)
+        };
+        self.named_by(schedule).filter(|(_, when)| *when == When::Succeeded).find_map(|(upstream, _)| {
+            let newest = schedule.awaited(run.id, upstream.id).unwrap_or(run.nominal_at);
+            let input = input_of(run.window(), newest);
+            self.with_items(upstream)
+                .find(|it| touches(it.stale_windows(), input) && self.backfills_of(it.id).any(has_stopped))
+        })
     }
 
     /// Reports whether a run is the row of a repair for some time. The repeat of a failed trigger is none.
