@@ -56,7 +56,7 @@ pub fn of_trigger(state: &State, action: &Action) -> Option<String> {
         return None;
     }
     // The trigger of a failed one-off holds its period, which then is no debt.
-    let has_debt = |it: &Schedule| state.has_debts(it.id) && state.periods(it.id).debts().all.is_some();
+    let has_debt = |it: &Schedule| state.has_debts(it.id) && state.periods_alone(it.id).debts().all.is_some();
     let owes = state.items_under(schedule).chain([schedule]).any(has_debt);
     let name = names::short(&names::schedule_name(key));
     owes.then(|| format!("A trigger serves no owed period. `belfry repair {name} --reason …` does."))
