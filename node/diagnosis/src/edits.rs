@@ -204,8 +204,12 @@ pub fn kept_items(state: &State, key: &ScheduleKey, definition: &Definition) -> 
     let kept =
         removed.iter().filter_map(|id| state.schedule(*id)).filter(|item| state.outlasts_removal(item));
     let names = listed(kept.filter_map(Schedule::item));
+    let has_downstream = state.schedule_named(key).is_some_and(|it| state.dependents(it.id).next().is_some());
     let until = match definition.liveness.owes {
         Owes::Each => "until you repair or dismiss them",
+        Owes::Latest if has_downstream => {
+            "until the next instant, which dismisses them. Downstream runs then go on without that work, or are skipped if no item did any"
+        }
         Owes::Latest => "until the next instant, which dismisses them",
     };
     (!names.is_empty())

@@ -26,7 +26,7 @@ use belfry_core::{BackfillId, LogPosition, RunId, ScheduleId, State};
 use consequences::Every;
 pub(crate) use items::group;
 use render::{render, render_object};
-use words::{Words, at};
+use words::{Words, at, run_id};
 
 /// The timing of most scripts.
 const TIMETABLE: Every = Every { millis: 10_000 };
@@ -108,6 +108,9 @@ impl World {
             "forecast" => return self.forecast(&words.from(1)),
             "plan" => return self.show_plan(&words),
             "progress" => return self.show_progress(at(words.words[1])),
+            "message" => {
+                return format!("  {}\n", self.state.report(run_id(words.words[1])).unwrap().message);
+            }
             "ends" => return self.ends(words.words[1]),
             "backfills" => {
                 let backfills = self.state.backfills_of(self.schedules[words.words[1]]);

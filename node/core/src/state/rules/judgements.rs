@@ -226,9 +226,15 @@ impl Step<'_> {
             // SKIPPED would say that nothing ran. The row keeps the report of its last attempt.
             return self.end_waiting(run, &RunEvent::Cancel(reason));
         }
-        let other = &self.state.slots[&other].schedule.key.name;
+        let upstream = &self.state.slots[&other].schedule;
+        let nominal_at = self.state.runs[&run].nominal_at;
+        let lacks_items = self.state.has(Feature::KeptItems)
+            && upstream.is_group()
+            && self.state.items_under(upstream).all(|item| item.created_at >= nominal_at);
+        let other = &upstream.key.name;
         let message = match (reason, self.state.runs[&run].is_guarded()) {
             (Reason::NotNeeded, _) => format!("{other} has not failed"),
+            (_, true) if lacks_items => format!("{other} has no item left for this period"),
             (_, true) => format!("{other} is excused for this period"),
             (_, false) => format!("the triggered run of {other} did not succeed"),
         };
