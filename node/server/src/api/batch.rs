@@ -17,9 +17,11 @@ use belfry_schedule::Violations;
 use futures_util::future::{BoxFuture, FutureExt as _, join};
 use futures_util::{Stream, StreamExt as _, stream};
 use prost::Message as _;
+use tokio::time::Instant;
 use tonic::Status;
 use tonic_types::pb as rpc;
 
+use super::consequences::BATCH_FORECASTS_FOR;
 use super::creation::{Creation, NoCreation};
 use super::encode::{NEXT_TIMES_IN_LIST, with_words};
 use super::lists::recent_count;
@@ -46,6 +48,9 @@ const PROPOSED_BYTES_MAX: usize = 1 << 20;
 /// An item that is one proposal in most cases.
 pub(super) trait Single: Send + Sync {
     type Answer: Send;
+
+    /// Sets the time from which on the item gets an incomplete forecast in place of a costly one.
+    fn with_forecast_deadline(self, deadline: Instant) -> Self;
 
     /// The command of the item. `None` if it needs more than a proposal, or is refused.
     fn command(&self, api: &Api) -> Option<(Permit, Command)>;
@@ -178,6 +183,8 @@ impl Api {
         requests: Vec<R>,
         read: impl Fn(R) -> Result<I, ApiError> + Send + Sync,
     ) -> Vec<Result<I::Answer, ApiError>> {
+        let deadline = Instant::now() + BATCH_FORECASTS_FOR;
+        let read = move |request: R| read(request).map(|item| item.with_forecast_deadline(deadline));
         let parts = parts(requests, read).map(|part| self.together(part));
         let done: Vec<_> = parts.buffered(UNDER_WAY_MAX / PROPOSED_TOGETHER_MAX).collect().await;
         done.into_iter().flatten().collect()

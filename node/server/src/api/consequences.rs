@@ -3,6 +3,7 @@
 //! - Upholds CPU-1 and CPU-2: a forecast is a long step of its caller. It holds the lock only to copy the excerpt.
 
 use std::cell::RefCell;
+use std::time::Duration;
 
 use belfry_core::backfill::Backfill;
 use belfry_core::command::RequestKey;
@@ -11,6 +12,7 @@ use belfry_core::{Action, Run, State, UnixMillis};
 use belfry_diagnosis::consequences::{of_pause, of_trigger, told};
 use belfry_proto::v1 as pb;
 use belfry_timing::Budget;
+use tokio::time::Instant;
 
 use super::propose::Patience;
 use super::{Api, Freshness, QUESTIONS_MAX};
@@ -23,6 +25,9 @@ use crate::timings::Timings;
 
 /// Instants of one step of a backfill. A step makes one run at most, so most of a longer list would be computed in vain.
 const INSTANTS_PER_STEP: usize = 16;
+
+/// A batch begins no forecast after this time. Each of its items may copy a whole chain, and its writes wait for that.
+pub(super) const BATCH_FORECASTS_FOR: Duration = Duration::from_secs(5);
 
 /// The consequences in an answer, if the request asks for them.
 pub(super) type Told = Option<Box<pb::Consequences>>;
@@ -65,8 +70,8 @@ impl Api {
         }
         self.barrier(permit, Freshness::Linearizable).await?;
         let explain = flags.explain && !self.has_answered(request);
-        let forecast = match self.try_patiently(self.0.clock.now(), action, explain, |excerpt| excerpt).await
-        {
+        let now = self.0.clock.now();
+        let forecast = match self.try_patiently(now, action, explain, None, |excerpt| excerpt).await {
             Ok(forecast) => forecast,
             Err(error) if flags.validate_only => return Err(error),
             Err(_) => return Ok(Foreseen::default()),
@@ -84,11 +89,13 @@ impl Api {
     }
 
     /// The consequences of an update or a deletion, whose checks read the whole state. `narrow` adapts the excerpt.
+    /// A forecast that has not begun by the `deadline` is incomplete.
     pub(super) async fn explain_edit(
         &self,
         now: UnixMillis,
         request: Option<&RequestKey>,
         action: &Action,
+        deadline: Option<Instant>,
         narrow: impl Fn(Excerpt) -> Excerpt + Send + Sync,
     ) -> Told {
         if self.has_answered(request) {
@@ -97,9 +104,9 @@ impl Api {
         if self.0.replica.read(|state| state.meets_no_work(action)) {
             return Some(Box::default());
         }
-        let consequences = match self.try_patiently(now, action, true, narrow).await {
+        let consequences = match self.try_patiently(now, action, true, deadline, narrow).await {
             Ok(forecast) => forecast.consequences,
-            // The rules refuse a calendar or an upstream schedule that a check only assumes.
+            // The time is up, or the rules refuse a calendar or an upstream schedule that a check only assumes.
             Err(_) => Consequences { is_incomplete: true, ..Consequences::default() },
         };
         Some(Box::new(told(&consequences)))
@@ -115,10 +122,14 @@ impl Api {
         now: UnixMillis,
         action: &Action,
         plays_on: bool,
+        deadline: Option<Instant>,
         narrow: impl Fn(Excerpt) -> Excerpt + Send + Sync,
     ) -> Result<Box<Forecast>, ApiError> {
         let actions = std::slice::from_ref(action);
         let try_once = || {
+            if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+                return Err(ApiError::DeadlineExceeded);
+            }
             let excerpt = narrow(self.0.replica.read(|state| state.excerpt(now, actions)));
             let timetable =
                 Leader { timings: &self.0.timings, budget: RefCell::new(Budget::new(QUESTIONS_MAX)) };

@@ -6,6 +6,7 @@ use belfry_core::consequences::Excerpt;
 use belfry_core::{Action, Rejection, Revision, ScheduleKey, State};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
+use tokio::time::Instant;
 
 use super::batch::Single;
 use super::consequences::Told;
@@ -27,6 +28,7 @@ pub(super) struct Deletion {
     allow_missing: bool,
     validate_only: bool,
     explain: bool,
+    forecast_deadline: Option<Instant>,
 }
 
 impl Deletion {
@@ -49,6 +51,10 @@ impl Deletion {
 
 impl Single for Deletion {
     type Answer = Told;
+
+    fn with_forecast_deadline(self, deadline: Instant) -> Self {
+        Self { forecast_deadline: Some(deadline), ..self }
+    }
 
     fn command(&self, api: &Api) -> Option<(Permit, Command)> {
         if self.validate_only || self.explain {
@@ -79,7 +85,8 @@ impl Deletion {
         let narrow = |excerpt: Excerpt| {
             if self.assumed_schedules.is_empty() { excerpt } else { excerpt.only(&self.key) }
         };
-        Ok(api.explain_edit(api.0.clock.now(), self.request.as_ref(), &self.action(), narrow).await)
+        let now = api.0.clock.now();
+        Ok(api.explain_edit(now, self.request.as_ref(), &self.action(), self.forecast_deadline, narrow).await)
     }
 
     /// Deletes the schedule, or checks that.
@@ -131,6 +138,7 @@ impl Api {
             allow_missing: request.allow_missing,
             validate_only: request.validate_only,
             explain,
+            forecast_deadline: None,
         })
     }
 }

@@ -10,6 +10,7 @@ use belfry_diagnosis::dropped::Dropped;
 use belfry_proto::v1 as pb;
 use belfry_schedule::names::check_segment;
 use belfry_schedule::{CRON_JOB, Mask, Violations};
+use tokio::time::Instant;
 
 use super::batch::Single;
 use super::consequences::{Told, with_consequences};
@@ -40,6 +41,7 @@ pub(super) struct Update {
     allow_missing: bool,
     validate_only: bool,
     explain: bool,
+    forecast_deadline: Option<Instant>,
     assumed: Assumed,
     assumed_schedules: Vec<String>,
     past: Past,
@@ -104,6 +106,10 @@ impl Update {
 
 impl Single for Update {
     type Answer = pb::Schedule;
+
+    fn with_forecast_deadline(self, deadline: Instant) -> Self {
+        Self { forecast_deadline: Some(deadline), ..self }
+    }
 
     fn command(&self, api: &Api) -> Option<(Permit, Command)> {
         if self.validate_only {
@@ -199,6 +205,7 @@ impl Api {
             allow_missing,
             validate_only: request.validate_only,
             explain,
+            forecast_deadline: None,
             assumed,
             assumed_schedules,
             past,
@@ -215,7 +222,8 @@ impl Api {
         let now = self.0.clock.now();
         let (retime, calendars) = self.retimed(update, &current, &definition, now).ok()?;
         let action = update.action(&current, definition, retime, calendars);
-        self.explain_edit(now, update.request.as_ref(), &action, |excerpt| excerpt).await
+        self.explain_edit(now, update.request.as_ref(), &action, update.forecast_deadline, |excerpt| excerpt)
+            .await
     }
 
     async fn update_once(&self, update: &Update, consequences: Told) -> Result<pb::Schedule, ApiError> {
@@ -446,6 +454,7 @@ mod tests {
             allow_missing,
             validate_only: false,
             explain: false,
+            forecast_deadline: None,
             assumed: Assumed::new(),
             assumed_schedules: Vec::new(),
             past: Past::Refused,
