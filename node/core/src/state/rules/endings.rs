@@ -7,11 +7,13 @@
 //!   last success, the last failure and the failures in a row go by the instants at which runs ended, not by
 //!   those of the reports.
 
+use std::collections::BTreeMap;
+
 use crate::definition::UnknownOutcomePolicy;
 use crate::feature::Feature;
 use crate::ids::{Generation, RunId, ScheduleId, UnixMillis};
-use crate::run::{Ending, Reason, Run, RunState, Trigger};
-use crate::schedule::{Counters, Hold, LastRun, Pause};
+use crate::run::{Ending, Reason, Resolution, Run, RunState, Trigger};
+use crate::schedule::{Counters, Hold, LastRun, Pause, Schedule};
 use crate::state::rules::BELFRY;
 use crate::state::step::Step;
 use crate::state::{BlockId, State};
@@ -184,6 +186,33 @@ impl State {
             && self.has_failed_by_cancel(run)
             && !self.is_past(run)
             && !self.may_have_run(run)
+    }
+
+    /// The [failed trigger](State::failed_trigger) that a schedule will have once some UNKNOWN runs have their verdicts.
+    ///
+    /// A trigger fails at 01:00, and the run of 02:00 is UNKNOWN. The verdict "did not run" makes the trigger the last
+    /// failure again, so the repair that brings the verdict repeats it.
+    pub(crate) fn failed_trigger_after(
+        &self,
+        schedule: &Schedule,
+        verdicts: &BTreeMap<RunId, Resolution>,
+    ) -> Option<&Run> {
+        let is_cleared = |run: &Run| {
+            run.state.is_unknown() && verdicts.get(&run.id).is_some_and(|it| *it != Resolution::Failed)
+        };
+        if !is_cleared(self.run(schedule.counters.last_failure.get()?.0)?) {
+            return self.failed_trigger(schedule);
+        }
+        let others = self.rows(schedule.id).filter(|run| !is_cleared(run));
+        let last = others.max_by_key(|run| (self.failure_time(run), run.id))?;
+        let mut failures = schedule.counters.consecutive_failures;
+        for run in self.unknown_runs(schedule.id) {
+            if is_cleared(run) && !self.is_past(run) && failed_at(run) >= self.failure_time(last) {
+                let has_succeeded = verdicts[&run.id] == Resolution::Succeeded;
+                failures = if has_succeeded { 0 } else { failures.saturating_sub(1) };
+            }
+        }
+        (failures > 0 && self.is_failed_trigger(last)).then_some(last)
     }
 
     /// The end of a run that counts as a failure.

@@ -406,14 +406,18 @@ impl State {
             return None;
         }
         let run = self.run(schedule.counters.last_failure.get()?.0)?;
+        self.is_failed_trigger(run).then_some(run)
+    }
+
+    /// Reports whether a run is a trigger that failed, and no repeat has answered it.
+    pub(super) fn is_failed_trigger(&self, run: &Run) -> bool {
         let has_failed = matches!(run.state.ending(), Some(Ending::Failed(_) | Ending::TimedOut))
             || self.is_stopped_trigger(run);
-        (has_failed
+        has_failed
             && run.window().is_empty()
             && self.held_by(run).is_none()
             && self.served_by(run).is_none()
-            && !self.is_refused_by_guard(run))
-        .then_some(run)
+            && !self.is_refused_by_guard(run)
     }
 
     /// Reports whether the guard has skipped the last repeat of a failed trigger. That answers the failure, as it ends a debt.
