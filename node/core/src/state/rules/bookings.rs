@@ -37,8 +37,6 @@ pub(super) fn booking_of(run: &Run, ending: Ending) -> Option<Kind> {
         Ending::Skipped(Reason::Restored) | Ending::Cancelled(Reason::Restored) => {
             return Some(Kind::BlurredOwing);
         }
-        // A repair takes its place.
-        Ending::Cancelled(Reason::Replaced) if run.attempt.0 == 0 && is_by_person(run) => Kind::Missed,
         Ending::Failed(_) | Ending::TimedOut | Ending::Unknown(_) | Ending::Cancelled(Reason::Replaced) => {
             Kind::Failed
         }
@@ -63,10 +61,6 @@ fn excuse_by_guard(ending: Ending) -> Option<Kind> {
         }
         _other => None,
     }
-}
-
-fn is_by_person(run: &Run) -> bool {
-    run.cancel.as_ref().is_some_and(|cancel| cancel.verdict.actor != super::BELFRY)
 }
 
 impl Step<'_> {
@@ -98,6 +92,9 @@ impl Step<'_> {
         if booking == Some(Kind::Served)
             && declared.coverage().is_none()
             && window.start >= declared.created_at
+            && (window.end <= declared.handed_until
+                || window.is_empty()
+                || !self.state.has(Feature::ManualChains))
         {
             return;
         }
@@ -247,6 +244,10 @@ impl State {
     /// person who cancels the hanging run of 18:00 wants it to stop. That does not let the closing go on without it.
     fn booking(&self, run: &Run, ending: Ending) -> Option<Kind> {
         let kind = booking_of(run, ending)?;
+        // A repair or a newer instant has taken the place of a run that never began, so there is no failure to undo.
+        if ending == Ending::Cancelled(Reason::Replaced) && run.attempt.0 == 0 && self.has(Feature::Repairs) {
+            return Some(Kind::Missed);
+        }
         if !kind.is_excused() || !self.has(Feature::ExcusesByPeople) {
             return Some(kind);
         }
