@@ -8,6 +8,7 @@
 //! - CHORE-2: each namespace has its own queue, and an equal part of each `DoChores`.
 //! - CHORE-3: while followers lack the row of an instant, the schedule that times them fires no further one, and none of
 //!   them gets another leader. That instant is their next one, so their edits wait for it (LEDGER-2).
+//! - CHORE-4: while debts are on their way downstream, no chained schedule of that namespace loses a link or an item.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -70,6 +71,10 @@ pub struct LateWork {
 impl Duty {
     /// Judge all waiting rows.
     pub(crate) const JUDGE: Duty = Duty::Judge(RunId(0));
+
+    fn passes_debts(self) -> bool {
+        matches!(self, Duty::Served(_) | Duty::Owe(_))
+    }
 }
 
 /// The chores that wait.
@@ -83,6 +88,8 @@ pub struct Chores {
     queued: BTreeSet<Chore>,
     /// The instant and the number of the waiting [`Duty::Fire`] of each head.
     firing: BTreeMap<ScheduleId, (UnixMillis, usize)>,
+    /// Number of the chores of each namespace that pass debts on. None is 0.
+    passing: BTreeMap<ArcStr, usize>,
 }
 
 impl Chores {
@@ -107,6 +114,9 @@ impl Chores {
         if let Duty::Fire { head, window } = chore.duty {
             self.firing.entry(head).or_insert((window.end, 0)).1 += 1;
         }
+        if chore.duty.passes_debts() {
+            *self.passing.entry(namespace.clone()).or_default() += 1;
+        }
         Some(self.queues.entry(namespace.clone()).or_default())
     }
 
@@ -118,7 +128,20 @@ impl Chores {
             self.queues.remove(namespace);
         }
         self.queued.remove(&chore);
+        if chore.duty.passes_debts()
+            && let Some(left) = self.passing.get_mut(namespace)
+        {
+            *left -= 1;
+            if *left == 0 {
+                self.passing.remove(namespace);
+            }
+        }
         Some(chore)
+    }
+
+    /// Reports whether debts are on their way downstream in a namespace.
+    pub(crate) fn passes_debts_in(&self, namespace: &str) -> bool {
+        self.passing.contains_key(namespace)
     }
 
     /// Notes that a fire is done. Returns true if it was the last one of its head.

@@ -206,6 +206,18 @@ impl State {
         self.chores().firing_at(head).is_some()
     }
 
+    /// Refuses to change the links or items of a schedule that chores may still bring debts to (CHORE-4).
+    ///
+    /// A resume of `extract` at 08:00 makes up for 02:00, so `load` owes that time. If an edit took its link away before
+    /// the chore arrives, the period would stay excused.
+    pub(super) fn check_debts_arrived(&self, id: ScheduleId) -> Result<(), Rejection> {
+        let Schedule { key, definition, .. } = &self.slots[&id].schedule;
+        if definition.chain.is_some() && self.chores().passes_debts_in(&key.namespace) {
+            return Err(Rejection::NotCaughtUp { key: key.clone() });
+        }
+        Ok(())
+    }
+
     /// Number of rows of chains that a command may make or judge.
     pub(in crate::state) fn batch_of(&self, action: &Action) -> usize {
         let batch = self.chores().batch as usize;

@@ -112,6 +112,9 @@ impl Step<'_> {
         if former.leader() != definition.leader() {
             kept.iter().try_for_each(|id| self.caught_up(*id))?;
         }
+        if !removed.is_empty() {
+            self.state.check_debts_arrived(group)?;
+        }
         if !added.is_empty() || !removed.is_empty() {
             removed.iter().chain([&group]).try_for_each(|id| self.caught_up(*id))?;
         }
@@ -274,6 +277,7 @@ impl Step<'_> {
             group.definition.has_roster()
                 && group.revision == change.revision
                 && self.caught_up(group.id).is_ok()
+                && (change.left.is_empty() || self.state.check_debts_arrived(group.id).is_ok())
         };
         let Some(key) = group.filter(is_current).map(|group| group.key.clone()) else {
             return Outcome::Amended(0);

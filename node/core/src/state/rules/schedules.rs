@@ -102,6 +102,9 @@ impl Step<'_> {
             have_defaults(&key, &definition)?;
         }
         self.state.check_links(&key, &definition, &[])?;
+        if definition.chain != self.state.slots[&id].schedule.definition.chain {
+            self.state.check_debts_arrived(id)?;
+        }
         let is_led_anew = definition.leader() != self.state.slots[&id].schedule.definition.leader();
         if is_led_anew && self.state.is_firing(self.state.timed_by(&self.state.slots[&id].schedule).id) {
             // CHORE-3.
