@@ -212,7 +212,10 @@ impl<'a> Choice<'a> {
         let is_current = run.generation == state.slots[&run.schedule].schedule.generation;
         if !is_current {
             let replaced = state.replacement_of(run.schedule, run.generation, run.created_at);
-            self.changes.extend(replaced.map(|(sequence, _)| sequence));
+            if let Some((sequence, former)) = replaced {
+                self.changes.insert(sequence);
+                self.add_objects(&state.slots[&run.schedule].schedule.key, &former.definition);
+            }
         }
     }
 
