@@ -58,6 +58,8 @@ pub enum Duty {
 /// Upstream work that downstream runs may have gone ahead without.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct LateWork {
+    /// The start of its window.
+    pub start_at: UnixMillis,
     /// Its first instant. No earlier run needed it.
     pub first_at: UnixMillis,
     /// A run whose window starts before this time needed it.

@@ -183,7 +183,7 @@ impl Stretch {
     }
 
     /// Its time inside a window. A period that the window cuts becomes a shorter one.
-    pub(super) fn cut(self, window: Window) -> impl Iterator<Item = Stretch> {
+    pub(crate) fn cut(self, window: Window) -> impl Iterator<Item = Stretch> {
         let inside = self.window().within(window);
         let (from, until) = (self.count_until(inside.start), self.count_until(inside.end));
         let whole = (from < until).then(|| Stretch { start: inside.start, ..self.slice(from, until) });

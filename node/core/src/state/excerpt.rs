@@ -361,7 +361,7 @@ impl<'a> Choice<'a> {
         let chores = self.state.chores().queues().flat_map(|(_, queue)| queue);
         chores.filter(|chore| self.schedules.contains(&chore.schedule)).filter_map(|chore| match chore.duty {
             Duty::Fire { window, .. } => Some(window.start),
-            Duty::DoneLate(work) | Duty::MarkStale(work) => Some(work.first_at),
+            Duty::DoneLate(work) | Duty::MarkStale(work) => Some(work.start_at),
             _reads_no_ended_rows => None,
         })
     }

@@ -29,12 +29,20 @@ fn encode_chore(chore: &Chore) -> pb::chores::Chore {
         Duty::DoneLate(work) => (20, work.token.0, Some(Window::new(work.first_at, work.last_at))),
         Duty::MarkStale(work) => (21, work.token.0, Some(Window::new(work.first_at, work.last_at))),
     };
-    let next_unix_ms = match chore.duty {
-        Duty::DoneLate(work) | Duty::MarkStale(work) => work.next_at.0,
-        _other => 0,
+    let (previous_unix_ms, next_unix_ms) = match chore.duty {
+        Duty::DoneLate(work) | Duty::MarkStale(work) => (work.start_at.0, work.next_at.0),
+        _other => (0, 0),
     };
     let (start_unix_ms, end_unix_ms) = window.map_or((0, 0), |window| (window.start.0, window.end.0));
-    pb::chores::Chore { schedule: chore.schedule.0, duty, handle, start_unix_ms, end_unix_ms, next_unix_ms }
+    pb::chores::Chore {
+        schedule: chore.schedule.0,
+        duty,
+        handle,
+        start_unix_ms,
+        end_unix_ms,
+        next_unix_ms,
+        previous_unix_ms,
+    }
 }
 
 pub(super) fn decode_chores(stored: Option<&pb::Chores>) -> Result<Chores, CodecError> {
@@ -53,6 +61,7 @@ pub(super) fn decode_chores(stored: Option<&pb::Chores>) -> Result<Chores, Codec
 fn decode_chore(stored: &pb::chores::Chore) -> Result<Chore, CodecError> {
     let window = Window { start: UnixMillis(stored.start_unix_ms), end: UnixMillis(stored.end_unix_ms) };
     let work = LateWork {
+        start_at: UnixMillis(stored.previous_unix_ms),
         first_at: window.start,
         last_at: window.end,
         next_at: UnixMillis(stored.next_unix_ms),

@@ -4,13 +4,14 @@
 //! stale. Its rerun at 21:30 clears the mark, and makes the run of `statements` stale in turn.
 //!
 //! Only a link that waits for a success makes runs stale. Under `latest`, only the newest success can be stale, and
-//! the next one clears it. The windows are copied from the rows, so a run that retention has dropped gets no mark.
+//! the next one clears it. The windows are copied from the rows. Where retention has dropped those, a schedule
+//! that owes each period gets the window of the upstream work.
 //!
 //! - STALE-1: under `each`, every run that upstream work has overtaken is stale, rerun or dismissed.
 
 use crate::chain::When;
 use crate::chores::{Chore, Duty, LateWork};
-use crate::coverage::{Coverage, Window};
+use crate::coverage::{Coverage, Kind, Window};
 use crate::definition::Owes;
 use crate::feature::Feature;
 use crate::ids::{FencingToken, RunId, ScheduleId, UnixMillis};
@@ -125,11 +126,11 @@ impl State {
         let mut rows: Vec<_> = all.by_ref().take(READ_MAX).collect();
         let rest = all.next().map(|next| LateWork { first_at: next.nominal_at.max(from.next()), ..work });
         drop(all);
-        let read = rows.len();
+        let mut read = rows.len();
         rows.retain(|run| !run.window().is_empty() && work.is_needed_by(run));
         // A rerun may have succeeded while this chore waited. The last run of each moment decides.
         rows.sort_by_key(|run| (run.state.ended_at(), run.id));
-        let mut found = Coverage::default();
+        let mut found = self.overtaken_without_rows(id, work, &mut read);
         for run in rows {
             let early = run.state.lease().map(|lease| lease.token).filter(|token| *token <= work.token);
             let may_succeed = matches!(run.state, RunState::Running(_)) || run.state.is_unknown();
@@ -141,6 +142,37 @@ impl State {
             }
         }
         (found, rest, read)
+    }
+
+    /// The marks for the time of some work that a schedule has served by runs whose rows are dropped.
+    ///
+    /// `close` went ahead without Lyon on 1 June, and its row is gone when Lyon makes up for that day on 1 August. Served
+    /// time stores no borders, so the mark gets those of Lyon's run.
+    fn overtaken_without_rows(&self, id: ScheduleId, work: LateWork, read: &mut usize) -> Coverage {
+        let schedule = &self.slots[&id].schedule;
+        let mut found = Coverage::default();
+        if schedule.definition.liveness.owes != Owes::Each || schedule.is_group() {
+            return found;
+        }
+        let window = Window::new(work.start_at, work.last_at);
+        found.stale = self.periods_alone(id).parts(window, |kind| kind == Kind::Served);
+        schedule.stale_windows().iter().for_each(|marked| found.clear_stale(*marked));
+        for (place, run) in self.rows_from(id, window.start.next()).enumerate() {
+            *read += 1;
+            if place == READ_MAX {
+                // Retention drops the oldest rows first.
+                found.clear_stale(Window::new(run.window_start_at, window.end));
+                break;
+            }
+            if has_served(run) {
+                found.clear_stale(run.window());
+            }
+            if found.stale.is_empty() {
+                break;
+            }
+        }
+        found.stale.retain(|part| part.end >= work.first_at);
+        found
     }
 
     /// The windows of a schedule that will be stale once an upstream schedule or item has run a window again.
@@ -162,7 +194,7 @@ impl State {
         let schedule = &self.slots[&run.schedule].schedule;
         let window = run.window();
         let mut stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
-        let made_up = stored.find_map(|stretch| stretch.ending_in(window)).map(|stretch| stretch.first);
+        let made_up = stored.find_map(|stretch| stretch.cut(window).next()).map(|stretch| stretch.first);
         if window.is_empty() || (made_up.is_none() && !run.is_remedy()) {
             return None;
         }
@@ -182,6 +214,7 @@ impl State {
             Some(_) | None => window.end.next(),
         };
         LateWork {
+            start_at: window.start,
             first_at: made_up.into_iter().chain(first_row).fold(window.end, UnixMillis::min),
             last_at: window.end,
             next_at,

@@ -242,6 +242,7 @@ fn write_chore(out: Canonical, chore: &Chore) -> Canonical {
 }
 
 fn write_late_work(out: Canonical, work: LateWork) -> Canonical {
+    let out = out.signed(work.start_at.0);
     out.signed(work.first_at.0).signed(work.last_at.0).signed(work.next_at.0).number(work.token.0)
 }
 
