@@ -77,6 +77,9 @@ impl Life {
             quota: belfry_core::quota::Quota::NONE,
         };
         let (prune, _) = retention::select(self.state(), &keep, self.clock(), Cursor::default());
+        for run in prune.runs.iter().filter_map(|run| self.world.state.run(*run)) {
+            self.pruned.insert(self.schedule(run.schedule).key.declared());
+        }
         let runs: String = prune.runs.iter().map(|run| format!(" #{run}")).collect();
         self.apply(&format!("prune{runs}"));
     }

@@ -7,7 +7,7 @@ mod operator;
 mod people;
 mod repairs;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -36,6 +36,8 @@ struct Life {
     lines: Vec<String>,
     /// The options of each schedule, as its author has them in a file.
     files: BTreeMap<&'static str, Options>,
+    /// The schedules that have lost rows to retention.
+    pruned: BTreeSet<ScheduleKey>,
     /// The seconds of the last freeze.
     freeze: Range<u64>,
     /// True while commands get a forecast first. That takes as long as hundreds of commands.

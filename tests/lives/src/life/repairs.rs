@@ -103,6 +103,12 @@ impl Life {
         let shares_excuse = |schedule: &Schedule| {
             state.rows(schedule.id).any(|run| run.is_remedy() && run.reason() == Some(Reason::AfterExcused))
         };
+        // Without the upstream rows, Belfry cannot tell which instant a skipped run needed. It rather owes that run.
+        let lacks_instants = |schedule: &Schedule| {
+            let mut others =
+                state.named_by(schedule).skip(usize::from(schedule.definition.leader().is_some()));
+            others.any(|(upstream, _)| self.pruned.contains(&upstream.key))
+        };
         // Work on excused time makes new debts downstream when it succeeds. So may a link that is newer than an excuse.
         let may_reopen = |schedule: &Schedule| {
             let mut stored = schedule.coverage().into_iter().flat_map(|it| &it.stretches);
@@ -113,7 +119,8 @@ impl Life {
                     || state.open_backfill(schedule.id).is_some()
                     || state.active_runs(schedule.id).any(is_asked_for)
                     || self.witness.is_relinked(&schedule.key.name)
-                    || shares_excuse(schedule))
+                    || shares_excuse(schedule)
+                    || lacks_instants(schedule))
         };
         let mut unknown = state.unknown().iter().filter_map(|run| state.run(run));
         if self.schedules().any(may_reopen) || unknown.any(|run| self.schedule(run.schedule).is_deleted()) {

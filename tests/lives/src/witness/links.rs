@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use belfry_core::chain::{Link, When};
 use belfry_core::definition::WindowPolicy;
-use belfry_core::run::Trigger;
+use belfry_core::run::{Series, Trigger};
 
 use super::{Checked, Offer, Witness, breach, is_within, second, seconds_of};
 
@@ -83,7 +83,11 @@ impl Witness {
             let book = &self.books[&other.offer.name];
             let is_awaited =
                 |at: u64| input.contains(&at) && book.at(at).done.is_none() && !book.at(at).is_waived;
-            if seconds_of(other.offer.run.window()).any(is_awaited) {
+            // Newer work that covers the end of the window is enough for a lenient link, and before the first instant.
+            let takes_newer = !is_strict || book.at(input.end - 1).due_at.is_none();
+            let is_superseded =
+                takes_newer && input.end < window.end && book.at(window.end - 1).done.is_some();
+            if !is_superseded && seconds_of(other.offer.run.window()).any(is_awaited) {
                 return breach("AFTER-1: a run begins beside its input", details(&other.offer.name));
             }
         }
@@ -112,11 +116,16 @@ impl Witness {
                 let may_lack_items = offer.backfill.is_some()
                     && !offer.is_repair
                     && self.declared(&link.schedule).definition.each.is_some();
+                // The input of a stale trigger is the instant before its window.
+                let reruns_trigger =
+                    last.may_refresh && last.done.is_some() && own.newest(window.end - 1) < window.start;
                 if is_strict
                     && is_due
                     && !has_begun
                     && !may_lack_items
-                    && seconds().all(|it| it.done.is_none() && !(it.was_lost && it.is_waived))
+                    && !reruns_trigger
+                    && seconds()
+                        .all(|it| it.done.is_none() && !it.is_partly_done && !(it.was_lost && it.is_waived))
                 {
                     return breach("AFTER-1: a run begins without any input", details(&link.schedule));
                 }
@@ -164,7 +173,13 @@ impl Witness {
                     .next_back()
                     .is_some_and(|it| it.due_at >= Some(at) || it.is_waived)
             });
+            // The newest upstream window may be that of a trigger which a person has cancelled.
+            let is_given_up = self.books_of(&link.schedule).any(|(_, book)| {
+                let newest = book.borders.range(period.clone()).next_back();
+                newest.is_some_and(|end| book.at(*end).is_waived && is_excused(period.start..end + 1))
+            });
             link.when == When::Failed
+                || is_given_up
                 || is_excused(self.input(link, period.clone()))
                 || (has_next && is_excused(period.clone()))
         })
@@ -251,7 +266,7 @@ impl Witness {
         if let Some(chain) = self.by_hand.get_mut(&offer.run.nominal_at)
             && (offer.run.trigger == Trigger::Manual
                 || offer.run.window().is_empty()
-                || (offer.run.trigger == Trigger::Repeat
+                || (offer.run.repeats.as_ref().is_some_and(|it| it.series != Series::Timing)
                     && chain.head == offer.name
                     && offer.definition.policies.window == WindowPolicy::SinceSuccess))
         {

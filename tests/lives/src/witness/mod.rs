@@ -104,6 +104,8 @@ struct Second {
     due_event: u32,
     /// The events at which the attempt that did its work began and ended.
     done: Option<(u32, u32)>,
+    /// A trigger has done its first milliseconds.
+    is_partly_done: bool,
     /// The event of its first success.
     first_done: Option<u32>,
     /// The event of its last failure.
@@ -244,6 +246,11 @@ impl Witness {
         let book = self.book_mut(&offer.name);
         if is_done {
             book.succeeded = event;
+            let window = offer.run.window();
+            if !window.is_empty() && window.end.0 % 1000 != 0 {
+                let next = seconds_of(window).end;
+                book.within(next..next + 1)[0].is_partly_done = true;
+            }
         }
         for second in book.within(seconds_of(offer.run.window())) {
             if is_done {
