@@ -38,7 +38,7 @@ def by_cli(cluster: Cluster, question: str, name: str) -> str:
 
 
 def by_rest(cluster: Cluster, question: str, name: str) -> str:
-    def call(path: str, body: object = None) -> Any:
+    def call(path: str, body: object = None, tries: int = 100) -> Any:
         data = None if body is None else json.dumps(body).encode()
         headers = {"content-type": "application/json", "belfry-level": "8"}
         request = urllib.request.Request(f"http://{cluster.web}/v1/{path}", data, headers)
@@ -46,11 +46,11 @@ def by_rest(cluster: Cluster, question: str, name: str) -> str:
             with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as answer:
                 return json.load(answer)
         except urllib.error.HTTPError as refusal:
-            if refusal.code not in (503, 504):
+            if refusal.code not in (503, 504) or tries == 1:
                 return json.load(refusal)
         # A busy machine has an election now and then. The SDKs try again, too.
         time.sleep(0.2)
-        return call(path, body)
+        return call(path, body, tries - 1)
 
     if question == "repeat":
         answer = call(f"{name}:repeat", {"reason": "check", "unless_served": True, "unless_unknown": True})

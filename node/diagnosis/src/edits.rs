@@ -261,7 +261,7 @@ mod tests {
 
     use super::*;
 
-    /// The notes on an edit between two Quartz expressions, without their seconds.
+    /// The notes on an edit between two cron expressions.
     fn notes(former: &str, new: &str, now: &str) -> String {
         let zone = TimeZone::utc();
         let now = parse_time(&format!("2027-{now}"), &zone).unwrap();
@@ -271,7 +271,8 @@ mod tests {
             let definition = Definition::new(declaration, definition::Timing::of(text.to_owned()), target);
             (
                 Arc::new(definition),
-                Timing::parse_quartz(&format!("0 {text}"), &zone, NeverFiring::Refuse).unwrap(),
+                Timing::parse_cron(text, &zone, NeverFiring::Refuse, &belfry_timing::HashSeed::new("", ""))
+                    .unwrap(),
             )
         };
         let (definition, former) = read(former);
@@ -293,13 +294,13 @@ mod tests {
     #[test]
     fn an_edit_names_the_period_that_it_drops_or_doubles() {
         for (former, new, now, said) in [
-            ("0 18 L * ?", "0 9 L * ?", "05-31T12:00", "which has passed"),
-            ("0 9 28 * ?", "0 9 1 * ?", "05-10T12:00", "which has passed"),
-            ("0 9 ? * MON-FRI", "0 9 ? * TUE-FRI", "05-30T12:00", "leaves it out"),
-            ("0 18 L * ?", "0 20 L * ?", "05-31T18:30", "worked twice"),
-            ("0 9 1 * ?", "0 9 28 * ?", "05-10T12:00", "worked twice"),
-            ("0 9 ? * MON", "0 9 ? * FRI", "06-01T12:00", "worked twice"),
-            ("0 1 * * ?", "0 23 * * ?", "06-01T12:00", "worked twice"),
+            ("0 18 L * *", "0 9 L * *", "05-31T12:00", "which has passed"),
+            ("0 9 28 * *", "0 9 1 * *", "05-10T12:00", "which has passed"),
+            ("0 9 * * MON-FRI", "0 9 * * TUE-FRI", "05-30T12:00", "leaves it out"),
+            ("0 18 L * *", "0 20 L * *", "05-31T18:30", "worked twice"),
+            ("0 9 1 * *", "0 9 28 * *", "05-10T12:00", "worked twice"),
+            ("0 9 * * MON", "0 9 * * FRI", "06-01T12:00", "worked twice"),
+            ("0 1 * * *", "0 23 * * *", "06-01T12:00", "worked twice"),
         ] {
             let notes = notes(former, new, now);
             assert!(notes.contains(said), "{former} to {new}: {notes}");
@@ -309,12 +310,12 @@ mod tests {
     #[test]
     fn an_edit_that_keeps_each_period_or_changes_the_pace_has_no_note() {
         for (former, new, now) in [
-            ("0 18 L * ?", "0 9 L * ?", "05-20T12:00"),
-            ("0 18 L * ?", "0 20 L * ?", "05-31T12:00"),
-            ("0 18 L * ?", "0 20 L * ?", "05-31T21:00"),
-            ("0 18 L * ?", "0 9 L * ?", "05-31T19:00"),
-            ("0 9 * * ?", "0 * * * ?", "05-31T12:30"),
-            ("0/5 * * * ?", "2/5 * * * ?", "05-31T12:01"),
+            ("0 18 L * *", "0 9 L * *", "05-20T12:00"),
+            ("0 18 L * *", "0 20 L * *", "05-31T12:00"),
+            ("0 18 L * *", "0 20 L * *", "05-31T21:00"),
+            ("0 18 L * *", "0 9 L * *", "05-31T19:00"),
+            ("0 9 * * *", "0 * * * *", "05-31T12:30"),
+            ("*/5 * * * *", "2-59/5 * * * *", "05-31T12:01"),
         ] {
             assert_eq!(notes(former, new, now), "", "{former} to {new} at {now}");
         }

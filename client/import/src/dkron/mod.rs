@@ -570,7 +570,8 @@ mod tests {
                 format!("{}, {each}: {}", plan.timing, fields.collect::<Vec<_>>().join(" ")),
                 expected
             );
-            assert_eq!(plan.next[0].0, NOW + 86_400_000);
+            let next = if more.contains("manual") { None } else { Some(NOW + 86_400_000) };
+            assert_eq!(plan.next.first().map(|it| it.0), next);
         }
     }
 

@@ -3,7 +3,7 @@
 use belfry_proto::v1 as pb;
 use belfry_schedule::timestamp;
 use pb::fact::{Kind, Wait};
-use pb::run::{Reason, State, Trigger};
+use pb::run::{Reason, State};
 use pb::run_explanation::Finding;
 
 use super::complete;
@@ -118,17 +118,6 @@ fn a_completed_schedule_says_after_how_many_runs() {
         commands(between),
         ["why ops/backup@01:59:00Z", "why ops/backup@02:01:00Z", "schedule describe ops/backup"]
     );
-}
-
-#[test]
-fn a_waiting_run_of_an_older_definition_keeps_its_period() {
-    let advised = |trigger: Trigger| {
-        let run = pb::Run { trigger: trigger.into(), ..run(State::Due, Reason::Unspecified) };
-        commands(of_run(run, vec![fact(Kind::OlderDefinition)]))
-    };
-    let backfill = "backfill create ops/backup --from 02:00:00Z --to 02:00:00.001Z --reprocess";
-    assert_eq!(advised(Trigger::Timer), ["run cancel RUN", backfill]);
-    assert_eq!(advised(Trigger::Manual), ["run cancel RUN", "schedule trigger ops/backup"]);
 }
 
 #[test]

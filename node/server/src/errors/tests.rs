@@ -183,6 +183,7 @@ fn the_codes_are_those_of_the_conventions() {
             Code::NotFound,
             Code::FailedPrecondition,
             Code::FailedPrecondition,
+            Code::FailedPrecondition,
             Code::NotFound,
             Code::FailedPrecondition,
             Code::FailedPrecondition,

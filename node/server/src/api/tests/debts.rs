@@ -194,6 +194,7 @@ async fn report_2_dropped_rows_change_no_verdict() {
     let made_up = desk.work(true).await;
     assert_eq!(desk.why(&runs[1]).await.period.unwrap().run, made_up);
 
+    desk.work(false).await;
     desk.take(&desk.report(None).await.discrepancies[0].steps, Do::Dismiss).await;
     assert_eq!(desk.verdict().await, (vec![], true));
     assert_eq!(desk.why(&runs[3]).await.steps, []);

@@ -139,7 +139,7 @@ async fn the_warning_names_the_link_that_is_late_slow_or_failed() {
         "team/publish is due at Thu",
         "will miss that without help: team/load FAILED: disk full",
     );
-    assert!(late.remedy.contains("belfry run repeat team/load/"), "{}", late.remedy);
+    assert!(late.remedy.contains("belfry repair team/load "), "{}", late.remedy);
     site.at(6, 6, 1).await;
     check(site.said().await, "team/publish was due at Thu", "is not done: team/load FAILED: disk full");
     site.alone.stop().await;
@@ -164,11 +164,17 @@ async fn a_channel_hears_at_three_that_six_will_be_missed_and_that_the_repair_wa
     assert_eq!((&opened["event"], &opened["text"]), (&"incident.opened".into(), &text.into()));
     assert_eq!(site.said().await, text);
 
-    let name =
-        site.late().await[0].steps.iter().find(|it| it.action() == pb::step::Action::RepeatRun).cloned();
-    let repeat =
-        pb::RepeatRunRequest { name: name.unwrap().subject, reason: "fixed".into(), ..Default::default() };
-    site.alone.runs().repeat_run(repeat).await.unwrap();
+    assert!(site.late().await[0].remedy.contains("`belfry repair team/extract "));
+    let repair = pb::RepairRequest {
+        parent: "namespaces/team".into(),
+        schedules: vec!["extract".into()],
+        reason: "fixed".into(),
+        ..Default::default()
+    };
+    pb::repair_service_client::RepairServiceClient::new(site.alone.channel.clone())
+        .repair(repair)
+        .await
+        .unwrap();
     site.work(1, 20).await;
     let resolved = site.heard(&hook).await;
     assert_eq!(

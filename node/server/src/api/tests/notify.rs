@@ -83,7 +83,7 @@ async fn a_channel_hears_its_own_schedules_until_their_work_is_done() {
         (&"incident.opened".into(), &"team/invoices FAILED: the bank is away".into())
     );
     assert_eq!(opened["url"], format!("https://belfry.example.com/#/{name}"));
-    assert!(opened["next_step"].as_str().unwrap().contains("`belfry run repeat team/invoices/"), "{opened}");
+    assert!(opened["next_step"].as_str().unwrap().contains("`belfry repair team/invoices "), "{opened}");
     assert!(!first.body.contains("mails") && !first.body.contains("shop"), "{opened}");
     assert!(
         first.header("belfry-signature").contains(",v1=") && opened["id"] == first.header("belfry-event-id")

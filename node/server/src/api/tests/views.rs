@@ -82,6 +82,13 @@ async fn outside_1_an_unknown_upstream_run_counts_while_it_is_in_the_way() {
     site.at(1, 2, 0).await;
     site.work(1, 0).await;
     site.begin(1).await;
+    assert_eq!(site.attention(PUBLISH, "").await.concerns[0].cause(), Cause::UnknownOutcome);
+    let name = format!("{PUBLISH}/runs/20270115T020000Z");
+    let load = name.replace("publish", "load");
+    for name in [name, load] {
+        let cancel = pb::CancelRunRequest { name, reason: "too late".into(), ..Default::default() };
+        site.alone.runs().cancel_run(cancel).await.unwrap();
+    }
     assert_eq!(site.attention(PUBLISH, "").await.concerns, []);
     site.alone.stop().await;
 }
