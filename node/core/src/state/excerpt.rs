@@ -81,8 +81,17 @@ impl State {
     pub fn meets_no_work(&self, action: &Action) -> bool {
         let Some(key) = action.edited() else { return false };
         let Some(schedule) = self.schedule_named(key) else { return true };
-        if matches!(action, Action::UpdateSchedule { definition, .. } if *definition == schedule.definition) {
-            return true;
+        if let Action::UpdateSchedule { definition, .. } = action {
+            if *definition == schedule.definition {
+                return true;
+            }
+            // The links and `owes` decide which runs become stale when the work upstream ends.
+            let former = &schedule.definition;
+            if definition.chain != former.chain
+                || (former.chain.is_some() && definition.liveness.owes != former.liveness.owes)
+            {
+                return false;
+            }
         }
         let is_idle = |it: &Schedule| {
             it.definition.each.is_none()
