@@ -72,9 +72,16 @@ impl Step<'_> {
     /// Turns periods that were skipped because of a schedule into debts, when that schedule serves their time after all.
     /// It is called before the window is booked.
     pub(super) fn owe_skipped(&mut self, id: ScheduleId, served: Window) {
-        let Some(coverage) = self.state.slots[&id].schedule.coverage() else { return };
-        let made_up = coverage.stretches.iter().map(|stretch| stretch.window().within(served));
-        let made_up: Vec<_> = made_up.filter(|window| !window.is_empty()).collect();
+        let schedule = &self.state.slots[&id].schedule;
+        let stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
+        let mut made_up: Vec<_> = stored.map(|stretch| stretch.window().within(served)).collect();
+        if schedule.item().is_some() && self.state.has(Feature::DebtsGoDownstream) {
+            // `close` is skipped on 31 May, when all items are paused. An item of 15 June may still backfill May.
+            made_up.push(Window::new(served.start, schedule.created_at).within(served));
+        } else if schedule.coverage().is_none() {
+            return;
+        }
+        made_up.retain(|window| !window.is_empty());
         let id = self.state.declared(id);
         if !self.state.has(Feature::Chores) {
             return self.owe_at_once(id, &made_up);
