@@ -66,7 +66,9 @@ impl Guard<'_> {
         for named in &self.named {
             match self.by_items(named, run) {
                 Ok(wait) => waits.extend(wait),
-                Err(reason) if self.reruns_stale_work(run) => {
+                // `alert` runs after `close` and `load:failed`, and a repair at 09:00 reruns `close`. A skip at 09:00 would
+                // clear the mark of `alert`, and the success of `close` at 09:10 would set it again. So the skip waits.
+                Err(reason) if self.state.is_stale_rerun(run) => {
                     skip = skip.or(Some(Decision::Skip(reason, named.schedule.id)))
                 }
                 Err(reason) => return Decision::Skip(reason, named.schedule.id),
@@ -77,15 +79,6 @@ impl Guard<'_> {
             Some(skip) if !waits.iter().any(is_under_way) => skip,
             Some(_) | None => Decision::Waits(waits),
         }
-    }
-
-    /// Reports whether a run repairs a stale window. Such a run is skipped only after the upstream work has ended.
-    ///
-    /// `alert` runs after `close` and `load:failed`, and a repair at 09:00 reruns `close`. A skip at 09:00 would clear the
-    /// mark of `alert`, and the success of `close` at 09:10 would set it again.
-    fn reruns_stale_work(&self, run: &Run) -> bool {
-        self.state.is_repair(run)
-            && self.schedule.stale_windows().iter().any(|window| window.has(run.nominal_at))
     }
 
     /// The wait of a run for one schedule and all of its items, or the reason to skip it (EACH-5).
