@@ -236,6 +236,9 @@ impl<'a> Choice<'a> {
             self.add_schedule(state.declared(*id))?;
             self.add_schedule(*id)?;
         }
+        for former in named.iter().flat_map(|id| state.deleted_named(&state.slots[id].schedule.key)) {
+            self.add_schedule(former.id)?;
+        }
         let mut next: Vec<_> = self.linked.iter().map(|id| (*id, false)).collect();
         next.extend(named.iter().map(|id| (state.declared(*id), true)));
         let mut seen = BTreeSet::new();
@@ -250,9 +253,6 @@ impl<'a> Choice<'a> {
             if is_named || self.is_chained(schedule) {
                 let mut items = state.items_under(schedule).chain(state.removed_items_of(&schedule.key));
                 items.try_for_each(|item| self.add_schedule(item.id))?;
-            }
-            if is_named {
-                state.deleted_named(&schedule.key).try_for_each(|former| self.add_schedule(former.id))?;
             }
             // A schedule that deletes itself stays while any other names it.
             if is_affected || deletes_itself(schedule) {

@@ -15,6 +15,7 @@ use crate::params::have_defaults;
 use crate::repair::Windows;
 use crate::run::{Ending, Reason, Run, RunEvent, Trigger, Verdict};
 use crate::state::rules::BELFRY;
+use crate::state::rules::schedules::NAMESAKES_MAX;
 use crate::state::step::Step;
 use crate::state::usage::Sign;
 use crate::state::{BlockId, State};
@@ -293,7 +294,14 @@ impl State {
         let is_free = |window: &Window| next_fire_at.is_none_or(|next| window.end < next);
         let mut timed = timed.filter(|window| ahead.has(window.end) && !window.is_empty() && is_free(window));
         if backfill.mode == BackfillMode::Reprocess {
-            return timed.find(|window| periods.spans(*window).all(|span| span.kind != Kind::Open));
+            let mut held = periods.parts(Window::ALL, |kind| kind == Kind::Open);
+            let key = &self.slots[&backfill.schedule].schedule.key;
+            if key.item().is_some() && self.has(Feature::KeptItems) {
+                // `lyon` is removed at 18:10 and returns at 19:10, while its former run of 18:00 is still under way.
+                let former = self.deleted_named(key).take(NAMESAKES_MAX);
+                held.extend(former.flat_map(|item| self.active_runs(item.id)).map(Run::window));
+            }
+            return timed.find(|window| held.iter().all(|part| part.within(*window).is_empty()));
         }
         let unserved = periods.ending_in(ahead).find(|span| backfill.scope.takes(span.kind));
         let untouched = timed.find(|window| periods.spans(*window).all(|span| span.kind == Kind::Before));

@@ -19,8 +19,8 @@ use crate::state::tables::Slot;
 use crate::state::usage::Sign;
 use crate::state::{BlockId, State};
 
-/// Number of schedules of one name, the newest ones, that are asked whether they have had an instant.
-const NAMESAKES_MAX: usize = 64;
+/// Number of schedules of one name, the newest ones, that are asked for their instants and runs.
+pub(super) const NAMESAKES_MAX: usize = 64;
 
 /// Lateness of a row from which on a deletion does not expect it soon. A change of the leader takes less.
 const FAR_BEHIND: Duration = Duration::from_secs(5);
