@@ -132,7 +132,7 @@ struct Attempt {
     offer: Offer,
     begun: u32,
     is_lost: bool,
-    /// A person has cancelled it on their own accord.
+    /// A person has cancelled it. The links at its end decide if that excuses it.
     is_cancelled: bool,
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use belfry_core::backfill::BackfillMode;
 use belfry_core::command::ResumeMissed;
 use belfry_core::coverage::Window;
-use belfry_core::definition::CompletionAction;
+use belfry_core::definition::{CompletionAction, WindowPolicy};
 use belfry_core::run::Resolution;
 use belfry_core::{Action, Definition};
 
@@ -41,9 +41,8 @@ impl Witness {
                 self.resume(now, &key.name, reason.as_deref(), *missed)
             }
             (Action::CancelRun { run, .. }, Some(named)) if !self.is_advised || named.run.attempt.0 > 0 => {
-                let excuses = self.cancel_excuses(&named.name);
                 match self.attempts.get_mut(run) {
-                    Some(attempt) => attempt.is_cancelled = excuses || !self.is_advised,
+                    Some(attempt) => attempt.is_cancelled = true,
                     None => self.cancel_waiting(named),
                 }
             }
@@ -119,7 +118,13 @@ impl Witness {
     pub(crate) fn remove_item(&mut self, name: &str, dismiss: bool) {
         self.keep_excuses(name);
         let keeps_debts = self.declared(name).owes_each() && !dismiss;
+        let may_widen = self.declared(name).definition.policies.window == WindowPolicy::SinceSuccess;
+        let now = self.last_word_at;
         let book = self.book_mut(name);
+        if may_widen && !keeps_debts {
+            // The removal cancels a waiting trigger, which has the time since the last instant.
+            book.within(0..now + 1).iter_mut().for_each(|second| second.is_waived = true);
+        }
         book.is_removed = true;
         book.seconds
             .iter_mut()
