@@ -137,6 +137,26 @@ fn old_rows_go_and_last_words_stay() {
 }
 
 #[test]
+fn the_repeat_of_a_failed_trigger_stays_with_it() {
+    let mut world = crate::script::World::default();
+    world.step("0 raise 8");
+    world.step("0 create a next=100");
+    let runs = [
+        ("trigger a", "failed"),
+        ("repair a", "succeeded"),
+        ("trigger a", "succeeded"),
+        ("trigger a", "succeeded"),
+    ];
+    for (run, (command, result)) in (1..).zip(runs) {
+        world.step(&format!("{run} {command}"));
+        world.step(&format!("{run} begin A #{run}.1"));
+        world.step(&format!("{run} complete #{run} t{run} {result}"));
+    }
+    let later = UnixMillis(5000).plus(keep().rows_for);
+    assert_eq!(select(&world.state, &keep(), later, Cursor::default()).0.runs, [RunId(3)]);
+}
+
+#[test]
 fn rows_that_stay_do_not_hide_those_behind_them() {
     // Many quiet schedules, whose only rows stay, lie in front of a busy one.
     const QUIET: u64 = 20_000;
