@@ -208,9 +208,9 @@ impl State {
         };
         let first_row = row_after(window.start).map(|row| row.nominal_at);
         let next_at = match row_after(window.end) {
-            Some(next) if next.window_start_at <= window.end => next.nominal_at,
+            Some(next) if next.window_start_at <= window.end && next.merged_count == 0 => next.nominal_at,
             None if schedule.handed_until <= window.end => Window::ALL.end,
-            // The ledger has dropped the row of the next instant.
+            // The ledger has dropped the row of the next instant: 16:00 and 17:00 were merged into 18:00, which alone is left.
             Some(_) | None => window.end.next(),
         };
         LateWork {
