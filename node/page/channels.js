@@ -22,12 +22,16 @@ const url = (kind, placeholder) => ({ at: `${kind}.url`, label: "URL", hint: KEP
 /** @type {NonNullable<Field["kinds"]>} */
 const RECEIVERS = {
   slack: ["Slack", [url("slack", "https://hooks.slack.com/services/…")]],
+  teams: ["Microsoft Teams", [url("teams", "https://….environment.api.powerplatform.com/…")]],
   pagerduty: ["PagerDuty", [
     { at: "pagerduty.routing_key", label: "Routing key", hint: KEPT, isSecret: true, attributes: { required: true } },
     { at: "pagerduty.url", label: "URL", isSecret: true, attributes: { placeholder: "PagerDuty's default", class: "wide" } },
   ]],
   mail: ["Mail", [{ at: "mail.to", label: "To", type: TYPES.words, attributes: { required: true, placeholder: "ops@example.org", class: "wide" } }]],
-  alertmanager: ["Alertmanager", [url("alertmanager", "http://alertmanager:9093")]],
+  alertmanager: ["Alertmanager", [
+    url("alertmanager", "http://alertmanager:9093"),
+    { at: "alertmanager.peers", label: "Other peers", type: TYPES.words, attributes: { placeholder: "alertmanager-1:9093", class: "wide" } },
+  ]],
   webhook: ["Webhook", [url("webhook", "https://example.org/belfry"), { at: "webhook.signing_secret", label: "Signing secret", isSecret: true, keepsEmpty: true }]],
 };
 /** @type {Record<string, string>} */
@@ -88,7 +92,7 @@ function card(channel) {
   const told = [isUrgent ? "urgent problems" : "all problems", selector && `of schedules with ${selector}`, cluster && "and of the cluster"].filter(Boolean).join(" ");
   return h(`article.concern.channel.${isFailing ? "bad" : "idle"}`, { "data-key": name },
     h("div.affected", {},
-      h("h2", {}, shortName(name)), h("span", {}, RECEIVERS[kind]?.[0], " ", receiver.to?.join(", ") ?? receiver.url),
+      h("h2", {}, shortName(name)), h("span", {}, RECEIVERS[kind]?.[0], " ", (receiver.to ?? [receiver.url, ...receiver.peers ?? []]).join(", ")),
       mayChange(channel) && h("div.do", {},
         h("button", { onclick: () => testChannel(name) }, "Test…"),
         h("a.button", { href: `${link(name)}/edit` }, "Change"),

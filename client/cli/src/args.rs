@@ -93,7 +93,7 @@ pub(crate) enum Command {
     /// Manage calendars: holidays, maintenance windows, freezes.
     #[command(subcommand)]
     Calendar(calendar::CalendarCommand),
-    /// Manage notification channels: Slack, PagerDuty, mail, Alertmanager, webhooks.
+    /// Manage notification channels: Slack, Teams, PagerDuty, mail, Alertmanager, webhooks.
     #[command(subcommand)]
     Channel(channel::ChannelCommand),
     /// Limit how many runs use a resource at once, and pause them.

@@ -53,7 +53,7 @@ const SHAPES: [(&str, &str); 29] = [
     ("Calendar", "name etag- description? time_zone days periods complete_until? update_time next-"),
     (
         "Channel",
-        "name etag- description? slack pagerduty mail alertmanager webhook selector urgent_only remind every_run \
+        "name etag- description? slack teams pagerduty mail alertmanager webhook selector urgent_only remind every_run \
          cluster secret_version status update_time",
     ),
     ("Pool", "name etag- description slots rate pause running_count update_time"),

@@ -27,6 +27,10 @@ const REMIND: (Duration, Duration) = (Duration::from_secs(60), Duration::from_se
 pub const MAIL_ADDRESSES_MAX: usize = 20;
 /// Longest mail address: RFC 5321, 4.5.3.1.3.
 const MAIL_ADDRESS_BYTES_MAX: usize = 254;
+/// Limit on the other peers of an Alertmanager. Its clusters usually have two or three members.
+const PEERS_MAX: usize = 8;
+/// Longest name of a host: RFC 1035, 2.3.4.
+const HOST_BYTES_MAX: usize = 255;
 /// Longest selector of a channel.
 const SELECTOR_BYTES_MAX: usize = 4096;
 
@@ -59,7 +63,7 @@ pub fn read_channel(given: pb::Channel, limits: &Limits, found: &mut Violations)
         given;
     found.limit("channel.description", description.len(), limits.description_bytes_max, "bytes");
     match &receiver {
-        None => found.add("channel", "must have one of slack, pagerduty, mail, alertmanager, webhook"),
+        None => found.add("channel", "must have one of slack, teams, pagerduty, mail, alertmanager, webhook"),
         Some(pb::channel::Receiver::Mail(mail)) => {
             if !(1..=MAIL_ADDRESSES_MAX).contains(&mail.to.len()) {
                 found.add(
@@ -73,6 +77,14 @@ pub fn read_channel(given: pb::Channel, limits: &Limits, found: &mut Violations)
                     to.escape_debug().to_string()
                 );
                 found.add(format_args!("channel.mail.to[{index}]"), why);
+            }
+        }
+        Some(pb::channel::Receiver::Alertmanager(alertmanager)) => {
+            let field = "channel.alertmanager.peers";
+            found.limit(field, alertmanager.peers.len(), PEERS_MAX, "peers");
+            // The error quotes no peer: a whole address may have a password.
+            if !alertmanager.peers.iter().all(|peer| is_host_and_port(peer)) {
+                found.add(field, "must each be a host and a port, such as alertmanager-1:9093");
             }
         }
         Some(_with_secrets) => {}
@@ -95,6 +107,13 @@ pub fn read_channel(given: pb::Channel, limits: &Limits, found: &mut Violations)
         cluster,
         ..Default::default()
     }
+}
+
+fn is_host_and_port(text: &str) -> bool {
+    let Some((host, port)) = text.rsplit_once(':') else { return false };
+    let is_name = !host.is_empty() && host.chars().all(|it| it.is_ascii_alphanumeric() || "-._".contains(it));
+    let is_valid = (is_name && port.parse::<u16>().is_ok()) || text.parse::<std::net::SocketAddr>().is_ok();
+    is_valid && text.len() <= HOST_BYTES_MAX
 }
 
 /// Returns true for a plain address with a domain: no display name, no quotes, and ASCII only.

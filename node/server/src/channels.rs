@@ -5,7 +5,8 @@
 //!                  └──────► sealed secrets ─────────► opened ──► deliveries
 //! ```
 //! - SECRET-1: a secret leaves the node only towards its receiver. No error quotes an address or a key.
-//! - SECRET-2: a request keeps a stored secret only while the kind of receiver and its shown address stay the same.
+//! - SECRET-2: a request keeps a stored secret only while the kind of receiver and its shown address stay the same, and
+//!   it adds no peer.
 
 use belfry_core::ScheduleKey;
 use belfry_core::channel::{Channel, Secrets};
@@ -85,6 +86,7 @@ pub(crate) fn hide(given: &mut pb::Channel) {
 }
 
 const SLACK: &str = "slack";
+const TEAMS: &str = "teams";
 const PAGERDUTY: &str = "pagerduty";
 const WEBHOOK: &str = "webhook";
 
@@ -101,6 +103,7 @@ impl<'a> Parts<'a> {
     fn of(receiver: &'a mut Option<Receiver>) -> Self {
         let (kind, url, key) = match receiver {
             Some(Receiver::Slack(it)) => (SLACK, Some(&mut it.url), None),
+            Some(Receiver::Teams(it)) => (TEAMS, Some(&mut it.url), None),
             Some(Receiver::Pagerduty(it)) => (PAGERDUTY, Some(&mut it.url), Some(&mut it.routing_key)),
             Some(Receiver::Alertmanager(it)) => ("alertmanager", Some(&mut it.url), None),
             Some(Receiver::Webhook(it)) => (WEBHOOK, Some(&mut it.url), it.signing_secret.as_mut()),
@@ -116,6 +119,12 @@ fn take_secrets(
     mut stored: Option<Receiver>,
     former: &Result<ChannelSecrets, Unopened>,
 ) -> Result<ChannelSecrets, Violations> {
+    let adds_peer = match (&*given, &stored) {
+        (Some(Receiver::Alertmanager(given)), Some(Receiver::Alertmanager(stored))) => {
+            given.peers.iter().any(|peer| !stored.peers.contains(peer))
+        }
+        _others => false,
+    };
     let stored = Some(Parts::of(&mut stored)).filter(|stored| stored.kind == Parts::of(given).kind);
     let (stored_url, has_key) = stored.map_or((None, false), |it| (it.url.cloned(), it.key.is_some()));
     if let Some(Receiver::Webhook(webhook)) = given {
@@ -138,6 +147,8 @@ fn take_secrets(
             *url = shown_url(kind, &whole);
             if url.contains(HIDDEN) { whole.into() } else { String::new() }
         })
+    } else if adds_peer {
+        Err("has a secret that a new peer would get: give the whole address again".to_owned())
     } else if stored_url.as_ref() == Some(url) {
         kept(|former| &former.url)
     } else {
@@ -181,7 +192,7 @@ fn read_key(key: String) -> Result<String, String> {
 
 fn shown_url(kind: &str, url: &Url) -> String {
     let origin = url.origin().ascii_serialization();
-    if kind == SLACK {
+    if kind == SLACK || kind == TEAMS {
         return format!("{origin}/{HIDDEN}");
     }
     let has_user = !url.username().is_empty() || url.password().is_some();

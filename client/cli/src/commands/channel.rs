@@ -45,6 +45,9 @@ pub(crate) struct SetArgs {
     /// Post to this incoming webhook of Slack or Mattermost. @FILE reads it from a file, and @- from stdin.
     #[arg(long, value_name = "URL|@FILE", group = "receiver")]
     slack: Option<String>,
+    /// Post Adaptive Cards to this Workflows webhook of Microsoft Teams.
+    #[arg(long, value_name = "URL|@FILE", group = "receiver")]
+    teams: Option<String>,
     /// Send events to PagerDuty with this routing key.
     #[arg(long, value_name = "KEY|@FILE", group = "receiver")]
     pagerduty: Option<String>,
@@ -61,6 +64,9 @@ pub(crate) struct SetArgs {
     /// default.
     #[arg(long, value_name = "URL|@FILE")]
     pagerduty_url: Option<String>,
+    /// Other members of the Alertmanager's cluster, which get every alert too, or none; repeatable or comma-separated.
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
+    alertmanager_peer: Vec<String>,
     /// Sign the requests of a webhook with this secret, or none.
     #[arg(long, value_name = "SECRET|@FILE")]
     signing_secret: Option<String>,
@@ -157,7 +163,13 @@ async fn set(context: &Context, mut args: SetArgs) -> Result<(), Failure> {
 impl SetArgs {
     /// Replaces each `@FILE` by its content, and `none` by an empty text.
     fn read_files(&mut self) -> Result<(), Failure> {
-        let required = [&mut self.slack, &mut self.pagerduty, &mut self.alertmanager, &mut self.webhook];
+        let required = [
+            &mut self.slack,
+            &mut self.teams,
+            &mut self.pagerduty,
+            &mut self.alertmanager,
+            &mut self.webhook,
+        ];
         let optional = [&mut self.pagerduty_url, &mut self.signing_secret];
         for (value, is_optional) in
             required.map(|it| (it, false)).into_iter().chain(optional.map(|it| (it, true)))
@@ -196,7 +208,10 @@ impl SetArgs {
     fn receiver(&self, stored: Option<Receiver>) -> Result<Receiver, Failure> {
         let stored_url =
             if let Some(Receiver::Pagerduty(it)) = &stored { it.url.clone() } else { String::new() };
+        let peers =
+            if let Some(Receiver::Alertmanager(it)) = &stored { it.peers.clone() } else { Vec::new() };
         let named = [
+            self.teams.clone().map(|url| Receiver::Teams(receivers::Teams { url })),
             self.slack.clone().map(|url| Receiver::Slack(receivers::Slack { url })),
             self.pagerduty.clone().map(|routing_key| {
                 Receiver::Pagerduty(receivers::PagerDuty { routing_key, url: stored_url })
@@ -206,14 +221,16 @@ impl SetArgs {
                     to: self.mail.iter().map(|to| to.trim().to_owned()).collect(),
                 })
             }),
-            self.alertmanager.clone().map(|url| Receiver::Alertmanager(receivers::Alertmanager { url })),
+            self.alertmanager
+                .clone()
+                .map(|url| Receiver::Alertmanager(receivers::Alertmanager { url, peers })),
             self.webhook
                 .clone()
                 .map(|url| Receiver::Webhook(receivers::Webhook { url, signing_secret: None })),
         ];
         let mut receiver = named.into_iter().flatten().next().or(stored).ok_or_else(|| {
             Failure::usage(
-                "a new channel needs one of --slack, --pagerduty, --mail, --alertmanager and --webhook",
+                "a new channel needs one of --slack, --teams, --pagerduty, --mail, --alertmanager and --webhook",
             )
         })?;
         match (&mut receiver, &self.pagerduty_url, &self.signing_secret) {
@@ -225,6 +242,13 @@ impl SetArgs {
                     "--pagerduty-url is only for PagerDuty, and --signing-secret only for webhooks",
                 ));
             }
+        }
+        if !self.alertmanager_peer.is_empty() {
+            let Receiver::Alertmanager(alertmanager) = &mut receiver else {
+                return Err(Failure::usage("--alertmanager-peer is only for Alertmanager"));
+            };
+            let peers = self.alertmanager_peer.iter().map(|peer| peer.trim().to_owned());
+            alertmanager.peers = peers.filter(|peer| peer != "none").collect();
         }
         Ok(receiver)
     }

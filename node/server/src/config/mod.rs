@@ -344,7 +344,7 @@ section! {
     Notify {
         /// Names or addresses, with an optional port, or `*.example.com`. Any namespace's editors can make
         /// the leader POST to them.
-        hosts: Vec<String> = ["hooks.slack.com", "events.pagerduty.com", "events.eu.pagerduty.com"].map(str::to_owned).into(),
+        hosts: Vec<String> = ["hooks.slack.com", "events.pagerduty.com", "events.eu.pagerduty.com", "*.environment.api.powerplatform.com"].map(str::to_owned).into(),
     }
 }
 

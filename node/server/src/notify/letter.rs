@@ -56,6 +56,38 @@ impl Letter<'_> {
         json!({ "text": lines([format!("{text:.room$}"), link]), "unfurl_links": false, "unfurl_media": false })
     }
 
+    /// The body for a Workflows webhook of Microsoft Teams: an Adaptive Card.
+    pub(super) fn teams(&self) -> Value {
+        let (advice, command) = self.advice_and_command();
+        let parts = [
+            (self.title(), "bolder", "default"),
+            (self.facts(), "default", "default"),
+            (self.last_lines(), "default", "monospace"),
+            (advice, "default", "default"),
+            (command, "default", "monospace"),
+        ];
+        let mut body = Vec::new();
+        for (text, weight, font) in parts {
+            for (index, line) in text.lines().filter(|line| !line.is_empty()).enumerate() {
+                // Upholds LETTER-1: a TextRun has no Markdown, and a mention needs an entity in the card.
+                let run = json!({ "type": "TextRun", "text": line, "weight": weight, "fontType": font });
+                let spacing = if index == 0 { "default" } else { "none" };
+                body.push(json!({ "type": "RichTextBlock", "spacing": spacing, "inlines": [run] }));
+            }
+        }
+        let mut card = json!({
+            "$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
+            "type": "AdaptiveCard",
+            "version": "1.2",
+            "body": body,
+        });
+        if let Some(link) = &self.link {
+            card["actions"] = json!([{ "type": "Action.OpenUrl", "title": "Open in Belfry", "url": link }]);
+        }
+        let attachment = json!({ "contentType": "application/vnd.microsoft.card.adaptive", "content": card });
+        json!({ "type": "message", "attachments": [attachment] })
+    }
+
     /// The body for the Events API v2 of PagerDuty.
     pub(super) fn pagerduty(&self, routing_key: &str) -> Value {
         let notice = self.notice;
@@ -197,6 +229,15 @@ impl Letter<'_> {
         let step = Some(&self.notice.next_step)
             .filter(|step| !step.is_empty() && self.notice.kind() != Kind::Resolved);
         step.map(|step| format!("Next: {}", plain(step))).unwrap_or_default()
+    }
+
+    /// The next step, and apart from it the command at its end. A shell would run the output of a command in backticks.
+    fn advice_and_command(&self) -> (String, String) {
+        let step = self.next_step();
+        match step.strip_suffix('`').and_then(|rest| rest.rsplit_once(": `")) {
+            Some((advice, command)) if !command.contains('`') => (format!("{advice}:"), command.to_owned()),
+            Some(_) | None => (step, String::new()),
+        }
     }
 
     /// The parts beside the sentence, for receivers that show fields.

@@ -214,8 +214,11 @@ impl Line {
         let wait = match answer.verdict {
             Verdict::Taken | Verdict::Refused => {
                 self.backoff = BACKOFF.0;
-                // Slack takes one message a second, and PagerDuty two.
-                let is_limited = matches!(shown.receiver, Some(Receiver::Slack(_) | Receiver::Pagerduty(_)));
+                // Slack takes one message a second, PagerDuty two, and Teams four.
+                let is_limited = matches!(
+                    shown.receiver,
+                    Some(Receiver::Slack(_) | Receiver::Teams(_) | Receiver::Pagerduty(_))
+                );
                 Duration::from_millis(if is_limited { 1000 } else { 50 })
             }
             Verdict::NotNow { wait } | Verdict::TooMany { wait } => {

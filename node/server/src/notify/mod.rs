@@ -1,7 +1,7 @@
 //! Tells the channels of causes and runs. The leader has one task for each channel.
 //!
 //! ```text
-//!   inquiry ──► judge ──► incidents ──┐                         ┌──► Slack, PagerDuty, Alertmanager, webhook
+//!   inquiry ──► judge ──► incidents ──┐                         ┌──► Slack, Teams, PagerDuty, Alertmanager, webhook
 //!   ledger ───► cursor ─► runs ───────┴──► outbox ──► letter ───┴──► mail
 //!                        └─ the memory of the channel, in the replicated state ─┘
 //! ```
@@ -154,6 +154,7 @@ impl Notifier {
         let body = match receiver {
             Receiver::Mail(mail) => return first.mail(&mail.to).send(config.mail.clone()).await,
             Receiver::Slack(_) => first.slack(),
+            Receiver::Teams(_) => first.teams(),
             Receiver::Pagerduty(pagerduty) => first.pagerduty(&pagerduty.routing_key),
             Receiver::Alertmanager(_) => {
                 url.iter_mut().for_each(|url| {
@@ -182,6 +183,7 @@ impl Notifier {
         let config = &self.0.config;
         let (field, url) = match &opened.receiver {
             Some(Receiver::Slack(slack)) => ("slack.url", slack.url.as_str()),
+            Some(Receiver::Teams(teams)) => ("teams.url", teams.url.as_str()),
             Some(Receiver::Pagerduty(it)) => {
                 ("pagerduty.url", if it.url.is_empty() { PAGERDUTY } else { &it.url })
             }

@@ -39,10 +39,14 @@ impl ChannelView {
     fn receiver_in_short(&self) -> (&'static str, String) {
         match &self.receiver {
             Some(Receiver::Slack(it)) => ("slack", it.url.clone()),
+            Some(Receiver::Teams(it)) => ("teams", it.url.clone()),
             Some(Receiver::Pagerduty(it)) => {
                 ("pagerduty", if it.url.is_empty() { &it.routing_key } else { &it.url }.clone())
             }
             Some(Receiver::Mail(it)) => ("mail", it.to.join(",")),
+            Some(Receiver::Alertmanager(it)) if !it.peers.is_empty() => {
+                ("alertmanager", format!("{} and {}", it.url, it.peers.join(",")))
+            }
             Some(Receiver::Alertmanager(it)) => ("alertmanager", it.url.clone()),
             Some(Receiver::Webhook(it)) if it.signing_secret.is_some() => {
                 ("webhook", format!("{} (signed)", it.url))

@@ -73,7 +73,7 @@ async fn secret_1_secrets_reach_deliveries_and_no_answer_or_disk() {
     let guarded = start().await;
     let secret_url = "http://me:hunter2@127.0.0.1:0/path?token=hunter2";
     let shown_url = "http://***@127.0.0.1:0/path?***";
-    let alerts = |url: &str| Receiver::Alertmanager(Alertmanager { url: url.into() });
+    let alerts = |url: &str| Receiver::Alertmanager(Alertmanager { url: url.into(), peers: Vec::new() });
     for (given, shown) in [
         (slack("services/hunter2"), slack("***")),
         (pagerduty("hunter2", secret_url), pagerduty("***", shown_url)),
