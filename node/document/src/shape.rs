@@ -54,7 +54,7 @@ const SHAPES: [(&str, &str); 29] = [
     (
         "Channel",
         "name etag- description? slack teams pagerduty mail alertmanager webhook selector urgent_only remind every_run \
-         cluster secret_version status update_time",
+         cluster all_namespaces secret_version status update_time",
     ),
     ("Pool", "name etag- description slots rate pause running_count update_time"),
     (

@@ -105,6 +105,7 @@ pub fn read_channel(given: pb::Channel, limits: &Limits, found: &mut Violations)
         remind,
         every_run,
         cluster,
+        all_namespaces: given.all_namespaces,
         ..Default::default()
     }
 }
