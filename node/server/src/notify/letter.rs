@@ -118,7 +118,7 @@ impl Letter<'_> {
         let ends_at = match notice.kind() {
             Kind::Opened | Kind::Updated | Kind::Reminder => now.plus(ALERT_FOR),
             Kind::Resolved => UnixMillis(notice.unix_ms).max(starts_at),
-            Kind::Run | Kind::Dropped | Kind::Test => now.plus(SINGLE_ALERT_FOR),
+            Kind::Run | Kind::Dropped | Kind::Outage | Kind::Test => now.plus(SINGLE_ALERT_FOR),
         };
         let mut alert = json!({
             "labels": {
@@ -152,6 +152,7 @@ impl Letter<'_> {
             Kind::Run => "run.ended",
             Kind::Dropped => "channel.dropped",
             Kind::Test => "channel.test",
+            Kind::Outage => "cluster.outage",
         };
         let body = json!({
             "id": notice.id,
@@ -198,7 +199,7 @@ impl Letter<'_> {
             Kind::Updated => "Update: ",
             Kind::Reminder => "Still open: ",
             Kind::Resolved => "Resolved: ",
-            Kind::Opened | Kind::Run | Kind::Dropped | Kind::Test => "",
+            Kind::Opened | Kind::Run | Kind::Dropped | Kind::Outage | Kind::Test => "",
         };
         format!("{prefix}{}", self.sentence())
     }
@@ -211,7 +212,7 @@ impl Letter<'_> {
         let age = match self.notice.kind() {
             Kind::Updated | Kind::Reminder => format!("It has lasted {lasted}."),
             Kind::Resolved => format!("It lasted {lasted}."),
-            Kind::Opened | Kind::Run | Kind::Dropped | Kind::Test => String::new(),
+            Kind::Opened | Kind::Run | Kind::Dropped | Kind::Outage | Kind::Test => String::new(),
         };
         let is_named = schedule_count <= 1 && self.notice.text.contains(&self.schedules());
         lines([if is_named { String::new() } else { format!("Schedules: {}", self.schedules()) }, age])
@@ -266,7 +267,9 @@ impl Letter<'_> {
         match self.notice.kind() {
             _ if self.notice.urgent => "critical",
             Kind::Run | Kind::Test => "info",
-            Kind::Opened | Kind::Updated | Kind::Reminder | Kind::Resolved | Kind::Dropped => "warning",
+            Kind::Opened | Kind::Updated | Kind::Reminder | Kind::Resolved | Kind::Dropped | Kind::Outage => {
+                "warning"
+            }
         }
     }
 
