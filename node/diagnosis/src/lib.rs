@@ -16,6 +16,7 @@ pub mod consequences;
 pub mod dropped;
 pub mod edits;
 pub mod fit;
+pub mod incidents;
 pub mod items;
 pub mod names;
 pub mod now;

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use belfry_core::channel::{Amendment, Channel};
 use belfry_core::{Action, Command, ObjectId, Schedule, ScheduleId, UnixMillis};
+use belfry_diagnosis::incidents::{self, Wishes, caveat};
 use belfry_diagnosis::now;
 use belfry_diagnosis::repairable::Scope;
 use belfry_internal::{ChannelMemory, Notice};
@@ -19,8 +20,7 @@ use prost::Message as _;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::incidents::{self, Wishes};
-use super::{Notifier, caveat, outbox, runs};
+use super::{Notifier, outbox, runs};
 use crate::channels;
 use crate::inquiry::Question;
 use crate::outbound::post::{Answer, Verdict};
@@ -159,7 +159,8 @@ impl Line {
         let mut suspects = inquiry.candidates(&question).await;
         let begun_at = Instant::now();
         // The members are judged whatever the last sweep has noted, so that none is well by being overlooked.
-        suspects.extend(memory.incidents.iter().flat_map(|it| outbox::unpack(&it.members)).map(ScheduleId));
+        suspects
+            .extend(memory.incidents.iter().flat_map(|it| incidents::unpack(&it.members)).map(ScheduleId));
         let mut facts = inquiry.facts(&question, suspects);
         facts.dropped = inquiry.dropped(&question, |_| selector.is_empty());
         facts.repair_all =

@@ -10,8 +10,6 @@
 //! - NOTIFY-2: a channel sends only to `notify.hosts` and `mail.domains`. That is checked at each put and at each message.
 //! - NOTIFY-3: no channel waits for the receiver of another one.
 
-mod caveat;
-mod incidents;
 mod letter;
 mod line;
 mod outbox;

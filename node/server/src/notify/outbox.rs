@@ -117,19 +117,6 @@ pub(super) fn fit(memory: &mut ChannelMemory) {
     }
 }
 
-/// Ascending numbers as their distances, which take a byte or two each.
-pub(super) fn pack<'a>(numbers: impl IntoIterator<Item = &'a u64>) -> Vec<u64> {
-    numbers.into_iter().scan(0, |before, number| Some(number - std::mem::replace(before, *number))).collect()
-}
-
-/// The numbers of [`pack`].
-pub(super) fn unpack(distances: &[u64]) -> impl Iterator<Item = u64> {
-    distances.iter().scan(0_u64, |number, distance| {
-        *number = number.saturating_add(*distance);
-        Some(*number)
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

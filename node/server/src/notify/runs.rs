@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use belfry_core::run::{Ending, StateSet};
 use belfry_core::{Run, RunId, Schedule, State, UnixMillis};
+use belfry_diagnosis::incidents::{next_step, pack, unpack};
 use belfry_diagnosis::now::event::of_ended;
 use belfry_internal::notice::Kind;
 use belfry_internal::{ChannelMemory, Notice, RunCursor};
 use belfry_proto::v1::channel::EveryRun;
 
-use super::incidents::next_step;
-use super::outbox::{self, pack, unpack};
+use super::outbox;
 use crate::names;
 
 /// Rows read under one lock: some milliseconds.

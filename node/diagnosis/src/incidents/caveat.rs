@@ -1,10 +1,10 @@
 //! The words before the resolution of an incident that has ended without its work being done.
 
 use belfry_core::{Schedule, ScheduleId, State, UnixMillis};
-use belfry_diagnosis::now::has_excused;
 use belfry_internal::Notice;
 
 use crate::names;
+use crate::now::has_excused;
 
 pub(super) const UNWATCHED: &str = "this channel no longer watches it, so it may still be open: ";
 const EXCUSED: &str = "some work was excused and did not run: ";
@@ -12,7 +12,7 @@ const NOT_AWAITED: &str = "no schedule of this channel waits for it any more: ";
 pub(super) const ALL: [&str; 3] = [UNWATCHED, EXCUSED, NOT_AWAITED];
 
 /// The caveat for an incident with this last message and these members. Empty if it needs none.
-pub(super) fn of(
+pub fn of(
     state: &State,
     is_watched: &dyn Fn(&Schedule) -> bool,
     last: &Notice,

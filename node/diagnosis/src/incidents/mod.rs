@@ -11,20 +11,20 @@
 //! An incident follows its schedules, not its sentence. A judgement names only the greatest cause of a schedule, so a
 //! cause that vanishes may only be hidden, or wait for a repeat.
 
+pub mod caveat;
+
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use belfry_core::UnixMillis;
-use belfry_diagnosis::now::{Finding, Findings};
-use belfry_diagnosis::words;
 use belfry_internal::notice::Kind;
 use belfry_internal::{ChannelMemory, Incident, Notice};
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 
-use super::caveat;
-use super::outbox::{pack, unpack};
+use crate::now::{Finding, Findings};
+use crate::words;
 
 /// Time from the first sight of a cause to its message. Schedules that fail together are one message then, and an
 /// executor that restarts is none.
@@ -50,15 +50,17 @@ const MEMBERS_MAX: usize = 20_000;
 
 /// The settings of a channel that decide about its incidents.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Wishes {
+pub struct Wishes {
     /// Sets its messages apart from those of other channels.
-    pub(super) uid: u64,
-    pub(super) urgent_only: bool,
-    pub(super) remind: Option<Duration>,
+    pub uid: u64,
+    /// Leaves out the causes that can wait.
+    pub urgent_only: bool,
+    /// Time after which an open incident is sent again.
+    pub remind: Option<Duration>,
 }
 
 /// Brings the incidents up to date, and adds their messages to the outbox. `seen` is `None` if the judge cannot see.
-pub(super) fn decide(memory: &mut ChannelMemory, wishes: Wishes, seen: Option<&Findings>, now: UnixMillis) {
+pub fn decide(memory: &mut ChannelMemory, wishes: Wishes, seen: Option<&Findings>, now: UnixMillis) {
     let Some(seen) = seen else {
         // INCIDENT-1: time without sight is not quiet.
         return memory.incidents.iter_mut().for_each(|incident| incident.quiet_unix_ms = None);
@@ -84,7 +86,7 @@ pub(super) fn decide(memory: &mut ChannelMemory, wishes: Wishes, seen: Option<&F
 }
 
 /// Puts the [`caveat`] for its last message and its members before the text of each incident that looks over.
-pub(super) fn qualify_ends(memory: &mut ChannelMemory, caveat_of: impl Fn(&Notice, &[u64]) -> &'static str) {
+pub fn qualify_ends(memory: &mut ChannelMemory, caveat_of: impl Fn(&Notice, &[u64]) -> &'static str) {
     for incident in &mut memory.incidents {
         let Some(last) = &mut incident.last else { continue };
         if let Some(former) = caveat::ALL.iter().find(|former| last.text.starts_with(**former)) {
@@ -300,9 +302,22 @@ fn worded(found: &[&Finding], notice: Notice) -> Notice {
 }
 
 /// The first step that changes something, or else the first one.
-pub(super) fn next_step(concern: &pb::Concern) -> String {
+pub fn next_step(concern: &pb::Concern) -> String {
     let acts = concern.steps.iter().find(|step| step.action() != pb::step::Action::Inspect);
     acts.or(concern.steps.first()).map(words::step).unwrap_or_default()
+}
+
+/// Ascending numbers as their distances, which take a byte or two each.
+pub fn pack<'a>(numbers: impl IntoIterator<Item = &'a u64>) -> Vec<u64> {
+    numbers.into_iter().scan(0, |before, number| Some(number - std::mem::replace(before, *number))).collect()
+}
+
+/// The numbers of [`pack`].
+pub fn unpack(distances: &[u64]) -> impl Iterator<Item = u64> {
+    distances.iter().scan(0_u64, |number, distance| {
+        *number = number.saturating_add(*distance);
+        Some(*number)
+    })
 }
 
 #[cfg(test)]
