@@ -44,12 +44,13 @@ const CHANNEL = [
   { at: "remind", label: "Remind after", type: TYPES.duration, attributes: { placeholder: "never, or 4h" } },
   { at: "urgent_only", label: "Leave out what can wait until morning", type: TYPES.flag },
   { at: "cluster", label: "Include cluster problems, such as a node that is down", type: TYPES.flag, when: isAdmin },
+  { at: "all_namespaces", label: "Include all namespaces and the cluster (cannot be changed later)", type: TYPES.flag, when: isAdmin },
   { at: "every_run", label: "Also send a message for", flags: EVERY_RUN },
   { at: "description", label: "Description", attributes: { class: "wide" } },
 ];
 
 /** The API judges again. @param {Channel} channel */
-const mayChange = ({ name, cluster }) => may("EDIT", name) && (!cluster || isAdmin());
+const mayChange = ({ name, cluster, all_namespaces: isForAll }) => may("EDIT", name) && (!(cluster || isForAll) || isAdmin());
 
 /** @param {Shell} shell @returns {Page} */
 export function channelsPage({ query }) {
@@ -89,7 +90,8 @@ function card(channel) {
   const receiver = /** @type {Record<string, any>} */ (channel)[kind] ?? {};
   const isFailing = failed && !(Date.parse(delivered ?? "") >= Date.parse(failed));
   const ago = (/** @type {string} */ time) => h("time", { datetime: time }, away(time));
-  const told = [isUrgent ? "urgent problems" : "all problems", selector && `of schedules with ${selector}`, cluster && "and of the cluster"].filter(Boolean).join(" ");
+  const told = [isUrgent ? "urgent problems" : "all problems", selector && `of schedules with ${selector}`, channel.all_namespaces && "in all namespaces",
+    (cluster || channel.all_namespaces) && "and of the cluster"].filter(Boolean).join(" ");
   return h(`article.concern.channel.${isFailing ? "bad" : "idle"}`, { "data-key": name },
     h("div.affected", {},
       h("h2", {}, shortName(name)), h("span", {}, RECEIVERS[kind]?.[0], " ", (receiver.to ?? [receiver.url, ...receiver.peers ?? []]).join(", ")),

@@ -40,6 +40,11 @@ pub(crate) fn shown(channel: &Channel) -> pb::Channel {
     pb::Channel { name: channel_name(&channel.key), secret_version: channel.secrets.version, ..declared }
 }
 
+/// Reports whether a channel hears of more than its namespace, and so belongs to administrators.
+pub(crate) fn covers_cluster(channel: &pb::Channel) -> bool {
+    channel.cluster || channel.all_namespaces
+}
+
 /// The declaration of a channel with its secrets, for a delivery. It must not be logged (SECRET-1).
 pub(crate) fn opened(channel: &Channel, keys: Option<&ClusterKeys>) -> Result<pb::Channel, Unopened> {
     let (mut opened, secrets) = (shown(channel), unseal(channel, keys)?);

@@ -85,6 +85,9 @@ pub(crate) struct SetArgs {
     /// Also report cluster problems, such as a node that is down. For administrators; --cluster=false turns it off.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     cluster: Option<bool>,
+    /// Report the problems of all namespaces and of the cluster. For administrators, and only for a new channel.
+    #[arg(long)]
+    all_namespaces: bool,
     /// Free-text description.
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
@@ -201,6 +204,7 @@ impl SetArgs {
         channel.remind = self.remind.map_or(channel.remind, Limit::proto);
         channel.urgent_only = self.urgent_only.unwrap_or(channel.urgent_only);
         channel.cluster = self.cluster.unwrap_or(channel.cluster);
+        channel.all_namespaces |= self.all_namespaces;
         Ok(())
     }
 

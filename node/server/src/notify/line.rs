@@ -147,12 +147,14 @@ impl Line {
     async fn judge(&mut self, namespace: &str, shown: &pb::Channel) {
         let (notifier, memory) = (&self.notifier.0, &mut self.memory);
         let (inquiry, selector) = (&notifier.inquiry, Selector::parse(&shown.selector).unwrap_or_default());
+        let namespace = if shown.all_namespaces { None } else { Some(namespace) };
+        let covers = |other: &str| namespace.is_none_or(|own| own == other);
         let is_about = |schedule: &Schedule| {
-            schedule.key.namespace == namespace && selector.fits(&schedule.definition.labels)
+            covers(&schedule.key.namespace) && selector.fits(&schedule.definition.labels)
         };
         let _turn = (self.turn.lock().await, notifier.judging.lock().await);
         let question = Question {
-            namespaces: Some([namespace.to_owned()].into()),
+            namespaces: namespace.map(|own| [own.to_owned()].into()),
             is_about: &is_about,
             now: notifier.clock.now(),
         };
@@ -163,17 +165,19 @@ impl Line {
             .extend(memory.incidents.iter().flat_map(|it| incidents::unpack(&it.members)).map(ScheduleId));
         let mut facts = inquiry.facts(&question, suspects);
         facts.dropped = inquiry.dropped(&question, |_| selector.is_empty());
-        facts.repair_all =
-            Some(Scope { namespace: Some(namespace), schedule: None, selector: &shown.selector }.repair());
-        if shown.cluster {
+        facts.repair_all = Some(Scope { namespace, schedule: None, selector: &shown.selector }.repair());
+        if channels::covers_cluster(shown) {
+            facts.channels = inquiry.failing_channels(None, |_| true);
             facts.tokens = inquiry.last_tokens();
         } else {
             facts.nodes.clear();
+            if selector.is_empty() {
+                facts.channels = inquiry.failing_channels(namespace, |_| true);
+            }
         }
+        facts.channels.retain(|other| other.name != shown.name);
         if selector.is_empty() {
-            facts.calendars = inquiry.ending_calendars(|it| it == namespace);
-            facts.channels = inquiry.failing_channels(Some(namespace), |_| true);
-            facts.channels.retain(|other| other.name != shown.name);
+            facts.calendars = inquiry.ending_calendars(covers);
         } else {
             inquiry.add_upstream(&question, &mut facts);
         }

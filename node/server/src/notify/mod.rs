@@ -6,7 +6,7 @@
 //!                        └─ the memory of the channel, in the replicated state ─┘
 //! ```
 //! - NOTIFY-1: a channel is judged on its namespace and its selector alone. Of other schedules it learns only the
-//!   causes that hold up its own runs, and those are in its namespace.
+//!   causes that hold up its own runs, and those are in its namespace. Only an administrator's channel hears of other namespaces.
 //! - NOTIFY-2: a channel sends only to `notify.hosts` and `mail.domains`. That is checked at each put and at each message.
 //! - NOTIFY-3: no channel waits for the receiver of another one.
 

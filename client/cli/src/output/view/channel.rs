@@ -65,7 +65,8 @@ impl ChannelView {
             (!self.every_run.is_empty())
                 .then(|| format!("every run: {}", runs.collect::<Vec<_>>().join(","))),
             (!self.selector.is_empty()).then(|| format!("only {}", self.selector)),
-            self.cluster.then(|| "cluster problems".to_owned()),
+            self.all_namespaces.then(|| "all namespaces".to_owned()),
+            (self.cluster || self.all_namespaces).then(|| "cluster problems".to_owned()),
             self.remind.as_ref().map(|remind| format!("reminders after {}", text::duration(remind))),
         ];
         parts.into_iter().flatten().collect::<Vec<_>>().join("; ")

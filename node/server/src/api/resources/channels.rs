@@ -1,7 +1,9 @@
 //! `ChannelService`.
 //!
-//! - CHANNEL-2: only administrators put, test or delete a channel that has `cluster`, before or after the change. A
-//!   change names the revision that it was judged by, so the channel cannot get the mark in between.
+//! - CHANNEL-2: only administrators put, test or delete a channel that has `cluster` or `all_namespaces`, before or after
+//!   the change. A change names the revision that it was judged by, so the channel cannot get the mark in between.
+//! - CHANNEL-3: `all_namespaces` never changes. Otherwise editors would inherit the waiting messages of other namespaces, or a
+//!   hidden address that an editor has chosen would get them.
 
 use std::sync::Arc;
 
@@ -165,8 +167,10 @@ impl Api {
         let (stored, is_repeated) =
             self.0.replica.read(|state| (state.object(&name).cloned(), is_repeated(state)));
         self.needs(Feature::Channels, "a channel")?;
-        let is_of_cluster =
-            stored.as_ref().and_then(Object::channel).is_some_and(|it| channels::shown(it).cluster);
+        let is_of_cluster = stored
+            .as_ref()
+            .and_then(Object::channel)
+            .is_some_and(|it| channels::covers_cluster(&channels::shown(it)));
         let permit = if is_of_cluster { caller.administers()? } else { permit };
         let expected = match change.expected {
             // A repeated request gets its first answer, though its etag is stale by now (API-2).
@@ -188,11 +192,18 @@ impl Api {
         validate_only: bool,
     ) -> Result<Object, ApiError> {
         let (permit, stored) = self.judge_channel(caller, key, change).await?;
-        let permit = if given.cluster { caller.administers()? } else { permit };
+        let permit = if channels::covers_cluster(given) { caller.administers()? } else { permit };
         let channel = self.with_keys(|keys| {
             let stored = stored.as_ref().and_then(Object::channel).map(Arc::as_ref);
             let channel = channels::declare(key.clone(), given.clone(), stored, keys)?;
             let mut found = Violations::default();
+            if stored.is_some_and(|it| channels::shown(it).all_namespaces != given.all_namespaces) {
+                // CHANNEL-3.
+                found.add(
+                    "channel.all_namespaces",
+                    "cannot be changed: delete the channel, and create it again",
+                );
+            }
             channels::opened(&channel, keys)
                 .iter()
                 .for_each(|opened| self.0.notifier.check(opened, &mut found));
@@ -209,7 +220,7 @@ impl Api {
     fn encode_channel(&self, caller: &Caller, object: &Object) -> Result<pb::Channel, ApiError> {
         let channel = object.channel().ok_or(ApiError::WrongOutcome)?;
         let (shown, mut status) = (channels::shown(channel), notify::status(&channel.memory));
-        if shown.cluster && caller.administers().is_err() {
+        if channels::covers_cluster(&shown) && caller.administers().is_err() {
             status.incidents.clear();
         }
         if let Err(unopened) = self.with_keys(|keys| channels::opened(channel, keys)) {

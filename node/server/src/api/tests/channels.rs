@@ -217,6 +217,52 @@ async fn channel_2_a_channel_of_the_cluster_belongs_to_administrators() {
 }
 
 #[tokio::test]
+async fn channel_3_a_channel_of_all_namespaces_never_passes_from_or_to_an_editor() {
+    let guarded = start().await;
+    let mut editor =
+        ChannelServiceClient::new(guarded.by(&guarded.account("ben", &[("a", Right::Edit)], &[]).await));
+    let of_all = |path: &str| with(putting(slack(path)), |channel| channel.all_namespaces = true);
+    let deletion = pb::DeleteChannelRequest { name: NAME.into(), ..Default::default() };
+    let creating = editor.put_channel(of_all("mine")).await.unwrap_err();
+    editor.put_channel(putting(slack("mine"))).await.unwrap();
+    let widening = admin(&guarded).put_channel(of_all("***")).await.unwrap_err();
+    assert_eq!(fields(&widening), ["channel.all_namespaces"]);
+    editor.delete_channel(deletion.clone()).await.unwrap();
+
+    admin(&guarded).put_channel(of_all("hunter2")).await.unwrap();
+    for refused in [
+        creating,
+        editor.put_channel(of_all("mine")).await.unwrap_err(),
+        editor.put_channel(putting(slack("mine"))).await.unwrap_err(),
+        editor.test_channel(pb::TestChannelRequest { name: NAME.into() }).await.unwrap_err(),
+        editor.delete_channel(deletion).await.unwrap_err(),
+    ] {
+        assert_eq!(told(&refused), (Code::PermissionDenied, "NOT_ALLOWED".into()));
+    }
+    let mut narrowing = tonic::Request::new(putting(slack("***")));
+    narrowing.metadata_mut().insert(belfry_proto::LEVEL_HEADER, belfry_proto::LEVEL.into());
+    assert_eq!(
+        fields(&admin(&guarded).put_channel(narrowing).await.unwrap_err()),
+        ["channel.all_namespaces"]
+    );
+    assert!(put(&guarded, slack("***")).await.unwrap().all_namespaces, "an older client keeps it");
+
+    // The run of another namespace finds no executor.
+    let mut schedules = ScheduleServiceClient::new(guarded.by(&guarded.statement()));
+    let name = schedules.create_schedule(creation("b", "payout")).await.unwrap().into_inner().name;
+    schedules.trigger_schedule(pb::TriggerScheduleRequest { name, ..Default::default() }).await.unwrap();
+    let incident = super::notify::until(async || {
+        guarded.alone.clock.step_ms(200);
+        get(&guarded).await.status.unwrap().incidents.pop()
+    })
+    .await;
+    assert_eq!(incident.cause(), pb::concern::Cause::NoExecutor);
+    let seen = editor.get_channel(pb::GetChannelRequest { name: NAME.into() }).await.unwrap().into_inner();
+    assert_eq!(seen.status.unwrap().incidents, []);
+    guarded.alone.stop().await;
+}
+
+#[tokio::test]
 async fn etags_and_request_ids_guard_changes() {
     let guarded = start().await;
     let existing = with(putting(slack("one")), |channel| channel.etag = "*".into());

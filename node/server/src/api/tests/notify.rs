@@ -48,7 +48,7 @@ pub(super) async fn event(hook: &TcpListener) -> Value {
     arrives(hook, "200 OK").await.event()
 }
 
-async fn until<T>(mut ask: impl AsyncFnMut() -> Option<T>) -> T {
+pub(super) async fn until<T>(mut ask: impl AsyncFnMut() -> Option<T>) -> T {
     let asking = async {
         loop {
             match ask().await {
