@@ -310,7 +310,7 @@ fn nodes_are_told_last_and_nobody_to_lead_first() {
     let nodes = vec![node(1), off, away];
     let led = Facts { nodes, ..facts(vec![failing("a", "")]) };
     let of_nodes = [
-        "NODE_AWAY \"3\" 0: Node 3 (n3:7400) does not answer: schedules keep running, but nothing fires if another one fails",
+        "NODE_AWAY \"3\" 0: Node 3 (n3:7400) does not answer: nothing fires if another one fails",
         "CLOCK_OFF \"2\" 0: The clock of node 2 is 812ms behind the others",
     ];
     let failing = "FAILING \"namespaces/ops/schedules/a\" 1: ops/a FAILED, 3 runs in a row";

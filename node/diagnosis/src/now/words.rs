@@ -138,7 +138,7 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
         Why::NodeAway { node, address, is_last_spare, is_led } => {
             let next = match (is_led, is_last_spare) {
                 (false, _) => ", and the cluster has no leader",
-                (true, true) => ": schedules keep running, but nothing fires if another one fails",
+                (true, true) => ": nothing fires if another one fails",
                 (true, false) => "",
             };
             format!("Node {node} ({address}) does not answer{next}")

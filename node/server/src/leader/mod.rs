@@ -32,6 +32,7 @@ mod inbox;
 mod latest_notes;
 mod ledger;
 mod members;
+mod outage;
 mod pace;
 mod reconcile;
 mod refused;
@@ -69,6 +70,7 @@ use crate::timings::Timings;
 use crate::traces::Traces;
 
 pub use ledger::is_recovery;
+pub(crate) use outage::Outage;
 pub use session::ExecutorSessions;
 pub(crate) use tails::{NotAsked, Question, Tails};
 pub use watchdog::Watchdog;
@@ -119,6 +121,8 @@ pub struct Leader {
     owner: Owner,
     watchdog: Arc<Watchdog>,
     elections: Mutex<Elections>,
+    /// The last outage that a reign of this node has ended.
+    outage: Mutex<Option<Outage>>,
 }
 
 /// One term of leadership, as sessions see it.
@@ -195,7 +199,19 @@ impl Leader {
     ) -> Arc<Self> {
         let (reign, owner, watchdog) = (watch::Sender::default(), Owner::restarting(), Arc::default());
         let elections = Mutex::default();
-        Arc::new(Self { replica, clock, timings, metrics, traces, limits, reign, owner, watchdog, elections })
+        Arc::new(Self {
+            replica,
+            clock,
+            timings,
+            metrics,
+            traces,
+            limits,
+            reign,
+            owner,
+            watchdog,
+            elections,
+            outage: Mutex::default(),
+        })
     }
 
     /// Gives access to the changes of leader that this node has seen.
@@ -242,6 +258,11 @@ impl Leader {
             () = upgrade::raise_new_cluster(&self.replica, &self.clock) => {}
             _ = leadership.wait_for(|now| !still(now)) => return,
             () = stop.cancelled() => return,
+        }
+        let now = self.clock.now();
+        if let Some(outage) = self.replica.read(|state| Outage::before(state, now)) {
+            tracing::warn!("{}", outage.text());
+            *self.outage.lock().unwrap_or_else(PoisonError::into_inner) = Some(outage);
         }
         let (reign, mut tasks) = self.begin_reign(term);
         self.reign.send_replace(Some(reign.clone()));
@@ -332,6 +353,12 @@ impl Leader {
             _ = leadership.wait_for(|now| !matches!(now, Leadership::Leader { .. })) => None,
             () = tokio::time::sleep(REIGN_BEGINS_WITHIN) => None,
         }
+    }
+
+    /// The last outage that this node has ended, if it leads.
+    pub(crate) async fn last_outage(&self) -> Option<Outage> {
+        self.begun().await?;
+        *self.outage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Explains why a run waits. Returns `None` if this node does not lead or the run does not wait.

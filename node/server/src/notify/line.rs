@@ -20,7 +20,7 @@ use prost::Message as _;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{Notifier, outbox, runs};
+use super::{Notifier, outage, outbox, runs};
 use crate::channels;
 use crate::inquiry::Question;
 use crate::outbound::post::{Answer, Verdict};
@@ -100,6 +100,9 @@ impl Line {
             self.take_edit(&shown);
         }
         if Instant::now() >= self.judge_at {
+            if channels::covers_cluster(&shown) {
+                self.report_outage().await;
+            }
             self.judge(&channel.key.namespace, &shown).await;
             self.judge_at = Instant::now() + JUDGE_EVERY;
         }
@@ -141,6 +144,15 @@ impl Line {
             let delivered = self.memory.incidents.iter_mut().filter(|it| it.delivered_unix_ms.is_some());
             delivered.for_each(|incident| incident.has_news = true);
             self.memory.deliveries.iter_mut().for_each(|deliveries| deliveries.failing_unix_ms = None);
+        }
+    }
+
+    /// Stores the message at once: the next leader cannot find the outage, and a first judgement may take seconds.
+    async fn report_outage(&mut self) {
+        let Some(last) = self.notifier.0.inquiry.leader.last_outage().await else { return };
+        if self.edited_at < last.until && outage::report(&mut self.memory, self.id.0, &last) {
+            outbox::fit(&mut self.memory);
+            self.store().await;
         }
     }
 

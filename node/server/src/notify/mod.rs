@@ -12,6 +12,7 @@
 
 mod letter;
 mod line;
+mod outage;
 mod outbox;
 mod runs;
 

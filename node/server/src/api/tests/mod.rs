@@ -43,6 +43,7 @@ mod timeline;
 mod traces;
 mod views;
 mod watch;
+mod watcher;
 mod whole;
 
 use std::collections::HashMap;

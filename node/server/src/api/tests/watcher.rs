@@ -1,0 +1,37 @@
+//! Reports about Belfry itself: its outages, and channels that fail.
+
+use super::liveness::listener;
+use super::notify::{event, put, until, webhook};
+use super::report::minutely;
+use super::*;
+
+/// Starts a node at 2027-01-15T08:00:01Z.
+async fn start() -> Alone {
+    let clock = Arc::new(StillClock(UnixMillis(1_800_000_001_000)));
+    Alone::start_by(clock, |config| config.notify.hosts = vec!["127.0.0.1".into()]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_outage_is_reported_once_to_the_channels_of_the_cluster() {
+    let (hook, url) = listener().await;
+    let mut alone = start().await;
+    put(&alone, webhook("team", &url)).await.unwrap();
+    let admins = put(&alone, pb::Channel { cluster: true, ..webhook("admins", &url) }).await.unwrap();
+    minutely(&alone, "shop", "orders", &[]).await;
+    for span in
+        ["2027-01-15T08:01:00Z to 2027-01-15T08:03:01Z", "2027-01-15T08:04:00Z to 2027-01-15T08:06:01Z"]
+    {
+        alone = alone.be_away_for(180_000).await;
+        let message = event(&hook).await;
+        assert_eq!(message["text"], format!("Belfry was down: nothing fired from {span} (2m1s)"));
+        assert_eq!(message["event"], "cluster.outage");
+        assert_eq!(message["channel"], admins.name);
+        let now = alone.clock.now();
+        let is_settled = |state: &State| {
+            state.due().until(now).next().is_none()
+                && state.channels().all(|(_, it)| crate::notify::status(&it.memory).pending_count == 0)
+        };
+        until(async || alone.replica().read(is_settled).then_some(())).await;
+    }
+    alone.stop().await;
+}

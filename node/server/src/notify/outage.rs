@@ -1,0 +1,22 @@
+//! The message about an outage of the cluster. It belongs to no incident, because the outage is over when it is sent.
+
+use belfry_core::UnixMillis;
+use belfry_internal::notice::Kind;
+use belfry_internal::{ChannelMemory, Notice};
+
+use super::outbox;
+use crate::leader::Outage;
+
+/// Queues the message about the part of an outage that has none yet. Returns true if there was such a part.
+pub(super) fn report(memory: &mut ChannelMemory, uid: u64, outage: &Outage) -> bool {
+    let Some(outage) = outage.after(UnixMillis(memory.outage_unix_ms)) else { return false };
+    memory.outage_unix_ms = outage.until.0;
+    memory.outbox.push(Notice {
+        text: outage.text(),
+        since_unix_ms: outage.from.0,
+        next_step: "Schedules fire again. Check that the missed work gets done: `belfry report -N -`"
+            .to_owned(),
+        ..outbox::single(Kind::Outage, format!("{uid}-{}-outage", outage.until.0), outage.until)
+    });
+    true
+}
