@@ -379,7 +379,7 @@ impl Node {
             stop: serving.clone(),
             dialer,
             guard,
-            inquiry,
+            inquiry: inquiry.clone(),
             notifier: notifier.clone(),
         };
         let callers = match callers {
@@ -405,7 +405,11 @@ impl Node {
         let served = server.run(api, runtimes, serving.clone());
         tasks.spawn_on(owner.task("client API", served), &runtime);
         if let Some(listener) = admin {
+            let attention = admin::Attention::default();
+            let counting = attention.clone().run(inquiry, Owner::restarting());
+            tasks.spawn_on(owner.task("attention", until(&serving, counting)), &runtime);
             let parts = admin::AdminParts {
+                attention,
                 ready: ready.clone(),
                 replica: replica.clone(),
                 metrics,

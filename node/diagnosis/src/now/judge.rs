@@ -251,7 +251,7 @@ impl Why {
         self
     }
 
-    fn cause(&self) -> Cause {
+    pub(super) fn cause(&self) -> Cause {
         match self {
             Why::NoLeader => Cause::NoLeader,
             Why::NoRow | Why::InPool { .. } | Why::Overdue { .. } | Why::After { .. } => Cause::Overdue,
@@ -299,7 +299,7 @@ impl Why {
         }
     }
 
-    fn subject(&self) -> String {
+    pub(super) fn subject(&self) -> String {
         match self {
             Why::NoLeader | Why::NoRow | Why::Ahead | Why::Alike { .. } | Why::LongPause { .. } => {
                 String::new()

@@ -3,6 +3,7 @@
 //! - CLEAR-1: all is clear only if the leader judged everything in question, no concern is urgent, and the report of the
 //!   last day is clean.
 
+mod counts;
 mod done;
 pub mod event;
 mod executors;
@@ -21,6 +22,7 @@ use std::cmp::Reverse;
 
 use belfry_proto::v1 as pb;
 
+pub use self::counts::{Counted, counts};
 pub use self::done::Late;
 pub(crate) use self::executors::fits;
 pub use self::executors::{refusal_for, takes_namespace};

@@ -521,3 +521,13 @@ fn findings_have_all_members_and_need_known_executors() {
     assert!(still_fails(&suspects[0]) && !still_fails(&suspects[1]), "the dead pool hides a failure");
     assert!(findings(&Facts { executors: None, ..facts(suspects) }).is_none());
 }
+
+#[test]
+fn items_count_as_their_schedule() {
+    let behind = |name| Suspect { no_row_since: Some(ago(60)), ..suspect(name) };
+    let suspects = ["vacuum@a", "vacuum@b", "backup"].map(behind).into();
+    let facts = Facts { now: NOW, is_led: true, suspects, ..Facts::default() };
+    let counted =
+        super::Counted { namespace: "ops".into(), cause: pb::concern::Cause::Overdue, is_urgent: true };
+    assert_eq!(super::counts(&facts), [(counted, 2)].into());
+}

@@ -7,8 +7,10 @@
 //! - ADMIN-3: a connection carries one request. It has [`HEAD_TIMEOUT`] for the head and [`REQUEST_TIMEOUT`]
 //!   for all of it. So silent clients do not hold all of [`CONNECTIONS_MAX`] for long.
 
+mod attention;
 mod readiness;
 
+pub use attention::Attention;
 pub use readiness::{NotReady, Readiness};
 
 use std::path::PathBuf;
@@ -61,6 +63,8 @@ pub struct AdminParts {
     pub board: Board,
     /// Sums over the schedules.
     pub totals: Totals,
+    /// The counts of causes.
+    pub attention: Attention,
     /// This node's clock.
     pub clock: Arc<GuardedClock>,
     /// The data folder. The metrics show the free room on its disk.
@@ -179,6 +183,7 @@ fn sample(parts: &AdminParts) -> Sample {
         round_trip_seconds: raft.members.iter().filter_map(round_trip).collect(),
         liveness: board.namespaces(),
         owing: board.owing(),
+        attention: if raft.role == Role::Leader { parts.attention.read() } else { Default::default() },
         selected: totals.selected,
         clock_ahead_seconds: clock.ahead_ms().map(|ahead| ahead as f64 / 1e3),
         log_syncs: seconds(&raft.log_sync_latency.read()),

@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use belfry_core::liveness::Fault;
+use belfry_diagnosis::now::Counted;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, EncodeMetric};
 use prometheus_client::metrics::MetricType;
@@ -51,6 +52,8 @@ pub struct Sample {
     pub liveness: BTreeMap<String, [u64; Fault::ALL.len()]>,
     /// By namespace, the schedules with debts that need a person.
     pub owing: BTreeMap<String, u64>,
+    /// The counts of causes. Empty unless this node leads.
+    pub attention: BTreeMap<Counted, u64>,
     /// The schedules that have metrics of their own.
     pub selected: Arc<Selected>,
     /// Seconds by which this node's clock is ahead of the median of all. `None` before the first comparison.
@@ -147,6 +150,16 @@ impl Sample {
             });
             family(to, &name, &help, counted)?;
         }
+        let causes = self.attention.iter().map(|(counted, count)| {
+            let labels = [
+                ("cause", counted.cause.as_str_name()),
+                ("schedule_namespace", counted.namespace.as_str()),
+                ("urgent", if counted.is_urgent { "true" } else { "false" }),
+            ];
+            (labels, ConstGauge::new(gauge(*count)))
+        });
+        let help = "Schedules, nodes or channels that need attention, by cause. Only the leader has lines.";
+        family(to, "attention", help, causes)?;
         let owing = self.owing.iter().map(|(namespace, count)| {
             ([("schedule_namespace", namespace.as_str())], ConstGauge::new(gauge(*count)))
         });

@@ -23,7 +23,7 @@ fn still_clock() -> SharedClock {
 }
 
 /// Scrapes until the text is the wanted one.
-async fn scrape(alone: &Alone, wanted: impl Fn(&str) -> bool) -> String {
+pub(super) async fn scrape(alone: &Alone, wanted: impl Fn(&str) -> bool) -> String {
     let mut polls = tokio::time::interval(Duration::from_millis(100));
     let mut text = String::new();
     for _ in 0..600 {

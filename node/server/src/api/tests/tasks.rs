@@ -13,11 +13,12 @@ use crate::raft::Fault;
 use crate::tasks::saboteur::Saboteur;
 
 /// The tasks that are started again. The end of any other one ends the node.
-const RESTARTED: [&str; 15] = [
+const RESTARTED: [&str; 16] = [
     "backfills",
     "begins",
     "chores",
     "completions",
+    "count of causes",
     "dispatch",
     "expiry",
     "housekeeping",

@@ -1,6 +1,8 @@
 //! Reports about Belfry itself: its outages, and channels that fail.
 
-use super::liveness::listener;
+use super::hand::Hand;
+use super::liveness::{listener, take};
+use super::metrics::scrape;
 use super::notify::{event, put, until, webhook};
 use super::report::minutely;
 use super::*;
@@ -33,5 +35,40 @@ async fn each_outage_is_reported_once_to_the_channels_of_the_cluster() {
         };
         until(async || alone.replica().read(is_settled).then_some(())).await;
     }
+    alone.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refused_channel_of_another_namespace_reaches_the_metrics_and_the_cluster() {
+    let (hook, url) = listener().await;
+    let (refusing, refusing_url) = listener().await;
+    let alone = start().await;
+    put(&alone, pb::Channel { cluster: true, ..webhook("admins", &url) }).await.unwrap();
+    let only = pb::Channel {
+        name: "namespaces/shop/channels/only".into(),
+        every_run: vec![pb::channel::EveryRun::Succeeded.into()],
+        ..webhook("", &refusing_url)
+    };
+    put(&alone, only).await.unwrap();
+    // A refusal at the very time of an edit would be tried again at once.
+    alone.clock.step_ms(1000);
+    alone.trigger(&alone.create("shop", "orders").await.name).await;
+    let mut hand = Hand::dial(&alone, "bill", 1).await;
+    let grants = hand.take(1).await;
+    let leases = hand.begin(&grants).await;
+    hand.succeed(&leases).await;
+    take(&refusing, "400 Bad Request").await;
+
+    until(async || {
+        alone.clock.step_ms(200);
+        let is_told = |state: &State| {
+            state.channels_in("team").any(|(_, it)| !crate::notify::status(&it.memory).incidents.is_empty())
+        };
+        alone.replica().read(is_told).then_some(())
+    })
+    .await;
+    assert_eq!(event(&hook).await["text"], "Channel shop/only cannot deliver its messages: 400 Bad Request");
+    let line = r#"belfry_attention{cause="CHANNEL_FAILING",schedule_namespace="shop",urgent="false"} 1"#;
+    scrape(&alone, |text| text.contains(line)).await;
     alone.stop().await;
 }
