@@ -4,12 +4,12 @@ groups:
   - name: belfry-single-schedules
     rules:
       # For a CronJob: time() - kube_cronjob_status_last_successful_time{cronjob="backup"} > 26 * 3600
-      # A schedule that has never succeeded counts from its creation.
+      # A schedule that has never succeeded counts from its creation. Each item is judged by itself.
       - alert: BackupTooOld
         expr: |
           time() - (
-            max by (job, namespace, schedule_namespace, schedule) (belfry_schedule_last_success_timestamp_seconds{schedule="backup"})
-            or max by (job, namespace, schedule_namespace, schedule) (belfry_schedule_created_timestamp_seconds{schedule="backup"})
+            max by (job, namespace, schedule_namespace, schedule) (belfry_schedule_last_success_timestamp_seconds{schedule=~"backup(@.+)?"})
+            or max by (job, namespace, schedule_namespace, schedule) (belfry_schedule_created_timestamp_seconds{schedule=~"backup(@.+)?"})
           ) > 26 * 3600
         for: 5m
         labels: {severity: critical}

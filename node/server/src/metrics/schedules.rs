@@ -23,38 +23,58 @@ use crate::config;
 /// Reads the value of a schedule at a time. Without a value the schedule has no line.
 type Read = fn(&State, &Schedule, UnixMillis) -> Option<f64>;
 
-/// The name behind `belfry_schedule_`, the help and the value of each metric.
-const GAUGES: [(&str, &str, Read); 11] = [
-    ("created_timestamp_seconds", "Creation of the schedule.", |_, schedule, _| {
+/// Adds the value of an item to that of its schedule. `None` if the schedule keeps its own value.
+type Fold = Option<fn(f64, f64) -> f64>;
+
+const OWN: Fold = None;
+const SUM: Fold = Some(|sum, item| sum + item);
+const MAX: Fold = Some(f64::max);
+const MIN: Fold = Some(f64::min);
+
+/// The name behind `belfry_schedule_`, the part of items, the help and the value of each metric.
+const GAUGES: [(&str, Fold, &str, Read); 11] = [
+    ("created_timestamp_seconds", OWN, "Creation of the schedule.", |_, schedule, _| {
         Some(seconds(schedule.created_at))
     }),
-    ("last_success_timestamp_seconds", "End of the last run that succeeded.", |_, schedule, _| {
+    ("last_success_timestamp_seconds", MAX, "End of the last run that succeeded.", |_, schedule, _| {
         schedule.counters.last_success.get().map(|(_, at)| seconds(at))
     }),
     (
         "last_failure_timestamp_seconds",
+        MAX,
         "End of the last run that is FAILED, TIMED_OUT or UNKNOWN.",
         |_, schedule, _| schedule.counters.last_failure.get().map(|(_, at)| seconds(at)),
     ),
-    ("last_duration_seconds", "Duration of the last attempt of the last success or failure.", last_duration),
-    ("last_scheduled_timestamp_seconds", "End of the last period, also of a skipped one.", last_scheduled),
+    (
+        "last_duration_seconds",
+        MAX,
+        "Duration of the last attempt of the last success or failure.",
+        last_duration,
+    ),
+    (
+        "last_scheduled_timestamp_seconds",
+        MAX,
+        "End of the last period, also of a skipped one.",
+        last_scheduled,
+    ),
     (
         "next_scheduled_timestamp_seconds",
+        OWN,
         "The next instant. A paused schedule has none.",
         |state, schedule, now| {
             state.next_instant(schedule).filter(|_| !is_paused(schedule, now)).map(seconds)
         },
     ),
-    ("paused", "1 if the schedule is paused.", |_, schedule, now| Some(is_paused(schedule, now).into())),
-    ("running", "Runs that are RUNNING.", |state, schedule, _| {
+    ("paused", OWN, "1 if the schedule is paused.", |_, schedule, now| Some(is_paused(schedule, now).into())),
+    ("running", SUM, "Runs that are RUNNING.", |state, schedule, _| {
         Some(state.active_counts(schedule.id).1 as f64)
     }),
-    ("running_since_timestamp_seconds", "Start of the oldest attempt that is running.", running_since),
-    ("owed_periods", "Periods that are neither served nor excused.", |state, schedule, _| {
+    ("running_since_timestamp_seconds", MIN, "Start of the oldest attempt that is running.", running_since),
+    ("owed_periods", SUM, "Periods that are neither served nor excused.", |state, schedule, _| {
         let owed = schedule.coverage().and_then(|_| state.periods_alone(schedule.id).debts().all);
         Some(owed.map_or(0.0, |owed| owed.count as f64))
     }),
-    ("owing", "1 if the schedule has owed periods that need attention.", |state, schedule, now| {
+    ("owing", MAX, "1 if the schedule has owed periods that need attention.", |state, schedule, now| {
         Some(liveness::owing(state, schedule, now, &mut 0).is_some().into())
     }),
 ];
@@ -87,8 +107,23 @@ impl Selected {
         if self.selector.is_empty() || !self.selector.fits(&schedule.definition.labels) {
             return;
         }
-        if self.values.contains_key(&schedule.key) || self.take_place(schedule) {
-            self.values.insert(schedule.key.clone(), GAUGES.map(|(_, _, read)| read(state, schedule, now)));
+        let has_place = self.values.contains_key(&schedule.key) || self.take_place(schedule);
+        if !has_place && schedule.item().is_none() {
+            return;
+        }
+        let values = GAUGES.map(|(_, _, _, read)| read(state, schedule, now));
+        if has_place {
+            self.values.insert(schedule.key.clone(), values);
+        }
+        // A schedule is older than its items, so it has been added before them.
+        if schedule.item().is_some()
+            && let Some(totals) = self.values.get_mut(&schedule.key.declared())
+        {
+            for (place, (_, fold, _, _)) in GAUGES.iter().enumerate() {
+                if let Some(fold) = fold {
+                    totals[place] = totals[place].into_iter().chain(values[place]).reduce(fold);
+                }
+            }
         }
     }
 
@@ -108,7 +143,7 @@ impl Selected {
     }
 
     pub(super) fn encode(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        for (place, (name, help, _)) in GAUGES.iter().enumerate() {
+        for (place, (name, _, help, _)) in GAUGES.iter().enumerate() {
             let lines = self.values.iter().filter_map(|(key, values)| {
                 let labels =
                     [("schedule_namespace", key.namespace.as_str()), ("schedule", key.name.as_str())];

@@ -67,6 +67,25 @@ async fn why(alone: &Alone, name: &str) -> pb::RunExplanation {
 }
 
 #[tokio::test]
+async fn the_metrics_of_a_schedule_include_its_items_even_the_omitted_ones() {
+    let mut alone = still().await;
+    put(&alone, hourly(listing(&["a", "b", "c"]))).await.unwrap();
+    let mut hand = dial(&alone, hello("host")).await;
+    alone.clock.step_ms(HOUR);
+    let grants = hand.take(3).await;
+    let leases = hand.begin(&grants).await;
+    hand.succeed(&leases[..1]).await;
+    hand.fail(&leases[1..], "disk full").await;
+    drop(hand);
+    alone.config.metrics = crate::config::Metrics { schedule_selector: "!hidden".into(), schedules_max: 2 };
+    let alone = alone.be_away_for(0).await;
+    let lines = [("owed_periods", "2"), ("owing", "1"), ("last_success_timestamp_seconds", "1800005400")]
+        .map(|(name, value)| format!(r#"_{name}{{schedule_namespace="ops",schedule="vacuum"}} {value}"#));
+    super::metrics::scrape(&alone, |text| lines.iter().all(|line| text.contains(line))).await;
+    alone.stop().await;
+}
+
+#[tokio::test]
 async fn items_that_fail_are_one_schedule_and_one_cause() {
     let alone = still().await;
     put(&alone, hourly(listing(&["d", "c", "b", "a", "a"]))).await.unwrap();
