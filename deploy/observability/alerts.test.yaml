@@ -196,3 +196,48 @@ tests:
               summary: "b could not keep 2kiB of the outputs of runs."
               runbook: docs/runbooks.md#belfryoutputmissing
       - {alertname: BelfryOutputMissing, eval_time: 40m, exp_alerts: []}
+
+  - name: a cluster whose targets vanish is told once, beside another cluster or alone, and a replaced pod is not
+    interval: 1m
+    input_series:
+      - {series: 'up{job="belfry", namespace="prod", instance="a"}', values: "1x9 stale"}
+      - {series: 'up{job="belfry", namespace="test", instance="b"}', values: "1x9 stale"}
+      - {series: 'up{job="belfry", namespace="test", instance="c"}', values: "_x12 1x17 stale"}
+    alert_rule_test:
+      - {alertname: BelfryTargetsGone, eval_time: 14m, exp_alerts: []}
+      - alertname: BelfryTargetsGone
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: belfry, namespace: prod, severity: critical}
+            exp_annotations: &gone
+              summary: "Prometheus has no node of this cluster to scrape, so no other alert can fire."
+              runbook: docs/runbooks.md#belfrytargetsgone
+      - alertname: BelfryTargetsGone
+        eval_time: 40m
+        exp_alerts:
+          - {exp_labels: {job: belfry, namespace: prod, severity: critical}, exp_annotations: *gone}
+          - {exp_labels: {job: belfry, namespace: test, severity: critical}, exp_annotations: *gone}
+
+  - name: a cluster that was never scraped is told
+    interval: 1m
+    input_series:
+      - {series: 'up{job="executor", instance="a"}', values: "1x9"}
+    alert_rule_test:
+      - {alertname: BelfryTargetsGone, eval_time: 6m, exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: *gone}]}
+
+  - name: a failing channel is told through a change of the leader, until it delivers
+    interval: 1m
+    input_series:
+      - {series: 'belfry_attention{job="belfry", instance="a", cause="CHANNEL_FAILING", schedule_namespace="shop", urgent="false"}', values: "1x9 stale"}
+      - {series: 'belfry_attention{job="belfry", instance="b", cause="CHANNEL_FAILING", schedule_namespace="shop", urgent="false"}', values: "_x11 1x4 stale"}
+      - {series: 'belfry_attention{job="belfry", instance="b", cause="FAILING", schedule_namespace="shop", urgent="true"}', values: "_x11 3x20"}
+    alert_rule_test:
+      - {alertname: BelfryChannelFailing, eval_time: 4m, exp_alerts: []}
+      - alertname: BelfryChannelFailing
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: belfry, schedule_namespace: shop, severity: warning}
+            exp_annotations:
+              summary: "1 channels cannot deliver their messages. `belfry channel list -N shop` says which."
+              runbook: docs/runbooks.md#belfrychannelfailing
+      - {alertname: BelfryChannelFailing, eval_time: 20m, exp_alerts: []}

@@ -121,6 +121,16 @@ groups:
 
   - name: belfry-cluster
     rules:
+      - alert: BelfryTargetsGone
+        # A cluster that vanishes beside others is remembered for a day. The alert lasts for as long as there is none at all.
+        expr: |
+          (group by (job, namespace) (max_over_time(up{job=~"belfry.*"}[1d])) unless on (job, namespace) up{job=~"belfry.*"})
+          or on () absent(up{job=~"belfry.*"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus has no node of this cluster to scrape, so no other alert can fire."
+          runbook: docs/runbooks.md#belfrytargetsgone
       - alert: BelfryNoMajority
         # Says so when no node is left to say that there is no leader.
         expr: |
@@ -185,6 +195,14 @@ groups:
         annotations:
           summary: "The ledger of {{ $labels.instance }} is full: it drops rows before their retention ends."
           runbook: docs/runbooks.md#belfryledgerfull
+      - alert: BelfryChannelFailing
+        # The range bridges a change of the leader.
+        expr: max by (job, namespace, schedule_namespace) (max_over_time(belfry_attention{cause="CHANNEL_FAILING"}[3m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} channels cannot deliver their messages. `belfry channel list -N {{ $labels.schedule_namespace }}` says which."
+          runbook: docs/runbooks.md#belfrychannelfailing
       - alert: BelfryEventsLost
         expr: sum by (job, namespace) (increase(belfry_webhooks_total{outcome=~"failed|dropped"}[15m])) > 0
         labels: {severity: warning}
