@@ -25,10 +25,10 @@ const OUTPUT_CHARS_MAX: usize = 500;
 
 /// Time after which Alertmanager resolves an alert that is not sent again. Its own 5 minutes would make an all-clear of
 /// an outage of the cluster.
-const ALERT_FOR: Duration = Duration::from_secs(3600);
+pub(super) const ALERT_FOR: Duration = Duration::from_secs(3600);
 
-/// Time for which Alertmanager shows a message that belongs to no incident.
-const SINGLE_ALERT_FOR: Duration = Duration::from_secs(300);
+/// Time for which Alertmanager shows a test.
+const TEST_ALERT_FOR: Duration = Duration::from_secs(300);
 
 /// A message with everything that it shows.
 #[derive(Clone, Debug)]
@@ -118,7 +118,8 @@ impl Letter<'_> {
         let ends_at = match notice.kind() {
             Kind::Opened | Kind::Updated | Kind::Reminder => now.plus(ALERT_FOR),
             Kind::Resolved => UnixMillis(notice.unix_ms).max(starts_at),
-            Kind::Run | Kind::Dropped | Kind::Outage | Kind::Test => now.plus(SINGLE_ALERT_FOR),
+            Kind::Run | Kind::Dropped | Kind::Outage => UnixMillis(notice.unix_ms).plus(ALERT_FOR),
+            Kind::Test => now.plus(TEST_ALERT_FOR),
         };
         let mut alert = json!({
             "labels": {

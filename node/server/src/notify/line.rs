@@ -12,21 +12,26 @@ use belfry_core::{Action, Command, ObjectId, Schedule, ScheduleId, UnixMillis};
 use belfry_diagnosis::incidents::{self, Wishes, caveat};
 use belfry_diagnosis::now;
 use belfry_diagnosis::repairable::Scope;
-use belfry_internal::{ChannelMemory, Notice};
+use belfry_internal::notice::Kind;
+use belfry_internal::{ChannelMemory, Notice, Resend};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::channel::Receiver;
 use belfry_schedule::selector::Selector;
 use prost::Message as _;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::{Notifier, outage, outbox, runs};
+use super::{Notifier, outage, outbox, resends, runs};
 use crate::channels;
 use crate::inquiry::Question;
+use crate::outbound::Delivery;
 use crate::outbound::post::{Answer, Verdict};
 
 /// Time between two judgements.
 const JUDGE_EVERY: Duration = Duration::from_secs(2);
+
+/// Time between two judgements while a message is under way. Only mail takes so long.
+const SLOW_AFTER: Duration = Duration::from_secs(15);
 
 /// A judgement is followed by a rest that is this many times as long, so all channels take a third of a processor at most.
 const REST_FACTOR: u32 = 2;
@@ -109,29 +114,100 @@ impl Line {
         let now = self.notifier.now();
         self.notifier.replica().read(|state| runs::queue(&mut self.memory, state, uid));
         outbox::report_dropped(&mut self.memory, uid, now);
+        resends::prune(&mut self.memory.resends, shown.receiver.as_ref(), now);
         outbox::fit(&mut self.memory);
         if !self.store().await {
             return sleep(BACKOFF.0).await;
         }
-        let open = self.to_refresh(&shown);
-        let next = outbox::next(&self.memory, edited_at, now).filter(|_| open.is_empty()).cloned();
-        if open.is_empty() && next.is_none() {
+        let alerts = self.to_refresh(&shown);
+        let next = outbox::next(&self.memory, edited_at, now).cloned();
+        let deferred = resends::due_mail(&self.memory.resends, edited_at, now).cloned();
+        if alerts.is_empty() && next.is_none() && deferred.is_none() {
             return sleep_until(self.judge_at).await;
         }
         if Instant::now() < self.send_at {
             return sleep_until(self.send_at.min(self.judge_at)).await;
         }
-        let answer = match self.notifier.opened(channel) {
-            Ok(opened) => {
-                self.notifier.send(&opened, if next.is_some() { next.as_slice() } else { &open }).await
-            }
-            Err(unopened) => Answer { words: unopened.to_string(), ..Answer::not_now("") },
-        };
-        if next.is_none() && !matches!(answer.verdict, Verdict::NotNow { .. } | Verdict::TooMany { .. }) {
-            self.refresh_at = Instant::now() + REFRESH_EVERY;
+        if !alerts.is_empty() {
+            self.refresh(channel, &shown, &alerts).await;
+        } else if let Some(notice) = next {
+            self.deliver(channel, &shown, notice).await;
+        } else if let Some(deferred) = deferred {
+            self.mail_again(channel, &shown, deferred).await;
         }
-        self.settle(&shown, next.as_ref().map_or("", |notice| &notice.id), &answer);
         self.store().await;
+    }
+
+    /// Tries a message of the outbox.
+    async fn deliver(&mut self, channel: &Channel, shown: &pb::Channel, mut notice: Notice) {
+        let is_repeated =
+            matches!(shown.receiver, Some(Receiver::Alertmanager(_))) && !resends::is_open(&notice);
+        if is_repeated && notice.kind() != Kind::Resolved {
+            // The hour of a single alert begins with its delivery, however long it has waited.
+            notice.unix_ms = self.notifier.now().0;
+        }
+        let delivery = self.send(channel, shown, std::slice::from_ref(&notice), None).await;
+        self.settle(shown, &notice.id, &delivery.answer);
+        let is_mail = matches!(shown.receiver, Some(Receiver::Mail(_)));
+        let deferred = if is_mail { delivery.deferred() } else { Vec::new() };
+        if delivery.answer.verdict == Verdict::Taken && (is_repeated || !deferred.is_empty()) {
+            resends::add(&mut self.memory.resends, notice, deferred, self.notifier.now());
+            outbox::fit(&mut self.memory);
+        }
+    }
+
+    async fn refresh(&mut self, channel: &Channel, shown: &pb::Channel, alerts: &[Notice]) {
+        let answer = self.send(channel, shown, alerts, None).await.answer;
+        // Without an open incident, no later message may come to end the failure of the channel.
+        if alerts.iter().any(resends::is_open) {
+            self.settle(shown, "", &answer);
+            if matches!(answer.verdict, Verdict::NotNow { .. } | Verdict::TooMany { .. }) {
+                return;
+            }
+        }
+        self.refresh_at = Instant::now() + REFRESH_EVERY;
+    }
+
+    /// Upholds RESEND-1: a failure here neither delays the outbox nor makes the channel fail.
+    async fn mail_again(&mut self, channel: &Channel, shown: &pb::Channel, resend: Resend) {
+        let delivery = self.send(channel, shown, resend.notice.as_slice(), Some(&resend.to)).await;
+        let now = self.notifier.now();
+        let is_taken = delivery.answer.verdict == Verdict::Taken;
+        if is_taken {
+            self.memory.deliveries.get_or_insert_default().delivered_unix_ms = Some(now.0);
+        }
+        let deferred = if is_taken || !delivery.missed.is_empty() { delivery.deferred() } else { resend.to };
+        resends::settle(&mut self.memory.resends, &resend.notice.unwrap_or_default().id, deferred, now);
+    }
+
+    /// Sends once, and records an error. The channel is still judged while a mail server takes minutes.
+    async fn send(
+        &mut self,
+        channel: &Channel,
+        shown: &pb::Channel,
+        notices: &[Notice],
+        only: Option<&[String]>,
+    ) -> Delivery {
+        let notifier = self.notifier.clone();
+        let opened = match notifier.opened(channel) {
+            Ok(opened) => opened,
+            Err(unopened) => return Answer { words: unopened.to_string(), ..Answer::not_now("") }.into(),
+        };
+        let mut sending = Box::pin(notifier.send(&opened, notices, only));
+        let delivery = loop {
+            if let Ok(delivery) = timeout(SLOW_AFTER, &mut sending).await {
+                break delivery;
+            }
+            self.judge(&channel.key.namespace, shown).await;
+            outbox::fit(&mut self.memory);
+            self.store().await;
+        };
+        if let Some(error) = delivery.error() {
+            let deliveries = self.memory.deliveries.get_or_insert_default();
+            deliveries.error = error;
+            deliveries.error_unix_ms = Some(notifier.now().0);
+        }
+        delivery
     }
 
     /// An edit may be the fix of a failure, and a new receiver knows nothing of the open incidents.
@@ -216,12 +292,16 @@ impl Line {
         }
     }
 
-    /// The open incidents that Alertmanager has, if it is time to send them again.
+    /// The alerts that Alertmanager has, if it is time to send them again.
     fn to_refresh(&self, shown: &pb::Channel) -> Vec<Notice> {
         let is_due =
             matches!(shown.receiver, Some(Receiver::Alertmanager(_))) && Instant::now() >= self.refresh_at;
-        let delivered = self.memory.incidents.iter().filter(|it| is_due && it.delivered_unix_ms.is_some());
-        delivered.filter_map(|incident| incident.last.clone()).collect()
+        if !is_due {
+            return Vec::new();
+        }
+        let repeated = self.memory.resends.iter().filter_map(|resend| resend.notice.clone());
+        let delivered = self.memory.incidents.iter().filter(|it| it.delivered_unix_ms.is_some());
+        repeated.chain(delivered.filter_map(|incident| incident.last.clone())).collect()
     }
 
     fn settle(&mut self, shown: &pb::Channel, id: &str, answer: &Answer) {

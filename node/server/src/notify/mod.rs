@@ -14,6 +14,7 @@ mod letter;
 mod line;
 mod outage;
 mod outbox;
+mod resends;
 mod runs;
 
 use std::collections::BTreeMap;
@@ -38,7 +39,7 @@ use crate::config::Config;
 use crate::inquiry::Inquiry;
 use crate::keyring::Keyring;
 use crate::outbound::post::{Answer, Post, Verdict, without_quote};
-use crate::outbound::{self, Url};
+use crate::outbound::{self, Delivery, Url, peers};
 use crate::raft::{Leadership, Replica};
 use crate::tasks::Owner;
 use crate::{channels, names};
@@ -48,6 +49,9 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// Longest time for one request.
 const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Longest time for a test. Clients wait 10 seconds for its result.
+const TEST_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The address of PagerDuty outside its EU region.
 const PAGERDUTY: &str = "https://events.pagerduty.com/v2/enqueue";
@@ -116,7 +120,7 @@ impl Notifier {
 
     /// Checks that this node may send to the receiver of a channel with its secrets (NOTIFY-2).
     pub(crate) fn check(&self, opened: &pb::Channel, found: &mut Violations) {
-        if let Err((field, why)) = self.address(opened) {
+        if let Err((field, why)) = self.addresses(opened) {
             found.add(format_args!("channel.{field}"), why);
         }
     }
@@ -127,16 +131,26 @@ impl Notifier {
         let id = format!("test-{}-{}", now.0, name.replace('/', "-"));
         let text = format!("This is a test of channel {name}");
         let notice = Notice { text, page: "channels".to_owned(), ..outbox::single(Kind::Test, id, now) };
-        let Answer { verdict, words } = self.send(opened, &[notice]).await;
-        pb::TestChannelResponse { delivered: verdict == Verdict::Taken, answer: words }
+        let Ok(delivery) = tokio::time::timeout(TEST_TIMEOUT, self.send(opened, &[notice], None)).await
+        else {
+            let answer =
+                format!("timed out after {TEST_TIMEOUT:?}; a slow receiver may still get the message");
+            return pb::TestChannelResponse { delivered: false, answer };
+        };
+        let delivered = delivery.answer.verdict == Verdict::Taken;
+        let answer = match delivery.error() {
+            Some(error) if delivered => format!("{}, but {error}", delivery.answer.words),
+            Some(_) | None => delivery.answer.words,
+        };
+        pb::TestChannelResponse { delivered, answer }
     }
 
-    /// Sends one message, or several to Alertmanager.
-    async fn send(&self, opened: &pb::Channel, notices: &[Notice]) -> Answer {
+    /// Sends one message, or several to Alertmanager. `only` limits a mail to some of its addresses.
+    async fn send(&self, opened: &pb::Channel, notices: &[Notice], only: Option<&[String]>) -> Delivery {
         let config = &self.0.config;
-        let mut url = match self.address(opened) {
-            Ok(url) => url,
-            Err((field, why)) => return Answer::new(Verdict::Refused, &format!("{field} {why}")),
+        let mut urls = match self.addresses(opened) {
+            Ok(urls) => urls,
+            Err((field, why)) => return Answer::new(Verdict::Refused, &format!("{field} {why}")).into(),
         };
         let letter = |notice| Letter {
             notice,
@@ -147,16 +161,19 @@ impl Notifier {
         };
         let letters: Vec<_> = notices.iter().map(letter).collect();
         let (Some(first), Some(receiver)) = (letters.first(), &opened.receiver) else {
-            return Answer::not_now("the channel has no receiver");
+            return Answer::not_now("the channel has no receiver").into();
         };
         let (mut event, mut key) = (None, None);
         let body = match receiver {
-            Receiver::Mail(mail) => return first.mail(&mail.to).send(config.mail.clone()).await,
+            Receiver::Mail(mail) => {
+                let recipients = only.unwrap_or(&mail.to).to_vec();
+                return first.mail(&mail.to).send(recipients, config.mail.clone()).await;
+            }
             Receiver::Slack(_) => first.slack(),
             Receiver::Teams(_) => first.teams(),
             Receiver::Pagerduty(pagerduty) => first.pagerduty(&pagerduty.routing_key),
             Receiver::Alertmanager(_) => {
-                url.iter_mut().for_each(|url| {
+                urls.iter_mut().for_each(|url| {
                     url.set_path(&format!("{}/api/v2/alerts", url.path().trim_end_matches('/')))
                 });
                 letters.iter().map(|letter| letter.alert(self.now())).collect()
@@ -171,14 +188,19 @@ impl Notifier {
                 body
             }
         };
-        let (Some(url), Some(client)) = (url, self.0.client.get_or_init(|| outbound::client(TIMEOUT))) else {
-            return Answer::not_now("the node has no HTTP client: read its log");
+        let (Some(url), Some(client)) =
+            (urls.first(), self.0.client.get_or_init(|| outbound::client(TIMEOUT)))
+        else {
+            return Answer::not_now("the node has no HTTP client: read its log").into();
         };
-        Post { url: url.as_str(), body: &body, event, key: key.as_ref() }.send(client).await
+        if urls.len() > 1 {
+            return peers::post(client, &urls, &body).await;
+        }
+        Post { url: url.as_str(), body: &body, event, key: key.as_ref() }.send(client).await.into()
     }
 
-    /// The address of a receiver, which is `None` for mail. The error has a field of the channel, and its fault.
-    fn address(&self, opened: &pb::Channel) -> Result<Option<Url>, (&'static str, String)> {
+    /// The addresses of a receiver and its peers, or none for mail. The error has a field of the channel, and its fault.
+    fn addresses(&self, opened: &pb::Channel) -> Result<Vec<Url>, (&'static str, String)> {
         let config = &self.0.config;
         let (field, url) = match &opened.receiver {
             Some(Receiver::Slack(slack)) => ("slack.url", slack.url.as_str()),
@@ -196,17 +218,27 @@ impl Notifier {
             }
             Some(Receiver::Mail(mail)) => {
                 let Some(to) = mail.to.iter().find(|to| !may_mail(&config.mail.domains, to)) else {
-                    return Ok(None);
+                    return Ok(Vec::new());
                 };
                 return Err((
                     "mail.to",
                     format!("has {to}, which is not allowed: add its domain to mail.domains on every node"),
                 ));
             }
-            None => return Ok(None),
+            None => return Ok(Vec::new()),
         };
-        let url = Url::parse(url).map_err(|_| (field, "is not an address".to_owned()))?;
-        if !config.notify.hosts.iter().any(|allowed| allows(allowed, &url)) {
+        let mut urls = vec![self.allowed(field, Url::parse(url).ok())?];
+        if let Some(Receiver::Alertmanager(alertmanager)) = &opened.receiver {
+            for peer in &alertmanager.peers {
+                urls.push(self.allowed("alertmanager.peers", peers::at(&urls[0], peer))?);
+            }
+        }
+        Ok(urls)
+    }
+
+    fn allowed(&self, field: &'static str, url: Option<Url>) -> Result<Url, (&'static str, String)> {
+        let url = url.ok_or_else(|| (field, "is not an address".to_owned()))?;
+        if !self.0.config.notify.hosts.iter().any(|allowed| allows(allowed, &url)) {
             let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
             let host = url.host_str().unwrap_or_default();
             return Err((
@@ -216,7 +248,7 @@ impl Notifier {
                 ),
             ));
         }
-        Ok(Some(url))
+        Ok(url)
     }
 
     fn opened(&self, channel: &Channel) -> Result<pb::Channel, channels::Unopened> {

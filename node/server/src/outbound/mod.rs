@@ -1,6 +1,7 @@
 //! The clients of channels, webhooks, pings, traces and the keys of identity providers.
 
 pub(crate) mod mail;
+pub(crate) mod peers;
 pub(crate) mod post;
 
 use std::time::{Duration, SystemTime};
@@ -8,12 +9,60 @@ use std::time::{Duration, SystemTime};
 pub(crate) use reqwest::Url;
 use reqwest::{Certificate, Client, ClientBuilder, NoProxy, Proxy, RequestBuilder, header};
 
+use self::post::{Answer, Verdict};
+
 /// Longest time to connect.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time limit of a request of [`Documents`].
 const DOCUMENT_TIMEOUT: Duration = Duration::from_secs(8);
 /// Characters of an answer with an error status that are passed on to people.
 const ERROR_CHARS_MAX: usize = 300;
+
+/// The result of one try at a receiver that may have several parts: the addresses of a mail, or peers.
+#[derive(Clone, Debug)]
+pub(crate) struct Delivery {
+    /// The best answer of any part.
+    pub(crate) answer: Answer,
+    /// The parts that did not take the message, each with its answer. Empty if the receiver failed as a whole.
+    pub(crate) missed: Vec<(String, Answer)>,
+}
+
+impl Delivery {
+    fn of_parts(mut parts: Vec<(String, Answer)>) -> Self {
+        let best = parts.iter().map(|(_, answer)| answer).min_by_key(|answer| match answer.verdict {
+            Verdict::Taken => 0,
+            Verdict::NotNow { .. } | Verdict::TooMany { .. } => 1,
+            Verdict::Refused => 2,
+        });
+        let answer = best.cloned().unwrap_or_else(|| Answer::not_now("the channel has no address"));
+        parts.retain(|(_, answer)| answer.verdict != Verdict::Taken);
+        Self { answer, missed: parts }
+    }
+
+    /// The missed parts that are worth another try.
+    pub(crate) fn deferred(&self) -> Vec<String> {
+        let deferred = self.missed.iter().filter(|(_, answer)| answer.verdict != Verdict::Refused);
+        deferred.map(|(part, _)| part.clone()).collect()
+    }
+
+    /// The failure in words, unless all parts took the message.
+    pub(crate) fn error(&self) -> Option<String> {
+        match self.missed.as_slice() {
+            [] if self.answer.verdict == Verdict::Taken => None,
+            [] => Some(self.answer.words.clone()),
+            [(part, answer)] => Some(format!("not delivered to {part}: {}", answer.words)),
+            [(part, answer), others @ ..] => {
+                Some(format!("not delivered to {part} and {} more: {}", others.len(), answer.words))
+            }
+        }
+    }
+}
+
+impl From<Answer> for Delivery {
+    fn from(answer: Answer) -> Self {
+        Self { answer, missed: Vec::new() }
+    }
+}
 
 /// A client that trusts the certificate authorities of the system. Without any, only `http://` works.
 pub(crate) fn client(timeout: Duration) -> Option<Client> {
