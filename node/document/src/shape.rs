@@ -20,7 +20,7 @@ pub const BASE64: &str = "_base64";
 ///
 /// Names that the contract does not have are values that the command line computes. REST uses nothing of this
 /// table.
-const SHAPES: [(&str, &str); 29] = [
+const SHAPES: [(&str, &str); 30] = [
     (
         "Schedule",
         "name uid etag- generation labels description? timing after? target params? policies pool priority \
@@ -56,6 +56,7 @@ const SHAPES: [(&str, &str); 29] = [
         "name etag- description? slack teams pagerduty mail alertmanager webhook selector urgent_only remind every_run \
          cluster all_namespaces secret_version status update_time",
     ),
+    ("Channel.Alertmanager", "url peers?"),
     ("Pool", "name etag- description slots rate pause running_count update_time"),
     (
         "Namespace",
@@ -188,7 +189,7 @@ impl Shape {
     fn new(descriptor: MessageDescriptor) -> Self {
         let own = SHAPES
             .iter()
-            .find(|(message, _)| *message == descriptor.name() && descriptor.parent_message().is_none());
+            .find(|(message, _)| descriptor.full_name().strip_prefix("belfry.v1.") == Some(*message));
         let named = own.iter().flat_map(|(_, fields)| fields.split_whitespace()).map(|field| {
             let name = field.trim_end_matches(['?', '-', '*']);
             (name, &field[name.len()..], descriptor.get_field_by_name(name))

@@ -15,11 +15,13 @@ use belfry_proto::v1 as pb;
 use belfry_proto::v1::channel_service_server::ChannelService;
 use belfry_schedule::Violations;
 use belfry_trust::ClusterKeys;
+use prost::Message as _;
 use tonic::{Request, Response, Status};
 
 use super::{Deletion, Expected, Listing, Putting, RACES_MAX, check_expected, etag};
 use crate::access::{Caller, Permit};
 use crate::api::encode::timestamp;
+use crate::api::older_clients::Sender;
 use crate::api::propose::request_key;
 use crate::api::{Api, Freshness};
 use crate::errors::ApiError;
@@ -192,6 +194,7 @@ impl Api {
         validate_only: bool,
     ) -> Result<Object, ApiError> {
         let (permit, stored) = self.judge_channel(caller, key, change).await?;
+        let given = &self.compatible_channel(&permit, given, stored.as_ref())?;
         let permit = if channels::covers_cluster(given) { caller.administers()? } else { permit };
         let channel = self.with_keys(|keys| {
             let stored = stored.as_ref().and_then(Object::channel).map(Arc::as_ref);
@@ -215,6 +218,27 @@ impl Api {
         };
         let (declared, request) = (Declared::Channel(declared), change.request.clone());
         self.put(Putting { permit, declared, expected, request, validate_only }).await
+    }
+
+    /// Refuses a setting that a member does not understand yet, and keeps those that the sender cannot know (SENDER-1).
+    fn compatible_channel(
+        &self,
+        permit: &Permit,
+        given: &pb::Channel,
+        stored: Option<&Object>,
+    ) -> Result<pb::Channel, ApiError> {
+        let level = self.0.replica.read(State::feature_level);
+        if let Some(part) = belfry_schedule::level::newest("Channel", &given.encode_to_vec())
+            && part.needed > level
+        {
+            return Err(ApiError::FeatureLevel { what: part.name, level, needed: part.needed });
+        }
+        let Some(stored) = stored.and_then(Object::channel) else { return Ok(given.clone()) };
+        let sender = Sender::of(permit.level(), "Channel", given);
+        // Channels came with level 7, so a sender without the header drops nothing by mistake.
+        let (kept, _) =
+            self.protect(&sender, &stored.key.namespace, "Channel", &channels::shown(stored), given.clone())?;
+        Ok(kept)
     }
 
     fn encode_channel(&self, caller: &Caller, object: &Object) -> Result<pb::Channel, ApiError> {

@@ -122,7 +122,7 @@ impl Api {
         }
     }
 
-    /// A write with the stored settings that its sender cannot know (SENDER-1). Only calendars and namespaces have such settings.
+    /// A write with the stored settings that its sender cannot know (SENDER-1). Channels are protected before they are sealed.
     fn protected(&self, putting: &Putting, stored: Option<Object>) -> Result<Putting, ApiError> {
         let stated = putting.permit.level();
         let (declared, dropped) = match (&putting.declared, stored.map(|stored| stored.kind)) {

@@ -112,6 +112,32 @@ async fn secret_1_secrets_reach_deliveries_and_no_answer_or_disk() {
 }
 
 #[tokio::test]
+async fn peers_are_checked_like_the_address_and_outlast_an_older_client() {
+    let guarded = start().await;
+    let alerts = |user: &str, peers: &[&str]| {
+        let peers = peers.iter().map(|peer| (*peer).to_owned()).collect();
+        Receiver::Alertmanager(Alertmanager { url: format!("http://{user}@127.0.0.1:0/"), peers })
+    };
+    put(&guarded, alerts("me:pw", &[])).await.unwrap();
+    for (user, peer, field) in [
+        ("***", "localhost:0", "url"),
+        ("me:pw", "127.0.0.2:0", "peers"),
+        ("me:pw", "http://localhost:0", "peers"),
+    ] {
+        let refusal = put(&guarded, alerts(user, &[peer])).await.unwrap_err();
+        assert_eq!(fields(&refusal), [format!("channel.alertmanager.{field}")], "{peer}");
+    }
+    put(&guarded, alerts("me:pw", &["localhost:0"])).await.unwrap();
+    for (level, peers) in [("7", &["localhost:0"][..]), ("8", &[])] {
+        let mut request = tonic::Request::new(putting(alerts("***", &[])));
+        request.metadata_mut().insert(belfry_proto::LEVEL_HEADER, level.parse().unwrap());
+        admin(&guarded).put_channel(request).await.unwrap();
+        assert_eq!(whole(&guarded), Ok(alerts("me:pw", peers)), "{level}");
+    }
+    guarded.alone.stop().await;
+}
+
+#[tokio::test]
 async fn secret_2_a_kept_secret_goes_to_no_other_address() {
     let guarded = start().await;
     let (here, there) = ("http://127.0.0.1:0/a", "http://localhost:0/a");
