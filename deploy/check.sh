@@ -56,7 +56,7 @@ chart() { helm template belfry "$out/chart" --namespace belfry --kube-version 1.
 find . -name '*.sh' -exec shellcheck {} +
 actionlint ../.github/workflows/*.yml
 shellcheck ../client/cli/src/commands/dev/company.sh ../docs/pictures/make.sh ../tests/clients/run
-shellcheck package/debian/p* ../.ci/* ../client/typescript/check.sh ../tests/{guest/check,provider/install,mailpit/install,releases/record}.sh ../tests/kubernetes/{run,cluster/*.sh}
+shellcheck package/debian/p* ../.ci/* ../client/typescript/check.sh ../tests/{guest/check,provider/install,receivers/install,releases/record}.sh ../tests/kubernetes/{run,cluster/*.sh}
 image/check.sh
 
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' ../Cargo.toml | head -1)

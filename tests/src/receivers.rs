@@ -1,4 +1,4 @@
-//! Receivers of channels on loopback: a real Mailpit, a real Alertmanager, and stand-ins for Slack and PagerDuty.
+//! Receivers of channels on loopback: the real Mailpit, `smtp-sink` and Alertmanager, and stand-ins for Slack, Teams and PagerDuty.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -29,8 +29,56 @@ pub fn installed() -> anyhow::Result<PathBuf> {
         "Alertmanager is missing: apt-get install prometheus-alertmanager"
     );
     let mailpit = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/mailpit/bin/mailpit");
-    ensure!(mailpit.exists(), "Mailpit is missing: run tests/mailpit/install.sh");
+    ensure!(mailpit.exists(), "Mailpit is missing: run tests/receivers/install.sh");
     Ok(mailpit)
+}
+
+/// Finds a file that `tests/receivers/install.sh` has unpacked.
+pub fn tool(path: &str) -> anyhow::Result<PathBuf> {
+    let tool = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/receivers").join(path);
+    ensure!(tool.exists(), "{path} is missing: run tests/receivers/install.sh");
+    Ok(tool)
+}
+
+/// The test server of Postfix. It ends when dropped.
+#[derive(Debug)]
+pub struct SmtpSink {
+    /// Its address.
+    pub address: SocketAddr,
+    _process: Child,
+    folder: tempfile::TempDir,
+}
+
+impl SmtpSink {
+    const PROGRAM: &str = "postfix/usr/sbin/smtp-sink";
+
+    /// Checks that it is installed.
+    pub fn installed() -> anyhow::Result<()> {
+        tool(Self::PROGRAM).map(drop)
+    }
+
+    /// Starts it with further flags.
+    pub async fn start(flags: &[&str]) -> anyhow::Result<Self> {
+        let address = free_port()?;
+        let folder = tempfile::tempdir()?;
+        let mut command = Command::new(tool(Self::PROGRAM)?);
+        command.env("LD_LIBRARY_PATH", tool("postfix/usr/lib/postfix")?).current_dir(folder.path());
+        // Root must name a user, and others must not.
+        if nix::unistd::geteuid().is_root() {
+            command.args(["-u", "root"]);
+        }
+        command.args(["-t", "3600", "-D", "mails"]).args(flags).arg(address.to_string()).arg("16");
+        let process = command.stdin(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true).spawn()?;
+        listens(address).await?;
+        Ok(Self { address, _process: process, folder })
+    }
+
+    /// The recipients of all mails, oldest first.
+    pub fn recipients(&self) -> Vec<String> {
+        let mails = std::fs::read_to_string(self.folder.path().join("mails")).unwrap_or_default();
+        let all = mails.lines().filter_map(|line| line.strip_prefix("X-Rcpt-Args: <")?.strip_suffix('>'));
+        all.map(str::to_owned).collect()
+    }
 }
 
 /// A real receiver with an API in JSON. It ends when dropped.
@@ -110,6 +158,8 @@ async fn listens(address: SocketAddr) -> anyhow::Result<()> {
 pub enum Service {
     /// An incoming webhook: one message a second, and as much text as Discord takes in this form.
     Slack,
+    /// A Workflows webhook: four messages a second, of 28 KB each.
+    Teams,
     /// The Events API v2: 120 events a minute, and its limits on fields.
     PagerDuty,
 }
@@ -183,6 +233,11 @@ impl Book {
             |text: &Value, max| text.as_str().is_some_and(|text| (1..=max).contains(&text.chars().count()));
         let (is_valid, status, gap_ms) = match service {
             Service::Slack => (has(&json["text"], 2000), 200, 1000),
+            Service::Teams => {
+                let is_card =
+                    json["attachments"][0]["contentType"] == "application/vnd.microsoft.card.adaptive";
+                (json["type"] == "message" && is_card && body.len() <= 28_000, 202, 250)
+            }
             Service::PagerDuty => {
                 let payload = &json["payload"];
                 let is_trigger = json["event_action"] == "trigger"

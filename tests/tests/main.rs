@@ -22,6 +22,7 @@ mod logins;
 mod membership;
 mod notify;
 mod page;
+mod receivers;
 mod recovery;
 mod releases;
 mod repair;

@@ -25,7 +25,7 @@ const SCHEDULES: usize = 300;
 const YEARLY: &str = "30 4 29 2 *";
 
 /// Asks again until there is an answer.
-async fn until<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
+pub(crate) async fn until<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
     let start = Instant::now();
     loop {
         if let Some(answer) = ask().await {
@@ -36,11 +36,11 @@ async fn until<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
     }
 }
 
-async fn belfry(cluster: &Cluster, line: &str) -> String {
+pub(crate) async fn belfry(cluster: &Cluster, line: &str) -> String {
     cluster.cli(&[1], &line.split(' ').collect::<Vec<_>>()).await.unwrap().ok().unwrap()
 }
 
-async fn status(cluster: &Cluster, channel: &str) -> Option<pb::ChannelStatus> {
+pub(crate) async fn status(cluster: &Cluster, channel: &str) -> Option<pb::ChannelStatus> {
     let request = pb::GetChannelRequest { name: format!("namespaces/billing/channels/{channel}") };
     cluster.client().unwrap().get_channel(request).await.ok()?.status
 }
