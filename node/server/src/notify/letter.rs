@@ -1,6 +1,7 @@
 //! A message in the form of each receiver. Pure functions.
 //!
 //! - LETTER-1: the text of users and of runs stays text. It mentions nobody, hides no link and adds no header.
+//! - LETTER-2: the command of a message can be pasted into a shell.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -30,6 +31,9 @@ pub(super) const ALERT_FOR: Duration = Duration::from_secs(3600);
 /// Time for which Alertmanager shows a test.
 const TEST_ALERT_FOR: Duration = Duration::from_secs(300);
 
+/// A space without width.
+const NO_WIDTH: &str = "\u{200b}";
+
 /// A message with everything that it shows.
 #[derive(Clone, Debug)]
 pub(super) struct Letter<'a> {
@@ -46,13 +50,18 @@ pub(super) struct Letter<'a> {
 impl Letter<'_> {
     /// The body for an incoming webhook of Slack.
     pub(super) fn slack(&self) -> Value {
-        let output = chat_text(&self.last_lines()).replace('`', "`\u{200b}");
+        // Slack needs entities in a code block, and Mattermost would show them. Similar brackets need none.
+        let output = self.last_lines().replace('<', "‹").replace('>', "›");
+        let output = without_mentions(&output, NO_WIDTH).replace('`', "`\u{200b}");
         let output =
             if output.is_empty() { output } else { format!("```\n{}\n```", end(&output, OUTPUT_CHARS_MAX)) };
         let title = chat_text(&self.title()).replace("``", "`\u{200b}`");
-        let text = lines([title, chat_text(&self.facts()), output, chat_text(&self.next_step())]);
+        let head = lines([title, chat_text(&self.facts())]);
+        let tail = lines([output, self.chat_step()]);
         let link = self.link.clone().unwrap_or_default();
         let room = CHAT_CHARS_MAX.saturating_sub(link.len() + 1);
+        let head_room = room.saturating_sub(tail.chars().count() + 1).max(TITLE_CHARS_MAX);
+        let text = lines([format!("{head:.head_room$}"), tail]);
         json!({ "text": lines([format!("{text:.room$}"), link]), "unfurl_links": false, "unfurl_media": false })
     }
 
@@ -178,8 +187,9 @@ impl Letter<'_> {
 
     /// The mail.
     pub(super) fn mail(&self, to: &[String]) -> Mail {
+        let (advice, command) = self.advice_and_command();
         let head =
-            lines([self.title(), self.facts(), self.next_step(), self.link.clone().unwrap_or_default()]);
+            lines([self.title(), self.facts(), advice, command, self.link.clone().unwrap_or_default()]);
         Mail {
             to: to.to_vec(),
             subject: format!("[{}] {}", plain(self.cluster).replace('\n', " "), self.title()),
@@ -242,6 +252,16 @@ impl Letter<'_> {
         }
     }
 
+    /// Upholds LETTER-2: a shell drops the empty quotes in `invoices@''here`, and a chat sees no mention.
+    fn chat_step(&self) -> String {
+        let (advice, command) = self.advice_and_command();
+        if command.is_empty() {
+            return chat_text(&advice);
+        }
+        let command = without_mentions(&command, "''").replace('&', "&amp;").replace('<', "&lt;");
+        format!("{} `{command}`", chat_text(&advice))
+    }
+
     /// The parts beside the sentence, for receivers that show fields.
     fn details(&self) -> Value {
         let parts = [
@@ -293,11 +313,25 @@ fn plain(text: &str) -> String {
     text.replace(|each: char| each.is_control() && !matches!(each, '\n' | '\t'), "")
 }
 
-/// LETTER-1. Slack reads `<…>`. Mattermost and Discord also read `@name` and `[text](address)`, which a space without
-/// width breaks.
+/// Upholds LETTER-1: Slack reads `<…>`.
 fn chat_text(text: &str) -> String {
-    let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-    text.replace('@', "@\u{200b}").replace("](", "]\u{200b}(")
+    without_mentions(text, NO_WIDTH).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
+}
+
+/// Upholds LETTER-1: Mattermost and Discord read `@name` and `[text](address)`, which `gap` breaks. An `@` inside a word, as in
+/// the name of an item, mentions no person. Discord finds `@here` and `@everyone` even there.
+fn without_mentions(text: &str, gap: &str) -> String {
+    let mut parts = text.split('@');
+    let mut safe = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let is_in_word = safe.ends_with(|it: char| it.is_ascii_alphanumeric());
+        safe.push('@');
+        if !is_in_word || part.starts_with("here") || part.starts_with("everyone") {
+            safe.push_str(gap);
+        }
+        safe.push_str(part);
+    }
+    safe.replace("](", &format!("]{gap}("))
 }
 
 #[cfg(test)]
@@ -352,6 +386,31 @@ mod tests {
         assert!(chat.chars().count() <= CHAT_CHARS_MAX && chat.ends_with("\nhttps://belfry.example.com/#/"));
         assert!(!letter.mail(&[]).subject.contains(['\r', '\n']));
         assert!(letter.pagerduty("key")["payload"]["summary"].as_str().unwrap().chars().count() <= 1024);
+    }
+
+    #[test]
+    fn letter_2_a_command_can_be_pasted() {
+        for (command, in_chat) in [
+            ("belfry repair ops/invoices@globex", "belfry repair ops/invoices@globex"),
+            ("belfry repair ops/invoices@everyone", "belfry repair ops/invoices@''everyone"),
+            ("belfry executor --label 'a=x @ann'", "belfry executor --label 'a=x @''ann'"),
+            ("belfry schedule get a > a.yaml", "belfry schedule get a > a.yaml"),
+        ] {
+            let notice = Notice { next_step: format!("Do it: `{command}`"), ..failing(&"&".repeat(400)) };
+            let letter = letter(&notice, "in <module> a && b x@here -@ann");
+            let chat = letter.slack()["text"].as_str().unwrap().to_owned();
+            assert!(chat.contains(&format!("\nNext: Do it: `{in_chat}`\n")), "{chat}");
+            assert!(chat.contains("\nin ‹module› a && b x@\u{200b}here -@\u{200b}ann\n"), "{chat}");
+            assert!(letter.mail(&[]).body.lines().any(|line| line == command));
+        }
+    }
+
+    #[test]
+    fn the_alert_of_a_run_lasts_an_hour_however_often_it_is_sent() {
+        let run = Notice { kind: Kind::Run.into(), ..failing("failed") };
+        for now in [0, 600_000] {
+            assert_eq!(letter(&run, "").alert(UnixMillis(now))["endsAt"], "1970-01-01T01:00:00Z");
+        }
     }
 
     #[test]
