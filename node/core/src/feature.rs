@@ -136,6 +136,8 @@ features! {
     AwaitedDebts = 8,
     /// A run is marked as stale when upstream work for its time succeeds after it began.
     StaleRuns = 8,
+    /// A schedule records the runs that succeeded after their deadline.
+    LateEnds = 8,
     /// A paused schedule with items or an upstream timing can be deleted although it is far behind.
     DeletionWhileBehind = 8,
     /// A change names the settings that a client of an unknown level has dropped. A namespace can refuse such writes.

@@ -30,6 +30,7 @@ pub mod chores;
 pub mod command;
 pub mod consequences;
 pub mod coverage;
+pub mod deadline;
 pub mod definition;
 pub mod digest;
 pub mod each;

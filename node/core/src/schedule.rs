@@ -7,6 +7,7 @@ use arcstr::ArcStr;
 
 use crate::chain::Judgement;
 use crate::coverage::{Coverage, Window};
+use crate::deadline::LateEnds;
 use crate::definition::Definition;
 use crate::ids::{DrawnId, Generation, Revision, RunId, ScheduleId, ScheduleKey, UnixMillis};
 
@@ -64,6 +65,8 @@ pub struct Rare {
     pub judgements: Vec<(RunId, Judgement)>,
     /// The durations of the last successes in milliseconds, oldest first. See [`State::usual_duration`](crate::State::usual_duration).
     pub took_ms: Vec<u32>,
+    /// The runs that succeeded after their deadline, if there were any.
+    pub late_ends: Option<Arc<LateEnds>>,
     /// Below feature level 7: the newest instant of the timing whose row was dropped.
     pub pruned_until: Option<UnixMillis>,
     /// The time that an expired or pushed-out run had waited in the queue. The next run counts it as its own.
@@ -119,6 +122,7 @@ impl Schedule {
             coverage: None,
             judgements: Vec::new(),
             took_ms: Vec::new(),
+            late_ends: None,
             pruned_until: None,
             kept_wait_ms: 0,
             is_removed: false,

@@ -35,7 +35,7 @@ use crate::change::Change;
 use crate::command::{Applied, Command, FireTally, Outcome};
 use crate::feature::Feature;
 use crate::ids::{
-    BackfillId, FencingToken, LogPosition, ObjectId, RunId, ScheduleId, ScheduleKey, UnixMillis,
+    BackfillId, FencingToken, LogPosition, ObjectId, Revision, RunId, ScheduleId, ScheduleKey, UnixMillis,
 };
 use crate::object::{Object, ObjectName};
 use crate::run::{Census, Report, Run, RunState, Series, StateSet};
@@ -126,6 +126,8 @@ pub struct State {
     owing: BTreeSet<ScheduleId>,
     /// Schedules that exist and have stale windows.
     with_stale_runs: BTreeSet<ScheduleId>,
+    /// The late ends that schedules keep, in order of the log.
+    late_ends: BTreeSet<(Revision, ScheduleId, RunId)>,
     /// Number of stretches in all accounts.
     stretch_count: usize,
     stretches_by_namespace: Counts,

@@ -1,10 +1,12 @@
 //! Records of checkpoints and snapshots.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use arcstr::ArcStr;
 use belfry_core::answer::{Answer, Subject};
 use belfry_core::chain::Judgement;
+use belfry_core::deadline::{LateEnd, LateEnds};
 use belfry_core::params::Values;
 use belfry_core::run::{
     Blocked, Cancellation, Ending, Lease, OutputFile, Reason, Repeated, Report, Retrying, Run, RunState,
@@ -198,6 +200,7 @@ impl BlockDecoder {
             occurrences: schedule.occurrences.to_vec(),
             coverage: schedule.coverage.map(coverage::decode).transpose()?,
             took_ms: schedule.took_ms,
+            late_ends: schedule.late_ends.map(decode_late_ends),
             kept_wait_ms: schedule.kept_wait_ms,
             is_removed: schedule.is_removed,
             departed: schedule
@@ -353,6 +356,7 @@ fn encode_schedule(schedule: &Schedule, definitions: &mut DefinitionEncoder) -> 
         covered_until_unix_ms: rare.covered_until.map(|at| at.0),
         occurrences: Bytes::copy_from_slice(&rare.occurrences),
         took_ms: rare.took_ms.clone(),
+        late_ends: rare.late_ends.as_deref().map(encode_late_ends),
         kept_wait_ms: rare.kept_wait_ms,
         is_removed: rare.is_removed,
         departed: rare
@@ -364,6 +368,28 @@ fn encode_schedule(schedule: &Schedule, definitions: &mut DefinitionEncoder) -> 
         handed_after_ms: schedule.handed_until.0.wrapping_sub(schedule.watermark.0),
         coverage: schedule.coverage().map(coverage::encode),
     }
+}
+
+fn encode_late_ends(all: &LateEnds) -> pb::LateEnds {
+    let encode = |end: &LateEnd| pb::LateEnd {
+        run: end.run.0,
+        instant_unix_ms: end.instant.0,
+        due_unix_ms: end.due_at.0,
+        ended_unix_ms: end.ended_at.0,
+        revision: end.revision.0,
+    };
+    pb::LateEnds { count: all.count, kept: all.kept.iter().map(encode).collect() }
+}
+
+fn decode_late_ends(all: pb::LateEnds) -> Arc<LateEnds> {
+    let decode = |end: pb::LateEnd| LateEnd {
+        run: RunId(end.run),
+        instant: UnixMillis(end.instant_unix_ms),
+        due_at: UnixMillis(end.due_unix_ms),
+        ended_at: UnixMillis(end.ended_unix_ms),
+        revision: Revision(end.revision),
+    };
+    Arc::new(LateEnds { count: all.count, kept: all.kept.into_iter().map(decode).collect() })
 }
 
 /// A [`pb::Schedule`], read in place.
@@ -391,6 +417,7 @@ struct StoredSchedule<'a> {
     covered_until_unix_ms: Option<i64>,
     occurrences: &'a [u8],
     took_ms: Vec<u32>,
+    late_ends: Option<pb::LateEnds>,
     kept_wait_ms: i64,
     is_removed: bool,
     departed: Vec<pb::DepartedItem>,
@@ -431,6 +458,7 @@ impl<'a> StoredSchedule<'a> {
                 45 if !std::mem::replace(&mut has_took, true) => {
                     read.took_ms = pb::Schedule::decode(message)?.took_ms
                 }
+                46 => read.late_ends = Some(field.message()?),
                 85 => read.kept_wait_ms = field.signed()?,
                 110 => read.is_removed = field.flag()?,
                 111 => read.departed.push(field.message()?),

@@ -54,6 +54,7 @@ impl Step<'_> {
         if is_stopped && ended_by(counters.last_failure, ended_at) {
             counters.last_failure = (id, ended_at).into();
         }
+        self.note_late_end(id);
         self.book_ending(id);
         match ending {
             Ending::Succeeded if self.state.has(Feature::Durations) => self.note_duration(schedule, id),
@@ -107,6 +108,7 @@ impl Step<'_> {
         counters.consecutive_failures = in_a_row;
         counters.last_failure = last_failure.unwrap_or(counters.last_failure);
         add(counters, (id, ended_at), ending, |last| !is_aside && ended_by(last, ended_at));
+        self.note_late_end(id);
         self.book_settled(id);
         if ending == Ending::Succeeded && !self.state.has(Feature::Coverage) {
             self.state.note_success(id);

@@ -18,6 +18,7 @@ mod guard;
 mod items;
 mod judgements;
 mod lanes;
+mod late_ends;
 mod lineage;
 mod manual_chains;
 mod merges;

@@ -102,6 +102,9 @@ impl State {
         if self.slots[&id].schedule.coverage().is_some() {
             self.change_coverage(id, |coverage| *coverage = Coverage::default());
         }
+        for end in self.slots[&id].schedule.late_ends() {
+            self.late_ends.remove(&(end.revision, id, end.run));
+        }
         self.weigh(Sign::Minus, id);
         self.slots.remove(&id);
         self.touch(BlockId::of_schedule(id));

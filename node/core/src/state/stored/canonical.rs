@@ -131,6 +131,12 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
             .unless_default(45, &schedule.rare().took_ms[..], |out, all| {
                 out.each(all.iter(), |out, took| out.number((*took).into()))
             })
+            .unless_default(46, schedule.late_end_count(), |out, count| {
+                out.number(count).each(schedule.late_ends().iter(), |out, end| {
+                    let out = out.number(end.run.0).number(end.revision.0);
+                    out.signed(end.instant.0).signed(end.due_at.0).signed(end.ended_at.0)
+                })
+            })
             .unless_default(85, schedule.rare().kept_wait_ms, Canonical::signed)
             .unless_default(110, u64::from(schedule.is_removed()), Canonical::number)
             .unless_default(111, schedule.rare().departed.len(), |out, _count| {

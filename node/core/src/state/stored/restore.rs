@@ -121,6 +121,7 @@ impl State {
         if let Some(next) = schedule.next_fire_at {
             self.due.insert(next, id);
         }
+        self.late_ends.extend(schedule.late_ends().iter().map(|end| (end.revision, id, end.run)));
         let has_coverage = schedule.coverage().is_some();
         let has_items = schedule.definition.each.is_some() && !schedule.is_deleted();
         if self.slots.insert(id, Slot::new(schedule)).is_some() {
