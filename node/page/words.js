@@ -23,8 +23,9 @@ export const FAILED = "failed,timed_out,expired,unknown";
 export const plain = (name) => name.toLowerCase().replaceAll("_", " ");
 
 /** @param {Run} run @returns {string} The reason for its state, in words. Empty if there is nothing to add. */
-export function why({ state, reason_text: reason = "", message, cancel }) {
+export function why({ state, reason_text: reason = "", message, cancel, missed_deadline: missed }) {
   if (state === "CANCELLED" && cancel?.reason) return `${cancel.actor || "a person"} said: ${cancel.reason}`;
+  if (missed?.lateness) return [`deadline missed by ${exact(missed.lateness)}`, message || reason].filter(Boolean).join("; ");
   return message || reason;
 }
 

@@ -13,6 +13,7 @@
 mod account;
 mod causes;
 pub mod consequences;
+pub mod deadline;
 pub mod dropped;
 pub mod edits;
 pub mod fit;

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use belfry_core::command::Freeze;
 use belfry_core::coverage::{Kind as Time, Periods, Stretch, Window};
+use belfry_core::deadline::LateEnd;
 use belfry_core::liveness::{Fault, Judgement, START_GRACE, overdue_at};
 use belfry_core::run::{Ending, RunState, Series};
 use belfry_core::state::Merges;
@@ -23,7 +24,7 @@ use crate::account::{self, Ended};
 use crate::now::{self, Suspect};
 use crate::repairable::Repairable;
 use crate::run::facts::is_of_retry;
-use crate::{Owing, Unserved, names, steps, wire, words};
+use crate::{Owing, Unserved, deadline, names, steps, wire, words};
 
 /// Limit on listed discrepancies of a schedule. Their number is always complete.
 pub const TOLD_MAX: usize = 20;
@@ -72,6 +73,8 @@ pub struct Tally {
     missing: u64,
     late: u64,
     lateness_max: Duration,
+    missed_deadlines: u64,
+    deadline_lateness_max: Option<Duration>,
     open: u64,
     outcomes: pb::schedule_report::Outcomes,
     discrepancies: u64,
@@ -80,7 +83,7 @@ pub struct Tally {
     periods: Periods,
     /// The debts that count, oldest first.
     debts: Vec<Stretch>,
-    /// The newest of their periods.
+    /// The newest of their periods, and of the missed deadlines that count.
     owed: Vec<pb::Discrepancy>,
 }
 
@@ -107,6 +110,8 @@ impl Tally {
             missing: 0,
             late: 0,
             lateness_max: Duration::ZERO,
+            missed_deadlines: 0,
+            deadline_lateness_max: None,
             open: 0,
             outcomes: pb::schedule_report::Outcomes::default(),
             discrepancies: 0,
@@ -128,8 +133,8 @@ impl Tally {
         Repairable::of(state, schedule, &self.periods, &self.debts, is_current)
     }
 
-    /// Counts what no row of the range has to show: debts, and UNKNOWN runs of other instants. Once for each schedule.
-    /// The ledger has all rows from `ledger_start` on.
+    /// Counts what no row of the range has to show: debts, missed deadlines, and UNKNOWN runs of other instants.
+    /// Once for each schedule. The ledger has all rows from `ledger_start` on.
     pub fn beyond_rows(
         &mut self,
         state: &State,
@@ -149,6 +154,7 @@ impl Tally {
             let told = self.owed.iter_mut().find(|one| wire::instant(one.nominal_time) == Some(all.at));
             told.into_iter().for_each(|one| one.steps = steps::serve(&all));
         }
+        self.count_late_ends(state, schedule, range);
         let has_ended_inside = |run: &Run| run.state.ended_at().is_some_and(|at| range.has(at));
         for run in state.unknown_runs(schedule.id).rev().filter(|run| !range.has(run.nominal_at)) {
             if account::owes_each(schedule) || has_ended_inside(run) {
@@ -171,6 +177,25 @@ impl Tally {
         let lost = periods.saturating_sub(rows.filter(is_spared).count() as u64);
         self.expected += lost;
         self.outcomes.bad += lost;
+    }
+
+    /// Counts the late ends whose instant or end lies in the range, as debts count.
+    fn count_late_ends(&mut self, state: &State, schedule: &Schedule, range: Window) {
+        let kept = schedule.late_ends();
+        let inside: Vec<_> =
+            kept.iter().filter(|end| range.has(end.instant) || range.has(end.ended_at)).collect();
+        self.missed_deadlines = inside.len() as u64;
+        self.deadline_lateness_max = inside.iter().map(|end| end.lateness()).max();
+        if !self.strictness.is_strict() {
+            return;
+        }
+        self.discrepancies += self.missed_deadlines;
+        self.owed.extend(inside.iter().rev().take(TOLD_MAX).map(|end| ended_late(state, schedule, end)));
+        // Like dropped rows, dropped late ends leave no proof that their time was clean.
+        let has_dropped = schedule.late_end_count() > kept.len() as u64;
+        if has_dropped && kept.first().is_some_and(|oldest| range.start < oldest.ended_at) {
+            self.discrepancies += 1;
+        }
     }
 
     /// The debt that counts and has a period with this nominal time.
@@ -318,6 +343,8 @@ impl Tally {
             missing_count: self.missing,
             beside: counts(self.beside),
             late_count: self.late,
+            missed_deadline_count: self.missed_deadlines,
+            deadline_lateness_max: self.deadline_lateness_max.map(wire::duration),
             lateness_max: Some(wire::duration(self.lateness_max)),
             open_count: self.open,
             discrepancy_count: self.discrepancies,
@@ -446,7 +473,9 @@ fn by_kind(schedule: &str, one: &pb::Discrepancy, is_deleted: bool) -> (Cause, V
             }
         },
         Kind::MergedIntoDropped | Kind::Owed | Kind::Blurred => (Cause::NotServed, ask()),
-        Kind::Ahead | Kind::Late | Kind::Open | Kind::Unspecified => (Cause::Unspecified, ask()),
+        Kind::Ahead | Kind::Late | Kind::DeadlineMissed | Kind::Open | Kind::Unspecified => {
+            (Cause::Unspecified, ask())
+        }
     }
 }
 
@@ -467,6 +496,16 @@ fn owed(state: &State, schedule: &Schedule, debt: &Stretch, at: UnixMillis) -> p
         (None, _) => of_instant(Kind::Blurred, at),
     };
     with_steps(one, &Unserved::of_period(state, schedule, debt, at))
+}
+
+fn ended_late(state: &State, schedule: &Schedule, end: &LateEnd) -> pb::Discrepancy {
+    pb::Discrepancy {
+        run: state.run(end.run).map(|run| names::run_name(&schedule.key, run)).unwrap_or_default(),
+        state: pb::run::State::Succeeded.into(),
+        message: format!("it was due at {}", deadline::clock(state, schedule, end.due_at)),
+        lateness: Some(wire::duration(end.lateness())),
+        ..of_instant(Kind::DeadlineMissed, end.instant)
+    }
 }
 
 fn with_steps(one: pb::Discrepancy, unserved: &Unserved) -> pb::Discrepancy {

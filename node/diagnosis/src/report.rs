@@ -41,6 +41,9 @@ pub fn add(sum: &mut pb::ScheduleReport, more: pb::ScheduleReport) {
     sum.expected_count += more.expected_count;
     sum.missing_count += more.missing_count;
     sum.late_count += more.late_count;
+    sum.missed_deadline_count += more.missed_deadline_count;
+    let lateness = sum.deadline_lateness_max.into_iter().chain(more.deadline_lateness_max);
+    sum.deadline_lateness_max = lateness.max_by_key(|it| (it.seconds, it.nanos));
     sum.open_count += more.open_count;
     sum.discrepancy_count += more.discrepancy_count;
     if let Some(more) = more.outcomes {

@@ -92,7 +92,7 @@ const SHAPES: [(&str, &str); 30] = [
     (
         "ScheduleReport",
         "schedule schedule_uid labels expected_count states missing_count beside? late_count lateness_max \
-         open_count outcomes",
+         open_count outcomes missed_deadline_count?",
     ),
     ("Discrepancy", "kind nominal_time run? state? reason? message?"),
     ("Step", "text action? subject? first_time time command?"),

@@ -48,7 +48,7 @@ pub(crate) struct ReportArgs {
     /// Leave clean schedules out.
     #[arg(long)]
     only_discrepancies: bool,
-    /// Count pauses, freezes, open runs, late starts and dropped rows as not clean, too.
+    /// Count pauses, freezes, open runs, late starts, missed deadlines and dropped rows as not clean, too.
     #[arg(long)]
     strict: bool,
     /// Group the totals by `namespace`, or by a label: `label=team`.
@@ -106,6 +106,8 @@ struct Sum {
     /// The schedules that have bad instants.
     #[serde(skip)]
     bad_schedules: u64,
+    #[serde(skip)]
+    missed_deadlines: u64,
 }
 
 impl Sum {
@@ -117,6 +119,7 @@ impl Sum {
         self.outcomes.add(report.outcomes);
         self.discrepancies += report.discrepancy_count;
         self.late += report.late_count;
+        self.missed_deadlines += report.missed_deadline_count;
         self.lateness_max_ms = self.lateness_max_ms.max(report.lateness_max_ms());
     }
 
@@ -156,6 +159,9 @@ struct Report {
     /// Every paused schedule, clean or not.
     #[serde(skip)]
     paused: Vec<String>,
+    /// Every schedule that missed a deadline, with its lateness.
+    #[serde(skip)]
+    ended_late: Vec<String>,
 }
 
 pub(crate) fn run(context: &Context, args: &ReportArgs) -> Result<(), Failure> {
@@ -301,6 +307,12 @@ impl Report {
         if args.by != Grouping::Schedule {
             self.groups.entry(args.by.of(&one)).or_default().add(&one);
         }
+        let lateness = || belfry_diagnosis::deadline::in_words(one.deadline_lateness_max);
+        match one.missed_deadline_count {
+            0 => {}
+            1 => self.ended_late.push(format!("{} (by {})", one.shown(), lateness())),
+            count => self.ended_late.push(format!("{} ({count} runs, by up to {})", one.shown(), lateness())),
+        }
         if one.paused && one.delete_time.is_none() {
             self.paused.push(one.shown());
         }
@@ -352,6 +364,7 @@ fn screen(printer: &Printer, report: &Report, args: &ReportArgs) -> String {
     }
     let missed = report.schedules.iter().filter(|one| one.success_missed_time.is_some());
     text.push_str(&named("Success missed", &missed.map(ScheduleReportView::shown).collect::<Vec<_>>()));
+    text.push_str(&named("Deadline missed", &report.ended_late));
     text.push_str(&named("Paused", &report.paused));
     text.push_str(&summary(report));
     text
@@ -481,10 +494,14 @@ fn summary(report: &Report) -> String {
         (Some(from), Some(to)) => format!("{from} to {to}"),
         (_, _) => "the range".to_owned(),
     };
-    let late = match sum.late {
-        0 => "none late".to_owned(),
-        late => format!("{late} late (by up to {})", text::rough(sum.lateness_max_ms)),
-    };
+    let mut late = Vec::new();
+    if sum.late > 0 {
+        late.push(format!("{} late (by up to {})", sum.late, text::rough(sum.lateness_max_ms)));
+    }
+    if sum.missed_deadlines > 0 {
+        late.push(counted(sum.missed_deadlines, "missed deadline", "missed deadlines"));
+    }
+    let late = if late.is_empty() { "none late".to_owned() } else { late.join(", ") };
     let OutcomesView { succeeded, merged, skipped, open, bad: _ } = sum.outcomes;
     format!(
         "{verdict}. {range}: {}, {} expected, {succeeded} succeeded, {merged} merged, {skipped} skipped, {open} open, \
@@ -544,6 +561,22 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_clean_report_names_its_missed_deadlines() {
+        let args = args(Grouping::Schedule);
+        let mut report = Report { clean: true, ..Report::default() };
+        let load = pb::ScheduleReport {
+            schedule: "namespaces/x/schedules/load".into(),
+            missed_deadline_count: 2,
+            deadline_lateness_max: Some(prost_types::Duration { seconds: 243, nanos: 0 }),
+            ..Default::default()
+        };
+        report.take(Some(load.into()), &args);
+        let screen = screen(&Printer::new(Format::Table, true), &report, &args);
+        assert!(screen.contains("Deadline missed: x/load (2 runs, by up to 4m3s)"), "{screen}");
+        assert!(screen.ends_with("0 open, 2 missed deadlines.\n"), "{screen}");
+    }
+
     fn reported(by: Grouping) -> String {
         let args = args(by);
         let mut report = Report {
@@ -557,6 +590,7 @@ mod tests {
             groups: BTreeMap::new(),
             schedules: Vec::new(),
             paused: Vec::new(),
+            ended_late: Vec::new(),
         };
         report.take(Some(backup()), &args);
         let clean = pb::ScheduleReport { schedule: "namespaces/x/schedules/y".into(), ..Default::default() };

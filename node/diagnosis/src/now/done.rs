@@ -8,16 +8,16 @@ use std::time::Duration;
 use belfry_core::chain::{Wait, When};
 use belfry_core::command::Freeze;
 use belfry_core::coverage::{Kind, Window};
-use belfry_core::liveness::wanted_at;
-use belfry_core::run::{RunState, Series, Trigger};
+use belfry_core::deadline::first_instant;
+use belfry_core::run::{RunState, Series};
 use belfry_core::{Run, RunId, Schedule, State, UnixMillis};
 use belfry_proto::v1 as pb;
-use belfry_timing::{TimeZone, format_clock, format_duration};
+use belfry_timing::format_duration;
 use pb::concern::Cause;
 
 use super::facts::NamedRun;
 use crate::account::owes_each;
-use crate::{Unserved, names, steps};
+use crate::{Unserved, deadline, names, steps};
 
 /// Runs of one schedule that are judged, the oldest first.
 const JUDGED_MAX: usize = 8;
@@ -88,31 +88,15 @@ impl Late {
         (now, freeze): (UnixMillis, Freeze),
         looked_at: &mut usize,
     ) -> Option<Self> {
-        let liveness = &schedule.definition.liveness;
-        let within = liveness.done_within.filter(|_| !liveness.disabled && !schedule.is_deleted())?;
-        let is_stopped =
-            freeze == Freeze::Frozen || schedule.pause.as_ref().is_some_and(|pause| pause.holds(now));
-        let is_held = |run: &Run| {
-            is_stopped && run.series() == Series::Timing && matches!(run.state, RunState::Due { .. })
-        };
-        // A trigger has the limit of the rows that it has taken in.
-        let has_instant =
-            |run: &Run| !run.window().is_empty() && (run.trigger != Trigger::Manual || run.merged_count > 0);
+        let within = schedule.done_within()?;
         let runs = state.active_runs(schedule.id).take(WORK_MAX);
-        let limited = runs.filter(|run| has_instant(run) && !is_held(run)).filter_map(|run| {
-            let due_at = first_instant(state, run, looked_at).plus(within);
-            // A person who asks for work after its limit knows that it is late.
-            let is_asked_late = run.is_remedy() && run.created_at >= due_at || schedule.created_at >= due_at;
-            (!is_asked_late).then_some((due_at, run))
-        });
+        let limited =
+            runs.filter_map(|run| Some((limit_of(state, schedule, run, (now, freeze), looked_at)?, run)));
         let mut limited: Vec<_> = limited.collect();
         limited.sort_by_key(|(due_at, _)| *due_at);
         let mut reader = Reader { state, now, left: 0, looked_at };
         let late = |work: Work, due_at: UnixMillis, run: Option<&Run>| {
-            let due = || {
-                let zone = TimeZone::parse(state.zone_of(schedule));
-                format_clock(due_at.0, &zone.unwrap_or_else(|_| TimeZone::utc()))
-            };
+            let due = || deadline::clock(state, schedule, due_at);
             let ((cause, text), first) = (work.judge(due_at, due, now)?, work.first(now));
             let steps = match &first.stand {
                 Stand::Ahead | Stand::Rolling(..) => vec![steps::see_runs(&first.schedule)],
@@ -132,18 +116,14 @@ impl Late {
                 steps,
             })
         };
-        // A run that needs a failure is not needed as long as it waits.
-        let is_standby = schedule.definition.links().iter().any(|link| link.when == When::Failed);
         for (due_at, run) in limited.into_iter().take(JUDGED_MAX) {
             reader.left = WORK_MAX;
-            if (!is_standby || state.waits_of(run).is_empty())
-                && let Some(late) = late(reader.run(schedule, run), due_at, Some(run))
-            {
+            if let Some(late) = late(reader.run(schedule, run), due_at, Some(run)) {
                 return Some(late);
             }
         }
         reader.left = WORK_MAX;
-        if is_stopped || is_standby {
+        if is_stopped(schedule, (now, freeze)) || is_standby(schedule) {
             return None;
         }
         if schedule.is_group() {
@@ -163,15 +143,87 @@ impl Late {
     }
 }
 
-/// The first instant that a run stands for. Moved instants are not evenly spaced, so the merged rows go before an estimate.
-fn first_instant(state: &State, run: &Run, looked_at: &mut usize) -> UnixMillis {
-    let Some(older) = (run.merged_count as usize).checked_sub(1) else { return run.nominal_at };
-    let rows = state.rows_before(run.schedule, (run.nominal_at, Series::Timing)).take(WORK_MAX);
-    let first = rows.inspect(|_| *looked_at += 1).filter(|row| row.series() == Series::Timing).nth(older);
-    match first.filter(|first| run.window().has(first.nominal_at)) {
-        Some(first) => first.nominal_at,
-        None => wanted_at(state, run, looked_at).minus(run.scheduled_at.since(run.nominal_at)),
+/// The deadline of work that is not done, at risk or not.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Outlook {
+    pub(crate) due_at: UnixMillis,
+    /// The expected end. `None` if a usual duration is unknown, or the work waits for a person.
+    pub(crate) ends_at: Option<UnixMillis>,
+}
+
+impl Outlook {
+    /// The outlook of the oldest open run of a schedule, or of its open items.
+    pub(crate) fn of_open(state: &State, schedule: &Schedule, moment: (UnixMillis, Freeze)) -> Option<Self> {
+        let oldest = |of: &Schedule| {
+            let runs = state.active_runs(of.id).take(WORK_MAX);
+            runs.filter_map(|run| Some((limit_of(state, of, run, moment, &mut 0)?, run.id))).min()
+        };
+        if !schedule.is_group() {
+            return Self::of_run(state, schedule, state.run(oldest(schedule)?.1)?, moment);
+        }
+        let (due_at, run) = state.items_under(schedule).filter_map(oldest).min()?;
+        let mut reader = Reader { state, now: moment.0, left: WORK_MAX, looked_at: &mut 0 };
+        let wanted = Wanted { when: When::Succeeded, is_lenient: false };
+        let work = reader.items(schedule, state.run(run)?.nominal_at, wanted);
+        Some(Self { due_at, ends_at: work.and_then(|work| work.known_end(moment.0)) })
     }
+
+    /// The outlook of a run that is not over.
+    pub(crate) fn of_run(
+        state: &State,
+        schedule: &Schedule,
+        run: &Run,
+        moment: (UnixMillis, Freeze),
+    ) -> Option<Self> {
+        let due_at = limit_of(state, schedule, run, moment, &mut 0)?;
+        let mut reader = Reader { state, now: moment.0, left: WORK_MAX, looked_at: &mut 0 };
+        Some(Self { due_at, ends_at: reader.run(schedule, run).known_end(moment.0) })
+    }
+
+    /// The outlook of an instant that has no row yet.
+    pub(crate) fn of_instant(
+        state: &State,
+        schedule: &Schedule,
+        instant: UnixMillis,
+        now: UnixMillis,
+    ) -> Option<Self> {
+        let due_at = instant.plus(schedule.done_within()?);
+        if is_standby(schedule) || schedule.pause.as_ref().is_some_and(|pause| pause.covers(instant)) {
+            return None;
+        }
+        let mut reader = Reader { state, now, left: WORK_MAX, looked_at: &mut 0 };
+        Some(Self { due_at, ends_at: reader.ahead(schedule, instant).known_end(now) })
+    }
+}
+
+/// The limit of a run that is not over, if it has one.
+fn limit_of(
+    state: &State,
+    schedule: &Schedule,
+    run: &Run,
+    moment: (UnixMillis, Freeze),
+    looked_at: &mut usize,
+) -> Option<UnixMillis> {
+    let within = schedule.done_within()?;
+    let is_held = is_stopped(schedule, moment)
+        && run.series() == Series::Timing
+        && matches!(run.state, RunState::Due { .. });
+    if is_held || (is_standby(schedule) && !state.waits_of(run).is_empty()) {
+        return None;
+    }
+    let due_at = first_instant(state, run, looked_at)?.plus(within);
+    // A person who asks for work after its limit knows that it is late.
+    let is_asked_late = run.is_remedy() && run.created_at >= due_at || schedule.created_at >= due_at;
+    (!is_asked_late).then_some(due_at)
+}
+
+fn is_stopped(schedule: &Schedule, (now, freeze): (UnixMillis, Freeze)) -> bool {
+    freeze == Freeze::Frozen || schedule.pause.as_ref().is_some_and(|pause| pause.holds(now))
+}
+
+/// Reports whether a schedule runs after a failure. Its runs are not needed as long as they wait.
+fn is_standby(schedule: &Schedule) -> bool {
+    schedule.definition.links().iter().any(|link| link.when == When::Failed)
 }
 
 /// The result that a run needs of a schedule, and whether a later success will do.
@@ -309,6 +361,17 @@ impl Work {
         }
         let ends = self.waits_for.iter().map(|work| work.end(now));
         ends.fold(now.max(self.not_before), Ord::max).plus(usual)
+    }
+
+    /// The expected end, unless it rests on work without a usual duration or needs a person.
+    fn known_end(&self, now: UnixMillis) -> Option<UnixMillis> {
+        let end = self.end(now);
+        (self.has_durations() && end < NEVER).then_some(end)
+    }
+
+    fn has_durations(&self) -> bool {
+        let is_known = self.usual.is_some() || matches!(self.stand, Stand::Rolling(..));
+        is_known && self.waits_for.iter().all(Self::has_durations)
     }
 
     /// The work at the head of the longest way to this one.

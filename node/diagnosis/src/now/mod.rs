@@ -24,6 +24,7 @@ use belfry_proto::v1 as pb;
 
 pub use self::counts::{Counted, counts};
 pub use self::done::Late;
+pub(crate) use self::done::Outlook;
 pub(crate) use self::executors::fits;
 pub use self::executors::{refusal_for, takes_namespace};
 pub(crate) use self::facts::Need;

@@ -11,7 +11,7 @@ use crate::account::Ended;
 use crate::causes::traits;
 use crate::names::{self, last_segment, short};
 use crate::words::{self, time};
-use crate::{Owing, Unserved, steps, wire};
+use crate::{Owing, Unserved, deadline, steps, wire};
 
 /// Adds the headline, the sentences of the facts, and the steps, for a cluster without repairs.
 pub fn complete(answer: &mut pb::RunExplanation) {
@@ -29,6 +29,10 @@ fn complete_with(answer: &mut pb::RunExplanation, repairs: Option<Vec<pb::Step>>
         fact.sentence = words::fact::sentence(fact);
     }
     answer.headline = headline(answer) + &of_period(answer).unwrap_or_default();
+    if let Some(missed) = fact(answer, Kind::DeadlineMissed) {
+        let lateness = deadline::in_words(missed.duration);
+        answer.headline.push_str(&format!(" The work ended {lateness} after its deadline."));
+    }
     let mut own = match (standing(answer), fact(answer, Kind::Deleted)) {
         (Some(run), Some(_)) => on_run_of_deleted(run),
         (Some(run), None) => on_run(answer, run),

@@ -52,6 +52,8 @@ pub fn in_order(facts: Vec<pb::Fact>) -> Vec<pb::Fact> {
             | Kind::NeedsVerdict
             | Kind::Ahead
             | Kind::FreezeEnds
+            | Kind::Deadline
+            | Kind::ExpectedEnd
             | Kind::NextInstant => 2,
             Kind::Unspecified
             | Kind::Created
@@ -75,6 +77,7 @@ pub fn in_order(facts: Vec<pb::Fact>) -> Vec<pb::Fact> {
             | Kind::Resolved
             | Kind::Deleted
             | Kind::Completed
+            | Kind::DeadlineMissed
             | Kind::LedgerStarts => 0,
         };
         // The time of `StandsFor` is that of the oldest instant, not of something that happened.

@@ -4,6 +4,7 @@ use belfry_proto::v1 as pb;
 use pb::discrepancy::Kind;
 
 use super::reason_in_words;
+use crate::deadline;
 
 /// The discrepancy in a few words, for a column of a table.
 pub fn what(discrepancy: &pb::Discrepancy) -> String {
@@ -15,6 +16,7 @@ pub fn what(discrepancy: &pb::Discrepancy) -> String {
         Kind::Overdue => "OVERDUE: not begun".to_owned(),
         Kind::NoRow => "OVERDUE: no row".to_owned(),
         Kind::Late => format!("LATE by {}", lateness(discrepancy)),
+        Kind::DeadlineMissed => format!("DEADLINE missed by {}", deadline::in_words(discrepancy.lateness)),
         Kind::Open => format!("{state}: not over"),
         Kind::SuccessMissed => "SUCCESS MISSED".to_owned(),
         Kind::Ahead => "AHEAD of the clock".to_owned(),
@@ -36,9 +38,12 @@ pub fn why(discrepancy: &pb::Discrepancy) -> String {
         Kind::Blurred => Some("the account has no details of it"),
         Kind::Overdue if message.is_some() => None,
         Kind::Overdue => reason_in_words(discrepancy.reason).or(Some("no executor has begun it yet")),
-        Kind::NotSucceeded | Kind::MergedIntoUnsuccessful | Kind::Late | Kind::Open | Kind::Unspecified => {
-            reason_in_words(discrepancy.reason)
-        }
+        Kind::NotSucceeded
+        | Kind::MergedIntoUnsuccessful
+        | Kind::Late
+        | Kind::DeadlineMissed
+        | Kind::Open
+        | Kind::Unspecified => reason_in_words(discrepancy.reason),
     };
     [message, reason].into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
@@ -53,6 +58,7 @@ pub(crate) fn sentence(discrepancy: &pb::Discrepancy) -> String {
         Kind::Overdue => "The run is overdue".to_owned(),
         Kind::NoRow => "The instant has no run yet".to_owned(),
         Kind::Late => format!("The run began {} late", lateness(discrepancy)),
+        Kind::DeadlineMissed => format!("The work ended {} late", deadline::in_words(discrepancy.lateness)),
         Kind::Open => format!("The run is still {state}"),
         Kind::SuccessMissed => "The schedule has not succeeded in time".to_owned(),
         Kind::Ahead => "The ledger is ahead of the clock".to_owned(),

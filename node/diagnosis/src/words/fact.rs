@@ -5,7 +5,7 @@ use pb::fact::Kind;
 
 use super::{counted, reason_in_words, time};
 use crate::names::{last_segment, short};
-use crate::wire;
+use crate::{deadline, wire};
 
 /// Characters of a message in the sentence of a fact.
 const SAID_CHARS_MAX: usize = 300;
@@ -101,6 +101,11 @@ pub(crate) fn sentence(fact: &pb::Fact) -> String {
             "Its start deadline: it becomes EXPIRED unless it has begun by then.".to_owned()
         }
         Kind::AttemptDeadline => "Its attempt timeout: it will be killed then.".to_owned(),
+        Kind::Deadline => format!("The deadline of {}.", fact.text),
+        Kind::ExpectedEnd => format!("The expected end of {}, by the usual durations.", fact.text),
+        Kind::DeadlineMissed => {
+            format!("The deadline passed. The work ended {} later.", deadline::in_words(fact.duration))
+        }
         Kind::NextInstant => "The schedule's next instant.".to_owned(),
         Kind::Holder => {
             let on = if executor.is_empty() { String::new() } else { format!(" on {executor}") };

@@ -345,6 +345,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
             .map(|hold| pause(&hold.into()))
             .collect(),
         words: None,
+        deadline: None,
         consequences: None,
     }
 }
@@ -415,6 +416,7 @@ pub(super) fn run(view: RunView, output: Output) -> pb::Run {
         item: schedule.item().unwrap_or_default().to_owned(),
         progress: String::new(),
         period: None,
+        missed_deadline: schedule.late_end_of(run.id).map(belfry_diagnosis::deadline::missed).map(Box::new),
         passed: Vec::new(),
         downstream: Vec::new(),
         schedules_left_out: Vec::new(),

@@ -3,7 +3,7 @@
 use belfry_core::account::Right;
 use belfry_core::run::{Reason, RunState, Series};
 use belfry_core::state::{Merges, Standing};
-use belfry_core::{Run, ScheduleId, ScheduleKey, State, UnixMillis, ledger, liveness};
+use belfry_core::{Run, RunId, ScheduleId, ScheduleKey, State, UnixMillis, ledger, liveness};
 use belfry_diagnosis::items as items_of;
 use belfry_diagnosis::run::facts::{self, at, fact};
 use belfry_diagnosis::run::{self as story, holders};
@@ -36,6 +36,7 @@ struct Found {
 
 /// The data that is read under one lock.
 struct Reading {
+    id: ScheduleId,
     key: ScheduleKey,
     zone: String,
     timing: encode::Uncompiled,
@@ -183,6 +184,8 @@ impl Api {
         let has_period =
             has_row || (is_handed_out && matches!(finding, Finding::Dropped | Finding::BeforeSchedule));
         explanation.period = reading.period.filter(|_| has_period);
+        let standing =
+            reading.found.as_ref().map(|found| found.stands_for.as_ref().unwrap_or(&found.run).run.id);
         let mut pause = reading.pause;
         match reading.found {
             Some(found) => {
@@ -245,6 +248,7 @@ impl Api {
             explanation.facts.extend(next.map(|next| at(Kind::NextInstant, next)));
             explanation.facts.extend(pause);
         }
+        self.add_deadlines(&mut explanation.facts, reading.id, time, standing, now);
         explanation.facts = facts::in_order(explanation.facts);
         let before = reading.before.or_else(|| next_fire_at.filter(|next| *next < time));
         let after = reading.after.or_else(|| {
@@ -256,6 +260,28 @@ impl Api {
             explanation.next_time = after.map(encode::timestamp);
         }
         explanation
+    }
+
+    /// Adds the facts about `done_within` to those of an instant.
+    fn add_deadlines(
+        &self,
+        facts: &mut Vec<pb::Fact>,
+        id: ScheduleId,
+        time: UnixMillis,
+        run: Option<RunId>,
+        now: UnixMillis,
+    ) {
+        let next = facts.iter().find(|fact| fact.kind() == Kind::NextInstant);
+        let next = next.and_then(|fact| fact.time.as_ref()).map(super::report::instant);
+        self.0.replica.read(|state| {
+            let Some(schedule) = state.schedule(id) else { return };
+            if schedule.done_within().is_none() && schedule.late_ends().is_empty() {
+                return;
+            }
+            let moment = freeze::moment(state, &self.0.timings, schedule, now, &mut 0);
+            let run = run.and_then(|run| state.run(run));
+            facts.extend(belfry_diagnosis::deadline::facts(state, schedule, time, run, next, moment));
+        });
     }
 
     /// The deadline of an attempt whose code asked for more time: the node that leads knows.
@@ -370,6 +396,7 @@ fn read(
         None => None,
     };
     Some(Reading {
+        id,
         key: schedule.key.clone(),
         zone: state.zone_of(schedule).to_owned(),
         timing: encode::Uncompiled::of(state, timings, schedule),

@@ -125,6 +125,16 @@ impl Api {
         let id = view.schedule.id;
         view.recent = self.0.replica.read(|state| encode::recent(state, id, recent));
         let mut schedule = encode::schedule(&view, self.0.clock.now(), NEXT_TIMES);
+        if view.schedule.done_within().is_some() {
+            let status = schedule.status.get_or_insert_default();
+            let next = status.next_times.first().map(super::report::instant);
+            let now = self.0.clock.now();
+            status.deadline = self.0.replica.read(|state| {
+                let stored = state.schedule(id)?;
+                let moment = crate::freeze::moment(state, &self.0.timings, stored, now, &mut 0);
+                Some(Box::new(belfry_diagnosis::deadline::status(state, stored, next, moment)))
+            });
+        }
         if view.schedule.is_group() && view.schedule.definition.has_roster() {
             let executors = self.executors_for(caller).executors;
             let left_out = self

@@ -32,7 +32,7 @@ const MAX: Fold = Some(f64::max);
 const MIN: Fold = Some(f64::min);
 
 /// The name behind `belfry_schedule_`, the part of items, the help and the value of each metric.
-const GAUGES: [(&str, Fold, &str, Read); 11] = [
+const GAUGES: [(&str, Fold, &str, Read); 13] = [
     ("created_timestamp_seconds", OWN, "Creation of the schedule.", |_, schedule, _| {
         Some(seconds(schedule.created_at))
     }),
@@ -77,6 +77,16 @@ const GAUGES: [(&str, Fold, &str, Read); 11] = [
     ("owing", MAX, "1 if the schedule has owed periods that need attention.", |state, schedule, now| {
         Some(liveness::owing(state, schedule, now, &mut 0).is_some().into())
     }),
+    ("missed_deadlines", SUM, "Runs that have succeeded after their deadline.", |_, schedule, _| {
+        schedule.done_within()?;
+        Some(schedule.late_end_count() as f64)
+    }),
+    (
+        "deadline_lateness_seconds",
+        MAX,
+        "Time from its deadline to the last success; 0 if that was in time.",
+        deadline_lateness,
+    ),
 ];
 
 /// The schedules that have metrics of their own, with their values.
@@ -162,6 +172,12 @@ fn last_duration(state: &State, schedule: &Schedule, _: UnixMillis) -> Option<f6
     // A lost attempt ends with its lease or with its verdict, and neither is the end of its work.
     let run = state.run(run).filter(|run| !run.state.is_unknown() && run.resolution.is_none())?;
     Some(ended_at.since(run.state.lease()?.begun_at).as_secs_f64())
+}
+
+fn deadline_lateness(_: &State, schedule: &Schedule, _: UnixMillis) -> Option<f64> {
+    schedule.done_within()?;
+    let (run, _) = schedule.counters.last_success.get()?;
+    Some(schedule.late_end_of(run).map_or(0.0, |end| end.lateness().as_secs_f64()))
 }
 
 /// The watermark would not do, because an edit moves it.

@@ -159,6 +159,9 @@ impl Description {
                 },
             ),
         ];
+        if let Some(deadline) = &status.deadline {
+            facts.extend(deadline_facts(deadline, now));
+        }
         facts.splice(2..2, status.items.as_ref().map(|items| fact("Items", items.summary.as_str())));
         if !schedule.description.is_empty() {
             facts.insert(1, fact("For", text::shortened(&schedule.description, 200)));
@@ -240,6 +243,22 @@ fn fact(label: &str, text: impl Into<String>) -> Vec<Cell> {
 fn moment(time: &Option<prost_types::Timestamp>, now: i64) -> String {
     Instant::of(time.as_ref())
         .map_or("never".to_owned(), |time| format!("{time} ({})", text::relative(time.0, now)))
+}
+
+fn deadline_facts(deadline: &pb::DeadlineStatus, now: i64) -> Vec<Vec<Cell>> {
+    let mut facts = Vec::new();
+    if deadline.due_time.is_some() {
+        let end = &deadline.expected_end_time;
+        facts.push(fact("Deadline", moment(&deadline.due_time, now)));
+        facts.push(fact("Expected end", if end.is_some() { moment(end, now) } else { "unknown".to_owned() }));
+    }
+    if let Some(last) = &deadline.last_missed {
+        let runs = belfry_diagnosis::words::counted(deadline.missed_count, "run", "runs");
+        let lateness = belfry_diagnosis::deadline::in_words(last.lateness);
+        let due = moment(&last.due_time, now);
+        facts.push(fact("Ended late", format!("{runs}; the last by {lateness}, due at {due}")));
+    }
+    facts
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::ops::Deref;
 use std::time::Duration;
 
+use belfry_diagnosis::deadline;
 use belfry_diagnosis::words::reason_in_words;
 use belfry_document::written;
 use belfry_sdk::pb;
@@ -159,6 +160,9 @@ impl RunView {
         let cancel = self.cancel.as_ref().filter(|_| !self.has_ended()).map(|_| "being cancelled".to_owned());
         let progress = Some(self.progress.clone()).filter(|progress| !progress.is_empty());
         let parts = [
+            self.missed_deadline
+                .as_ref()
+                .map(|it| format!("deadline missed by {}", deadline::in_words(it.lateness))),
             Some(self.message.clone()).filter(|message| !message.is_empty()),
             exit,
             merged,
@@ -179,6 +183,10 @@ impl RunView {
         let window = Instant::of(self.window_start_time.as_ref()).filter(|_| self.merged_count > 0);
         let window =
             window.map(|start| format!("all instants after {start}: {} merged into it", self.merged_count));
+        let missed = self.missed_deadline.as_ref().and_then(|missed| {
+            let due = Instant::of(missed.due_time.as_ref())?;
+            Some(Cell::new(format!("{due}, missed by {}", deadline::in_words(missed.lateness)), Tone::Bad))
+        });
         let rows: Vec<Vec<Cell>> = [
             ("Run", some(&self.short_name())),
             ("State", Some(self.state_cell())),
@@ -202,6 +210,7 @@ impl RunView {
             ("Begun", time(&self.begin_time)),
             ("Lateness", self.lateness().map(exact).map(Cell::from)),
             ("Ended", time(&self.end_time)),
+            ("Deadline", missed),
             ("Took", self.took(now).map(exact).map(Cell::from)),
             ("Stands for", window.map(Cell::from)),
             ("Merged into", some(&self.merged_into)),

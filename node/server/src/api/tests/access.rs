@@ -517,7 +517,7 @@ async fn an_expired_executor_reports_its_runs_and_begins_no_others() {
     guarded.account("executor", &[], &["default"]).await;
     let soon = guarded.alone.clock.now().plus(std::time::Duration::from_secs(60));
     let token = guarded.token("executor", Some(crate::api::encode::timestamp(soon))).await;
-    reports_after_its_token_expired(guarded, &token).await;
+    Box::pin(reports_after_its_token_expired(guarded, &token)).await;
 }
 
 /// Lets an executor begin a run, and report its end after the token has expired. The token must last 60 s.

@@ -254,7 +254,7 @@ async fn an_executor_whose_json_web_token_has_expired_reports_its_runs() {
     claims["exp"] = (now - 25 * 3600).into();
     let refused = session(&company.node, &company.sign(&claims), "").await.unwrap_err();
     assert_eq!(told(&refused), (Code::Unauthenticated, "TOKEN_EXPIRED".into()));
-    reports_after_its_token_expired(company.node, &jwt).await;
+    Box::pin(reports_after_its_token_expired(company.node, &jwt)).await;
 }
 
 #[tokio::test]
