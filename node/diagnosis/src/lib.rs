@@ -19,6 +19,7 @@ pub mod edits;
 pub mod fit;
 pub mod incidents;
 pub mod items;
+pub mod late_notices;
 pub mod names;
 pub mod now;
 pub mod output;

@@ -127,7 +127,7 @@ impl Letter<'_> {
         let ends_at = match notice.kind() {
             Kind::Opened | Kind::Updated | Kind::Reminder => now.plus(ALERT_FOR),
             Kind::Resolved => UnixMillis(notice.unix_ms).max(starts_at),
-            Kind::Run | Kind::Dropped | Kind::Outage | Kind::Summary => {
+            Kind::Run | Kind::Dropped | Kind::Late | Kind::Outage | Kind::Summary => {
                 UnixMillis(notice.unix_ms).plus(ALERT_FOR)
             }
             Kind::Test => now.plus(TEST_ALERT_FOR),
@@ -165,6 +165,7 @@ impl Letter<'_> {
             Kind::Dropped => "channel.dropped",
             Kind::Test => "channel.test",
             Kind::Summary => "channel.summary",
+            Kind::Late => "deadline.missed",
             Kind::Outage => "cluster.outage",
         };
         let body = json!({
@@ -213,7 +214,13 @@ impl Letter<'_> {
             Kind::Updated => "Update: ",
             Kind::Reminder => "Still open: ",
             Kind::Resolved => "Resolved: ",
-            Kind::Opened | Kind::Run | Kind::Dropped | Kind::Outage | Kind::Summary | Kind::Test => "",
+            Kind::Opened
+            | Kind::Run
+            | Kind::Dropped
+            | Kind::Late
+            | Kind::Outage
+            | Kind::Summary
+            | Kind::Test => "",
         };
         format!("{prefix}{}", self.sentence())
     }
@@ -226,9 +233,13 @@ impl Letter<'_> {
         let age = match self.notice.kind() {
             Kind::Updated | Kind::Reminder => format!("It has lasted {lasted}."),
             Kind::Resolved => format!("It lasted {lasted}."),
-            Kind::Opened | Kind::Run | Kind::Dropped | Kind::Outage | Kind::Summary | Kind::Test => {
-                String::new()
-            }
+            Kind::Opened
+            | Kind::Run
+            | Kind::Dropped
+            | Kind::Late
+            | Kind::Outage
+            | Kind::Summary
+            | Kind::Test => String::new(),
         };
         let is_named = schedule_count <= 1 && self.notice.text.contains(&self.schedules());
         lines([if is_named { String::new() } else { format!("Schedules: {}", self.schedules()) }, age])
@@ -298,6 +309,7 @@ impl Letter<'_> {
             | Kind::Reminder
             | Kind::Resolved
             | Kind::Dropped
+            | Kind::Late
             | Kind::Outage
             | Kind::Summary => "warning",
         }

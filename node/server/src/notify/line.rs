@@ -10,8 +10,8 @@ use std::time::Duration;
 use belfry_core::channel::{Amendment, Channel};
 use belfry_core::{Action, Command, ObjectId, Schedule, ScheduleId, UnixMillis};
 use belfry_diagnosis::incidents::{self, Wishes, caveat};
-use belfry_diagnosis::now;
 use belfry_diagnosis::repairable::Scope;
+use belfry_diagnosis::{late_notices, now};
 use belfry_internal::notice::Kind;
 use belfry_internal::{ChannelMemory, Notice, Resend};
 use belfry_proto::v1 as pb;
@@ -92,6 +92,12 @@ impl Line {
         loop {
             let found =
                 line.notifier.replica().read(|state| state.object(&name).filter(|it| it.id == id).cloned());
+            if let Some(object) = &found
+                && line.memory.late_revision == 0
+            {
+                // A new channel does not report the past.
+                line.memory.late_revision = object.revision.0;
+            }
             match found.as_ref().and_then(|object| Some((object.channel()?, object.updated_at))) {
                 Some((channel, edited_at)) => line.step(channel, edited_at).await,
                 None => sleep(JUDGE_EVERY).await,
@@ -275,6 +281,7 @@ impl Line {
         inquiry.replica.read(|state| {
             incidents::qualify_ends(memory, |last, members| caveat::of(state, &is_about, last, members));
         });
+        inquiry.replica.read(|state| late_notices::follow(memory, state, &is_about, wishes, question.now));
         for _slice in 0..SLICES_MAX {
             let wanted = runs::Wanted {
                 is_about: &is_about,
@@ -334,9 +341,11 @@ impl Line {
     /// Stores the memory if it has changed (LINE-1). Returns false if that has failed.
     async fn store(&mut self) -> bool {
         let has_cursors = self.stored.cursor.is_some() && self.memory.cursor.is_some();
-        let may_lag = has_cursors && self.stored_at.elapsed() < CURSOR_EVERY;
+        let is_recent = self.stored_at.elapsed() < CURSOR_EVERY;
+        let may_lag = has_cursors && is_recent;
         let cursor = if may_lag { &self.memory.cursor } else { &self.stored.cursor }.clone();
-        if self.memory == (ChannelMemory { cursor, ..self.stored.clone() }) {
+        let late_revision = if is_recent { self.memory.late_revision } else { self.stored.late_revision };
+        if self.memory == (ChannelMemory { cursor, late_revision, ..self.stored.clone() }) {
             return true;
         }
         let amendment =

@@ -19,6 +19,7 @@ mod freezes;
 mod hand;
 mod holidays;
 mod items;
+mod late_ends;
 mod levels;
 mod lists;
 mod liveness;

@@ -214,7 +214,11 @@ async fn a_channel_hears_that_a_run_will_be_late_and_that_it_is() {
     assert!(late["text"].as_str().unwrap().contains("is not done: it has run for "), "{late}");
     assert_eq!(late["incident"], opened["incident"]);
     hand.succeed(&leases).await;
-    assert_eq!(next_event().await["event"], "incident.resolved");
+    let resolved = next_event().await;
+    assert_eq!(resolved["event"], "incident.resolved");
+    // Checks DONE-4. The late runs before the channel existed are not counted.
+    let text = resolved["text"].as_str().unwrap();
+    assert!(text.contains("11:00:00 JST and ended ") && text.ends_with(" late"), "{resolved}");
     alone.stop().await;
 }
 
