@@ -271,7 +271,7 @@ fn kind_of(finding: &Finding) -> &'static str {
 
 /// A notice with the words of some causes. Without any it keeps its words.
 fn worded(found: &[&Finding], notice: Notice) -> Notice {
-    let Some((Finding { concern, repair_all, .. }, others)) = found.split_first() else { return notice };
+    let Some((Finding { concern, repair_all, run, .. }, others)) = found.split_first() else { return notice };
     let further = match others.len() as u64 {
         0 => String::new(),
         count => format!(" (and {})", words::counted(count, "more cause", "more causes")),
@@ -294,7 +294,7 @@ fn worded(found: &[&Finding], notice: Notice) -> Notice {
         text: format!("{}{further}", concern.text),
         schedule_count,
         schedules: schedules.take(SINGLES_MAX).cloned().collect(),
-        run: concern.runs.first().cloned().unwrap_or_default(),
+        run: run.clone(),
         next_step,
         page: page.to_owned(),
         ..notice

@@ -18,7 +18,7 @@ fn cause(cause: Cause, subject: &str, members: Range<u64>) -> Finding {
         key: format!("{} {subject}", cause.as_str_name()),
         concern,
         members: members.collect(),
-        repair_all: None,
+        ..Finding::default()
     }
 }
 

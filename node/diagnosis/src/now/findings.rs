@@ -1,13 +1,14 @@
 //! The causes in a form that can be followed from one judgement to the next, as channels do.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 use pb::step::Action;
 
 use super::facts::{Doubts, Facts};
-use super::judge::{self, Why};
+use super::judge::{self, Affected, Why};
+use super::words;
 use crate::causes::traits;
 
 /// Sets the members that are nodes apart from those that are schedules.
@@ -58,8 +59,10 @@ fn family(cause: Cause) -> Cause {
 pub struct Finding {
     /// A key that does not change while the cause lasts. Its first word is the name of the cause.
     pub key: String,
-    /// Its words and its steps.
+    /// Its words, and the steps for the schedule that they name.
     pub concern: pb::Concern,
+    /// The resource name of the run that these are about. Empty if there is none.
+    pub run: String,
     /// The handles of all schedules that it affects, or a number for its node.
     pub members: BTreeSet<u64>,
     /// The repair of the whole view, if that is the next step for all of its schedules.
@@ -69,14 +72,34 @@ pub struct Finding {
 /// Judges the facts. `None` if they cannot show that a cause has begun or is over, because executors are not known.
 pub fn findings(facts: &Facts) -> Option<Findings> {
     facts.executors.as_ref()?;
-    let unsettled: BTreeMap<_, _> = facts.unsettled.iter().map(|run| (&run.schedule, run.id)).collect();
-    let finding = |(why, affected): (Why, judge::Affected<'_>)| {
-        let concern = judge::concern(&why, &affected);
-        let schedules = affected.schedules.iter();
-        let ids =
-            schedules.filter_map(|(name, suspect)| suspect.map(|it| it.id).or(unsettled.get(name).copied()));
-        let mut members: BTreeSet<_> = ids.map(|id| id.0).collect();
-        let detail = match &why {
+    let doubts = facts.suspects.iter().flat_map(|suspect| {
+        let Doubts { waits, work, outcome, done, stale } = suspect.doubts;
+        let work = work || suspect.unserved.is_some() || suspect.success_missed_at.is_some();
+        let all = [
+            (waits, Cause::NoExecutor),
+            (work, Cause::Failing),
+            (outcome, Cause::UnknownOutcome),
+            (done, Cause::NotDone),
+            (stale, Cause::StaleRuns),
+        ];
+        all.into_iter().filter(|(holds, _)| *holds).map(|(_, cause)| (cause, suspect.id.0))
+    });
+    let causes = judge::judge(facts);
+    let found = causes.iter().map(|(why, affected)| Finding::of(why, affected, facts.repair_all.as_ref()));
+    Some(Findings::new(found.collect(), doubts))
+}
+
+impl Finding {
+    fn of(why: &Why, affected: &Affected<'_>, repair_all: Option<&pb::Step>) -> Self {
+        let mut concern = judge::concern(why, affected);
+        if affected.schedules.len() > 1 {
+            // Upholds ATTENTION-3: a message has one sentence, so it gets the steps of that schedule only.
+            concern.steps = words::steps(why, affected).into_iter().next().unwrap_or_default();
+        }
+        let suspects = || affected.schedules.values().flatten();
+        let mut members: BTreeSet<_> = suspects().map(|suspect| suspect.id.0).collect();
+        members.extend(affected.unsettled.iter().map(|run| run.id.0));
+        let detail = match why {
             Why::Alike { message, .. } | Why::LongPause { reason: message, .. } => message.as_str(),
             Why::NoFittingExecutor { need } => &need.handler,
             Why::Dropped(dropped) => &dropped.parts,
@@ -93,29 +116,31 @@ pub fn findings(facts: &Facts) -> Option<Findings> {
             _named_by_its_subject => "",
         };
         let next = concern.steps.iter().map(pb::Step::action).find(|action| *action != Action::Inspect);
-        let is_inside = affected.schedules.values().flatten().all(|suspect| !suspect.is_outside);
-        Finding {
-            repair_all: if is_inside && next == Some(Action::Repair) {
-                facts.repair_all.clone()
-            } else {
-                None
-            },
+        let is_inside = suspects().all(|suspect| !suspect.is_outside);
+        Self {
+            repair_all: if is_inside && next == Some(Action::Repair) { repair_all.cloned() } else { None },
             key: format!("{} {} {detail}", concern.cause().as_str_name(), concern.subject),
+            run: shown_run(&concern, affected).unwrap_or_default(),
             concern,
             members,
         }
-    };
-    let doubts = facts.suspects.iter().flat_map(|suspect| {
-        let Doubts { waits, work, outcome, done, stale } = suspect.doubts;
-        let work = work || suspect.unserved.is_some() || suspect.success_missed_at.is_some();
-        let all = [
-            (waits, Cause::NoExecutor),
-            (work, Cause::Failing),
-            (outcome, Cause::UnknownOutcome),
-            (done, Cause::NotDone),
-            (stale, Cause::StaleRuns),
-        ];
-        all.into_iter().filter(|(holds, _)| *holds).map(|(_, cause)| (cause, suspect.id.0))
-    });
-    Some(Findings::new(judge::judge(facts).into_iter().map(finding).collect(), doubts))
+    }
+}
+
+/// The run that the sentence and the steps of a concern are about.
+fn shown_run(concern: &pb::Concern, affected: &Affected<'_>) -> Option<String> {
+    if let Some(step) = concern.steps.iter().find(|step| is_run(&step.subject)) {
+        return Some(step.subject.clone());
+    }
+    let example = affected.named().next()?.1;
+    match family(concern.cause()) {
+        Cause::Failing => Some(example?.unserved.as_ref()?.run.as_ref()?.name.clone()),
+        Cause::NotDone => Some(example?.late.as_ref()?.run.as_ref()?.1.clone()),
+        Cause::StaleRuns => example?.stale.as_ref()?.run.clone(),
+        _shared_by_all => concern.runs.first().cloned(),
+    }
+}
+
+fn is_run(name: &str) -> bool {
+    name.split('/').nth(4) == Some("runs")
 }

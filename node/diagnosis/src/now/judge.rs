@@ -3,6 +3,7 @@
 //! - ATTENTION-1: a schedule is named under its greatest cause. If no executor takes its runs, it is not overdue as well.
 //!   Only a run that is slow, stale, late for its limit, or of an unknown outcome, is a matter of its own.
 //! - ATTENTION-2: one cause is one concern, however many schedules it affects. The items of a schedule share its concerns.
+//! - ATTENTION-3: the sentence of a concern and its first steps are about one schedule.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +16,7 @@ use belfry_schedule::each::declared;
 use pb::concern::Cause;
 
 use super::executors::{can_run, fits, refusal};
-use super::facts::{Facts, Limit, NamedRun, Need, Suspect, Waits};
+use super::facts::{Facts, Limit, NamedRun, Need, Suspect, Unsettled, Waits};
 use super::held_up::HeldUp;
 use super::words;
 use crate::account::EXIT_CODE;
@@ -175,6 +176,10 @@ pub(super) enum Why {
 pub(super) struct Affected<'a> {
     pub(super) schedules: BTreeMap<String, Option<&'a Suspect>>,
     pub(super) runs: BTreeSet<Reverse<NamedRun>>,
+    /// The schedule that the sentence and the first steps are about. Without it, that is the first by name.
+    example: Option<String>,
+    /// The runs with an unknown outcome.
+    pub(super) unsettled: Vec<&'a Unsettled>,
     /// The executors that are missing.
     pub(super) needs: BTreeSet<&'a Need>,
     /// The refusal of an executor that could take their runs, as the end of a sentence.
@@ -202,6 +207,12 @@ impl<'a> Affected<'a> {
         self.since = Some(self.since.map_or(since, |first| first.min(since)));
     }
 
+    pub(super) fn add_unsettled(&mut self, run: &'a Unsettled) {
+        self.add(run.schedule.clone(), None, Some(run.run.clone()), run.since);
+        self.waiting.push(&run.holds_up);
+        self.unsettled.push(run);
+    }
+
     fn add_found(&mut self, suspect: &'a Suspect, (why, run, since): Found, executors: Executors<'_>) {
         self.add(suspect.name.clone(), Some(suspect), run, since);
         self.waiting.push(&suspect.holds_up);
@@ -226,9 +237,31 @@ impl<'a> Affected<'a> {
         self.schedules.keys().map(|name| declared(name)).collect()
     }
 
-    /// The first schedules.
+    /// The first schedules, beginning with the example.
     pub(super) fn named(&self) -> impl Iterator<Item = (&str, Option<&'a Suspect>)> {
-        self.schedules.iter().map(|(name, suspect)| (name.as_str(), *suspect)).take(NAMED_MAX)
+        let example = self.example.as_ref().and_then(|name| self.schedules.get_key_value(name));
+        let others = self.schedules.iter().filter(|(name, _)| Some(*name) != self.example.as_ref());
+        example.into_iter().chain(others).map(|(name, suspect)| (name.as_str(), *suspect)).take(NAMED_MAX)
+    }
+
+    /// Chooses the schedule that will end last, or the one with the newest run if the steps are about runs (ATTENTION-3).
+    fn choose_example(&mut self, why: &Why) {
+        self.example = match why {
+            Why::Late { .. } | Why::Alike { cause: Cause::NotDone | Cause::AtRisk, .. } => {
+                let suspects = self.schedules.values().flatten();
+                let last = suspects.min_by_key(|it| Reverse(it.late.as_ref().map(|late| late.end)));
+                last.map(|suspect| suspect.name.clone())
+            }
+            Why::Slow { .. }
+            | Why::CannotStart { .. }
+            | Why::Overdue { .. }
+            | Why::After { .. }
+            | Why::Skipped { .. } => {
+                let newest = self.runs.first().and_then(|Reverse((_, run))| run.rsplit_once("/runs/"));
+                newest.map(|(schedule, _)| schedule.to_owned())
+            }
+            _other => None,
+        };
     }
 }
 
@@ -398,9 +431,7 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
     }
     for run in &facts.unsettled {
         let why = Why::Vanished { executor: run.executor.clone() };
-        let affected = all.entry(why).or_default();
-        affected.add(run.schedule.clone(), None, Some(run.run.clone()), run.since);
-        affected.waiting.push(&run.holds_up);
+        all.entry(why).or_default().add_unsettled(run);
     }
     for affected in all.values_mut().filter(|_| !facts.groups.is_empty()) {
         let declared = affected.declared();
@@ -408,6 +439,9 @@ pub(super) fn judge(facts: &Facts) -> Vec<(Why, Affected<'_>)> {
             declared.first().filter(|_| declared.len() == 1).and_then(|it| facts.groups.get_key_value(*it));
         affected.items =
             group.map(|(group, summary)| format!(". Items of {}: {summary}", names::short(group)));
+    }
+    for (why, affected) in &mut all {
+        affected.choose_example(why);
     }
     let mut all: Vec<_> = all.into_iter().collect();
     // Equal causes: first those that affect more schedules, then the older ones.

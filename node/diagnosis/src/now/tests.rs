@@ -531,3 +531,31 @@ fn items_count_as_their_schedule() {
         super::Counted { namespace: "ops".into(), cause: pb::concern::Cause::Overdue, is_urgent: true };
     assert_eq!(super::counts(&facts), [(counted, 2)].into());
 }
+
+/// A schedule that is not done in time.
+fn not_done(name: &str, end: UnixMillis, steps: Vec<pb::Step>) -> Suspect {
+    let cause = pb::concern::Cause::NotDone;
+    let late =
+        super::Late { cause, id: None, run: None, since: NOW, end, text: format!("{name} is late"), steps };
+    Suspect { late: Some(late), ..suspect(name) }
+}
+
+#[test]
+fn attention_3_sentence_output_and_step_have_one_subject() {
+    let slow = |name: &str| {
+        let slow = Slow { since: NOW, run: run(name), expected: Duration::from_secs(1) };
+        Suspect { slow: Some(slow), ..suspect(name) }
+    };
+    let running = not_done("v@a", NOW, crate::steps::running(&run("v@a").1));
+    let waiting = not_done("v@b", NOW.next(), vec![crate::steps::see_wait(&run("v@b").1)]);
+    for (suspects, subject) in [
+        (vec![failing("v@a", "full"), failing("v@b", "locked")], "v@a"),
+        (vec![slow("v@a"), slow("v@b")], "v@b"),
+        (vec![running, waiting], "v@b"),
+    ] {
+        let finding = findings(&facts(suspects)).unwrap().found.remove(0);
+        assert!(finding.concern.text.contains(subject), "{finding:?}");
+        assert!(crate::incidents::next_step(&finding.concern).contains(subject), "{finding:?}");
+        assert_eq!(finding.run, run(subject).1);
+    }
+}

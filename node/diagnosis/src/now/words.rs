@@ -26,10 +26,7 @@ pub(super) fn text(why: &Why, affected: &Affected<'_>) -> String {
         None => counted(count, "schedule waits", "schedules wait"),
     };
     let suspect = affected.named().find_map(|(_, suspect)| suspect);
-    let late = || {
-        let all = affected.schedules.values().flatten().filter_map(|suspect| suspect.late.as_ref());
-        all.max_by_key(|late| late.end).map(|late| late.text.clone()).unwrap_or_default()
-    };
+    let late = || suspect.and_then(|it| Some(it.late.as_ref()?.text.clone())).unwrap_or_default();
     match why {
         Why::NoLeader => format!("No leader is known: {NOTHING_FIRES}"),
         Why::NoRow => {
