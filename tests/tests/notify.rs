@@ -172,7 +172,7 @@ async fn a_dead_pool_is_one_message_and_its_recovery_one_more_and_restarts_lose_
         client.create_schedule(creation("billing", "bank", YEARLY, handler("break"))).await.unwrap().name;
     client.trigger_schedule(pb::TriggerScheduleRequest { name, ..Default::default() }).await.unwrap();
     all_have(1, 2).await;
-    belfry(&cluster, "schedule dismiss billing/bank --reason paid --yes").await;
+    belfry(&cluster, "schedule dismiss billing/bank --reason paid --actor ann --yes").await;
     all_have(0, 3).await;
     restart_all(&mut cluster).await;
     (slack.book().is_away, pagerduty.book().is_away) = (false, false);
@@ -186,9 +186,9 @@ async fn a_dead_pool_is_one_message_and_its_recovery_one_more_and_restarts_lose_
     let failed = "billing/bank FAILED: <!channel> the bank is away";
     let titles = [
         dead.clone(),
-        format!("Resolved: {dead}"),
+        format!("Resolved: {count} schedules are no longer waiting"),
         failed.to_owned(),
-        format!("Resolved: some work was excused and did not run: {failed}"),
+        "Resolved: the work of billing/bank was dismissed by ann and did not run".to_owned(),
     ];
     let in_chat = titles.clone().map(|title| title.replace("<!channel>", "&lt;!channel&gt;"));
     let texts = each(&slack.book().taken, "/text");

@@ -11,26 +11,27 @@
 //! An incident follows its schedules, not its sentence. A judgement names only the greatest cause of a schedule, so a
 //! cause that vanishes may only be hidden, or wait for a repeat.
 
-pub mod caveat;
+mod ending;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use belfry_core::UnixMillis;
+use belfry_core::{Schedule, State, UnixMillis};
 use belfry_internal::notice::Kind;
 use belfry_internal::{ChannelMemory, Incident, Notice};
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 
-use crate::now::{Finding, Findings};
+use self::ending::Ending;
+use crate::now::{Finding, Findings, cause_of, family};
 use crate::words;
 
 /// Time from the first sight of a cause to its message. Schedules that fail together are one message then, and an
 /// executor that restarts is none.
 const GATHER_FOR: Duration = Duration::from_secs(4);
 
-/// An incident is over after it has looked so for this long. One that flaps stays one incident.
+/// Shortest time for which an incident must look over. Its [`ending`] may ask for more.
 const QUIET_FOR: Duration = Duration::from_secs(10);
 
 /// Shortest time between two updates. A changed cause is told after it has not shrunk for as long.
@@ -66,38 +67,57 @@ pub fn decide(memory: &mut ChannelMemory, wishes: Wishes, seen: Option<&Findings
         return memory.incidents.iter_mut().for_each(|incident| incident.quiet_unix_ms = None);
     };
     let mut all: Vec<_> = memory.incidents.drain(..).map(Open::of).collect();
-    let new = assign(&mut all, seen);
+    let new = assign(&mut all, seen, now);
     open(&mut all, new.filter(|finding| !(wishes.urgent_only && finding.concern.can_wait)), wishes, now);
     for mut open in all {
         let is_queued = memory.outbox.iter().any(|notice| notice.thread == open.last().thread);
         if open.found.is_empty() {
-            if open.is_over(seen, now) {
-                memory.outbox.extend(open.is_told().then(|| open.tell(Kind::Resolved, now)));
-                continue;
-            }
+            open.rest(seen, now);
         } else {
             open.follow(seen, now);
-            memory
-                .outbox
-                .extend(open.due(wishes, now).filter(|_| !is_queued).map(|kind| open.tell(kind, now)));
+            if !is_queued && let Some(kind) = open.due(wishes, now) {
+                memory.outbox.push(open.tell(kind, now));
+            }
         }
-        memory.incidents.push(Incident { members: pack(&open.members), ..open.incident });
+        if open.is_told() || quiet_for(&open.incident, now) < QUIET_FOR {
+            memory.incidents.push(Incident { members: pack(&open.members), ..open.incident });
+        }
     }
 }
 
-/// Puts the [`caveat`] for its last message and its members before the text of each incident that looks over.
-pub fn qualify_ends(memory: &mut ChannelMemory, caveat_of: impl Fn(&Notice, &[u64]) -> &'static str) {
-    for incident in &mut memory.incidents {
-        let Some(last) = &mut incident.last else { continue };
-        if let Some(former) = caveat::ALL.iter().find(|former| last.text.starts_with(**former)) {
-            last.text.drain(..former.len());
+/// Closes the incidents that have looked over for long enough, and says how they ended. Call it after [`decide`].
+pub fn resolve(
+    memory: &mut ChannelMemory,
+    state: &State,
+    is_watched: &dyn Fn(&Schedule) -> bool,
+    now: UnixMillis,
+) {
+    resolve_by(memory, |incident, last| ending::of(state, is_watched, incident, last), now);
+}
+
+fn resolve_by(memory: &mut ChannelMemory, ending_of: impl Fn(&Incident, &Notice) -> Ending, now: UnixMillis) {
+    for incident in std::mem::take(&mut memory.incidents) {
+        let quiet = quiet_for(&incident, now);
+        if quiet >= QUIET_FOR
+            && let Some(last) = &incident.last
+        {
+            let ending = ending_of(&incident, last);
+            if quiet >= ending.quiet_for {
+                memory.outbox.push(resolution(incident, ending.text, now));
+                continue;
+            }
         }
-        if incident.quiet_unix_ms.is_some() {
-            let members: Vec<_> = unpack(&incident.members).collect();
-            let caveat = caveat_of(last, &members);
-            last.text.insert_str(0, caveat);
-        }
+        memory.incidents.push(incident);
     }
+}
+
+fn resolution(incident: Incident, text: String, now: UnixMillis) -> Notice {
+    Notice { text, ..Open::of(incident).tell(Kind::Resolved, now) }
+}
+
+/// The time for which an incident has looked over.
+fn quiet_for(incident: &Incident, now: UnixMillis) -> Duration {
+    incident.quiet_unix_ms.map_or(Duration::ZERO, |since| now.since(UnixMillis(since)))
 }
 
 /// An incident during one decision.
@@ -111,7 +131,11 @@ struct Open<'a> {
 }
 
 /// Gives each finding to its incident, and returns those that have none.
-fn assign<'a>(all: &mut [Open<'a>], seen: &'a Findings) -> impl Iterator<Item = &'a Finding> + use<'a> {
+fn assign<'a>(
+    all: &mut [Open<'a>],
+    seen: &'a Findings,
+    now: UnixMillis,
+) -> impl Iterator<Item = &'a Finding> + use<'a> {
     let mut rest = Vec::new();
     for finding in &seen.found {
         let by = |key: &str, fits: &dyn Fn(&Open<'_>) -> bool| {
@@ -127,10 +151,14 @@ fn assign<'a>(all: &mut [Open<'a>], seen: &'a Findings) -> impl Iterator<Item = 
         }
     }
     for open in all.iter_mut().filter(|open| open.found.is_empty() && open.is_told()) {
+        // An incident that only stays open in case it comes back takes over no other kind of trouble.
+        let is_recent = quiet_for(&open.incident, now) < QUIET_FOR;
+        let own_family = family(cause_of(&open.incident.key));
         // A dead pool does not follow from the failure of one of its schedules.
         let follows = |finding: &&Finding| {
             let shared = finding.members.intersection(&open.members).count();
-            open.may_take(finding) && 2 * shared > finding.members.len()
+            let is_related = is_recent || family(finding.concern.cause()) == own_family;
+            is_related && open.may_take(finding) && 2 * shared > finding.members.len()
         };
         let following;
         (following, rest) = rest.into_iter().partition(follows);
@@ -196,20 +224,25 @@ impl Open<'_> {
     }
 
     /// Follows an incident that has no cause now (INCIDENT-2).
-    fn is_over(&mut self, seen: &Findings, now: UnixMillis) -> bool {
+    fn rest(&mut self, seen: &Findings, now: UnixMillis) {
         self.incident.changed_unix_ms = None;
         if self.is_told() && self.members.iter().any(|member| seen.is_unwell(&self.incident.key, *member)) {
             self.incident.quiet_unix_ms = None;
-            return false;
+        } else {
+            self.incident.quiet_unix_ms.get_or_insert(now.0);
         }
-        now.since(UnixMillis(*self.incident.quiet_unix_ms.get_or_insert(now.0))) >= QUIET_FOR
     }
 
     /// Follows an incident that has causes.
     fn follow(&mut self, seen: &Findings, now: UnixMillis) {
         let incident = &mut self.incident;
-        incident.quiet_unix_ms = None;
-        if !self.has_changed && now.since(UnixMillis(incident.pruned_unix_ms)) >= PRUNE_EVERY {
+        if incident.quiet_unix_ms.take().is_some() && incident.told_count > 0 {
+            incident.has_relapsed = true;
+        }
+        if !self.has_changed
+            && !incident.has_relapsed
+            && now.since(UnixMillis(incident.pruned_unix_ms)) >= PRUNE_EVERY
+        {
             let before = self.members.len();
             self.members.retain(|member| seen.is_unwell(&incident.key, *member));
             if self.members.len() < before {
@@ -229,8 +262,13 @@ impl Open<'_> {
             }
             // The other causes get incidents of their own by the next judgement.
             self.found.truncate(1);
-            self.members.clear();
-            (incident.key, incident.has_news, self.has_changed) = (self.found[0].key.clone(), true, false);
+            let first = self.found[0];
+            if !is_flap(incident, first.concern.cause()) {
+                self.members.clear();
+                incident.has_news = true;
+            }
+            incident.key.clone_from(&first.key);
+            self.has_changed = false;
         }
         incident.changed_unix_ms = None;
         for member in self.found.iter().flat_map(|finding| &finding.members) {
@@ -262,6 +300,17 @@ impl Open<'_> {
         let notice = worded(&self.found, Notice { kind: kind.into(), id, unix_ms: now.0, ..last });
         (self.incident.told_count, self.incident.has_news) = (count.saturating_add(1), false);
         self.incident.last.insert(notice).clone()
+    }
+}
+
+/// Reports whether the change of an incident to a cause is one that each period may bring.
+///
+/// A schedule that owes each period is FAILING at 02:00, NOT_SERVED after its success at 03:00, and FAILING at 04:00.
+fn is_flap(incident: &Incident, cause: Cause) -> bool {
+    match (cause_of(&incident.key), cause) {
+        (Cause::Failing | Cause::NotServed, Cause::Failing | Cause::NotServed) => true,
+        (Cause::AtRisk | Cause::NotDone, Cause::AtRisk | Cause::NotDone) => incident.has_relapsed,
+        (_, _) => false,
     }
 }
 

@@ -44,10 +44,31 @@ fn unproven(cause: Cause, member: u64) -> Option<Findings> {
 
 /// Judges every 2 seconds. Each phase lasts up to its second. The receiver takes each message at once.
 fn told_by(wishes: Wishes, phases: impl IntoIterator<Item = (i64, Option<Findings>)>) -> Vec<String> {
+    told_after(Duration::ZERO, wishes, phases)
+}
+
+/// One judgement. A resolution has the words of the last message.
+fn judge(
+    memory: &mut ChannelMemory,
+    quiet_for: Duration,
+    wishes: Wishes,
+    seen: Option<&Findings>,
+    now: UnixMillis,
+) {
+    decide(memory, wishes, seen, now);
+    resolve_by(memory, |_, last| Ending { text: last.text.clone(), quiet_for }, now);
+}
+
+/// The messages about incidents that must look over for some time.
+fn told_after(
+    quiet_for: Duration,
+    wishes: Wishes,
+    phases: impl IntoIterator<Item = (i64, Option<Findings>)>,
+) -> Vec<String> {
     let (mut memory, mut second, mut told) = (ChannelMemory::default(), 0, Vec::new());
     for (until, seen) in phases {
         while second < until {
-            decide(&mut memory, wishes, seen.as_ref(), UnixMillis(second * 1000));
+            judge(&mut memory, quiet_for, wishes, seen.as_ref(), UnixMillis(second * 1000));
             let line = |it: Notice| format!("{second} {:?} {} {}", it.kind(), it.schedule_count, it.text);
             told.extend(memory.outbox.drain(..).map(line));
             second += 2;
@@ -140,18 +161,6 @@ fn incident_2_a_schedule_that_failed_before_does_not_keep_a_dead_pool_open() {
 }
 
 #[test]
-fn incident_2_a_schedule_that_leaves_the_selector_is_no_all_clear() {
-    let mut memory = ChannelMemory::default();
-    for second in (0..40).step_by(2) {
-        let seen = if second < 10 { sees([failing(1), failing(2)]) } else { well() };
-        decide(&mut memory, Wishes::default(), seen.as_ref(), UnixMillis(second * 1000));
-        qualify_ends(&mut memory, |_, members| if members == [2] { caveat::UNWATCHED } else { "" });
-    }
-    let ends: Vec<_> = memory.outbox.iter().skip(2).map(|notice| &notice.text).collect();
-    assert_eq!(ends, ["s1", "this channel no longer watches it, so it may still be open: s2"]);
-}
-
-#[test]
 fn incident_2_a_backlog_that_drains_is_no_news() {
     let overdue = |member: u64| cause(Cause::Overdue, &format!("s{member}"), member..member + 1);
     let drain = (0..10).map(|turn| (130 + 30 * turn as i64, sees((turn * 10..100).map(overdue))));
@@ -200,8 +209,20 @@ fn a_receiver_that_is_away_gets_the_beginning_and_the_end() {
         (ChannelMemory::default(), Wishes { remind: Some(UPDATE_EVERY), ..Wishes::default() });
     for second in (0..1000).step_by(2) {
         let seen = if second < 900 { sees([dead(0..second + 1)]) } else { well() };
-        decide(&mut memory, wishes, seen.as_ref(), UnixMillis(second as i64 * 1000));
+        judge(&mut memory, Duration::ZERO, wishes, seen.as_ref(), UnixMillis(second as i64 * 1000));
     }
     let queued: Vec<_> = memory.outbox.iter().map(|it| (it.kind(), &*it.id, &*it.thread)).collect();
     assert_eq!(queued, [(Kind::Opened, "0-0-0", "0-0-0"), (Kind::Resolved, "0-0-0-1", "0-0-0")]);
+}
+
+#[test]
+fn a_flapping_schedule_is_one_incident_that_hides_no_other_trouble() {
+    let flaps = (0..32).flat_map(|turn| [(turn * 40 + 20, sees([failing(1)])), (turn * 40 + 40, well())]);
+    assert_eq!(
+        told_after(Duration::from_secs(60), Wishes::default(), flaps.chain([(1400, sees([dead(1..2)]))])),
+        ["4 Opened 1 s1", "1284 Opened 1 pool", "1320 Resolved 1 s1"]
+    );
+    let owing = || sees([cause(Cause::NotServed, "s1", 1..2)]);
+    let flaps = (0..9).flat_map(|turn| [(turn * 200 + 100, sees([failing(1)])), (turn * 200 + 200, owing())]);
+    assert_eq!(told(flaps), ["4 Opened 1 s1"]);
 }

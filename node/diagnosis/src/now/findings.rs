@@ -39,13 +39,17 @@ impl Findings {
     /// Reports whether a member may still have the cause with this key: a like cause hides it, a run still waits, or a
     /// repeat is running.
     pub fn is_unwell(&self, key: &str, member: u64) -> bool {
-        let cause = key.split(' ').next().and_then(Cause::from_str_name).unwrap_or_default();
-        self.unwell.contains(&(family(cause), member))
+        self.unwell.contains(&(family(cause_of(key)), member))
     }
 }
 
+/// The cause in the key of a finding or an incident.
+pub(crate) fn cause_of(key: &str) -> Cause {
+    key.split(' ').next().and_then(Cause::from_str_name).unwrap_or_default()
+}
+
 /// The cause that stands for all causes of runs that wait, or for all causes of work that is not done.
-fn family(cause: Cause) -> Cause {
+pub(crate) fn family(cause: Cause) -> Cause {
     match cause {
         Cause::PausedByFailures | Cause::NotServed | Cause::SuccessMissed => Cause::Failing,
         Cause::AtRisk => Cause::NotDone,

@@ -33,10 +33,11 @@ pub use self::facts::{
     waits_since,
 };
 pub use self::findings::{Finding, Findings, findings};
+pub(crate) use self::findings::{cause_of, family};
 pub use self::held_up::ChainSearch;
 pub(crate) use self::judge::greatest_concern;
 pub use self::judge::{GRACE, concerns};
-pub use self::undone::has_excused;
+pub(crate) use self::undone::has_excused;
 pub use self::upstream::{Upstream, is_held_up};
 use crate::words::counted;
 

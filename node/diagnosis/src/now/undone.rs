@@ -59,7 +59,7 @@ pub(super) fn summary(facts: &Facts) -> String {
 
 /// Reports whether the newest period of a schedule is excused, or one with a nominal time from `from` on.
 /// A failed trigger has no period. It counts if no run has succeeded since.
-pub fn has_excused(state: &State, schedule: &Schedule, from: UnixMillis) -> bool {
+pub(crate) fn has_excused(state: &State, schedule: &Schedule, from: UnixMillis) -> bool {
     if let Some((run, at)) = schedule.counters.last_failure.get()
         && let Some(run) = state.run(run)
         && at >= from

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use belfry_core::channel::{Amendment, Channel};
 use belfry_core::{Action, Command, ObjectId, Schedule, ScheduleId, UnixMillis};
-use belfry_diagnosis::incidents::{self, Wishes, caveat};
+use belfry_diagnosis::incidents::{self, Wishes};
 use belfry_diagnosis::repairable::Scope;
 use belfry_diagnosis::{late_notices, now};
 use belfry_internal::notice::Kind;
@@ -278,9 +278,7 @@ impl Line {
         let remind = shown.remind.and_then(|remind| Duration::try_from(remind).ok());
         let wishes = Wishes { uid: self.id.0, urgent_only: shown.urgent_only, remind };
         incidents::decide(memory, wishes, now::findings(&facts).as_ref(), question.now);
-        inquiry.replica.read(|state| {
-            incidents::qualify_ends(memory, |last, members| caveat::of(state, &is_about, last, members));
-        });
+        inquiry.replica.read(|state| incidents::resolve(memory, state, &is_about, question.now));
         inquiry.replica.read(|state| late_notices::follow(memory, state, &is_about, wishes, question.now));
         for _slice in 0..SLICES_MAX {
             let wanted = runs::Wanted {

@@ -116,7 +116,7 @@ async fn a_team_hears_of_an_upstream_failure_and_that_the_work_was_given_up() {
     site.dismiss_extract().await;
     assert_eq!(
         site.heard(&hook).await["text"],
-        format!("Resolved: some work was excused and did not run: {text}")
+        "Resolved: the work of team/extract was dismissed and did not run"
     );
     site.alone.stop().await;
 }

@@ -1,0 +1,284 @@
+//! Reads from the state how an incident has ended, and how long it stays open in case it comes back.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use belfry_core::change::Change;
+use belfry_core::run::{Ending as RunEnding, Series};
+use belfry_core::{RunId, Schedule, ScheduleId, State, UnixMillis};
+use belfry_internal::{Incident, Notice};
+use belfry_proto::v1::concern::Cause;
+use belfry_schedule::each::declared;
+
+use super::unpack;
+use crate::names::{self, short};
+use crate::now::{cause_of, family, has_excused};
+use crate::words::{clipped, counted};
+
+/// Periods for which a schedule that recovers by itself must stay well.
+///
+/// An hourly schedule fails at 02:00 and succeeds at 03:00. A failure at 05:00 belongs to the same incident. Without one,
+/// the incident is resolved at 06:00.
+const QUIET_PERIODS: u32 = 3;
+
+/// Longest period that is waited for. With a longer one, the next failure is news to another shift.
+const PERIOD_MAX: Duration = Duration::from_secs(6 * 3600);
+
+/// Audit entries that are searched for an actor, the newest first: about a millisecond.
+const CHANGES_MAX: usize = 2048;
+
+/// Different fates that one resolution names.
+const FATES_MAX: usize = 4;
+
+/// The end of an incident.
+pub(super) struct Ending {
+    pub(super) text: String,
+    /// The time for which it must have looked over.
+    pub(super) quiet_for: Duration,
+}
+
+/// The end for one schedule or run. The less its work is done, the earlier a resolution names it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Fate {
+    Unwatched,
+    NotAwaited,
+    Deleted,
+    Dismissed,
+    Cancelled,
+    Paused,
+    Settled(&'static str),
+    Reported(&'static str),
+    Repaired,
+    Succeeded,
+    /// The cause is gone, and the state says no more.
+    Well,
+}
+
+struct Reader<'a> {
+    state: &'a State,
+    is_watched: &'a dyn Fn(&Schedule) -> bool,
+    cause: Cause,
+    since: UnixMillis,
+    /// The newest audit entry since then, by its method and the resource name of its schedule.
+    changes: BTreeMap<(&'a str, &'a str), &'a Change>,
+}
+
+/// The end of an incident that looks over. `last` is its last message.
+pub(super) fn of(
+    state: &State,
+    is_watched: &dyn Fn(&Schedule) -> bool,
+    incident: &Incident,
+    last: &Notice,
+) -> Ending {
+    let cause = cause_of(&incident.key);
+    if last.schedules.is_empty() {
+        return Ending { text: without_schedules(&incident.key), quiet_for: Duration::ZERO };
+    }
+    let since = UnixMillis(last.since_unix_ms);
+    let reader = Reader { state, is_watched, cause, since, changes: changes_since(state, since) };
+    let mut ids: BTreeSet<_> = unpack(&incident.members).map(ScheduleId).collect();
+    let mut from = since;
+    // The run of 02:00 fails at 02:20, and the incident begins then.
+    if let Ok((key, run)) = names::parse_run(&last.run, usize::MAX) {
+        from = from.min(run.nominal_at);
+        if ids.is_empty() || family(cause) == Cause::NotDone {
+            ids.extend(state.schedule_named(&key).map(|schedule| schedule.id));
+        }
+    }
+    let mut fates = Fates::new();
+    for (name, fate) in unpack(&incident.runs).filter_map(|id| reader.run(RunId(id))) {
+        fates.entry(fate).or_default().push(name);
+    }
+    if !fates.is_empty() {
+        return Ending { text: sentence(&fates, cause, "runs"), quiet_for: Duration::ZERO };
+    }
+    for id in &ids {
+        let (name, fate) = match state.schedule(*id) {
+            Some(schedule) => (short(&names::schedule_name(&schedule.key)), reader.schedule(schedule)),
+            None if ids.len() == 1 => (short(&last.schedules[0]), reader.deletion(&last.schedules[0])),
+            None => ("a schedule".to_owned(), (Fate::Deleted, String::new())),
+        };
+        fates.entry(fate).or_default().push(name);
+    }
+    if fates.is_empty() {
+        fates.insert((Fate::Well, String::new()), vec![short(&last.schedules[0])]);
+    }
+
+    let schedules = || ids.iter().filter_map(|id| state.schedule(*id)).filter(|it| !it.is_deleted());
+    let mut text = sentence(&fates, cause, "schedules");
+    let is_given_up = fates.keys().any(|(fate, _)| matches!(fate, Fate::Dismissed | Fate::Cancelled));
+    if !is_given_up && schedules().any(|it| has_excused(state, it, from)) {
+        text += "; some work was excused and did not run";
+    }
+    let stretches = schedules().filter_map(Schedule::coverage).flat_map(|coverage| &coverage.stretches);
+    let debts = stretches.filter(|stretch| stretch.kind.is_debt() && stretch.booked_at >= since);
+    let unserved: u64 = debts.map(|debt| u64::from(debt.count)).sum();
+    if unserved > 0 {
+        text += &format!("; {} unserved", counted(unserved, "period remains", "periods remain"));
+    }
+    let has_recovered = fates.keys().all(|(fate, _)| matches!(fate, Fate::Succeeded | Fate::Well));
+    let mut quiet_for = Duration::ZERO;
+    if has_recovered && may_flap(cause) {
+        let periods = schedules().filter_map(|it| period(state, it)).filter(|period| *period <= PERIOD_MAX);
+        quiet_for = QUIET_PERIODS * periods.max().unwrap_or_default();
+    }
+    Ending { text, quiet_for }
+}
+
+/// The short names of schedules or runs, by their fate and its actor.
+type Fates = BTreeMap<(Fate, String), Vec<String>>;
+
+impl Reader<'_> {
+    /// The name of a run that was UNKNOWN, its fate and the actor.
+    fn run(&self, id: RunId) -> Option<(String, (Fate, String))> {
+        let run = self.state.run(id)?;
+        let schedule = self.state.schedule(run.schedule)?;
+        let fate = match (&run.resolution, run.state.ending()) {
+            _ if run.state.is_unknown() => {
+                self.absence(schedule).unwrap_or((Fate::NotAwaited, String::new()))
+            }
+            (Some(by), Some(RunEnding::Succeeded)) => (Fate::Settled("done"), by.actor.to_string()),
+            (Some(by), Some(RunEnding::Failed(_))) => (Fate::Settled("failed"), by.actor.to_string()),
+            (Some(by), _) => (Fate::Settled("not run"), by.actor.to_string()),
+            (None, Some(ending)) => (Fate::Reported(ending.name()), String::new()),
+            (None, None) => (Fate::Well, String::new()),
+        };
+        Some((short(&names::run_name(&schedule.key, run)), fate))
+    }
+
+    /// The fate of a schedule, and its actor.
+    fn schedule(&self, schedule: &Schedule) -> (Fate, String) {
+        if let Some(absence) = self.absence(schedule) {
+            return absence;
+        }
+        let name = names::schedule_name(&schedule.key);
+        // A repair at 02:10 has not ended an incident whose schedule failed again at 03:00.
+        let from = schedule.counters.last_failure.get().map_or(self.since, |(_, at)| at.max(self.since));
+        let has_succeeded = schedule.counters.last_success.get().is_some_and(|(_, at)| at >= from);
+        let is_about_work =
+            matches!(family(self.cause), Cause::Failing | Cause::NotDone | Cause::Slow | Cause::StaleRuns);
+        if is_about_work && let Some(actor) = self.actor("DismissDebt", &name, from) {
+            (Fate::Dismissed, actor)
+        } else if is_about_work && let Some(actor) = self.repairer(schedule, &name, from) {
+            (Fate::Repaired, actor)
+        } else if let Some(actor) = self.actor("CancelRun", &name, from) {
+            (Fate::Cancelled, actor)
+        } else if has_succeeded {
+            (if is_about_work { Fate::Succeeded } else { Fate::Well }, String::new())
+        } else if let Some(pause) = &schedule.pause {
+            (Fate::Paused, pause.actor.clone())
+        } else if (self.is_watched)(schedule) {
+            (Fate::Well, String::new())
+        } else {
+            (Fate::NotAwaited, String::new())
+        }
+    }
+
+    /// The fate of a schedule that the channel cannot see any more.
+    fn absence(&self, schedule: &Schedule) -> Option<(Fate, String)> {
+        if schedule.is_deleted() {
+            return Some(self.deletion(&names::schedule_name(&schedule.key)));
+        }
+        let is_upstream = self.state.dependents(self.state.declared(schedule.id)).next().is_some();
+        if is_upstream || (self.is_watched)(schedule) { None } else { Some((Fate::Unwatched, String::new())) }
+    }
+
+    fn deletion(&self, name: &str) -> (Fate, String) {
+        (Fate::Deleted, self.actor("DeleteSchedule", name, self.since).unwrap_or_default())
+    }
+
+    /// The actor who has had the work of a schedule done since `from`.
+    fn repairer(&self, schedule: &Schedule, name: &str, from: UnixMillis) -> Option<String> {
+        let backfills = self.state.backfills_of(schedule.id);
+        if let Some(backfill) = backfills.filter(|it| it.created.at >= from && it.counts.succeeded > 0).last()
+        {
+            return Some(backfill.created.actor.to_string());
+        }
+        let success = schedule.counters.last_success.get().and_then(|(id, _)| self.state.run(id));
+        if let Some(run) = success.filter(|run| run.created_at >= from && run.series() != Series::Timing) {
+            return Some(run.actor.to_string());
+        }
+        if self.actor("CancelRun", name, from).is_some() {
+            return None;
+        }
+        // A run of the timing may have succeeded after a repeat.
+        self.actor("RepeatRun", name, from).or_else(|| self.actor("Repair", name, from))
+    }
+
+    /// The actor of a call for a schedule or its group since `from`. It is empty if the caller is not known.
+    fn actor(&self, method: &str, name: &str, from: UnixMillis) -> Option<String> {
+        let mut changes = [name, declared(name)].into_iter().filter_map(|it| self.changes.get(&(method, it)));
+        let Change { actor, note, .. } = changes.find(|change| change.at >= from)?;
+        let known = [actor, &note.person, &note.caller].into_iter().find(|name| !name.is_empty());
+        Some(known.map(ToString::to_string).unwrap_or_default())
+    }
+}
+
+fn changes_since(state: &State, since: UnixMillis) -> BTreeMap<(&str, &str), &Change> {
+    let mut changes = BTreeMap::new();
+    for (_, change) in state.changes_before(u64::MAX).take(CHANGES_MAX).take_while(|(_, it)| it.at >= since) {
+        let resource = change.note.resource.as_str();
+        // The first four segments of a run's name are the name of its schedule.
+        let end = resource.match_indices('/').nth(3).map_or(resource.len(), |(at, _)| at);
+        changes.entry((change.note.method.as_str(), &resource[..end])).or_insert(change);
+    }
+    changes
+}
+
+/// Reports whether a cause can come and go with each run.
+fn may_flap(cause: Cause) -> bool {
+    matches!(family(cause), Cause::Failing | Cause::NotDone | Cause::Slow)
+        || matches!(cause, Cause::Overdue | Cause::NoSlot | Cause::CannotStart)
+}
+
+/// The time between the last instant of a schedule and its next one.
+fn period(state: &State, schedule: &Schedule) -> Option<Duration> {
+    let next = state.next_instant(schedule);
+    next.map(|next| next.since(schedule.handed_until)).or(schedule.definition.timing.fixed_delay)
+}
+
+fn sentence(fates: &Fates, cause: Cause, plural: &str) -> String {
+    let mut clauses = Vec::new();
+    for ((fate, actor), names) in fates.iter().take(FATES_MAX) {
+        let (it, is, was) = match names.as_slice() {
+            [only] => (only.clone(), "is", "was"),
+            several => (format!("{} {plural}", several.len()), "are", "were"),
+        };
+        let by = if actor.is_empty() { String::new() } else { format!(" by {}", clipped(actor)) };
+        clauses.push(match fate {
+            Fate::Unwatched => format!("this channel no longer watches {it}, so the problem may remain"),
+            Fate::NotAwaited => format!("no schedule of this channel waits for {it} any more"),
+            Fate::Deleted => format!("{it} {was} deleted{by}"),
+            Fate::Dismissed => format!("the work of {it} was dismissed{by} and did not run"),
+            Fate::Cancelled => format!("the work of {it} was cancelled{by}"),
+            Fate::Paused => format!("{it} {was} paused{by}"),
+            Fate::Settled(result) => format!("{it} {was} settled as {result}{by}"),
+            Fate::Reported(state) => format!("the executor reported {it} as {state}"),
+            Fate::Repaired => format!("{it} {was} repaired{by}"),
+            Fate::Succeeded => format!("{it} succeeded"),
+            Fate::Well => match family(cause) {
+                Cause::NoExecutor => format!("{it} {is} no longer waiting"),
+                Cause::NotDone | Cause::Slow => format!("{it} {is} no longer late"),
+                Cause::LongPause => format!("{it} {is} no longer paused"),
+                _other => format!("no attention is needed for {it} any more"),
+            },
+        });
+    }
+    clauses.join("; ")
+}
+
+/// The end of a cause of a node, a channel, a calendar or an account.
+fn without_schedules(key: &str) -> String {
+    let cause = cause_of(key);
+    let subject = key.split(' ').nth(1).unwrap_or_default();
+    let name = short(subject);
+    match (cause, subject.is_empty()) {
+        (Cause::NodeAway, false) => format!("node {subject} answers again, or has left the cluster"),
+        (Cause::ClockOff, false) => format!("the clock of node {subject} is no longer off"),
+        (Cause::DiskLow, false) => format!("node {subject} no longer reports a nearly full disk"),
+        (Cause::ChannelFailing, false) => format!("channel {name} no longer fails"),
+        // Some warnings end by their age, so these words promise no fix.
+        (_, false) => format!("the warning {} about {name} has ended", cause.as_str_name()),
+        (_, true) => format!("the warning {} has ended", cause.as_str_name()),
+    }
+}
