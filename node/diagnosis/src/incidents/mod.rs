@@ -12,6 +12,7 @@
 //! cause that vanishes may only be hidden, or wait for a repeat.
 
 mod ending;
+mod unknown;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -66,7 +67,14 @@ pub fn decide(memory: &mut ChannelMemory, wishes: Wishes, seen: Option<&Findings
         // INCIDENT-1: time without sight is not quiet.
         return memory.incidents.iter_mut().for_each(|incident| incident.quiet_unix_ms = None);
     };
+    unknown::share(memory, wishes.uid, seen, now);
+    let has_just_opened = unknown::has_just_opened(&memory.incidents, now);
+    let of_runs: Vec<_> =
+        memory.incidents.iter().map(|it| seen.unknown(&unpack(&it.runs).collect())).collect();
     let mut all: Vec<_> = memory.incidents.drain(..).map(Open::of).collect();
+    for (open, found) in all.iter_mut().zip(&of_runs) {
+        open.found.extend(found);
+    }
     let new = assign(&mut all, seen, now);
     open(&mut all, new.filter(|finding| !(wishes.urgent_only && finding.concern.can_wait)), wishes, now);
     for mut open in all {
@@ -75,7 +83,11 @@ pub fn decide(memory: &mut ChannelMemory, wishes: Wishes, seen: Option<&Findings
             open.rest(seen, now);
         } else {
             open.follow(seen, now);
-            if !is_queued && let Some(kind) = open.due(wishes, now) {
+            let must_wait = has_just_opened && !open.is_told() && unknown::is_about(&open.incident);
+            if !is_queued
+                && !must_wait
+                && let Some(kind) = open.due(wishes, now)
+            {
                 memory.outbox.push(open.tell(kind, now));
             }
         }
@@ -137,14 +149,14 @@ fn assign<'a>(
     now: UnixMillis,
 ) -> impl Iterator<Item = &'a Finding> + use<'a> {
     let mut rest = Vec::new();
-    for finding in &seen.found {
+    for finding in seen.found.iter().filter(|it| it.concern.cause() != Cause::UnknownOutcome) {
         let by = |key: &str, fits: &dyn Fn(&Open<'_>) -> bool| {
             all.iter().position(|open| open.incident.key == key && open.may_take(finding) && fits(open))
         };
         // An incident of many causes takes a new one only if that cannot get a message of its own.
         let place = by(&finding.key, &|_| true)
             .or_else(|| by(kind_of(finding), &|open| !open.members.is_disjoint(&finding.members)))
-            .or_else(|| by(kind_of(finding), &|open| !open.is_told() || all.len() >= INCIDENTS_MAX));
+            .or_else(|| by(kind_of(finding), &|open| !open.is_told() || limited_count(all) >= INCIDENTS_MAX));
         match place {
             Some(place) => all[place].found.push(finding),
             None => rest.push(finding),
@@ -178,31 +190,38 @@ fn open<'a>(
     new.for_each(|finding| {
         kinds.entry((finding.concern.can_wait, kind_of(finding))).or_default().push(finding)
     });
-    for ((can_wait, kind), found) in kinds {
-        let are_many = found.len() > SINGLES_MAX || all.len() + found.len() > INCIDENTS_MAX;
+    for ((_, kind), found) in kinds {
+        let are_many = found.len() > SINGLES_MAX || limited_count(all) + found.len() > INCIDENTS_MAX;
         for found in found.chunks(if are_many { found.len() } else { 1 }) {
-            let last = Notice {
-                thread: format!("{}-{}-{}", wishes.uid, now.0, all.len()),
-                first_cause: kind.to_owned(),
-                urgent: !can_wait,
-                since_unix_ms: found[0]
-                    .concern
-                    .since
-                    .as_ref()
-                    .and_then(belfry_schedule::instant)
-                    .unwrap_or(now.0),
-                ..Notice::default()
-            };
-            let incident = Incident {
-                key: if are_many { kind } else { &found[0].key }.to_owned(),
-                last: Some(worded(found, last)),
-                opened_unix_ms: now.0,
-                pruned_unix_ms: now.0,
-                ..Incident::default()
-            };
+            let key = if are_many { kind } else { &found[0].key };
+            let incident = begun(key, found, format!("{}-{}-{}", wishes.uid, now.0, all.len()), now);
             all.push(Open { found: found.to_vec(), ..Open::of(incident) });
         }
     }
+}
+
+/// A new incident for one or more causes of one kind.
+fn begun(key: &str, found: &[&Finding], thread: String, now: UnixMillis) -> Incident {
+    let concern = &found[0].concern;
+    let last = Notice {
+        thread,
+        first_cause: kind_of(found[0]).to_owned(),
+        urgent: !concern.can_wait,
+        since_unix_ms: concern.since.as_ref().and_then(belfry_schedule::instant).unwrap_or(now.0),
+        ..Notice::default()
+    };
+    Incident {
+        key: key.to_owned(),
+        last: Some(worded(found, last)),
+        opened_unix_ms: now.0,
+        pruned_unix_ms: now.0,
+        ..Incident::default()
+    }
+}
+
+/// The number of incidents that count against [`INCIDENTS_MAX`].
+fn limited_count(all: &[Open<'_>]) -> usize {
+    all.iter().filter(|open| !unknown::is_about(&open.incident)).count()
 }
 
 impl Open<'_> {
@@ -226,7 +245,9 @@ impl Open<'_> {
     /// Follows an incident that has no cause now (INCIDENT-2).
     fn rest(&mut self, seen: &Findings, now: UnixMillis) {
         self.incident.changed_unix_ms = None;
-        if self.is_told() && self.members.iter().any(|member| seen.is_unwell(&self.incident.key, *member)) {
+        // Further UNKNOWN runs of its members belong to other incidents.
+        let follows_members = self.is_told() && !unknown::is_about(&self.incident);
+        if follows_members && self.members.iter().any(|member| seen.is_unwell(&self.incident.key, *member)) {
             self.incident.quiet_unix_ms = None;
         } else {
             self.incident.quiet_unix_ms.get_or_insert(now.0);
@@ -268,6 +289,7 @@ impl Open<'_> {
                 incident.has_news = true;
             }
             incident.key.clone_from(&first.key);
+            incident.runs.clear();
             self.has_changed = false;
         }
         incident.changed_unix_ms = None;

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::*;
+use crate::now::tests::lost;
 
 /// A cause of a kind with its subject and its members. A long pause can wait.
 fn cause(cause: Cause, subject: &str, members: Range<u64>) -> Finding {
@@ -225,4 +226,45 @@ fn a_flapping_schedule_is_one_incident_that_hides_no_other_trouble() {
     let owing = || sees([cause(Cause::NotServed, "s1", 1..2)]);
     let flaps = (0..9).flat_map(|turn| [(turn * 200 + 100, sees([failing(1)])), (turn * 200 + 200, owing())]);
     assert_eq!(told(flaps), ["4 Opened 1 s1"]);
+}
+
+const UNKNOWN: &str = "ops/pay may or may not have done the work: the result is unknown";
+
+#[test]
+fn incident_4_new_unknown_runs_open_an_incident_that_ends_by_itself() {
+    let phases =
+        [(20, lost([0])), (30, lost([0, 20])), (200, lost([0, 20, 30])), (300, lost([0])), (400, well())];
+    assert_eq!(
+        told(phases),
+        [
+            format!("4 Opened 1 {UNKNOWN}"),
+            format!("64 Opened 1 {UNKNOWN} (2 runs)"),
+            format!("210 Resolved 1 {UNKNOWN} (2 runs)"),
+            format!("310 Resolved 1 {UNKNOWN}"),
+        ]
+    );
+}
+
+#[test]
+fn incident_4_a_full_channel_still_opens_one() {
+    let phase = |count: u32| {
+        let mut seen = lost(0..count).unwrap();
+        seen.found.extend((0..u64::from(count)).map(failing));
+        (i64::from(count) * 70, Some(seen))
+    };
+    let lines = told((1..=25).map(phase));
+    let count = |words: &str| lines.iter().filter(|line| line.contains(words)).count();
+    assert_eq!(count("Opened 1 ops/pay"), 25);
+    assert_eq!(count("Resolved 1 merged"), 25 - unknown::TOLD_MAX);
+}
+
+#[test]
+fn incident_4_an_incident_of_an_older_leader_covers_only_the_runs_before_its_message() {
+    let mut memory = ChannelMemory::default();
+    for second in [0, 4] {
+        decide(&mut memory, Wishes::default(), lost([0]).as_ref(), UnixMillis(second * 1000));
+    }
+    memory.incidents[0].runs.clear();
+    decide(&mut memory, Wishes::default(), lost([0, 50]).as_ref(), UnixMillis(100_000));
+    assert_eq!(memory.incidents.iter().map(|it| it.runs.clone()).collect::<Vec<_>>(), [[0], [50]]);
 }

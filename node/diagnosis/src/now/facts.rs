@@ -9,7 +9,7 @@ use belfry_core::coverage::{Stretch, Window};
 use belfry_core::each::Taker;
 use belfry_core::liveness::{self, Fault};
 use belfry_core::run::{RunState, Series};
-use belfry_core::{Definition, Feature, Generation, Run, Schedule, ScheduleId, State, UnixMillis};
+use belfry_core::{Definition, Feature, Generation, Run, RunId, Schedule, ScheduleId, State, UnixMillis};
 use belfry_proto::v1 as pb;
 
 use super::done::Late;
@@ -253,12 +253,13 @@ pub(super) struct Slow {
 /// A run with an unknown outcome.
 #[derive(Clone, Debug)]
 pub struct Unsettled {
-    pub(super) id: ScheduleId,
+    pub(crate) id: ScheduleId,
+    pub(crate) run_id: RunId,
     pub(super) schedule: String,
     pub(super) run: NamedRun,
     pub(super) executor: String,
     pub(super) holds_up: Arc<HeldUp>,
-    pub(super) since: UnixMillis,
+    pub(crate) since: UnixMillis,
 }
 
 impl Need {
@@ -435,6 +436,7 @@ impl Unsettled {
         let name = names.into_iter().flatten().find(|name| !name.is_empty());
         Some(Self {
             id: schedule.id,
+            run_id: run.id,
             schedule: names::schedule_name(&schedule.key),
             run: named(schedule, run),
             executor: name.map_or_else(String::new, ToString::to_string),

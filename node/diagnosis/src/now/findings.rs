@@ -1,12 +1,12 @@
 //! The causes in a form that can be followed from one judgement to the next, as channels do.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use belfry_proto::v1 as pb;
 use pb::concern::Cause;
 use pb::step::Action;
 
-use super::facts::{Doubts, Facts};
+use super::facts::{Doubts, Facts, Unsettled};
 use super::judge::{self, Affected, Why};
 use super::words;
 use crate::causes::traits;
@@ -19,6 +19,8 @@ const NODE: u64 = 1 << 63;
 pub struct Findings {
     /// The causes, the most urgent first.
     pub found: Vec<Finding>,
+    /// The runs with an unknown outcome.
+    pub(crate) unsettled: Vec<Unsettled>,
     /// The members that have a cause of a family, or have yet to show that it is over.
     unwell: BTreeSet<(Cause, u64)>,
 }
@@ -33,7 +35,24 @@ impl Findings {
         // The clock of a node that is away cannot be read.
         let away = found.iter().filter(|finding| finding.concern.cause() == Cause::NodeAway);
         unwell.extend(away.flat_map(|finding| &finding.members).map(|node| (Cause::ClockOff, *node)));
-        Self { found, unwell }
+        Self { found, unsettled: Vec::new(), unwell }
+    }
+
+    /// The causes of some runs, as far as their outcome is unknown: one for each executor.
+    pub(crate) fn unknown(&self, runs: &BTreeSet<u64>) -> Vec<Finding> {
+        let mut causes = BTreeMap::<Why, Affected<'_>>::new();
+        for run in self.unsettled.iter().filter(|run| runs.contains(&run.run_id.0)) {
+            causes.entry(Why::Vanished { executor: run.executor.clone() }).or_default().add_unsettled(run);
+        }
+        let mut found = Vec::new();
+        for (why, affected) in &causes {
+            let mut finding = Finding::of(why, affected, None);
+            if affected.unsettled.len() > affected.declared().len() {
+                finding.concern.text += &format!(" ({} runs)", affected.unsettled.len());
+            }
+            found.push(finding);
+        }
+        found
     }
 
     /// Reports whether a member may still have the cause with this key: a like cause hides it, a run still waits, or a
@@ -90,7 +109,7 @@ pub fn findings(facts: &Facts) -> Option<Findings> {
     });
     let causes = judge::judge(facts);
     let found = causes.iter().map(|(why, affected)| Finding::of(why, affected, facts.repair_all.as_ref()));
-    Some(Findings::new(found.collect(), doubts))
+    Some(Findings { unsettled: facts.unsettled.clone(), ..Findings::new(found.collect(), doubts) })
 }
 
 impl Finding {

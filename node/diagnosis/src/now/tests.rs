@@ -283,6 +283,7 @@ fn runs_with_an_unknown_outcome_are_told_by_executor() {
     let lost = |schedule: &str, at: i64, executor: &str| Unsettled {
         holds_up: Default::default(),
         id: belfry_core::ScheduleId(0),
+        run_id: belfry_core::RunId(at.unsigned_abs()),
         schedule: format!("namespaces/ops/schedules/{schedule}"),
         run: (UnixMillis(at), format!("namespaces/ops/schedules/{schedule}/runs/{at}")),
         executor: executor.into(),
@@ -558,4 +559,18 @@ fn attention_3_sentence_output_and_step_have_one_subject() {
         assert!(crate::incidents::next_step(&finding.concern).contains(subject), "{finding:?}");
         assert_eq!(finding.run, run(subject).1);
     }
+}
+
+/// A judgement of the lost runs of one schedule. The number of a run is the second of its loss.
+pub(crate) fn lost(runs: impl IntoIterator<Item = u32>) -> Option<super::Findings> {
+    let unsettled = |number: u32| Unsettled {
+        holds_up: Default::default(),
+        id: belfry_core::ScheduleId(999),
+        run_id: belfry_core::RunId(number.into()),
+        schedule: "namespaces/ops/schedules/pay".into(),
+        run: (UnixMillis(number.into()), format!("namespaces/ops/schedules/pay/runs/{number}")),
+        executor: String::new(),
+        since: UnixMillis(i64::from(number) * 1000),
+    };
+    findings(&Facts { unsettled: runs.into_iter().map(unsettled).collect(), ..facts(Vec::new()) })
 }
