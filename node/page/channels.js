@@ -42,6 +42,7 @@ const CHANNEL = [
   { label: "Receiver", kinds: RECEIVERS },
   { at: "selector", label: "Only schedules with the labels", attributes: { placeholder: "team=billing,tier!=test" } },
   { at: "remind", label: "Remind after", type: TYPES.duration, attributes: { placeholder: "never, or 4h" } },
+  { at: "after_failures", label: "Failures in a row before a message", type: TYPES.number, attributes: { placeholder: "1" } },
   { at: "urgent_only", label: "Leave out what can wait until morning", type: TYPES.flag },
   { at: "cluster", label: "Include cluster problems, such as a node that is down", type: TYPES.flag, when: isAdmin },
   { at: "all_namespaces", label: "Include all namespaces and the cluster (cannot be changed later)", type: TYPES.flag, when: isAdmin },
@@ -92,6 +93,7 @@ function card(channel) {
   const ago = (/** @type {string} */ time) => h("time", { datetime: time }, away(time));
   const told = [isUrgent ? "urgent problems" : "all problems", selector && `of schedules with ${selector}`, channel.all_namespaces && "in all namespaces",
     (cluster || channel.all_namespaces) && "and of the cluster"].filter(Boolean).join(" ");
+  const tolerance = (channel.after_failures ?? 0) > 1 && `after ${channel.after_failures} failures in a row`;
   return h(`article.concern.channel.${isFailing ? "bad" : "idle"}`, { "data-key": name },
     h("div.affected", {},
       h("h2", {}, shortName(name)), h("span", {}, RECEIVERS[kind]?.[0], " ", (receiver.to ?? [receiver.url, ...receiver.peers ?? []]).join(", ")),
@@ -101,7 +103,7 @@ function card(channel) {
         h("button", { onclick: () => remove(channel) }, "Delete…"))),
     description && h("p", { dir: "auto" }, withLinks(description)),
     h("dl", {},
-      h("dt", {}, "Sends"), h("dd", {}, [told, ...runs.map((one) => EVERY_RUN[one] ?? one), remind && `a reminder after ${exact(remind)}`].filter(Boolean).join(", ")),
+      h("dt", {}, "Sends"), h("dd", {}, [told, tolerance, ...runs.map((one) => EVERY_RUN[one] ?? one), remind && `a reminder after ${exact(remind)}`].filter(Boolean).join(", ")),
       h("dt", {}, "Last delivery"), h("dd", {}, delivered ? ago(delivered) : "none yet", pending && ` · ${count(pending, "message waits", "messages wait")}`),
       failed && [h("dt", {}, "Last error"), h(isFailing ? "dd.wrong" : "dd.soft", {}, ago(failed), ": ", h("bdi", {}, error))],
       incidents.length > 0 && [h("dt", {}, "Open"), h("dd", {}, incidents.slice(0, 5).map(({ text, delivery_time: sent }) => h("p", {}, text, !sent && h("span.soft", {}, " · not sent yet"))),

@@ -70,13 +70,13 @@ async fn a_secret_reaches_its_receiver_through_files_exports_and_a_change_of_lea
     );
     write("hook.url", &format!("\u{feff}http://{address}/hunter2\r\n"));
     json(&cluster, follower, "channel set team --slack @~/hook.url -l team=a --every-run failed").await;
-    let set = json(&cluster, follower, "channel set team --urgent-only --remind 4h").await;
+    let set = json(&cluster, follower, "channel set team --urgent-only --remind 4h --after-failures 3").await;
     assert_eq!(set["slack"]["url"], format!("http://{address}/***"));
     assert_eq!(tested_path().await, "/hunter2");
 
     write(
         "team.yaml",
-        "{kind: Channel, name: team, slack: {url: {file: hook.url}}, selector: team=a, every_run: [failed], urgent_only: true, remind: 4h}",
+        "{kind: Channel, name: team, slack: {url: {file: hook.url}}, selector: team=a, every_run: [failed], urgent_only: true, remind: 4h, after_failures: 3}",
     );
     write("exported.yaml", &run(&cluster, follower, "export").await.ok().unwrap());
     for file in ["team.yaml", "exported.yaml"] {

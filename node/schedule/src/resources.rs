@@ -25,6 +25,9 @@ pub const HIDDEN: &str = "***";
 const REMIND: (Duration, Duration) = (Duration::from_secs(60), Duration::from_secs(30 * 24 * 3600));
 /// Limit on the addresses of a channel. A longer list belongs into the mail server.
 pub const MAIL_ADDRESSES_MAX: usize = 20;
+
+/// Failures in a row that a channel may wait for: most of a day at one a minute.
+const AFTER_FAILURES_MAX: u32 = 1000;
 /// Longest mail address: RFC 5321, 4.5.3.1.3.
 const MAIL_ADDRESS_BYTES_MAX: usize = 254;
 /// Limit on the other peers of an Alertmanager. Its clusters usually have two or three members.
@@ -92,6 +95,9 @@ pub fn read_channel(given: pb::Channel, limits: &Limits, found: &mut Violations)
     found.limit("channel.selector", selector.len(), SELECTOR_BYTES_MAX, "bytes");
     let selector = found.take("channel.selector", Selector::parse(&selector)).unwrap_or_default().to_string();
     remind.into_iter().for_each(|remind| check_duration("channel.remind", remind, REMIND, found));
+    if given.after_failures > AFTER_FAILURES_MAX {
+        found.add("channel.after_failures", format_args!("must be at most {AFTER_FAILURES_MAX}"));
+    }
     every_run.sort_unstable();
     every_run.dedup();
     if every_run.iter().any(|it| *it == 0 || pb::channel::EveryRun::try_from(*it).is_err()) {
@@ -105,6 +111,7 @@ pub fn read_channel(given: pb::Channel, limits: &Limits, found: &mut Violations)
         remind,
         every_run,
         cluster,
+        after_failures: given.after_failures,
         all_namespaces: given.all_namespaces,
         ..Default::default()
     }

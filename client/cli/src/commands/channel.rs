@@ -76,6 +76,10 @@ pub(crate) struct SetArgs {
     /// Leave out problems that can wait until the morning; --urgent-only=false includes them again.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     urgent_only: Option<bool>,
+    /// Report a failing schedule only after this many failures in a row; 0 reports the first again. UNKNOWN runs, deadlines
+    /// and schedules that owe each period are always reported.
+    #[arg(long, value_name = "N")]
+    after_failures: Option<u32>,
     /// Send an open incident again after this time, or none.
     #[arg(long, value_name = "DURATION", value_parser = Limit::parse)]
     remind: Option<Limit>,
@@ -202,6 +206,7 @@ impl SetArgs {
         self.selector.iter().for_each(|selector| channel.selector = selector.to_string());
         self.description.iter().for_each(|description| channel.description.clone_from(description));
         channel.remind = self.remind.map_or(channel.remind, Limit::proto);
+        channel.after_failures = self.after_failures.unwrap_or(channel.after_failures);
         channel.urgent_only = self.urgent_only.unwrap_or(channel.urgent_only);
         channel.cluster = self.cluster.unwrap_or(channel.cluster);
         channel.all_namespaces |= self.all_namespaces;

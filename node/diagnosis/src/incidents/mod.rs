@@ -11,6 +11,7 @@
 //! An incident follows its schedules, not its sentence. A judgement names only the greatest cause of a schedule, so a
 //! cause that vanishes may only be hidden, or wait for a repeat.
 
+mod deadlines;
 mod ending;
 mod unknown;
 
@@ -38,6 +39,11 @@ const QUIET_FOR: Duration = Duration::from_secs(10);
 /// Shortest time between two updates. A changed cause is told after it has not shrunk for as long.
 const UPDATE_EVERY: Duration = Duration::from_secs(60);
 
+/// Bounds of the silence before new debts are told. Between them it is four times the incident's age at its last message.
+///
+/// A schedule fails every minute from 00:00 on. Updates follow at 00:05, 00:25, about 02:05 and 10:30, then twice a day.
+const DEBTS_EVERY: (Duration, Duration) = (Duration::from_secs(300), Duration::from_secs(12 * 3600));
+
 /// A member that is well stays one for up to this long, so that one that flaps is no news.
 const PRUNE_EVERY: Duration = Duration::from_secs(300);
 
@@ -59,6 +65,15 @@ pub struct Wishes {
     pub urgent_only: bool,
     /// Time after which an open incident is sent again.
     pub remind: Option<Duration>,
+    /// Failures in a row that open an incident. 0 is like 1.
+    pub after_failures: u32,
+}
+
+impl Wishes {
+    /// Reports whether a cause has too few failures to open an incident.
+    pub fn tolerates(&self, finding: &Finding) -> bool {
+        finding.work.tolerable_failures.is_some_and(|count| count < self.after_failures)
+    }
 }
 
 /// Brings the incidents up to date, and adds their messages to the outbox. `seen` is `None` if the judge cannot see.
@@ -75,11 +90,12 @@ pub fn decide(memory: &mut ChannelMemory, wishes: Wishes, seen: Option<&Findings
     for (open, found) in all.iter_mut().zip(&of_runs) {
         open.found.extend(found);
     }
-    let new = assign(&mut all, seen, now);
+    let new = assign(&mut all, wishes, seen, now);
     open(&mut all, new.filter(|finding| !(wishes.urgent_only && finding.concern.can_wait)), wishes, now);
+    deadlines::attach(&mut all);
     for mut open in all {
         let is_queued = memory.outbox.iter().any(|notice| notice.thread == open.last().thread);
-        if open.found.is_empty() {
+        if open.causes().next().is_none() {
             open.rest(seen, now);
         } else {
             open.follow(seen, now);
@@ -140,16 +156,26 @@ struct Open<'a> {
     found: Vec<&'a Finding>,
     /// True if these are not its own, but follow it.
     has_changed: bool,
+    /// The deadlines that are at risk or missed because of it.
+    deadlines: Vec<&'a Finding>,
 }
 
 /// Gives each finding to its incident, and returns those that have none.
 fn assign<'a>(
     all: &mut [Open<'a>],
+    wishes: Wishes,
     seen: &'a Findings,
     now: UnixMillis,
 ) -> impl Iterator<Item = &'a Finding> + use<'a> {
     let mut rest = Vec::new();
     for finding in seen.found.iter().filter(|it| it.concern.cause() != Cause::UnknownOutcome) {
+        let is_known = |open: &Open<'_>| {
+            family(cause_of(&open.incident.key)) == Cause::Failing
+                && !open.members.is_disjoint(&finding.members)
+        };
+        if wishes.tolerates(finding) && !all.iter().any(is_known) {
+            continue;
+        }
         let by = |key: &str, fits: &dyn Fn(&Open<'_>) -> bool| {
             all.iter().position(|open| open.incident.key == key && open.may_take(finding) && fits(open))
         };
@@ -170,13 +196,17 @@ fn assign<'a>(
         let follows = |finding: &&Finding| {
             let shared = finding.members.intersection(&open.members).count();
             let is_related = is_recent || family(finding.concern.cause()) == own_family;
-            is_related && open.may_take(finding) && 2 * shared > finding.members.len()
+            is_related
+                && !deadlines::is_attached(open, finding)
+                && open.may_take(finding)
+                && 2 * shared > finding.members.len()
         };
         let following;
         (following, rest) = rest.into_iter().partition(follows);
-        (open.found, open.has_changed) = (following, true);
+        open.found = following;
+        open.has_changed = !open.found.is_empty();
     }
-    rest.into_iter()
+    rest.into_iter().filter(move |finding| !wishes.tolerates(finding))
 }
 
 /// Opens incidents for new findings (INCIDENT-3).
@@ -226,11 +256,21 @@ fn limited_count(all: &[Open<'_>]) -> usize {
 
 impl Open<'_> {
     fn of(incident: Incident) -> Self {
-        Self { members: unpack(&incident.members).collect(), incident, found: Vec::new(), has_changed: false }
+        Self {
+            members: unpack(&incident.members).collect(),
+            incident,
+            found: Vec::new(),
+            has_changed: false,
+            deadlines: Vec::new(),
+        }
     }
 
     fn last(&mut self) -> &Notice {
         self.incident.last.get_or_insert_default()
+    }
+
+    fn causes(&self) -> impl Iterator<Item = &Finding> {
+        self.found.iter().chain(&self.deadlines).map(|finding| &**finding)
     }
 
     fn is_told(&self) -> bool {
@@ -260,7 +300,8 @@ impl Open<'_> {
         if incident.quiet_unix_ms.take().is_some() && incident.told_count > 0 {
             incident.has_relapsed = true;
         }
-        if !self.has_changed
+        let may_prune = !self.has_changed && !self.found.is_empty();
+        if may_prune
             && !incident.has_relapsed
             && now.since(UnixMillis(incident.pruned_unix_ms)) >= PRUNE_EVERY
         {
@@ -301,25 +342,56 @@ impl Open<'_> {
     /// The message that an incident with causes needs now.
     fn due(&mut self, wishes: Wishes, now: UnixMillis) -> Option<Kind> {
         let silent_for = now.since(UnixMillis(self.last().unix_ms));
-        if wishes.urgent_only && self.found.iter().all(|finding| finding.concern.can_wait) {
+        if wishes.urgent_only && self.causes().all(|finding| finding.concern.can_wait) {
             None
         } else if !self.is_told() {
             (now.since(UnixMillis(self.incident.opened_unix_ms)) >= GATHER_FOR).then_some(Kind::Opened)
-        } else if self.incident.has_news && !self.has_changed && silent_for >= UPDATE_EVERY {
+        } else if !self.has_changed && self.update_after().is_some_and(|after| silent_for >= after) {
             Some(Kind::Updated)
         } else {
             wishes.remind.filter(|remind| silent_for >= *remind).map(|_| Kind::Reminder)
         }
     }
 
+    /// The silence after which it needs an update. `None` if it has no news.
+    fn update_after(&self) -> Option<Duration> {
+        let incident = &self.incident;
+        if incident.has_news {
+            return Some(UPDATE_EVERY);
+        }
+        if self.newest_at().0 <= incident.newest_unix_ms {
+            return None;
+        }
+        let age = UnixMillis(incident.last.as_ref()?.unix_ms).since(UnixMillis(incident.opened_unix_ms));
+        Some(age.saturating_mul(4).clamp(DEBTS_EVERY.0, DEBTS_EVERY.1))
+    }
+
+    fn newest_at(&self) -> UnixMillis {
+        self.causes().map(|finding| finding.work.newest_at).max().unwrap_or_default()
+    }
+
     fn tell(&mut self, kind: Kind, now: UnixMillis) -> Notice {
         if kind == Kind::Updated {
             // The message names the first causes, and the newest ones are the news.
-            self.found.sort_by_key(|finding| Reverse(finding.concern.since.map(|since| since.seconds)));
+            self.found.sort_by_key(|finding| {
+                Reverse((finding.work.newest_at, finding.concern.since.map(|since| since.seconds)))
+            });
         }
         let (last, count) = (self.last().clone(), self.incident.told_count);
         let id = if count == 0 { last.thread.clone() } else { format!("{}-{count}", last.thread) };
-        let notice = worded(&self.found, Notice { kind: kind.into(), id, unix_ms: now.0, ..last });
+        let causes = if self.found.is_empty() { &self.deadlines } else { &self.found };
+        let mut notice = worded(causes, Notice { kind: kind.into(), id, unix_ms: now.0, ..last });
+        let unserved: u64 = self.found.iter().map(|finding| finding.work.unserved_count).sum();
+        let periods = format!(" {unserved} unserved periods");
+        if kind != Kind::Opened && unserved > 1 && !notice.text.contains(&periods) {
+            notice.text += &format!(";{periods} so far");
+        }
+        if !self.found.is_empty()
+            && let Some(deadline) = self.deadlines.first()
+        {
+            notice.text += &format!("; {}", deadlines::headline(deadline));
+        }
+        self.incident.newest_unix_ms = self.newest_at().0;
         (self.incident.told_count, self.incident.has_news) = (count.saturating_add(1), false);
         self.incident.last.insert(notice).clone()
     }

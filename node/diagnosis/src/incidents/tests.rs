@@ -268,3 +268,74 @@ fn incident_4_an_incident_of_an_older_leader_covers_only_the_runs_before_its_mes
     decide(&mut memory, Wishes::default(), lost([0, 50]).as_ref(), UnixMillis(100_000));
     assert_eq!(memory.incidents.iter().map(|it| it.runs.clone()).collect::<Vec<_>>(), [[0], [50]]);
 }
+
+#[test]
+fn new_debts_are_told_with_their_count_ever_more_rarely() {
+    let owing = |count: u32| {
+        let mut finding = failing(1);
+        finding.work.unserved_count = count.into();
+        finding.work.newest_at = UnixMillis(count.into());
+        sees([finding])
+    };
+    let minutely = (1..=45).map(|count| (i64::from(count) * 60, owing(count)));
+    assert_eq!(
+        told(minutely.chain([(40_000, owing(45)), (40_100, owing(46))])),
+        [
+            "4 Opened 1 s1",
+            "304 Updated 1 s1; 6 unserved periods so far",
+            "1520 Updated 1 s1; 26 unserved periods so far",
+            "7600 Updated 1 s1; 45 unserved periods so far",
+            "40000 Updated 1 s1; 46 unserved periods so far",
+        ]
+    );
+}
+
+fn failed(times: u32) -> Finding {
+    let mut finding = failing(1);
+    finding.work.tolerable_failures = Some(times);
+    finding.work.subjects.insert("s1".into());
+    finding
+}
+
+fn deadline(kind: Cause, awaited: &str) -> Finding {
+    let mut finding = cause(kind, &format!("s2 {kind:?}: {awaited}"), 2..3);
+    finding.work.subjects.insert(awaited.into());
+    finding
+}
+
+#[test]
+fn tolerated_failures_open_nothing_and_hide_no_deadline() {
+    let wishes = Wishes { after_failures: 3, ..Wishes::default() };
+    let phases = [(100, sees([failed(2)])), (200, sees([failed(3)])), (300, well())];
+    assert_eq!(told_by(wishes, phases), ["104 Opened 1 s1", "210 Resolved 1 s1"]);
+    let phases = [(100, sees([failed(1), deadline(Cause::AtRisk, "s1")]))];
+    assert_eq!(told_by(wishes, phases), ["4 Opened 1 s2 AtRisk: s1"]);
+    assert_eq!(told_by(wishes, [(100, lost([0]))]).len(), 1);
+}
+
+#[test]
+fn incident_5_a_failed_head_and_its_deadline_are_one_incident_until_both_are_over() {
+    let phases = [
+        (100, sees([failed(1), deadline(Cause::AtRisk, "s1")])),
+        (200, sees([failed(1), deadline(Cause::NotDone, "s1")])),
+        (600, sees([deadline(Cause::NotDone, "its own run")])),
+        (700, well()),
+    ];
+    assert_eq!(
+        told(phases),
+        ["4 Opened 1 s1; s2 AtRisk", "100 Updated 1 s1; s2 NotDone", "610 Resolved 1 s1; s2 NotDone"]
+    );
+    assert_eq!(told([(100, sees([failed(1), deadline(Cause::AtRisk, "s3")]))]).len(), 2);
+}
+
+#[test]
+fn incident_5_an_incident_that_looks_over_remembers_its_deadline_and_takes_no_new_one() {
+    let both = || sees([failed(1), deadline(Cause::NotDone, "s1")]);
+    let mut memory = ChannelMemory::default();
+    for (second, seen) in [(0, both()), (4, both()), (6, well()), (90, sees([deadline(Cause::AtRisk, "s3")]))]
+    {
+        decide(&mut memory, Wishes::default(), seen.as_ref(), UnixMillis(second * 1000));
+        assert_eq!(memory.incidents[0].late, [2]);
+    }
+    assert_eq!(memory.incidents.len(), 2);
+}

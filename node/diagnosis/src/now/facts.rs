@@ -153,6 +153,10 @@ pub struct Suspect {
     /// True if a run that is not over makes up for the past.
     pub(super) is_making_up: bool,
     pub(super) failures_in_a_row: u32,
+    /// True if a later run makes up for a failure: it has a next instant and no deadline, and does not owe each period.
+    pub(super) may_recover: bool,
+    /// The time at which its newest debt was booked.
+    pub(super) owed_at: Option<UnixMillis>,
     /// True if that report counts a run or a success as late.
     pub(super) is_late: bool,
     pub(super) slow: Option<Slow>,
@@ -350,6 +354,15 @@ impl Suspect {
             owes_each: account::owes_each(schedule),
             is_making_up: state.active_runs(schedule.id).take(ROWS_MAX).any(Run::is_remedy),
             failures_in_a_row: schedule.counters.consecutive_failures,
+            may_recover: !account::owes_each(schedule)
+                && schedule.definition.liveness.done_within.is_none()
+                && (state.next_instant(schedule).is_some()
+                    || schedule.definition.timing.fixed_delay.is_some()),
+            owed_at: periods
+                .spans(Window::ALL)
+                .filter(|span| span.kind.is_debt())
+                .map(|debt| debt.booked_at)
+                .max(),
             is_late,
             slow,
             stale: Stale::of(state, schedule),

@@ -9,6 +9,7 @@ use pb::step::Action;
 use super::facts::{Doubts, Facts, Unsettled};
 use super::judge::{self, Affected, Why};
 use super::words;
+use super::work::Work;
 use crate::causes::traits;
 
 /// Sets the members that are nodes apart from those that are schedules.
@@ -90,6 +91,7 @@ pub struct Finding {
     pub members: BTreeSet<u64>,
     /// The repair of the whole view, if that is the next step for all of its schedules.
     pub repair_all: Option<pb::Step>,
+    pub(crate) work: Work,
 }
 
 /// Judges the facts. `None` if they cannot show that a cause has begun or is over, because executors are not known.
@@ -143,6 +145,7 @@ impl Finding {
         Self {
             repair_all: if is_inside && next == Some(Action::Repair) { repair_all.cloned() } else { None },
             key: format!("{} {} {detail}", concern.cause().as_str_name(), concern.subject),
+            work: Work::of(concern.cause(), affected),
             run: shown_run(&concern, affected).unwrap_or_default(),
             concern,
             members,

@@ -14,6 +14,7 @@ mod judge;
 mod undone;
 mod upstream;
 mod words;
+mod work;
 
 #[cfg(test)]
 pub(crate) mod tests;

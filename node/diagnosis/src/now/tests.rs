@@ -37,6 +37,8 @@ fn suspect(name: &str) -> Suspect {
         owes_each: false,
         is_making_up: false,
         failures_in_a_row: 0,
+        may_recover: true,
+        owed_at: None,
         is_late: false,
         slow: None,
         stale: None,
@@ -573,4 +575,22 @@ pub(crate) fn lost(runs: impl IntoIterator<Item = u32>) -> Option<super::Finding
         since: UnixMillis(i64::from(number) * 1000),
     };
     findings(&Facts { unsettled: runs.into_iter().map(unsettled).collect(), ..facts(Vec::new()) })
+}
+
+#[test]
+fn only_failures_that_a_later_run_makes_up_for_are_tolerable() {
+    let tolerable = |suspect| findings(&facts(vec![suspect])).unwrap().found[0].work.tolerable_failures;
+    assert_eq!(tolerable(failing("a", "")), Some(3));
+    assert_eq!(tolerable(Suspect { may_recover: false, ..failing("a", "") }), None);
+    assert_eq!(tolerable(Suspect { success_missed_at: Some(NOW), ..failing("a", "") }), None);
+    assert_eq!(tolerable(expired("a")), None);
+}
+
+#[test]
+fn a_deadline_has_the_subject_of_the_failure_that_it_waits_for() {
+    let head = failing("a", "");
+    let late = not_done("b", NOW, crate::steps::serve(head.unserved.as_ref().unwrap()));
+    let found = findings(&facts(vec![head, late])).unwrap().found;
+    assert_eq!(found[0].work.subjects.len(), 1);
+    assert_eq!(found[0].work.subjects, found[1].work.subjects);
 }

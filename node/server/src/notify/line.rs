@@ -255,8 +255,11 @@ impl Line {
         let mut suspects = inquiry.candidates(&question).await;
         let begun_at = Instant::now();
         // The members are judged whatever the last sweep has noted, so that none is well by being overlooked.
-        suspects
-            .extend(memory.incidents.iter().flat_map(|it| incidents::unpack(&it.members)).map(ScheduleId));
+        for incident in &memory.incidents {
+            suspects.extend(
+                incidents::unpack(&incident.members).chain(incidents::unpack(&incident.late)).map(ScheduleId),
+            );
+        }
         let mut facts = inquiry.facts(&question, suspects);
         facts.dropped = inquiry.dropped(&question, |_| selector.is_empty());
         facts.repair_all = Some(Scope { namespace, schedule: None, selector: &shown.selector }.repair());
@@ -276,7 +279,12 @@ impl Line {
             inquiry.add_upstream(&question, &mut facts);
         }
         let remind = shown.remind.and_then(|remind| Duration::try_from(remind).ok());
-        let wishes = Wishes { uid: self.id.0, urgent_only: shown.urgent_only, remind };
+        let wishes = Wishes {
+            uid: self.id.0,
+            urgent_only: shown.urgent_only,
+            remind,
+            after_failures: shown.after_failures,
+        };
         incidents::decide(memory, wishes, now::findings(&facts).as_ref(), question.now);
         inquiry.replica.read(|state| incidents::resolve(memory, state, &is_about, question.now));
         inquiry.replica.read(|state| late_notices::follow(memory, state, &is_about, wishes, question.now));

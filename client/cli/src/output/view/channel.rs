@@ -62,6 +62,7 @@ impl ChannelView {
         let runs = self.every_run.iter().map(|runs| enum_name(*runs, EveryRun::as_str_name).to_lowercase());
         let parts = [
             Some(causes.to_owned()),
+            (self.after_failures > 1).then(|| format!("after {} failures in a row", self.after_failures)),
             (!self.every_run.is_empty())
                 .then(|| format!("every run: {}", runs.collect::<Vec<_>>().join(","))),
             (!self.selector.is_empty()).then(|| format!("only {}", self.selector)),

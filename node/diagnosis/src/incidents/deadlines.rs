@@ -1,0 +1,87 @@
+//! Adds a deadline to the incident of the work that it waits for.
+//!
+//! - INCIDENT-5: one cause opens one incident, also if it puts deadlines at risk.
+//!
+//! `extract` fails at 02:00, and `publish` is due at 06:00. The message of 02:00 names both, and an update follows at
+//! 06:00. `extract` is repaired at 07:00. The incident stays open until `publish` is done, too.
+
+use std::collections::BTreeSet;
+
+use belfry_proto::v1::concern::Cause;
+
+use super::{MEMBERS_MAX, Open, pack, unpack};
+use crate::now::Finding;
+
+pub(super) fn is_deadline(finding: &Finding) -> bool {
+    matches!(finding.concern.cause(), Cause::AtRisk | Cause::NotDone) && !finding.concern.can_wait
+}
+
+/// Moves the deadlines that no message has told to the incidents that explain them.
+pub(super) fn attach(all: &mut Vec<Open<'_>>) {
+    for place in (0..all.len()).rev() {
+        if all[place].is_told() || !all[place].found.iter().any(|finding| is_deadline(finding)) {
+            continue;
+        }
+        for deadline in std::mem::take(&mut all[place].found) {
+            match explaining(all, deadline) {
+                Some(head) => all[head].deadlines.push(deadline),
+                None => all[place].found.push(deadline),
+            }
+        }
+        if all[place].found.is_empty() {
+            all.remove(place);
+        }
+    }
+    all.iter_mut().for_each(remember);
+}
+
+/// Reports whether an incident that does not look over has all schedules of a deadline.
+pub(super) fn is_attached(open: &Open<'_>, deadline: &Finding) -> bool {
+    is_deadline(deadline)
+        && open.is_told()
+        && open.incident.quiet_unix_ms.is_none()
+        && deadline.members.is_subset(&unpack(&open.incident.late).collect())
+}
+
+/// The place of an incident for a deadline, if urgent incidents have all the work that it waits for.
+fn explaining(all: &[Open<'_>], deadline: &Finding) -> Option<usize> {
+    if let Some(place) = all.iter().position(|open| is_attached(open, deadline)) {
+        return Some(place);
+    }
+    let mut first = None;
+    for subject in &deadline.work.subjects {
+        let has_it =
+            |it: &&Finding| !is_deadline(it) && !it.concern.can_wait && it.work.subjects.contains(subject);
+        let place = all.iter().position(|open| open.found.iter().any(has_it))?;
+        first.get_or_insert(place);
+    }
+    first
+}
+
+/// Stores the deadlines of an incident. A new one is news, and so is one that has passed.
+fn remember(open: &mut Open<'_>) {
+    // The resolution says how late the last ones have ended.
+    if open.causes().next().is_none() {
+        return;
+    }
+    // The message names the first one.
+    open.deadlines.sort_by_key(|it| it.concern.cause() != Cause::NotDone);
+    let late = members(open.deadlines.iter().copied());
+    let missed = members(open.deadlines.iter().copied().filter(|it| it.concern.cause() == Cause::NotDone));
+    let incident = &mut open.incident;
+    let is_known = late.is_subset(&unpack(&incident.late).collect())
+        && missed.is_subset(&unpack(&incident.missed).collect());
+    // The deadlines behind a schedule that flaps are told at the rate of its debts.
+    incident.has_news |= !is_known && !incident.has_relapsed;
+    incident.late = pack(&late);
+    incident.missed = pack(&missed);
+}
+
+fn members<'a>(deadlines: impl Iterator<Item = &'a Finding>) -> BTreeSet<u64> {
+    deadlines.flat_map(|it| &it.members).copied().take(MEMBERS_MAX).collect()
+}
+
+/// The sentence about a deadline without its reason, which the incident gives already.
+pub(super) fn headline(deadline: &Finding) -> &str {
+    deadline.concern.text.split(": ").next().unwrap_or_default()
+}
