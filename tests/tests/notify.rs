@@ -173,7 +173,7 @@ async fn a_dead_pool_is_one_message_and_its_recovery_one_more_and_restarts_lose_
     client.trigger_schedule(pb::TriggerScheduleRequest { name, ..Default::default() }).await.unwrap();
     all_have(1, 2).await;
     belfry(&cluster, "schedule dismiss billing/bank --reason paid --actor ann --yes").await;
-    all_have(0, 3).await;
+    all_have(0, 2).await;
     restart_all(&mut cluster).await;
     (slack.book().is_away, pagerduty.book().is_away) = (false, false);
     for channel in ["chat", "pager", "mail", "central"] {
@@ -190,17 +190,17 @@ async fn a_dead_pool_is_one_message_and_its_recovery_one_more_and_restarts_lose_
         failed.to_owned(),
         "Resolved: the work of billing/bank was dismissed by ann and did not run".to_owned(),
     ];
-    let in_chat = titles.clone().map(|title| title.replace("<!channel>", "&lt;!channel&gt;"));
+    let summary = "1 incident began and ended while messages could not be delivered: \
+        FAILING (the work of billing/bank was dismissed by ann and did not run)";
+    let in_chat = [titles[0].as_str(), titles[1].as_str(), summary];
     let texts = each(&slack.book().taken, "/text");
     assert_eq!(texts.iter().map(|text| text.lines().next().unwrap()).collect::<Vec<_>>(), in_chat);
     let events = pagerduty.book().taken.clone();
-    assert_eq!(each(&events, "/event_action"), ["trigger", "resolve", "trigger", "resolve"]);
+    assert_eq!(each(&events, "/event_action"), ["trigger", "resolve", "trigger"]);
     let keys = each(&events, "/dedup_key");
-    assert!(keys[0] == keys[1] && keys[1] != keys[2] && keys[2] == keys[3], "{keys:?}");
-    assert_eq!(
-        each(&events, "/links/0/href")[2],
-        "https://belfry.example.com/#/namespaces/billing/schedules/bank"
-    );
+    assert!(keys[0] == keys[1] && keys[1] != keys[2], "{keys:?}");
+    assert_eq!(each(&events, "/payload/severity")[2], "warning");
+    assert_eq!(each(&events, "/links/0/href")[0], "https://belfry.example.com/#/");
     let mails = mails(&mailpit).await;
     assert_eq!(each(&mails, "/Subject"), titles.map(|title| format!("[test] {title}")));
     assert_eq!(each(&mails, "/Headers/In-Reply-To/0")[1], format!("<{}>", each(&mails, "/MessageID")[0]));

@@ -21,7 +21,7 @@ use prost::Message as _;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::{Notifier, outage, outbox, resends, runs};
+use super::{Notifier, outage, outbox, resends, runs, summary};
 use crate::channels;
 use crate::inquiry::Question;
 use crate::outbound::Delivery;
@@ -119,6 +119,7 @@ impl Line {
         }
         let now = self.notifier.now();
         self.notifier.replica().read(|state| runs::queue(&mut self.memory, state, uid));
+        summary::fold(&mut self.memory);
         outbox::report_dropped(&mut self.memory, uid, now);
         resends::prune(&mut self.memory.resends, shown.receiver.as_ref(), now);
         outbox::fit(&mut self.memory);

@@ -16,6 +16,7 @@ mod outage;
 mod outbox;
 mod resends;
 mod runs;
+mod summary;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};

@@ -47,6 +47,9 @@ pub(super) fn settle(memory: &mut ChannelMemory, id: &str, answer: &Answer, now:
         return;
     }
     (deliveries.error, deliveries.error_unix_ms) = (answer.words.clone(), Some(now.0));
+    if let Some(place) = place {
+        memory.outbox[place].may_have_arrived |= answer.is_unclear();
+    }
     deliveries.refused = answer.verdict == Verdict::Refused;
     if let Some(place) = place.filter(|_| deliveries.refused) {
         let refused_before = memory.outbox[place].refused_unix_ms.replace(now.0);

@@ -77,6 +77,14 @@ impl Answer {
         Self { verdict, words: format!("{line:.WORDS_CHARS_MAX$}") }
     }
 
+    /// Reports whether a request may have had its effect although it failed, as after a timeout or at a gateway.
+    pub(crate) fn is_unclear(&self) -> bool {
+        let is_turned_down =
+            ["3", "4", "503 ", "transient error"].iter().any(|status| self.words.starts_with(*status));
+        let is_unsent = ["(Connect)", "Connection refused"].iter().any(|error| self.words.contains(*error));
+        matches!(self.verdict, Verdict::NotNow { .. }) && !is_turned_down && !is_unsent
+    }
+
     /// A failure that may pass.
     pub(crate) fn not_now(words: &str) -> Self {
         Self::new(Verdict::NotNow { wait: Duration::ZERO }, words)
