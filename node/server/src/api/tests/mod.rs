@@ -12,6 +12,7 @@ mod coverage;
 mod debts;
 mod done;
 mod edge;
+mod endings;
 mod executors;
 mod explain;
 mod flood;
