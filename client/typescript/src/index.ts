@@ -1,5 +1,6 @@
 // The SDK of Belfry for TypeScript and JavaScript. docs/typescript.md is its manual.
-export { Client, type ClientOptions, type Repair, type RepairOptions, type RunInfo, type Triggered, type WaitOptions } from "./client.js";
+export { Client } from "./client.js";
+export type { ClientOptions, Repair, RepairOptions, RunInfo, Triggered, WaitOptions } from "./client.js";
 export type { Given, Span } from "./codec.js";
 export type * as api from "./contract.js";
 export * from "./errors.js";
