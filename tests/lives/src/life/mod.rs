@@ -1,7 +1,7 @@
 //! One life: the night with its acts, and the morning after. Time passes in whole seconds.
 
+mod channel;
 mod executors;
-
 mod leader;
 mod operator;
 mod people;
@@ -31,6 +31,8 @@ struct Life {
     world: World,
     witness: Witness,
     executors: executors::Executors,
+    /// The channel that watches the night.
+    channel: Option<channel::Channel>,
     now: u64,
     /// All commands so far.
     lines: Vec<String>,
@@ -64,6 +66,7 @@ impl Life {
     fn play(&mut self, acts: &[Act], level: u32) -> Checked {
         self.now = acts.first().map_or(0, |act| act.at);
         self.apply(&format!("raise {level}"));
+        self.channel = acts.first().and_then(|act| channel::Channel::drawn(act.pick));
         for act in acts {
             self.pass(act.at.saturating_sub(self.now))?;
             self.forecasts = act.pick.is_multiple_of(7) && act.verb != Verb::Create;
@@ -73,6 +76,7 @@ impl Life {
         self.restart()?;
         self.has_slow_chores = false;
         self.finish_chores();
+        self.check_channel()?;
         self.morning(acts.first().map_or(0, |act| act.pick))?;
         self.check_state()
     }
@@ -82,6 +86,7 @@ impl Life {
             self.now += 1;
             self.lead();
             self.work()?;
+            self.watch();
             self.note_deletions()?;
         }
         Ok(())

@@ -5,8 +5,8 @@
 
 use belfry_core::backfill::BackfillState;
 use belfry_core::command::Freeze;
-use belfry_core::{Feature, Run, RunId, UnixMillis};
-use belfry_diagnosis::now::{self, ChainSearch, Facts, Suspect, Unsettled};
+use belfry_core::{Feature, Run, RunId, Schedule, UnixMillis};
+use belfry_diagnosis::now::{self, ChainSearch, Facts, Suspect, Unsettled, Upstream};
 use belfry_diagnosis::{names, run as story};
 use belfry_proto::v1 as pb;
 
@@ -105,6 +105,11 @@ impl Life {
 
     /// The answer of `belfry report` about the present.
     pub(super) fn attention(&self) -> pb::Attention {
+        now::attention(&self.facts(&|_| true))
+    }
+
+    /// The facts about some schedules, and about those that hold them up.
+    pub(super) fn facts(&self, is_about: &dyn Fn(&Schedule) -> bool) -> Facts {
         let state = self.state();
         let executor = pb::ExecutorStatus {
             pool: "default".into(),
@@ -124,17 +129,26 @@ impl Life {
             executors: Some(executors.into()),
             ..Facts::default()
         };
+        let held_up = self.schedules().filter(|it| is_about(it) && now::is_held_up(state, it));
+        let mut upstream = Upstream::of(held_up.map(|it| it.id).collect());
+        while !upstream.is_done() {
+            upstream.step(state, facts.now);
+        }
         let chains = &mut ChainSearch::for_many();
-        for schedule in self.schedules() {
+        for schedule in self.schedules().filter(|it| is_about(it) || upstream.has(it.id)) {
             // The node finds waiting and running runs through its sweep.
             if now::is_suspect(state, schedule, facts.now) || state.active_counts(schedule.id) != (0, 0) {
-                facts.suspects.push(Suspect::of(state, schedule, (facts.now, Freeze::Open), chains, &mut 0));
+                let suspect = Suspect::of(state, schedule, (facts.now, Freeze::Open), chains, &mut 0);
+                facts.suspects.push(if is_about(schedule) { suspect } else { upstream.narrow(suspect) });
             }
         }
         for run in state.unknown().iter().filter_map(|id| state.run(id)) {
-            facts.unsettled.extend(Unsettled::of(state, self.schedule(run.schedule), run, chains));
+            let schedule = self.schedule(run.schedule);
+            if is_about(schedule) || upstream.needs_verdict(schedule.id) {
+                facts.unsettled.extend(Unsettled::of(state, schedule, run, chains));
+            }
         }
-        now::attention(&facts)
+        facts
     }
 
     /// The steps of `belfry why` for a run.
