@@ -247,6 +247,8 @@ pub struct Node {
     owner: Owner,
     /// The threads of the API, as long as the node lives.
     _callers: Option<OwnRuntime>,
+    #[cfg(test)]
+    pub(crate) notifier: Notifier,
 }
 
 impl Node {
@@ -392,7 +394,7 @@ impl Node {
         };
         let runtime = runtimes.callers.clone();
         // Judging takes as long as a call does, so it runs on the threads of callers.
-        tasks.spawn_on(owner.task("notifier", until(&serving, notifier.run())), &runtime);
+        tasks.spawn_on(owner.task("notifier", until(&serving, notifier.clone().run())), &runtime);
         let server = api::server(parts, WINDOW_BYTES);
         if let Some(listener) = web {
             let hosts = [config.web.all_hosts(), config.hosts()].concat();
@@ -422,7 +424,17 @@ impl Node {
             };
             tasks.spawn(owner.task("admin HTTP", admin::serve(listener, parts, peering.clone())));
         }
-        Ok(Self { replica, ready, serving, peering, tasks, owner, _callers: callers })
+        Ok(Self {
+            replica,
+            ready,
+            serving,
+            peering,
+            tasks,
+            owner,
+            _callers: callers,
+            #[cfg(test)]
+            notifier,
+        })
     }
 
     /// The node's replica.

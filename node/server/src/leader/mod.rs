@@ -107,7 +107,7 @@ const EVENTS_MAX: usize = 4096;
 const REIGN_BEGINS_WITHIN: Duration = Duration::from_secs(5);
 
 /// Time in which executors find a new leader.
-const EXECUTORS_DIAL_FOR: Duration = Duration::from_secs(5);
+pub(crate) const EXECUTORS_DIAL_FOR: Duration = Duration::from_secs(5);
 
 /// The leader's part of a node. It watches leadership and runs a reign whenever this node leads.
 pub struct Leader {

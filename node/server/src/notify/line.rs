@@ -8,22 +8,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use belfry_core::channel::{Amendment, Channel};
-use belfry_core::{Action, Command, ObjectId, Schedule, ScheduleId, UnixMillis};
-use belfry_diagnosis::incidents::{self, Wishes};
-use belfry_diagnosis::repairable::Scope;
-use belfry_diagnosis::{late_notices, now};
+use belfry_core::{Action, Command, ObjectId, UnixMillis};
 use belfry_internal::notice::Kind;
 use belfry_internal::{ChannelMemory, Notice, Resend};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::channel::Receiver;
-use belfry_schedule::selector::Selector;
 use prost::Message as _;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::{Notifier, outage, outbox, resends, runs, summary};
+use super::{Notifier, Watch, outbox, resends, runs, summary};
 use crate::channels;
-use crate::inquiry::Question;
 use crate::outbound::Delivery;
 use crate::outbound::post::{Answer, Verdict};
 
@@ -32,12 +27,6 @@ const JUDGE_EVERY: Duration = Duration::from_secs(2);
 
 /// Time between two judgements while a message is under way. Only mail takes so long.
 const SLOW_AFTER: Duration = Duration::from_secs(15);
-
-/// A judgement is followed by a rest that is this many times as long, so all channels take a third of a processor at most.
-const REST_FACTOR: u32 = 2;
-
-/// Slices of the ledger that are read after one judgement.
-const SLICES_MAX: usize = 32;
 
 /// A cursor that has only passed rows is stored this often. Reading them again is harmless.
 const CURSOR_EVERY: Duration = Duration::from_secs(60);
@@ -111,9 +100,7 @@ impl Line {
             self.take_edit(&shown);
         }
         if Instant::now() >= self.judge_at {
-            if channels::covers_cluster(&shown) {
-                self.report_outage().await;
-            }
+            self.report_outage(&channel.key.namespace, &shown).await;
             self.judge(&channel.key.namespace, &shown).await;
             self.judge_at = Instant::now() + JUDGE_EVERY;
         }
@@ -231,79 +218,18 @@ impl Line {
     }
 
     /// Stores the message at once: the next leader cannot find the outage, and a first judgement may take seconds.
-    async fn report_outage(&mut self) {
-        let Some(last) = self.notifier.0.inquiry.leader.last_outage().await else { return };
-        if self.edited_at < last.until && outage::report(&mut self.memory, self.id.0, &last) {
+    async fn report_outage(&mut self, namespace: &str, shown: &pb::Channel) {
+        let watch = Watch { uid: self.id.0, namespace, shown, edited_at: self.edited_at };
+        if self.notifier.report_outage(&mut self.memory, watch).await {
             outbox::fit(&mut self.memory);
             self.store().await;
         }
     }
 
     async fn judge(&mut self, namespace: &str, shown: &pb::Channel) {
-        let (notifier, memory) = (&self.notifier.0, &mut self.memory);
-        let (inquiry, selector) = (&notifier.inquiry, Selector::parse(&shown.selector).unwrap_or_default());
-        let namespace = if shown.all_namespaces { None } else { Some(namespace) };
-        let covers = |other: &str| namespace.is_none_or(|own| own == other);
-        let is_about = |schedule: &Schedule| {
-            covers(&schedule.key.namespace) && selector.fits(&schedule.definition.labels)
-        };
-        let _turn = (self.turn.lock().await, notifier.judging.lock().await);
-        let question = Question {
-            namespaces: namespace.map(|own| [own.to_owned()].into()),
-            is_about: &is_about,
-            now: notifier.clock.now(),
-        };
-        let mut suspects = inquiry.candidates(&question).await;
-        let begun_at = Instant::now();
-        // The members are judged whatever the last sweep has noted, so that none is well by being overlooked.
-        for incident in &memory.incidents {
-            suspects.extend(
-                incidents::unpack(&incident.members).chain(incidents::unpack(&incident.late)).map(ScheduleId),
-            );
-        }
-        let mut facts = inquiry.facts(&question, suspects);
-        facts.dropped = inquiry.dropped(&question, |_| selector.is_empty());
-        facts.repair_all = Some(Scope { namespace, schedule: None, selector: &shown.selector }.repair());
-        if channels::covers_cluster(shown) {
-            facts.channels = inquiry.failing_channels(None, |_| true);
-            facts.tokens = inquiry.last_tokens();
-        } else {
-            facts.nodes.clear();
-            if selector.is_empty() {
-                facts.channels = inquiry.failing_channels(namespace, |_| true);
-            }
-        }
-        facts.channels.retain(|other| other.name != shown.name);
-        if selector.is_empty() {
-            facts.calendars = inquiry.ending_calendars(covers);
-        } else {
-            inquiry.add_upstream(&question, &mut facts);
-        }
-        let remind = shown.remind.and_then(|remind| Duration::try_from(remind).ok());
-        let wishes = Wishes {
-            uid: self.id.0,
-            urgent_only: shown.urgent_only,
-            remind,
-            after_failures: shown.after_failures,
-        };
-        incidents::decide(memory, wishes, now::findings(&facts).as_ref(), question.now);
-        inquiry.replica.read(|state| incidents::resolve(memory, state, &is_about, question.now));
-        inquiry.replica.read(|state| late_notices::follow(memory, state, &is_about, wishes, question.now));
-        for _slice in 0..SLICES_MAX {
-            let wanted = runs::Wanted {
-                is_about: &is_about,
-                kinds: shown.every_run().collect(),
-                since: self.edited_at,
-            };
-            if !inquiry.replica.read(|state| runs::follow(memory, state, &wanted)) {
-                break;
-            }
-        }
-        // Timers count whole milliseconds, which would add up over many channels with little to judge.
-        let rest = REST_FACTOR * begun_at.elapsed();
-        if rest.as_millis() > 0 {
-            sleep(rest).await;
-        }
+        let watch = Watch { uid: self.id.0, namespace, shown, edited_at: self.edited_at };
+        let _turn = self.turn.lock().await;
+        self.notifier.judge(&mut self.memory, watch).await;
     }
 
     /// The alerts that Alertmanager has, if it is time to send them again.

@@ -10,6 +10,7 @@
 //! - NOTIFY-2: a channel sends only to `notify.hosts` and `mail.domains`. That is checked at each put and at each message.
 //! - NOTIFY-3: no channel waits for the receiver of another one.
 
+mod judgement;
 mod letter;
 mod line;
 mod outage;
@@ -33,6 +34,7 @@ use prost::Message as _;
 use ring::hmac;
 use tokio_util::task::AbortOnDropHandle;
 
+pub(crate) use self::judgement::Watch;
 use self::letter::Letter;
 use self::line::Line;
 use crate::clock::SharedClock;
@@ -60,6 +62,12 @@ const PAGERDUTY: &str = "https://events.pagerduty.com/v2/enqueue";
 /// The sender of messages. Clones share it.
 #[derive(Clone)]
 pub struct Notifier(Arc<Shared>);
+
+impl std::fmt::Debug for Notifier {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_struct("Notifier").finish_non_exhaustive()
+    }
+}
 
 struct Shared {
     inquiry: Inquiry,

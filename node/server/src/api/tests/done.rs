@@ -11,7 +11,7 @@ use super::report::pass;
 use super::*;
 
 /// Friday 2027-01-15, 00:00 UTC.
-const FRIDAY: UnixMillis = UnixMillis(1_799_971_200_000);
+pub(super) const FRIDAY: UnixMillis = UnixMillis(1_799_971_200_000);
 
 /// A node and an executor.
 pub(super) struct Site {
@@ -49,6 +49,10 @@ impl Site {
             let request = pb::UpdateScheduleRequest { schedule, allow_missing: true, ..Default::default() };
             alone.schedules().update_schedule(request).await.unwrap();
         }
+        Self::on(alone).await
+    }
+
+    pub(super) async fn on(alone: Alone) -> Self {
         let (executor_id, handlers) = ("hand".into(), vec!["bill".into()]);
         let hello = pb::Hello { executor_id, handlers, slots: 10, knows_items: true, ..Default::default() };
         Self { hand: Hand::dial_with(alone.channel.clone(), hello).await, alone }

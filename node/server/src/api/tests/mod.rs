@@ -46,6 +46,7 @@ mod traces;
 mod views;
 mod watch;
 mod watcher;
+mod week;
 mod whole;
 
 use std::collections::HashMap;
