@@ -89,9 +89,10 @@ impl Notifier {
             remind,
             after_failures: shown.after_failures,
         };
+        inquiry.replica.read(|state| late_notices::read(memory, state, &is_about, question.now));
         incidents::decide(memory, wishes, now::findings(&facts).as_ref(), question.now);
         inquiry.replica.read(|state| incidents::resolve(memory, state, &is_about, question.now));
-        inquiry.replica.read(|state| late_notices::follow(memory, state, &is_about, wishes, question.now));
+        late_notices::tell(memory, wishes, question.now);
         for _slice in 0..SLICES_MAX {
             let wanted = runs::Wanted {
                 is_about: &is_about,
