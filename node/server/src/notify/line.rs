@@ -108,7 +108,7 @@ impl Line {
         self.notifier.replica().read(|state| runs::queue(&mut self.memory, state, uid));
         summary::fold(&mut self.memory);
         outbox::report_dropped(&mut self.memory, uid, now);
-        resends::prune(&mut self.memory.resends, shown.receiver.as_ref(), now);
+        self.memory.dropped += resends::prune(&mut self.memory.resends, shown.receiver.as_ref(), now);
         outbox::fit(&mut self.memory);
         if !self.store().await {
             return sleep(BACKOFF.0).await;
@@ -145,7 +145,8 @@ impl Line {
         let is_mail = matches!(shown.receiver, Some(Receiver::Mail(_)));
         let deferred = if is_mail { delivery.deferred() } else { Vec::new() };
         if delivery.answer.verdict == Verdict::Taken && (is_repeated || !deferred.is_empty()) {
-            resends::add(&mut self.memory.resends, notice, deferred, self.notifier.now());
+            self.memory.dropped +=
+                resends::add(&mut self.memory.resends, notice, deferred, self.notifier.now());
             outbox::fit(&mut self.memory);
         }
     }

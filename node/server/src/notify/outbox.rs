@@ -97,12 +97,14 @@ pub(super) fn single(kind: Kind, id: String, at: UnixMillis) -> Notice {
 /// Makes a memory fit into the state. It gives up what is needed least (OUTBOX-3).
 pub(super) fn fit(memory: &mut ChannelMemory) {
     while memory.encoded_len() > MEMORY_BYTES_MAX {
-        let ChannelMemory { outbox, incidents, dropped, .. } = memory;
+        let ChannelMemory { outbox, incidents, dropped, resends, .. } = memory;
         // The receiver knows nothing of such an incident, so it is not left with an open one.
         let is_unheard = |thread: &&String| outbox.iter().any(|first| first.id == **thread);
         let resolved = outbox.iter().filter(|notice| notice.kind() == Kind::Resolved);
         let largest = incidents.iter_mut().max_by_key(|incident| incident.members.len());
-        if let Some(thread) = resolved.map(|notice| &notice.thread).find(is_unheard).cloned() {
+        if !resends.is_empty() {
+            *dropped += u64::from(!resends.remove(0).to.is_empty());
+        } else if let Some(thread) = resolved.map(|notice| &notice.thread).find(is_unheard).cloned() {
             *dropped += outbox.extract_if(.., |notice| notice.thread == thread).count() as u64;
         } else if let Some(largest) = largest.filter(|largest| largest.members.len() > 1) {
             // Without any member, an incident whose cause is only hidden would look over.

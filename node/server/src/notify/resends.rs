@@ -32,22 +32,32 @@ pub(super) fn is_open(notice: &Notice) -> bool {
     matches!(notice.kind(), Kind::Opened | Kind::Updated | Kind::Reminder)
 }
 
-/// Adds a message that was just delivered. The oldest ones make room, those about runs first.
-pub(super) fn add(resends: &mut Vec<Resend>, notice: Notice, to: Vec<String>, now: UnixMillis) {
+/// Adds a message that was just delivered. The oldest ones make room, those about runs first. Returns the number of
+/// mails that are given up.
+pub(super) fn add(resends: &mut Vec<Resend>, notice: Notice, to: Vec<String>, now: UnixMillis) -> u64 {
+    // The count of dropped messages would make room by dropping the next one, for ever.
+    if notice.kind() == Kind::Dropped {
+        return 0;
+    }
+    let mut given_up = 0;
     resends.push(Resend { notice: Some(notice), to, delivered_unix_ms: now.0, tried_unix_ms: now.0 });
     while resends.iter().map(Resend::encoded_len).sum::<usize>() > BYTES_MAX {
         let place = resends.iter().position(|resend| is_of_kind(resend, Kind::Run));
-        resends.remove(place.unwrap_or(0));
+        given_up += u64::from(!resends.remove(place.unwrap_or(0)).to.is_empty());
     }
+    given_up
 }
 
-/// Removes the messages whose time is over, and the addresses that the channel no longer has.
-pub(super) fn prune(resends: &mut Vec<Resend>, receiver: Option<&Receiver>, now: UnixMillis) {
+/// Removes the messages whose time is over, and the addresses that the channel no longer has. Returns the number of
+/// mails that are given up.
+pub(super) fn prune(resends: &mut Vec<Resend>, receiver: Option<&Receiver>, now: UnixMillis) -> u64 {
+    let mut given_up = 0;
     resends.retain_mut(|resend| {
         let age = now.since(UnixMillis(resend.delivered_unix_ms));
         match receiver {
             Some(Receiver::Mail(mail)) => {
                 resend.to.retain(|to| mail.to.contains(to));
+                given_up += u64::from(!resend.to.is_empty() && age >= MAIL_FOR);
                 !resend.to.is_empty() && age < MAIL_FOR
             }
             Some(Receiver::Alertmanager(_)) => {
@@ -57,6 +67,7 @@ pub(super) fn prune(resends: &mut Vec<Resend>, receiver: Option<&Receiver>, now:
             _others => false,
         }
     });
+    given_up
 }
 
 /// The mail to try now. An edit of the channel ends the wait.
@@ -113,6 +124,16 @@ mod tests {
             prune(&mut left, Some(&Receiver::Mail(Mail { to: vec![to.into()] })), minute(now));
             assert_eq!(left.len(), count, "{to} {now}");
         }
+    }
+
+    #[test]
+    fn outbox_3_each_mail_that_is_given_up_is_counted() {
+        let to = vec!["bob@example.org".to_owned()];
+        let mut resends = Vec::new();
+        let kinds = [Kind::Opened; 100].into_iter().chain([Kind::Dropped]);
+        let pushed_out: u64 = kinds.map(|kind| add(&mut resends, notice(kind), to.clone(), minute(0))).sum();
+        let too_old = prune(&mut resends, Some(&Receiver::Mail(Mail { to })), minute(4 * 24 * 60));
+        assert_eq!(pushed_out + too_old, 100);
     }
 
     #[test]
