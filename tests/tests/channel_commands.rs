@@ -61,6 +61,11 @@ async fn a_secret_reaches_its_receiver_through_files_exports_and_a_change_of_lea
         json(&cluster, follower, &format!("apply -f ~/{file}")).await["documents"][0].clone()
     };
 
+    let set_central = format!("channel set central --alertmanager http://{address}");
+    json(&cluster, follower, &format!("{set_central} --alertmanager-peer {address}")).await;
+    assert!(run(&cluster, follower, &set_central).await.stderr.contains("--alertmanager-peer none"));
+    run(&cluster, follower, "channel delete central").await.ok().unwrap();
+
     write("hook.url", "\n");
     assert!(
         run(&cluster, follower, "channel set team --slack @~/hook.url")

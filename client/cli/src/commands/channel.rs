@@ -219,6 +219,12 @@ impl SetArgs {
             if let Some(Receiver::Pagerduty(it)) = &stored { it.url.clone() } else { String::new() };
         let peers =
             if let Some(Receiver::Alertmanager(it)) = &stored { it.peers.clone() } else { Vec::new() };
+        if self.alertmanager.is_some() && !peers.is_empty() && self.alertmanager_peer.is_empty() {
+            return Err(Failure::usage(format!(
+                "the peers would get the credentials of the new --alertmanager: add --alertmanager-peer {}, or --alertmanager-peer none",
+                peers.join(",")
+            )));
+        }
         let named = [
             self.teams.clone().map(|url| Receiver::Teams(receivers::Teams { url })),
             self.slack.clone().map(|url| Receiver::Slack(receivers::Slack { url })),
