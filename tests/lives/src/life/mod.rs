@@ -128,12 +128,13 @@ impl Life {
             self.ask(format!("forecast {} {line}", self.now));
         }
         let first_new = self.next_run();
-        if self.apply(line).is_none() {
-            return Ok(false);
-        }
+        let Some(outcome) = self.apply(line) else { return Ok(false) };
         let made: Vec<_> = self.state().runs_from(first_new).map(|run| self.offer(run)).collect();
         self.witness.hear(self.now, &action, named.as_ref(), &made);
-        if let Action::ChangeRoster(change) = &action {
+        // A roster that waits for chores changes nothing, and gives no rejection.
+        if let Action::ChangeRoster(change) = &action
+            && !matches!(outcome, Outcome::Amended(0))
+        {
             let group = self.schedule(change.group).key.clone();
             change
                 .left
