@@ -98,6 +98,7 @@ impl Witness {
             When::Ended => {}
             When::Failed if has_begun && seconds().any(|it| it.is_waived && it.done.is_none()) => {}
             When::Failed if seconds().any(|it| it.failed.is_some() && it.done.is_none()) => {}
+            When::Failed if seconds().any(|it| it.has_partly_failed && it.done.is_none()) => {}
             When::Failed => {
                 return breach("AFTER-1: a run for a failure begins without one", details(&link.schedule));
             }

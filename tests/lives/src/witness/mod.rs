@@ -106,6 +106,8 @@ struct Second {
     done: Option<(u32, u32)>,
     /// A trigger has done its first milliseconds.
     is_partly_done: bool,
+    /// The last attempt for its first milliseconds has failed.
+    has_partly_failed: bool,
     /// The event of its first success.
     first_done: Option<u32>,
     /// The event of its last failure.
@@ -246,11 +248,13 @@ impl Witness {
         let book = self.book_mut(&offer.name);
         if is_done {
             book.succeeded = event;
-            let window = offer.run.window();
-            if !window.is_empty() && window.end.0 % 1000 != 0 {
-                let next = seconds_of(window).end;
-                book.within(next..next + 1)[0].is_partly_done = true;
-            }
+        }
+        let window = offer.run.window();
+        if !window.is_empty() && window.end.0 % 1000 != 0 {
+            let next = seconds_of(window).end;
+            let part = &mut book.within(next..next + 1)[0];
+            part.is_partly_done |= is_done;
+            part.has_partly_failed = !is_done;
         }
         for second in book.within(seconds_of(offer.run.window())) {
             if is_done {
