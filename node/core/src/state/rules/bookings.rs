@@ -224,16 +224,21 @@ impl Step<'_> {
     }
 
     /// Blurs the time of a deleted schedule for the new one of its name, so that no backfill does it again.
+    ///
+    /// Blurred time releases downstream runs, so for an item it ends with the last time that is not excused. `lyon` is
+    /// paused all Monday, and is removed and added again at 12:00. The closing of Monday still has no input.
     pub(super) fn blur_predecessor(&mut self, id: ScheduleId) {
         let schedule = &self.state.slots[&id].schedule;
         let Some(former) = self.state.deleted_named(&schedule.key).next() else { return };
         let periods = self.state.periods_alone(former.id);
         let Some(first) = periods.spans(Window::ALL).find(|span| span.kind != Kind::Before) else { return };
-        self.book(
-            id,
-            Window::new(first.start, periods.handed_until().min(schedule.handed_until)),
-            Kind::Blurred,
-        );
+        let mut end = periods.handed_until().min(schedule.handed_until);
+        if schedule.item().is_some() && self.state.has(Feature::KeptItems) {
+            let unexcused = periods.spans(Window::ALL).filter(|span| !span.kind.is_excused());
+            let Some(last) = unexcused.map(|span| span.end).max() else { return };
+            end = end.min(last);
+        }
+        self.book(id, Window::new(first.start, end), Kind::Blurred);
     }
 }
 
