@@ -6,11 +6,16 @@
 //! 06:00. `extract` is repaired at 07:00. The incident stays open until `publish` is done, too.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
+use belfry_core::UnixMillis;
 use belfry_proto::v1::concern::Cause;
 
 use super::{MEMBERS_MAX, Open, pack, unpack};
 use crate::now::Finding;
+
+/// Time for which a further risk or miss of a schedule is no news. That of a daily schedule is news each day.
+const KNOWN_FOR: Duration = Duration::from_hours(12);
 
 pub(super) fn is_deadline(finding: &Finding) -> bool {
     matches!(finding.concern.cause(), Cause::AtRisk | Cause::NotDone) && !finding.concern.can_wait
@@ -32,7 +37,6 @@ pub(super) fn attach(all: &mut Vec<Open<'_>>) {
             all.remove(place);
         }
     }
-    all.iter_mut().for_each(remember);
 }
 
 /// Reports whether an incident that does not look over has all schedules of a deadline.
@@ -40,6 +44,7 @@ pub(super) fn is_attached(open: &Open<'_>, deadline: &Finding) -> bool {
     is_deadline(deadline)
         && open.is_told()
         && open.incident.quiet_unix_ms.is_none()
+        && open.incident.recheck_unix_ms.is_none()
         && deadline.members.is_subset(&unpack(&open.incident.late).collect())
 }
 
@@ -58,22 +63,33 @@ fn explaining(all: &[Open<'_>], deadline: &Finding) -> Option<usize> {
     first
 }
 
-/// Stores the deadlines of an incident. A new one is news, and so is one that has passed.
-fn remember(open: &mut Open<'_>) {
+/// Stores the deadlines of an incident. The first risk of a schedule is news, and so is its first miss.
+pub(super) fn remember(open: &mut Open<'_>, now: UnixMillis) {
     // The resolution says how late the last ones have ended.
-    if open.causes().next().is_none() {
-        return;
+    if open.causes().next().is_some() {
+        open.incident.late = pack(&members(open.deadlines.iter().copied()));
     }
-    // The message names the first one.
+    // The message names the first ones.
     open.deadlines.sort_by_key(|it| it.concern.cause() != Cause::NotDone);
-    let late = members(open.deadlines.iter().copied());
-    let missed = members(open.deadlines.iter().copied().filter(|it| it.concern.cause() == Cause::NotDone));
+    let mut present = open.deadlines.clone();
+    if !open.has_changed {
+        present.extend(open.found.iter().copied().filter(|it| is_deadline(it)));
+    }
+    let mut warned = members(present.iter().copied());
+    let mut missed = members(present.iter().copied().filter(|it| it.concern.cause() == Cause::NotDone));
     let incident = &mut open.incident;
-    let is_known = late.is_subset(&unpack(&incident.late).collect())
+    let is_known = warned.is_subset(&unpack(&incident.warned).collect())
         && missed.is_subset(&unpack(&incident.missed).collect());
-    // The deadlines behind a schedule that flaps are told at the rate of its debts.
-    incident.has_news |= !is_known && !incident.has_relapsed;
-    incident.late = pack(&late);
+    if now.since(UnixMillis(incident.warned_unix_ms)) < KNOWN_FOR {
+        warned.extend(unpack(&incident.warned).take(MEMBERS_MAX));
+        missed.extend(unpack(&incident.missed).take(MEMBERS_MAX));
+    }
+    if !is_known {
+        // Before a relapse, each change of its own cause is told anyway.
+        incident.has_news |= incident.has_relapsed || !open.deadlines.is_empty();
+        incident.warned_unix_ms = now.0;
+    }
+    incident.warned = pack(&warned);
     incident.missed = pack(&missed);
 }
 

@@ -10,7 +10,7 @@ use belfry_internal::{Incident, Notice};
 use belfry_proto::v1::concern::Cause;
 use belfry_schedule::each::declared;
 
-use super::unpack;
+use super::{QUIET_FOR, ended_unix_ms, unpack};
 use crate::names::{self, short};
 use crate::now::{cause_of, family, has_excused};
 use crate::words::{clipped, counted};
@@ -59,7 +59,11 @@ struct Reader<'a> {
     is_watched: &'a dyn Fn(&Schedule) -> bool,
     cause: Cause,
     since: UnixMillis,
-    /// The newest audit entry since then, by its method and the resource name of its schedule.
+    /// The start of its rest. A cancel at 04:00 has not ended an incident that looks over since 03:00.
+    until: UnixMillis,
+    /// The earliest instant that it is known to be about.
+    first_instant: UnixMillis,
+    /// The newest audit entry from `since` to `until`, by its method and the resource name of its schedule.
     changes: BTreeMap<(&'a str, &'a str), &'a Change>,
 }
 
@@ -75,7 +79,6 @@ pub(super) fn of(
         return Ending { text: without_schedules(&incident.key), quiet_for: Duration::ZERO };
     }
     let since = UnixMillis(last.since_unix_ms);
-    let reader = Reader { state, is_watched, cause, since, changes: changes_since(state, since) };
     let mut ids: BTreeSet<_> = unpack(&incident.members).map(ScheduleId).collect();
     let mut from = since;
     // The run of 02:00 fails at 02:20, and the incident begins then.
@@ -85,6 +88,9 @@ pub(super) fn of(
             ids.extend(state.schedule_named(&key).map(|schedule| schedule.id));
         }
     }
+    let until = ended_unix_ms(incident).map_or(since, UnixMillis).plus(QUIET_FOR);
+    let changes = changes_between(state, since, until);
+    let reader = Reader { state, is_watched, cause, since, until, first_instant: from, changes };
     let mut fates = Fates::new();
     for (name, fate) in unpack(&incident.runs).filter_map(|id| reader.run(RunId(id))) {
         fates.entry(fate).or_default().push(name);
@@ -189,13 +195,21 @@ impl Reader<'_> {
 
     /// The actor who has had the work of a schedule done since `from`.
     fn repairer(&self, schedule: &Schedule, name: &str, from: UnixMillis) -> Option<String> {
+        // During the rest, only work for the instants that have failed counts.
+        let is_for_debts = |first: UnixMillis, end: UnixMillis| {
+            family(self.cause) == Cause::Failing && first <= from && end > self.first_instant
+        };
         let backfills = self.state.backfills_of(schedule.id);
+        let backfills =
+            backfills.filter(|it| it.created.at <= self.until || is_for_debts(it.from_at, it.until_at));
         if let Some(backfill) = backfills.filter(|it| it.created.at >= from && it.counts.succeeded > 0).last()
         {
             return Some(backfill.created.actor.to_string());
         }
         let success = schedule.counters.last_success.get().and_then(|(id, _)| self.state.run(id));
-        if let Some(run) = success.filter(|run| run.created_at >= from && run.series() != Series::Timing) {
+        if let Some(run) = success.filter(|run| run.created_at >= from && run.series() != Series::Timing)
+            && (run.created_at <= self.until || is_for_debts(run.nominal_at, run.nominal_at.next()))
+        {
             return Some(run.actor.to_string());
         }
         if self.actor("CancelRun", name, from).is_some() {
@@ -214,9 +228,13 @@ impl Reader<'_> {
     }
 }
 
-fn changes_since(state: &State, since: UnixMillis) -> BTreeMap<(&str, &str), &Change> {
+fn changes_between(state: &State, since: UnixMillis, until: UnixMillis) -> BTreeMap<(&str, &str), &Change> {
     let mut changes = BTreeMap::new();
     for (_, change) in state.changes_before(u64::MAX).take(CHANGES_MAX).take_while(|(_, it)| it.at >= since) {
+        // A deletion also ends a rest.
+        if change.at > until && change.note.method.as_str() != "DeleteSchedule" {
+            continue;
+        }
         let resource = change.note.resource.as_str();
         // The first four segments of a run's name are the name of its schedule.
         let end = resource.match_indices('/').nth(3).map_or(resource.len(), |(at, _)| at);

@@ -9,7 +9,8 @@
 //! - INCIDENT-3: many causes of one kind are one incident, so no cause is left out and no receiver is flooded.
 //!
 //! An incident follows its schedules, not its sentence. A judgement names only the greatest cause of a schedule, so a
-//! cause that vanishes may only be hidden, or wait for a repeat.
+//! cause that vanishes may only be hidden, or wait for a repeat. An incident *rests* while it only stays open in case
+//! its cause comes back.
 
 mod deadlines;
 mod ending;
@@ -50,6 +51,12 @@ const PRUNE_EVERY: Duration = Duration::from_secs(300);
 /// Incidents of single causes: more than a team works on at once.
 const INCIDENTS_MAX: usize = 20;
 
+/// Incidents that rest. They have places of their own, and a further one is resolved without a rest.
+const RESTING_MAX: usize = 20;
+
+/// Longest time between two readings of the ending of an incident that rests. The time doubles up to this.
+const RECHECK_MAX: Duration = Duration::from_secs(300);
+
 /// New causes of one kind in one judgement that get an incident each.
 const SINGLES_MAX: usize = 5;
 
@@ -79,8 +86,14 @@ impl Wishes {
 /// Brings the incidents up to date, and adds their messages to the outbox. `seen` is `None` if the judge cannot see.
 pub fn decide(memory: &mut ChannelMemory, wishes: Wishes, seen: Option<&Findings>, now: UnixMillis) {
     let Some(seen) = seen else {
-        // INCIDENT-1: time without sight is not quiet.
-        return memory.incidents.iter_mut().for_each(|incident| incident.quiet_unix_ms = None);
+        // Upholds INCIDENT-1: a rest outlasts a change of leader, but its last seconds need sight.
+        for incident in &mut memory.incidents {
+            match &mut incident.recheck_unix_ms {
+                Some(at) => *at = now.plus(QUIET_FOR).0.max(*at),
+                None => incident.quiet_unix_ms = None,
+            }
+        }
+        return;
     };
     unknown::share(memory, wishes.uid, seen, now);
     let has_just_opened = unknown::has_just_opened(&memory.incidents, now);
@@ -97,8 +110,10 @@ pub fn decide(memory: &mut ChannelMemory, wishes: Wishes, seen: Option<&Findings
         let is_queued = memory.outbox.iter().any(|notice| notice.thread == open.last().thread);
         if open.causes().next().is_none() {
             open.rest(seen, now);
+            deadlines::remember(&mut open, now);
         } else {
             open.follow(seen, now);
+            deadlines::remember(&mut open, now);
             let must_wait = has_just_opened && !open.is_told() && unknown::is_about(&open.incident);
             if !is_queued
                 && !must_wait
@@ -124,23 +139,43 @@ pub fn resolve(
 }
 
 fn resolve_by(memory: &mut ChannelMemory, ending_of: impl Fn(&Incident, &Notice) -> Ending, now: UnixMillis) {
-    for incident in std::mem::take(&mut memory.incidents) {
+    let mut resting_count = memory.incidents.iter().filter(|it| it.recheck_unix_ms.is_some()).count();
+    for mut incident in std::mem::take(&mut memory.incidents) {
         let quiet = quiet_for(&incident, now);
         if quiet >= QUIET_FOR
+            && incident.recheck_unix_ms.is_none_or(|at| at <= now.0)
             && let Some(last) = &incident.last
         {
             let ending = ending_of(&incident, last);
-            if quiet >= ending.quiet_for {
+            if incident.recheck_unix_ms.is_some() {
+                resting_count -= 1;
+            }
+            let left = ending.quiet_for.saturating_sub(quiet);
+            if left.is_zero() || resting_count >= RESTING_MAX || is_unheard(memory, &last.thread) {
                 memory.outbox.push(resolution(incident, ending.text, now));
                 continue;
             }
+            resting_count += 1;
+            incident.last.get_or_insert_default().ended_unix_ms = ended_unix_ms(&incident);
+            incident.recheck_unix_ms = Some(now.plus(left.min(quiet).min(RECHECK_MAX)).0);
         }
         memory.incidents.push(incident);
     }
 }
 
+/// Reports whether the opening of an incident is still in the outbox, so that a summary may replace its messages.
+pub(crate) fn is_unheard(memory: &ChannelMemory, thread: &str) -> bool {
+    memory.outbox.iter().any(|notice| notice.id == thread)
+}
+
+/// The time at which the trouble has ended. A run by hand during the rest interrupts the quiet, but does not move this.
+fn ended_unix_ms(incident: &Incident) -> Option<i64> {
+    incident.last.as_ref()?.ended_unix_ms.or(incident.quiet_unix_ms)
+}
+
 fn resolution(incident: Incident, text: String, now: UnixMillis) -> Notice {
-    Notice { text, ..Open::of(incident).tell(Kind::Resolved, now) }
+    let ended_unix_ms = ended_unix_ms(&incident);
+    Notice { text, ended_unix_ms, ..Open::of(incident).tell(Kind::Resolved, now) }
 }
 
 /// The time for which an incident has looked over.
@@ -177,10 +212,11 @@ fn assign<'a>(
             continue;
         }
         let by = |key: &str, fits: &dyn Fn(&Open<'_>) -> bool| {
-            all.iter().position(|open| open.incident.key == key && open.may_take(finding) && fits(open))
+            all.iter().position(|open| open.incident.key == key && open.may_take(finding, now) && fits(open))
         };
         // An incident of many causes takes a new one only if that cannot get a message of its own.
-        let place = by(&finding.key, &|_| true)
+        let place = by(&finding.key, &|open| !open.members.is_disjoint(&finding.members))
+            .or_else(|| by(&finding.key, &|_| true))
             .or_else(|| by(kind_of(finding), &|open| !open.members.is_disjoint(&finding.members)))
             .or_else(|| by(kind_of(finding), &|open| !open.is_told() || limited_count(all) >= INCIDENTS_MAX));
         match place {
@@ -189,16 +225,11 @@ fn assign<'a>(
         }
     }
     for open in all.iter_mut().filter(|open| open.found.is_empty() && open.is_told()) {
-        // An incident that only stays open in case it comes back takes over no other kind of trouble.
-        let is_recent = quiet_for(&open.incident, now) < QUIET_FOR;
-        let own_family = family(cause_of(&open.incident.key));
         // A dead pool does not follow from the failure of one of its schedules.
         let follows = |finding: &&Finding| {
             let shared = finding.members.intersection(&open.members).count();
-            let is_related = is_recent || family(finding.concern.cause()) == own_family;
-            is_related
-                && !deadlines::is_attached(open, finding)
-                && open.may_take(finding)
+            !deadlines::is_attached(open, finding)
+                && open.may_take(finding, now)
                 && 2 * shared > finding.members.len()
         };
         let following;
@@ -251,7 +282,9 @@ fn begun(key: &str, found: &[&Finding], thread: String, now: UnixMillis) -> Inci
 
 /// The number of incidents that count against [`INCIDENTS_MAX`].
 fn limited_count(all: &[Open<'_>]) -> usize {
-    all.iter().filter(|open| !unknown::is_about(&open.incident)).count()
+    all.iter()
+        .filter(|open| !unknown::is_about(&open.incident) && open.incident.recheck_unix_ms.is_none())
+        .count()
 }
 
 impl Open<'_> {
@@ -277,8 +310,18 @@ impl Open<'_> {
         self.incident.told_count > 0
     }
 
-    /// An incident that could wait hides no urgent cause.
-    fn may_take(&self, finding: &Finding) -> bool {
+    /// An incident that could wait hides no urgent cause, and one that rests takes only its own trouble back.
+    ///
+    /// `sync` has no slot at 02:00 and runs at 02:10. The death of its pool at 03:00 opens another incident.
+    fn may_take(&self, finding: &Finding, now: UnixMillis) -> bool {
+        if self.incident.recheck_unix_ms.is_some() || quiet_for(&self.incident, now) >= QUIET_FOR {
+            let own = cause_of(&self.incident.key);
+            let is_alike = own == finding.concern.cause() || alternate(own, finding.concern.cause());
+            let is_of_others = !self.members.is_empty() && self.members.is_disjoint(&finding.members);
+            if !is_alike || is_of_others {
+                return false;
+            }
+        }
         finding.concern.can_wait || self.incident.last.as_ref().is_some_and(|last| last.urgent)
     }
 
@@ -297,7 +340,10 @@ impl Open<'_> {
     /// Follows an incident that has causes.
     fn follow(&mut self, seen: &Findings, now: UnixMillis) {
         let incident = &mut self.incident;
-        if incident.quiet_unix_ms.take().is_some() && incident.told_count > 0 {
+        incident.last.get_or_insert_default().ended_unix_ms = None;
+        let was_quiet = incident.quiet_unix_ms.take().is_some();
+        let has_rested = incident.recheck_unix_ms.take().is_some();
+        if (was_quiet || has_rested) && incident.told_count > 0 {
             incident.has_relapsed = true;
         }
         let may_prune = !self.has_changed && !self.found.is_empty();
@@ -359,10 +405,13 @@ impl Open<'_> {
         if incident.has_news {
             return Some(UPDATE_EVERY);
         }
-        if self.newest_at().0 <= incident.newest_unix_ms {
+        let told_at = UnixMillis(incident.last.as_ref()?.unix_ms);
+        // A leader of feature level 7 does not store the newest debt.
+        let covered_until = if incident.newest_unix_ms == 0 { told_at.0 } else { incident.newest_unix_ms };
+        if self.newest_at().0 <= covered_until {
             return None;
         }
-        let age = UnixMillis(incident.last.as_ref()?.unix_ms).since(UnixMillis(incident.opened_unix_ms));
+        let age = told_at.since(UnixMillis(incident.opened_unix_ms));
         Some(age.saturating_mul(4).clamp(DEBTS_EVERY.0, DEBTS_EVERY.1))
     }
 
@@ -386,10 +435,10 @@ impl Open<'_> {
         if kind != Kind::Opened && unserved > 1 && !notice.text.contains(&periods) {
             notice.text += &format!(";{periods} so far");
         }
-        if !self.found.is_empty()
-            && let Some(deadline) = self.deadlines.first()
-        {
-            notice.text += &format!("; {}", deadlines::headline(deadline));
+        if !self.found.is_empty() {
+            for deadline in self.deadlines.iter().take(SINGLES_MAX) {
+                notice.text += &format!("; {}", deadlines::headline(deadline));
+            }
         }
         self.incident.newest_unix_ms = self.newest_at().0;
         (self.incident.told_count, self.incident.has_news) = (count.saturating_add(1), false);
@@ -401,11 +450,16 @@ impl Open<'_> {
 ///
 /// A schedule that owes each period is FAILING at 02:00, NOT_SERVED after its success at 03:00, and FAILING at 04:00.
 fn is_flap(incident: &Incident, cause: Cause) -> bool {
-    match (cause_of(&incident.key), cause) {
-        (Cause::Failing | Cause::NotServed, Cause::Failing | Cause::NotServed) => true,
-        (Cause::AtRisk | Cause::NotDone, Cause::AtRisk | Cause::NotDone) => incident.has_relapsed,
-        (_, _) => false,
-    }
+    alternate(cause_of(&incident.key), cause) && (family(cause) == Cause::Failing || incident.has_relapsed)
+}
+
+/// Reports whether a schedule that flaps has two causes in turn.
+fn alternate(one: Cause, other: Cause) -> bool {
+    matches!(
+        (one, other),
+        (Cause::Failing | Cause::NotServed, Cause::Failing | Cause::NotServed)
+            | (Cause::AtRisk | Cause::NotDone, Cause::AtRisk | Cause::NotDone)
+    )
 }
 
 fn kind_of(finding: &Finding) -> &'static str {

@@ -339,3 +339,96 @@ fn incident_5_an_incident_that_looks_over_remembers_its_deadline_and_takes_no_ne
     }
     assert_eq!(memory.incidents.len(), 2);
 }
+
+const REST: Duration = Duration::from_secs(1000);
+
+#[test]
+fn incident_5_the_first_risk_and_the_first_miss_are_news_after_a_relapse() {
+    let both = |kind| sees([failed(1), deadline(kind, "s1")]);
+    let flap = |at: i64| [(at, well()), (at + 100, both(Cause::AtRisk)), (at + 200, both(Cause::NotDone))];
+    let phases = [(10, sees([failed(1)]))].into_iter().chain(flap(100)).chain(flap(400));
+    assert_eq!(
+        told_after(REST, Wishes::default(), phases),
+        ["4 Opened 1 s1", "100 Updated 1 s1; s2 AtRisk", "200 Updated 1 s1; s2 NotDone"]
+    );
+    let own = |kind| sees([deadline(kind, "s1")]);
+    let flap = |at: i64| [(at, well()), (at + 100, own(Cause::AtRisk)), (at + 200, own(Cause::NotDone))];
+    let phases = [(10, own(Cause::AtRisk))].into_iter().chain(flap(100)).chain(flap(400));
+    assert_eq!(
+        told_after(REST, Wishes::default(), phases),
+        ["4 Opened 1 s2 AtRisk: s1", "260 Updated 1 s2 NotDone: s1"]
+    );
+}
+
+#[test]
+fn a_resting_incident_takes_no_other_schedule_and_no_other_cause() {
+    let full = |members| cause(Cause::NoSlot, "pool", members);
+    for new in [full(2..3), dead(1..2)] {
+        let phases = [
+            (10, sees([full(1..2)])),
+            (90, well()),
+            (100, unproven(Cause::NoExecutor, 1)),
+            (200, sees([new])),
+        ];
+        assert_eq!(told_after(REST, Wishes::default(), phases), ["4 Opened 1 pool", "104 Opened 1 pool"]);
+    }
+}
+
+#[test]
+fn resting_incidents_have_places_of_their_own() {
+    let phases = (1..=25).map(|turn| (20 * turn as i64, sees([failing(turn)])));
+    let lines = told_after(REST, Wishes::default(), phases);
+    let count = |words: &str| lines.iter().filter(|line| line.contains(words)).count();
+    assert_eq!((count("Opened"), count("Resolved")), (25, 24 - RESTING_MAX));
+}
+
+#[test]
+fn incident_1_a_rest_outlasts_a_time_without_sight_but_does_not_end_in_it() {
+    let phases = [(10, sees([failing(1)])), (900, well()), (1100, None), (1200, well())];
+    assert_eq!(told_after(REST, Wishes::default(), phases), ["4 Opened 1 s1", "1108 Resolved 1 s1"]);
+}
+
+/// A memory with the opening of second 4 in its outbox.
+fn opened(seen: Option<&Findings>) -> ChannelMemory {
+    let mut memory = ChannelMemory::default();
+    for at in [0, 4000] {
+        decide(&mut memory, Wishes::default(), seen, UnixMillis(at));
+    }
+    memory
+}
+
+#[test]
+fn an_ending_is_read_rarely_and_an_unheard_incident_does_not_rest() {
+    for (is_heard, resolved_at, expected_reads) in [(true, 1_010_000, 9), (false, 20_000, 1)] {
+        let mut memory = opened(sees([failing(1)]).as_ref());
+        if is_heard {
+            memory.outbox.clear();
+        }
+        let reads = std::cell::Cell::new(0);
+        let ending = |_: &Incident, _: &Notice| {
+            reads.set(reads.get() + 1);
+            Ending { text: String::new(), quiet_for: REST }
+        };
+        for now in (10_000..1_100_000).step_by(2000).map(UnixMillis) {
+            decide(&mut memory, Wishes::default(), well().as_ref(), now);
+            resolve_by(&mut memory, ending, now);
+        }
+        let end = memory.outbox.pop().unwrap();
+        assert_eq!(
+            (end.unix_ms, end.ended_unix_ms, reads.get()),
+            (resolved_at, Some(10_000), expected_reads)
+        );
+    }
+}
+
+#[test]
+fn a_debt_that_an_older_leader_has_told_is_no_news() {
+    let mut finding = failing(1);
+    finding.work.newest_at = UnixMillis(1);
+    let seen = sees([finding]);
+    let mut memory = opened(seen.as_ref());
+    memory.incidents[0].newest_unix_ms = 0;
+    memory.outbox.clear();
+    decide(&mut memory, Wishes::default(), seen.as_ref(), UnixMillis(900_000));
+    assert_eq!(memory.outbox, []);
+}

@@ -228,7 +228,8 @@ impl Letter<'_> {
     /// The schedules, unless the sentence names the only one, and the age of an incident.
     fn facts(&self) -> String {
         let Notice { schedule_count, unix_ms, since_unix_ms, .. } = *self.notice;
-        let lasted = UnixMillis(unix_ms).since(UnixMillis(since_unix_ms)).as_secs();
+        let until = UnixMillis(self.notice.ended_unix_ms.unwrap_or(unix_ms));
+        let lasted = until.since(UnixMillis(since_unix_ms)).as_secs();
         let lasted = format_duration(Duration::from_secs(lasted));
         let age = match self.notice.kind() {
             Kind::Updated | Kind::Reminder => format!("It has lasted {lasted}."),
@@ -385,7 +386,8 @@ mod tests {
             "7 schedules fail\nSchedules: ops/a, ops/b and 5 more\n```\n3\n4\n5\n6\n7\n8\n9\n10\n11\n12\n```\n\
              Next: Run it again: `belfry run repeat ops/a/1`\nhttps://belfry.example.com/#/"
         );
-        let resolved = Notice { kind: Kind::Resolved.into(), unix_ms: 90_500, ..notice };
+        let resolved =
+            Notice { kind: Kind::Resolved.into(), unix_ms: 900_000, ended_unix_ms: Some(90_500), ..notice };
         assert_eq!(
             letter(&resolved, "").slack()["text"],
             "Resolved: 7 schedules fail\nSchedules: ops/a, ops/b and 5 more\nIt lasted 1m30s.\nhttps://belfry.example.com/#/"

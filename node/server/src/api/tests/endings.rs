@@ -88,3 +88,32 @@ async fn a_resolution_says_how_and_by_whom_and_only_a_recovery_waits() {
     assert_eq!(told(&site, memory, true), ["team/pay was deleted"]);
     site.alone.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_repair_of_its_own_debt_ends_the_rest_of_an_incident() {
+    let mut site = Site::with(vec![declared("pay", "30 * * * *", &[], None)]).await;
+    let memory = &mut ChannelMemory::default();
+    fail_at(&mut site, memory, 0).await;
+    site.at(0, 1, 30).await;
+    site.work(1, 1).await;
+    assert_eq!(told(&site, memory, true), [""; 0]);
+
+    site.at(0, 1, 40).await;
+    let trigger = pb::TriggerScheduleRequest { name: PAY.into(), ..Default::default() };
+    site.alone.schedules().trigger_schedule(trigger).await.unwrap();
+    assert_eq!(told(&site, memory, true), [""; 0]);
+    site.work(1, 1).await;
+    assert_eq!(told(&site, memory, true), [""; 0]);
+
+    site.at(0, 1, 50).await;
+    let repeat = pb::RepeatRunRequest {
+        name: format!("{PAY}/runs/20270115T003000Z"),
+        reason: "fixed".into(),
+        actor: "ann".into(),
+        ..Default::default()
+    };
+    site.alone.runs().repeat_run(repeat).await.unwrap();
+    site.work(1, 1).await;
+    assert_eq!(told(&site, memory, true), ["team/pay was repaired by ann"]);
+    site.alone.stop().await;
+}
