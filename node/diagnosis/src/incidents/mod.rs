@@ -96,7 +96,7 @@ pub fn decide(memory: &mut ChannelMemory, wishes: Wishes, seen: Option<&Findings
         return;
     };
     unknown::share(memory, wishes.uid, seen, now);
-    let has_just_opened = unknown::has_just_opened(&memory.incidents, now);
+    let may_open_unknown = unknown::may_open(&memory.incidents, seen, now);
     let of_runs: Vec<_> =
         memory.incidents.iter().map(|it| seen.unknown(&unpack(&it.runs).collect())).collect();
     let mut all: Vec<_> = memory.incidents.drain(..).map(Open::of).collect();
@@ -114,7 +114,7 @@ pub fn decide(memory: &mut ChannelMemory, wishes: Wishes, seen: Option<&Findings
         } else {
             open.follow(seen, now);
             deadlines::remember(&mut open, now);
-            let must_wait = has_just_opened && !open.is_told() && unknown::is_about(&open.incident);
+            let must_wait = !may_open_unknown && !open.is_told() && unknown::is_about(&open.incident);
             if !is_queued
                 && !must_wait
                 && let Some(kind) = open.due(wishes, now)
@@ -420,6 +420,10 @@ impl Open<'_> {
     }
 
     fn tell(&mut self, kind: Kind, now: UnixMillis) -> Notice {
+        if kind == Kind::Opened && unknown::is_about(&self.incident) {
+            // The gap to the next one counts from the message.
+            self.incident.opened_unix_ms = now.0;
+        }
         if kind == Kind::Updated {
             // The message names the first causes, and the newest ones are the news.
             self.found.sort_by_key(|finding| {

@@ -249,6 +249,7 @@ fn incident_4_new_unknown_runs_open_an_incident_that_ends_by_itself() {
 fn incident_4_a_full_channel_still_opens_one() {
     let phase = |count: u32| {
         let mut seen = lost(0..count).unwrap();
+        seen.unsettled.iter_mut().for_each(|run| run.id.0 += run.run_id.0);
         seen.found.extend((0..u64::from(count)).map(failing));
         (i64::from(count) * 70, Some(seen))
     };
@@ -431,4 +432,26 @@ fn a_debt_that_an_older_leader_has_told_is_no_news() {
     memory.outbox.clear();
     decide(&mut memory, Wishes::default(), seen.as_ref(), UnixMillis(900_000));
     assert_eq!(memory.outbox, []);
+}
+
+#[test]
+fn incident_4_a_schedule_that_loses_each_run_wakes_ever_more_rarely_and_delays_no_other() {
+    let mut memory = opened(lost([0]).as_ref());
+    let mut minutes = Vec::new();
+    for minute in 1..=150 {
+        let mut seen = lost(0..=minute).unwrap();
+        if minute == 150 {
+            seen.unsettled[150].id.0 += 1;
+        }
+        for after in [0, 4000] {
+            decide(
+                &mut memory,
+                Wishes::default(),
+                Some(&seen),
+                UnixMillis(i64::from(minute) * 60_000 + after),
+            );
+        }
+        minutes.extend(memory.outbox.drain(..).map(|notice| notice.unix_ms / 60_000));
+    }
+    assert_eq!(minutes, [0, 1, 6, 26, 86, 146, 150]);
 }

@@ -4,13 +4,13 @@
 //!   has acknowledged an older one.
 //!
 //! A payout is lost at 02:00 and opens an incident. Two more are lost at 05:00, and open a second one together. Each
-//! incident ends when its own runs are settled.
+//! incident follows only its own runs.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use belfry_core::UnixMillis;
-use belfry_internal::notice::Kind;
-use belfry_internal::{ChannelMemory, Incident, Notice};
+use belfry_internal::{ChannelMemory, Incident};
 use belfry_proto::v1::concern::Cause;
 
 use super::{UPDATE_EVERY, begun, pack, resolution, unpack};
@@ -21,6 +21,12 @@ pub(super) const TOLD_MAX: usize = 20;
 
 /// An incident with more runs forgets the settled ones, which only its resolution needs.
 const REMEMBERED_MAX: usize = 64;
+
+/// Time from the last opening for a schedule to its next one, by the number of its open incidents.
+///
+/// A schedule loses a run each minute from 02:00 on. Incidents open at 02:00, 02:01, 02:06, 02:26, and then hourly.
+const GAPS: [Duration; 5] =
+    [Duration::ZERO, UPDATE_EVERY, Duration::from_mins(5), Duration::from_mins(20), Duration::from_hours(1)];
 
 /// Reports whether an incident is about UNKNOWN runs.
 pub(super) fn is_about(incident: &Incident) -> bool {
@@ -58,12 +64,24 @@ pub(super) fn share(memory: &mut ChannelMemory, uid: u64, seen: &Findings, now: 
     }
 }
 
-/// Reports whether such an incident has just opened. The next one waits, because the leases of one executor expire
-/// one by one.
-pub(super) fn has_just_opened(incidents: &[Incident], now: UnixMillis) -> bool {
-    let is_new =
-        |last: &Notice| last.kind() == Kind::Opened && now.since(UnixMillis(last.unix_ms)) < UPDATE_EVERY;
-    incidents.iter().any(|it| is_about(it) && it.told_count > 0 && it.last.as_ref().is_some_and(is_new))
+/// Reports whether the incident that is not told yet may open. It waits a minute after any other, because the leases of
+/// one executor expire one by one. One of its schedules must also be past its [gap](GAPS).
+pub(super) fn may_open(incidents: &[Incident], seen: &Findings, now: UnixMillis) -> bool {
+    let Some(untold) = incidents.iter().find(|it| is_about(it) && it.told_count == 0) else { return false };
+    let mut told = Vec::new();
+    for incident in incidents.iter().filter(|it| is_about(it) && it.told_count > 0) {
+        let age = now.since(UnixMillis(incident.opened_unix_ms));
+        if age < UPDATE_EVERY {
+            return false;
+        }
+        told.push((age, unpack(&incident.members).collect::<BTreeSet<_>>()));
+    }
+    let runs: BTreeSet<_> = unpack(&untold.runs).collect();
+    seen.unsettled.iter().filter(|run| runs.contains(&run.run_id.0)).any(|run| {
+        let own = || told.iter().filter(|(_, members)| members.contains(&run.id.0));
+        let gap = GAPS[own().count().min(GAPS.len() - 1)];
+        own().all(|(age, _)| *age >= gap)
+    })
 }
 
 /// The runs of an incident that a leader of feature level 7 has stored: those that were lost before its last message.

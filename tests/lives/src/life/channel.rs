@@ -21,8 +21,8 @@ use crate::witness::{Checked, breach};
 /// Seconds between two judgements.
 const JUDGE_EVERY: u64 = 4;
 
-/// Minutes in which a channel may hold back the news of the night.
-const HELD_BACK_MAX: u64 = 4;
+/// The minutes after the night at which a channel is judged. It may hold back further UNKNOWN runs for an hour.
+const CATCH_UP_AT: [u64; 6] = [0, 1, 2, 3, 5, 65];
 
 #[derive(Default)]
 pub(super) struct Channel {
@@ -83,7 +83,7 @@ impl Life {
     /// Lets the channel catch up while the schedules stand still, and ends it.
     pub(super) fn check_channel(&mut self) -> Checked {
         let Some(mut channel) = self.channel.take() else { return Ok(()) };
-        for minute in 0..=HELD_BACK_MAX {
+        for minute in CATCH_UP_AT {
             channel.judge(self, self.clock().plus(Duration::from_mins(minute)));
         }
         let state = self.state();
