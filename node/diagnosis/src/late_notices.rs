@@ -15,7 +15,7 @@ use belfry_internal::notice::Kind;
 use belfry_internal::{ChannelMemory, Incident, LateGroup, LateMemory, Notice};
 use belfry_proto::v1::concern::Cause;
 
-use crate::incidents::{Wishes, pack, unpack};
+use crate::incidents::{Wishes, is_unheard, pack, unpack};
 use crate::{deadline, names, steps, words};
 
 /// Time from a late end to its message. The work that catches up after an outage is one message then.
@@ -58,7 +58,7 @@ pub fn read(
 /// Adds the words about late ends to the outbox. Call it once the incidents are resolved.
 pub fn tell(memory: &mut ChannelMemory, wishes: Wishes, now: UnixMillis) {
     let Some(mut late) = memory.late.take() else { return };
-    add_to_resolutions(&mut late, memory);
+    add_to_resolutions(&mut late, memory, wishes, now);
     if wishes.urgent_only {
         late.groups.retain(|group| !group.thread.is_empty());
     } else if !memory.outbox.iter().any(|it| it.kind() == Kind::Late && it.refused_unix_ms.is_none()) {
@@ -154,15 +154,19 @@ fn add(groups: &mut Vec<LateGroup>, more: LateGroup) {
     }
 }
 
-/// Ends the groups whose incidents are over. One whose resolution was summarized or dropped gets its own message.
-fn add_to_resolutions(late: &mut LateMemory, memory: &mut ChannelMemory) {
+/// Ends the groups whose incidents are over. One gets its own message if it has waited for [`REPEAT_EVERY`], or
+/// if its resolution was dropped or may be summarized.
+fn add_to_resolutions(late: &mut LateMemory, memory: &mut ChannelMemory, wishes: Wishes, now: UnixMillis) {
     for group in std::mem::take(&mut late.groups) {
         let is_its = |notice: &Notice| notice.thread == group.thread;
         let is_open = memory.incidents.iter().any(|it| it.last.as_ref().is_some_and(is_its));
+        // A channel for urgent causes hears of lateness only in resolutions.
+        let may_wait = wishes.urgent_only || now.since(UnixMillis(group.since_unix_ms)) < REPEAT_EVERY;
+        let may_append = wishes.urgent_only || !is_unheard(memory, &group.thread);
         let resolution = memory.outbox.iter_mut().find(|it| it.kind() == Kind::Resolved && is_its(it));
-        if group.thread.is_empty() || is_open {
+        if group.thread.is_empty() || (is_open && may_wait) {
             add(&mut late.groups, group);
-        } else if let Some(resolution) = resolution {
+        } else if may_append && let Some(resolution) = resolution {
             resolution.text = format!("{}; {}", resolution.text, text(&group));
         } else {
             add(&mut late.groups, LateGroup { thread: String::new(), is_news: true, ..group });
@@ -208,5 +212,32 @@ fn text(group: &LateGroup) -> String {
     match group.count.saturating_sub(1) {
         0 => group.text.clone(),
         more => format!("{} (and {})", group.text, words::counted(more, "more late run", "more late runs")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn done_4_lateness_is_told_without_a_resolution_that_arrives() {
+        let opening = Notice { id: "a".into(), thread: "a".into(), ..Notice::default() };
+        let end = Notice { kind: Kind::Resolved.into(), id: "a-1".into(), ..opening.clone() };
+        let endless = Incident { last: Some(opening.clone()), ..Incident::default() };
+        for (incidents, outbox, after, expected) in [
+            (vec![endless.clone()], vec![], NEWS_EVERY, None),
+            (vec![endless], vec![], REPEAT_EVERY, Some(Kind::Late)),
+            (vec![], vec![end.clone()], NEWS_EVERY, Some(Kind::Resolved)),
+            (vec![], vec![opening, end], NEWS_EVERY, Some(Kind::Late)),
+        ] {
+            let group = LateGroup { thread: "a".into(), text: "5m late".into(), ..LateGroup::default() };
+            let late = Some(LateMemory { groups: vec![group], ..LateMemory::default() });
+            let mut memory = ChannelMemory { incidents, outbox, late, ..ChannelMemory::default() };
+            tell(&mut memory, Wishes::default(), UnixMillis(0).plus(after));
+            assert_eq!(
+                memory.outbox.iter().find(|it| it.text.contains("5m late")).map(Notice::kind),
+                expected
+            );
+        }
     }
 }

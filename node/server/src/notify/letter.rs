@@ -178,7 +178,7 @@ impl Letter<'_> {
             "channel": self.channel,
             "cause": notice.cause,
             "urgent": notice.urgent,
-            "text": if notice.kind() == Kind::Resolved { self.title() } else { notice.text.clone() },
+            "text": if notice.kind() == Kind::Resolved { self.whole_title() } else { notice.text.clone() },
             "schedule_count": notice.schedule_count,
             "schedules": notice.schedules,
             "run": notice.run,
@@ -193,7 +193,7 @@ impl Letter<'_> {
     pub(super) fn mail(&self, to: &[String]) -> Mail {
         let (advice, command) = self.advice_and_command();
         let head =
-            lines([self.title(), self.facts(), advice, command, self.link.clone().unwrap_or_default()]);
+            lines([self.whole_title(), self.facts(), advice, command, self.link.clone().unwrap_or_default()]);
         Mail {
             to: to.to_vec(),
             subject: format!("[{}] {}", plain(self.cluster).replace('\n', " "), self.title()),
@@ -205,11 +205,29 @@ impl Letter<'_> {
     }
 
     /// The sentence as one line.
+    fn whole_sentence(&self) -> String {
+        plain(&self.notice.text).replace('\n', " ")
+    }
+
+    /// A long sentence loses its middle, because news is at its end.
     fn sentence(&self) -> String {
-        format!("{:.TITLE_CHARS_MAX$}", plain(&self.notice.text).replace('\n', " "))
+        let whole = self.whole_sentence();
+        if whole.chars().count() <= TITLE_CHARS_MAX {
+            return whole;
+        }
+        let half = TITLE_CHARS_MAX / 2;
+        format!("{whole:.half$}…{}", end(&whole, half - 1))
     }
 
     fn title(&self) -> String {
+        self.with_prefix(&self.sentence())
+    }
+
+    fn whole_title(&self) -> String {
+        self.with_prefix(&self.whole_sentence())
+    }
+
+    fn with_prefix(&self, sentence: &str) -> String {
         let prefix = match self.notice.kind() {
             Kind::Updated => "Update: ",
             Kind::Reminder => "Still open: ",
@@ -222,7 +240,7 @@ impl Letter<'_> {
             | Kind::Summary
             | Kind::Test => "",
         };
-        format!("{prefix}{}", self.sentence())
+        format!("{prefix}{sentence}")
     }
 
     /// The schedules, unless the sentence names the only one, and the age of an incident.
@@ -409,6 +427,14 @@ mod tests {
         assert!(chat.chars().count() <= CHAT_CHARS_MAX && chat.ends_with("\nhttps://belfry.example.com/#/"));
         assert!(!letter.mail(&[]).subject.contains(['\r', '\n']));
         assert!(letter.pagerduty("key")["payload"]["summary"].as_str().unwrap().chars().count() <= 1024);
+    }
+
+    #[test]
+    fn a_long_sentence_keeps_its_news() {
+        let notice = failing(&format!("{}; ops/b is late", "é".repeat(500)));
+        let mail = letter(&notice, "").mail(&[]);
+        assert!(mail.body.starts_with(&notice.text));
+        assert!(mail.subject.contains('…') && mail.subject.ends_with("; ops/b is late"));
     }
 
     #[test]
