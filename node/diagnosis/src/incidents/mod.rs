@@ -485,7 +485,7 @@ fn worded(found: &[&Finding], notice: Notice) -> Notice {
         _now => "",
     };
     let next_step = match repair_all {
-        Some(all) if schedule_count > 1 && others.iter().all(|other| other.repair_all.is_some()) => {
+        Some(all) if schedule_count > 1 && others.iter().all(|other| other.repair_all == *repair_all) => {
             words::step(all)
         }
         Some(_) | None => next_step(concern),

@@ -455,3 +455,14 @@ fn incident_4_a_schedule_that_loses_each_run_wakes_ever_more_rarely_and_delays_n
     }
     assert_eq!(minutes, [0, 1, 6, 26, 86, 146, 150]);
 }
+
+#[test]
+fn one_repair_is_advised_only_within_a_namespace() {
+    let owing = |namespace| {
+        let scope = crate::repairable::Scope { namespace: Some(namespace), schedule: None, selector: "" };
+        Finding { repair_all: Some(scope.repair()), ..failing(1) }
+    };
+    let step = |other| worded(&[&owing("shop"), &owing(other)], Notice::default()).next_step;
+    assert!(step("shop").contains("belfry repair -N shop "));
+    assert!(!step("ops").contains("-N"));
+}

@@ -43,8 +43,8 @@ pub struct Facts {
     pub omits_healthy: bool,
     /// True if an instant in question has been without a row for longer than [`ROW_GRACE`](crate::range::ROW_GRACE).
     pub is_behind: bool,
-    /// The repair of all schedules in question, for the messages of a channel.
-    pub repair_all: Option<pb::Step>,
+    /// The selector of the channel that asks, for a step that repairs several schedules.
+    pub selector: String,
     /// The members of the cluster.
     pub nodes: Vec<Node>,
     /// The connected and the refused executors, if they are known here.

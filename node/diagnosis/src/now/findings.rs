@@ -11,6 +11,8 @@ use super::judge::{self, Affected, Why};
 use super::words;
 use super::work::Work;
 use crate::causes::traits;
+use crate::names::namespace_of;
+use crate::repairable::Scope;
 
 /// Sets the members that are nodes apart from those that are schedules.
 const NODE: u64 = 1 << 63;
@@ -47,7 +49,7 @@ impl Findings {
         }
         let mut found = Vec::new();
         for (why, affected) in &causes {
-            let mut finding = Finding::of(why, affected, None);
+            let mut finding = Finding::of(why, affected, "");
             if affected.unsettled.len() > affected.declared().len() {
                 finding.concern.text += &format!(" ({} runs)", affected.unsettled.len());
             }
@@ -89,7 +91,7 @@ pub struct Finding {
     pub run: String,
     /// The handles of all schedules that it affects, or a number for its node.
     pub members: BTreeSet<u64>,
-    /// The repair of the whole view, if that is the next step for all of its schedules.
+    /// The repair of its namespace, if its schedules share one and that is the next step for all of them.
     pub repair_all: Option<pb::Step>,
     pub(crate) work: Work,
 }
@@ -110,12 +112,12 @@ pub fn findings(facts: &Facts) -> Option<Findings> {
         all.into_iter().filter(|(holds, _)| *holds).map(|(_, cause)| (cause, suspect.id.0))
     });
     let causes = judge::judge(facts);
-    let found = causes.iter().map(|(why, affected)| Finding::of(why, affected, facts.repair_all.as_ref()));
+    let found = causes.iter().map(|(why, affected)| Finding::of(why, affected, &facts.selector));
     Some(Findings { unsettled: facts.unsettled.clone(), ..Findings::new(found.collect(), doubts) })
 }
 
 impl Finding {
-    fn of(why: &Why, affected: &Affected<'_>, repair_all: Option<&pb::Step>) -> Self {
+    fn of(why: &Why, affected: &Affected<'_>, selector: &str) -> Self {
         let mut concern = judge::concern(why, affected);
         if affected.schedules.len() > 1 {
             // Upholds ATTENTION-3: a message has one sentence, so it gets the steps of that schedule only.
@@ -142,8 +144,11 @@ impl Finding {
         };
         let next = concern.steps.iter().map(pb::Step::action).find(|action| *action != Action::Inspect);
         let is_inside = suspects().all(|suspect| !suspect.is_outside);
+        let namespaces: BTreeSet<_> = affected.schedules.keys().map(|name| namespace_of(name)).collect();
+        let is_one_repair = is_inside && next == Some(Action::Repair) && namespaces.len() == 1;
+        let scope = Scope { namespace: namespaces.first().copied(), schedule: None, selector };
         Self {
-            repair_all: if is_inside && next == Some(Action::Repair) { repair_all.cloned() } else { None },
+            repair_all: is_one_repair.then(|| scope.repair()),
             key: format!("{} {} {detail}", concern.cause().as_str_name(), concern.subject),
             work: Work::of(concern.cause(), affected),
             run: shown_run(&concern, affected).unwrap_or_default(),

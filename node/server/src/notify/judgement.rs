@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use belfry_core::{Schedule, ScheduleId, UnixMillis};
 use belfry_diagnosis::incidents::{self, Wishes};
-use belfry_diagnosis::repairable::Scope;
 use belfry_diagnosis::{late_notices, now};
 use belfry_internal::ChannelMemory;
 use belfry_proto::v1 as pb;
@@ -66,7 +65,7 @@ impl Notifier {
         }
         let mut facts = inquiry.facts(&question, suspects);
         facts.dropped = inquiry.dropped(&question, |_| selector.is_empty());
-        facts.repair_all = Some(Scope { namespace, schedule: None, selector: &shown.selector }.repair());
+        facts.selector.clone_from(&shown.selector);
         if channels::covers_cluster(shown) {
             facts.channels = inquiry.failing_channels(None, |_| true);
             facts.tokens = inquiry.last_tokens();

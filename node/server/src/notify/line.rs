@@ -106,7 +106,7 @@ impl Line {
         }
         let now = self.notifier.now();
         self.notifier.replica().read(|state| runs::queue(&mut self.memory, state, uid));
-        summary::fold(&mut self.memory);
+        summary::fold(&mut self.memory, if shown.all_namespaces { "-" } else { &channel.key.namespace });
         outbox::report_dropped(&mut self.memory, uid, now);
         self.memory.dropped += resends::prune(&mut self.memory.resends, shown.receiver.as_ref(), now);
         outbox::fit(&mut self.memory);

@@ -15,8 +15,8 @@ use super::outbox;
 /// Incidents whose endings a summary quotes: as many as fit into a title.
 const QUOTED_MAX: u64 = 4;
 
-/// Folds such incidents into one message at the end of the outbox.
-pub(super) fn fold(memory: &mut ChannelMemory) {
+/// Folds such incidents into one message at the end of the outbox. `namespace` is `-` for all.
+pub(super) fn fold(memory: &mut ChannelMemory, namespace: &str) {
     if memory.deliveries.as_ref().is_none_or(|deliveries| deliveries.failing_unix_ms.is_none()) {
         return;
     }
@@ -27,12 +27,12 @@ pub(super) fn fold(memory: &mut ChannelMemory) {
         outbox.retain(|it| it.thread != end.thread || (opening.may_have_arrived && it.id == end.id));
         let place = outbox.iter().position(|notice| notice.kind() == Kind::Summary);
         let former = place.map(|place| outbox.remove(place));
-        outbox.push(extended(former.as_ref(), &end));
+        outbox.push(extended(former.as_ref(), &end, namespace));
     }
 }
 
 /// A summary with one more incident. It has a new id, because the receiver may have the former one.
-fn extended(former: Option<&Notice>, end: &Notice) -> Notice {
+fn extended(former: Option<&Notice>, end: &Notice, namespace: &str) -> Notice {
     let count = former.map_or(0, |former| former.incident_count) + 1;
     let quote = format!("{} ({})", end.first_cause, end.text);
     let quotes = match former.and_then(|former| former.text.split_once(": ")) {
@@ -44,7 +44,7 @@ fn extended(former: Option<&Notice>, end: &Notice) -> Notice {
     let among = if count > QUOTED_MAX { ", among them" } else { "" };
     Notice {
         text: format!("{incidents} began and ended while messages could not be delivered{among}: {quotes}"),
-        next_step: "Look at what happened meanwhile: `belfry report`".to_owned(),
+        next_step: format!("Look at what happened meanwhile: `belfry report -N {namespace}`"),
         incident_count: count,
         since_unix_ms: former.map_or(end.since_unix_ms, |former| former.since_unix_ms.min(end.since_unix_ms)),
         ..outbox::single(Kind::Summary, format!("{}-summary", end.thread), UnixMillis(end.unix_ms))
@@ -78,12 +78,13 @@ mod tests {
                 outbox.extend([notice(Kind::Opened, thread), notice(Kind::Resolved, thread)]);
             }
             let mut memory = ChannelMemory { outbox, ..Default::default() };
-            fold(&mut memory);
+            fold(&mut memory, "shop");
             assert_eq!(memory.outbox.len(), 12, "the receiver is not away");
             outbox::settle(&mut memory, "a", &Answer::not_now(error), UnixMillis(0));
-            fold(&mut memory);
-            fold(&mut memory);
+            fold(&mut memory, "shop");
+            fold(&mut memory, "shop");
             assert_eq!(memory.outbox.iter().map(|it| it.id.as_str()).collect::<Vec<_>>().join(" "), kept);
+            assert!(memory.outbox.last().unwrap().next_step.ends_with("`belfry report -N shop`"));
             assert_eq!(
                 memory.outbox.last().unwrap().text,
                 "5 incidents began and ended while messages could not be delivered, among them: \
