@@ -132,7 +132,7 @@ async fn a_person_signs_on_at_a_real_provider_and_logs_out_everywhere() {
     assert_eq!(browser.run("return location.search + location.hash").await.unwrap(), place);
     browser.press("Pause…").await.unwrap();
     browser.fill("reason", "a test").await.unwrap();
-    browser.run("document.querySelector('dialog form').requestSubmit()").await.unwrap();
+    browser.press("Pause").await.unwrap();
     browser.see("Paused by company:anna@example.com").await.unwrap();
     let audit = admin(&cluster, "audit --by anna@example.com").await;
     assert!(audit.contains("ops (anna@example.com)") && audit.contains("PauseSchedule"), "{audit}");
