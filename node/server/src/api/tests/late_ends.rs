@@ -169,6 +169,9 @@ async fn the_deadline_and_the_expected_end_show_before_there_is_a_risk() {
     site.at(5, 2, 30).await;
     assert_eq!(minutes_of_day(&site.alone).await, [Some(200), Some(360)]);
     site.fail().await;
-    assert_eq!(minutes_of_day(&site.alone).await, [None, Some(360)]);
+    // Without a repair, tomorrow's run does the work.
+    let failed = status(&site.alone, "publish").await;
+    let late_by = failed.expected_end_time.unwrap().seconds - failed.due_time.unwrap().seconds;
+    assert_eq!(late_by / 60, 24 * 60 + 170 - 360);
     site.alone.stop().await;
 }

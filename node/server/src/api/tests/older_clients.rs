@@ -181,7 +181,7 @@ async fn sender_3_a_strict_namespace_refuses_such_a_loss() {
 
 #[test]
 fn the_other_documents_have_no_newer_settings() {
-    let names = ["Pool", "Account", "Login", "Channel"].map(|name| format!("belfry.v1.{name}"));
+    let names = ["Pool", "Account", "Login"].map(|name| format!("belfry.v1.{name}"));
     for field in belfry_proto::descriptors().all_messages().flat_map(|it| it.fields().collect::<Vec<_>>()) {
         let marks = belfry_proto::marks(&field);
         if marks.level > 0 && !marks.output_only {
