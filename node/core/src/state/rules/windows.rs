@@ -67,11 +67,12 @@ impl Step<'_> {
     /// while that run is under way or UNKNOWN. The new window begins at 09:30.
     pub(super) fn hand_out_triggered(&mut self, id: ScheduleId) {
         let schedule = &self.state.slots[&id].schedule;
-        let Some(coverage) = schedule.coverage() else { return };
-        if !self.state.has(Feature::ManualChains) {
+        let may_have_trigger = schedule.coverage().is_some() || !self.state.unknown().is_empty();
+        if !may_have_trigger || !self.state.has(Feature::ManualChains) {
             return;
         }
-        let runs = coverage.own_starts.keys().copied().chain(self.state.unknown_run_ids(id).next_back());
+        let open = schedule.coverage().into_iter().flat_map(|coverage| coverage.own_starts.keys().copied());
+        let runs = open.chain(self.state.unknown_run_ids(id).next_back());
         let windows = runs.filter_map(|run| self.state.run(run)).map(Run::window);
         if let Some(end) = windows.filter(|window| !window.is_empty()).map(|window| window.end).max()
             && end > schedule.handed_until
