@@ -141,6 +141,13 @@ impl Step<'_> {
                 Some(kind) if is_deleted => {
                     coverage.book(created_at, own, kind.dismissed().unwrap_or(kind), now)
                 }
+                // The `:failed` run of 03:00 has widened over the debt of 02:00. The guard has judged both hours.
+                Some(kind) if ending == Ending::Cancelled(Reason::NotNeeded) && ends_failures => {
+                    coverage.book(created_at, own, kind, now);
+                    coverage.rename(window, now, |former| {
+                        matches!(former, Kind::Missed | Kind::Failed).then_some(kind)
+                    });
+                }
                 Some(kind) => coverage.book(created_at, own, kind, now),
                 // The guard has found that the owed time of a remedy needs no run.
                 None => {
