@@ -27,6 +27,12 @@ fn further_lives_keep_all_invariants() {
     check(700..1400);
 }
 
+/// `--after-failures 3` must not hide a failure that an `--owes each` schedule waits for.
+#[test]
+fn a_life_with_a_tolerant_channel_and_a_strict_link() {
+    check(8_000_337..8_000_338);
+}
+
 /// The rules of level 7 still replay, with their faults. A witness that finds none of them has gone blind.
 #[test]
 fn the_faults_of_level_7_are_found() {

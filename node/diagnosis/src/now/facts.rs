@@ -153,7 +153,7 @@ pub struct Suspect {
     /// True if a run that is not over makes up for the past.
     pub(super) is_making_up: bool,
     pub(super) failures_in_a_row: u32,
-    /// True if a later run makes up for a failure: it has a next instant and no deadline, and does not owe each period.
+    /// True if a later run makes up for a failure: it has a next instant and no deadline, and nobody needs each period.
     pub(super) may_recover: bool,
     /// The time at which its newest debt was booked.
     pub(super) owed_at: Option<UnixMillis>,
@@ -355,6 +355,7 @@ impl Suspect {
             is_making_up: state.active_runs(schedule.id).take(ROWS_MAX).any(Run::is_remedy),
             failures_in_a_row: schedule.counters.consecutive_failures,
             may_recover: !account::owes_each(schedule)
+                && !state.has_strict_dependents(schedule.id)
                 && schedule.definition.liveness.done_within.is_none()
                 && (state.next_instant(schedule).is_some()
                     || schedule.definition.timing.fixed_delay.is_some()),

@@ -270,6 +270,11 @@ pub(super) fn linked_to(
 }
 
 impl State {
+    /// Reports whether a downstream schedule waits for each period of a schedule or item.
+    pub fn has_strict_dependents(&self, id: ScheduleId) -> bool {
+        linked_to(&self.strict_links, self.declared(id)).next().is_some()
+    }
+
     /// The guard of a schedule, if it names others.
     pub(super) fn guard<'a>(&'a self, schedule: &'a Schedule) -> Option<Guard<'a>> {
         let follows = schedule.definition.chain.as_ref()?.follows;
