@@ -342,7 +342,10 @@ impl State {
                 awaited.insert(Window::new(dependent.handed_until, Window::ALL.end));
             }
             for schedule in self.with_items(dependent) {
-                let waits = |run: &&Run| run.is_guarded() && matches!(run.state, RunState::Due { .. });
+                // A repair replaces a stranded trigger by a run that waits for its input.
+                let will_wait =
+                    |run: &Run| run.is_guarded() || (self.is_stranded(run) && !run.window().is_empty());
+                let waits = |run: &&Run| will_wait(run) && matches!(run.state, RunState::Due { .. });
                 for run in self.active_runs(schedule.id).filter(waits) {
                     let newest = schedule.awaited(run.id, named).unwrap_or(run.nominal_at);
                     awaited.insert(Window::new(self.own_start(run).min(just_before(newest)), newest));
