@@ -1,6 +1,7 @@
 //! The guard of a chain, and its other readers. The invariants are those of [`crate::chain`].
 
 use std::cell::Cell;
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 use crate::chain::{Judgement, Obstacle, Ruling, Wait, When};
@@ -337,6 +338,7 @@ impl State {
             }
             awaited.insert(Window::new(start, just_before(backfill.until_at)));
         }
+        let mut owed_instants = BTreeSet::new();
         for dependent in linked_to(&self.strict_links, named).map(|id| &self.slots[&id].schedule) {
             if self.goes_on(dependent) {
                 awaited.insert(Window::new(dependent.handed_until, Window::ALL.end));
@@ -351,9 +353,17 @@ impl State {
                     awaited.insert(Window::new(self.own_start(run).min(just_before(newest)), newest));
                 }
                 let stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
-                awaited.extend(stored.filter(|stretch| stretch.kind.is_owed()).map(Stretch::window));
+                for debt in stored.filter(|stretch| stretch.kind.is_owed()) {
+                    awaited.insert(Stretch::window(debt));
+                    owed_instants.insert(debt.first);
+                }
                 awaited.extend(schedule.stale_windows());
             }
+        }
+        // The repair of the hourly run of 05:00 will wait for the daily run of 00:00, which lies before its window.
+        for instant in owed_instants {
+            let newest = self.newest_instant(upstream, instant, &OnceCell::new());
+            awaited.insert(Window::new(just_before(newest), newest));
         }
         awaited
     }
