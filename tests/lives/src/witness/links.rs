@@ -20,6 +20,8 @@ pub(super) struct ByHand {
     triggered: u32,
     /// A repeat has succeeded that a person has asked for, served or not.
     has_forced: bool,
+    /// The links that a person has run by name, with or without their input. A repair may finish that.
+    forced_links: BTreeSet<String>,
     is_rehearsal: bool,
     /// The schedules that got a run.
     members: BTreeSet<String>,
@@ -228,12 +230,13 @@ impl Witness {
                     let result = book.at(*at);
                     let input = input.at(*at);
                     let is_older = |(begun, _)| begun > book.linked && input.first_done > Some(begun);
+                    // Another link may refuse the rerun that a person has asked for.
+                    let is_refused = || result.may_refresh && self.is_needless(name, book.period_at(*at));
                     !result.is_waived
                         && input.due_at.is_some()
                         && input.due_at <= result.done_for
                         && result.done.is_some_and(is_older)
-// Another link may refuse the rerun that a person has asked for.
-&& !(result.may_refresh && self.is_needless(name, book.period_at(*at)))
+                        && !is_refused()
                 };
                 if let Some(at) = (0..=dawn).find(is_stale) {
                     return breach(
@@ -252,6 +255,7 @@ impl Witness {
         self.by_hand.insert(
             first.run.nominal_at,
             ByHand {
+                forced_links: BTreeSet::new(),
                 head: head.to_owned(),
                 triggered: self.events,
                 has_forced: false,
@@ -306,6 +310,14 @@ impl Witness {
         Ok(())
     }
 
+    pub(super) fn note_forced(&mut self, offer: &Offer) {
+        if let Some(chain) = self.by_hand.get_mut(&offer.run.nominal_at)
+            && self.forced.contains(&offer.run.id)
+        {
+            chain.forced_links.insert(offer.name.clone());
+        }
+    }
+
     fn check_by_hand(&self, offer: &Offer) -> Checked {
         let Offer { name, run, .. } = offer;
         let Some(chain) = self.by_hand.get(&run.nominal_at) else { return Ok(()) };
@@ -327,15 +339,21 @@ impl Witness {
             return breach("MANUAL-1: a link runs without its upstream", details);
         }
         let is_missing = |link: &Link| {
-            link.when == When::Succeeded
-                && chain.members.contains(&link.schedule)
-                && !chain.succeeded.contains(&link.schedule)
-// A later window may have grown over that of an UNKNOWN trigger.
-&& !(self.declared(&link.schedule).definition.policies.window == WindowPolicy::SinceSuccess && self.books[&link.schedule].at(second(run.nominal_at)).done.is_some())
-// A scheduled run may stand for the extra run of a link.
-&& (link.schedule == chain.head || self.books[&link.schedule].succeeded <= chain.triggered)
+            let upstream = &link.schedule;
+            if link.when != When::Succeeded
+                || !chain.members.contains(upstream)
+                || chain.succeeded.contains(upstream)
+            {
+                return false;
+            }
+            let book = &self.books[upstream];
+            // A later window may have grown over that of an UNKNOWN trigger.
+            let widens = self.declared(upstream).definition.policies.window == WindowPolicy::SinceSuccess;
+            let is_covered = widens && book.at(second(run.nominal_at)).done.is_some();
+            // A scheduled run may stand for the extra run of a link.
+            !is_covered && (*upstream == chain.head || book.succeeded <= chain.triggered)
         };
-        if links.iter().any(is_missing) {
+        if links.iter().any(is_missing) && !chain.forced_links.contains(name) {
             return breach("MANUAL-1: a link runs before its input", details);
         }
         Ok(())
