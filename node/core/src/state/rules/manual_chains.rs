@@ -71,7 +71,12 @@ impl Step<'_> {
         let Run { schedule, nominal_at, .. } = self.state.runs[&id];
         let named = self.state.named_by(&self.state.slots[&schedule].schedule).map(|(other, _)| other.id);
         let taking_part = named.filter(|other| self.state.takes_part(*other, nominal_at));
-        let notes: Vec<_> = taking_part.map(|other| ((id, other), nominal_at)).collect();
+        let mut notes: Vec<_> = taking_part.map(|other| ((id, other), nominal_at)).collect();
+        // `load` was skipped behind the failed trigger of 09:00, whose row is dropped since. It still has no input.
+        if notes.is_empty() && self.state.has_lacked_input(schedule, nominal_at) {
+            let first = self.state.named_by(&self.state.slots[&schedule].schedule).next();
+            notes.extend(first.map(|(other, _)| ((id, other.id), nominal_at)));
+        }
         if !notes.is_empty() {
             self.state.change_coverage(schedule, |coverage| coverage.awaited.extend(notes));
         }
@@ -192,6 +197,15 @@ impl State {
     fn has_failed(&self, run: &Run) -> bool {
         matches!(run.state.ending(), Some(Ending::Failed(_) | Ending::TimedOut))
             || self.has_failed_by_cancel(run)
+    }
+
+    /// Reports whether the guard has skipped a link of a triggered chain, and no repeat of it has begun.
+    fn has_lacked_input(&self, schedule: ScheduleId, at: UnixMillis) -> bool {
+        let is_skipped = |run: &Run| {
+            matches!(run.state.ending(), Some(Ending::Skipped(Reason::AfterExcused | Reason::NotNeeded)))
+        };
+        self.rows_in_chain(schedule, at).any(is_skipped)
+            && self.rows_in_chain(schedule, at).all(|run| run.attempt.0 == 0)
     }
 
     fn takes_part(&self, schedule: ScheduleId, at: UnixMillis) -> bool {
