@@ -14,8 +14,9 @@ use super::{Life, key, seconds};
 use crate::draw::Options;
 use crate::witness::{Checked, breach};
 
-/// Number of times that the operator reads the report. The old verbs need a round for each link and period.
-const ROUNDS_MAX: usize = 40;
+/// Number of times that the operator reads the report. The old verbs need a round for each link and period. A queue of runs
+/// with a broken definition and retries takes 40 seconds for each.
+const ROUNDS_MAX: usize = 80;
 
 /// Seconds between two looks at the report.
 const ROUND_FOR: u64 = 10;

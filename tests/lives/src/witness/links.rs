@@ -87,8 +87,9 @@ impl Witness {
                 |at: u64| input.contains(&at) && book.at(at).done.is_none() && !book.at(at).is_waived;
             // Newer work that covers the end of the window is enough for a lenient link, and before the first instant.
             let takes_newer = !is_strict || book.at(input.end - 1).due_at.is_none();
-            let is_superseded =
-                takes_newer && input.end < window.end && book.at(window.end - 1).done.is_some();
+            let newer = book.at(window.end - 1);
+            let has_result = newer.done.is_some() || (link.when == When::Ended && newer.failed.is_some());
+            let is_superseded = takes_newer && input.end < window.end && has_result;
             if !is_superseded && seconds_of(other.offer.run.window()).any(is_awaited) {
                 return breach("AFTER-1: a run begins beside its input", details(&other.offer.name));
             }
