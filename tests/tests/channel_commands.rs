@@ -76,6 +76,7 @@ async fn a_secret_reaches_its_receiver_through_files_exports_and_a_change_of_lea
     write("hook.url", &format!("\u{feff}http://{address}/hunter2\r\n"));
     json(&cluster, follower, "channel set team --slack @~/hook.url -l team=a --every-run failed").await;
     let set = json(&cluster, follower, "channel set team --urgent-only --remind 4h --after-failures 3").await;
+    assert_eq!(set.get("all_namespaces"), None, "released programs refuse a file with a newer field");
     assert_eq!(set["slack"]["url"], format!("http://{address}/***"));
     assert_eq!(tested_path().await, "/hunter2");
 

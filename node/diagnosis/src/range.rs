@@ -502,7 +502,7 @@ fn ended_late(state: &State, schedule: &Schedule, end: &LateEnd) -> pb::Discrepa
     pb::Discrepancy {
         run: state.run(end.run).map(|run| names::run_name(&schedule.key, run)).unwrap_or_default(),
         state: pb::run::State::Succeeded.into(),
-        message: format!("it was due at {}", deadline::clock(state, schedule, end.due_at)),
+        message: format!("it missed its deadline of {}", deadline::clock(state, schedule, end.due_at)),
         lateness: Some(wire::duration(end.lateness())),
         ..of_instant(Kind::DeadlineMissed, end.instant)
     }

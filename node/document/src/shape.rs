@@ -54,7 +54,7 @@ const SHAPES: [(&str, &str); 30] = [
     (
         "Channel",
         "name etag- description? slack teams pagerduty mail alertmanager webhook selector urgent_only remind every_run \
-         cluster all_namespaces after_failures? secret_version status update_time",
+         cluster all_namespaces? after_failures? secret_version status update_time",
     ),
     ("Channel.Alertmanager", "url peers?"),
     ("Pool", "name etag- description slots rate pause running_count update_time"),
