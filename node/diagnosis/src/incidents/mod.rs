@@ -175,7 +175,7 @@ fn ended_unix_ms(incident: &Incident) -> Option<i64> {
 
 fn resolution(incident: Incident, text: String, now: UnixMillis) -> Notice {
     let ended_unix_ms = ended_unix_ms(&incident);
-    Notice { text, ended_unix_ms, ..Open::of(incident).tell(Kind::Resolved, now) }
+    Notice { text, ended_unix_ms, next_step: String::new(), ..Open::of(incident).tell(Kind::Resolved, now) }
 }
 
 /// The time for which an incident has looked over.
@@ -487,6 +487,10 @@ fn worded(found: &[&Finding], notice: Notice) -> Notice {
     let next_step = match repair_all {
         Some(all) if schedule_count > 1 && others.iter().all(|other| other.repair_all == *repair_all) => {
             words::step(all)
+        }
+        // No one repair takes the work of several namespaces and nothing else.
+        Some(_) if !others.is_empty() && others.iter().all(|other| other.repair_all.is_some()) => {
+            "See each cause with its repair: `belfry report -N -`".to_owned()
         }
         Some(_) | None => next_step(concern),
     };

@@ -464,5 +464,5 @@ fn one_repair_is_advised_only_within_a_namespace() {
     };
     let step = |other| worded(&[&owing("shop"), &owing(other)], Notice::default()).next_step;
     assert!(step("shop").contains("belfry repair -N shop "));
-    assert!(!step("ops").contains("-N"));
+    assert!(step("ops").contains("`belfry report -N -`"));
 }

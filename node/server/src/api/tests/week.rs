@@ -107,7 +107,7 @@ impl Week {
             let urgency = if notice.urgent { ", urgent" } else { "" };
             writeln!(self.messages, "{time} #{number} {:?}{urgency}: {}", notice.kind(), notice.text)
                 .unwrap();
-            if notice.kind() != belfry_internal::notice::Kind::Resolved {
+            if !notice.next_step.is_empty() {
                 writeln!(self.messages, "    {}", notice.next_step).unwrap();
             }
         }
