@@ -88,7 +88,7 @@ impl Life {
         let attention = self.attention();
         // The runs of the morning may be late, because the repair was in their way.
         let mut urgent = attention.concerns.iter().filter(|it| !it.can_wait);
-        if urgent.any(|it| !matches!(it.cause(), Cause::NotDone | Cause::AtRisk))
+        if urgent.any(|it| !matches!(it.cause(), Cause::NotDone | Cause::AtRisk | Cause::Overdue))
             || (has_range && attention.unserved_count > 0)
         {
             return breach("REPAIR-3: one repair does not clear the report", self.left(dawn));

@@ -115,7 +115,7 @@ impl Witness {
                         return breach("AFTER-1: a run begins before its input", details(name));
                     }
                 }
-                let is_due = has_instant && seconds().any(|it| it.due_at.is_some());
+                let is_due = has_instant && seconds().any(|it| it.due_at.is_some_and(|at| at < window.end));
                 // A backfill may run for a time whose upstream items are all gone.
                 let may_lack_items = offer.backfill.is_some()
                     && !offer.is_repair
@@ -201,6 +201,13 @@ impl Witness {
     pub(super) fn keep_excuses(&mut self, name: &str) {
         let mut needless = Vec::new();
         for (item, book) in self.books_of(name) {
+            // A backfill can find time needless before an instant has made it due.
+            if self.declared(name).definition.links().iter().any(|link| link.when == When::Failed) {
+                let due_until = self.declared(name).newest(u64::MAX);
+                if due_until < book.backfilled_until {
+                    needless.push((item.clone(), due_until + 1..book.backfilled_until + 1));
+                }
+            }
             let periods = book.borders.iter().skip(1).map(|end| book.period_at(*end));
             needless.extend(
                 periods

@@ -86,6 +86,8 @@ struct Book {
     /// The holds of people: each reason with its end.
     holds: BTreeMap<String, u64>,
     paused_at: u64,
+    /// The end of its last backfill.
+    backfilled_until: u64,
     /// Number of runs of the timing that have begun.
     begun: u64,
     /// The event of the last success.

@@ -56,10 +56,11 @@ impl Witness {
                 self.forced.extend(made.iter().map(|offer| offer.run.id));
             }
             (Action::DismissDebt { key, within, .. }, _) => self.dismiss(now, &key.name, *within),
-            (Action::CreateBackfill { key, request }, _)
-                if request.mode == BackfillMode::Reprocess && !self.is_advised =>
-            {
-                self.permit_redo(&key.name, second(request.until_at));
+            (Action::CreateBackfill { key, request }, _) => {
+                self.book_mut(&key.name).backfilled_until = second(request.until_at);
+                if request.mode == BackfillMode::Reprocess && !self.is_advised {
+                    self.permit_redo(&key.name, second(request.until_at));
+                }
             }
             (Action::Downstream(action), _) => match &**action {
                 Action::TriggerSchedule { key, params, .. } => {
