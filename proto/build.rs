@@ -25,6 +25,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".belfry.v1.Schedule.each") // most have none
         .boxed(".belfry.v1.ScheduleStatus.items")
         .boxed(".belfry.v1.ScheduleStatus.deadline")
+        .boxed(".belfry.v1.Concern.card")
         .boxed(".belfry.v1.Run.missed_deadline")
         .boxed(".belfry.v1.ScheduleStatus.consequences")
         .boxed(".belfry.v1.Run.consequences")

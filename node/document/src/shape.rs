@@ -20,7 +20,7 @@ pub const BASE64: &str = "_base64";
 ///
 /// Names that the contract does not have are values that the command line computes. REST uses nothing of this
 /// table.
-const SHAPES: [(&str, &str); 30] = [
+const SHAPES: [(&str, &str); 31] = [
     (
         "Schedule",
         "name uid etag- generation labels description? timing after? target params? policies pool priority \
@@ -95,6 +95,7 @@ const SHAPES: [(&str, &str); 30] = [
          open_count outcomes missed_deadline_count?",
     ),
     ("Discrepancy", "kind nominal_time run? state? reason? message?"),
+    ("Concern", "cause subject text remedy since schedule_count schedules runs can_wait steps card?"),
     ("Step", "text action? subject? first_time time command?"),
     ("Member", "node_id role api_address peer_address incarnation lag silent_ms feature_level answers"),
 ];

@@ -17,6 +17,7 @@ use pb::concern::Cause;
 
 use super::facts::NamedRun;
 use crate::account::owes_each;
+use crate::words::time;
 use crate::{Unserved, deadline, names, steps};
 
 /// Runs of one schedule that are judged, the oldest first.
@@ -41,6 +42,8 @@ pub struct Late {
     /// The expected end.
     pub(super) end: UnixMillis,
     pub(crate) text: String,
+    /// The sentence for its card, without the subject.
+    pub(super) predicate: String,
     pub(crate) steps: Vec<pb::Step>,
 }
 
@@ -113,6 +116,7 @@ impl Late {
                 since,
                 end: work.end(now),
                 text,
+                predicate: work.predicate(due_at, now),
                 steps,
             })
         };
@@ -389,13 +393,37 @@ impl Work {
     ) -> Option<(Cause, String)> {
         let end = Some(self.end(now)).filter(|end| *end > due_at)?;
         let (name, due, first) = (names::short(&self.schedule), due(), self.first(now));
+        let why = if let Stand::Stuck(why, _) = &first.stand { why.clone() } else { self.delay(now) };
+        Some(if now > due_at {
+            (Cause::NotDone, format!("{name} was due at {due} and is not done: {why}"))
+        } else if matches!(first.stand, Stand::Stuck(..)) {
+            (Cause::AtRisk, format!("{name} is due at {due} and will miss that without help: {why}"))
+        } else {
+            let late = roughly(end.since(due_at));
+            (Cause::AtRisk, format!("{name} is due at {due} and will end about {late} later: {why}"))
+        })
+    }
+
+    /// The sentence of a card about late work, without its subject.
+    fn predicate(&self, due_at: UnixMillis, now: UnixMillis) -> String {
+        let is = if now > due_at { "was" } else { "is" };
+        let end = match self.known_end(now) {
+            Some(end) => format!(" and is expected to end at {}", time(end)),
+            None => String::new(),
+        };
+        format!("{is} due at {}{end}: {}", time(due_at), self.delay(now))
+    }
+
+    /// The state of the work at the head of the longest way, as a clause. Upholds CARD-1: it quotes no message.
+    fn delay(&self, now: UnixMillis) -> String {
+        let first = self.first(now);
         let subject = match (std::ptr::eq(first, self), first.schedule == self.schedule) {
             (true, _) => "it".to_owned(),
             (false, true) => "an earlier run".to_owned(),
             (false, false) => names::short(&first.schedule),
         };
-        let why = match (&first.stand, first.usual.map(roughly)) {
-            (Stand::Stuck(why, _), _) => why.clone(),
+        match (&first.stand, first.usual.map(roughly)) {
+            (Stand::Stuck(..), _) => format!("{subject} needs attention first"),
             (Stand::Rolling(count, max), _) => {
                 format!("{subject} has {count} items left, of which {max} may run at once")
             }
@@ -407,15 +435,7 @@ impl Work {
                 format!("{subject} has yet to run, and usually takes {usual}")
             }
             (Stand::Ahead | Stand::Waiting(_), None) => format!("{subject} has yet to run"),
-        };
-        Some(if now > due_at {
-            (Cause::NotDone, format!("{name} was due at {due} and is not done: {why}"))
-        } else if matches!(first.stand, Stand::Stuck(..)) {
-            (Cause::AtRisk, format!("{name} is due at {due} and will miss that without help: {why}"))
-        } else {
-            let late = roughly(end.since(due_at));
-            (Cause::AtRisk, format!("{name} is due at {due} and will end about {late} later: {why}"))
-        })
+        }
     }
 }
 

@@ -7,10 +7,17 @@ use std::sync::Arc;
 
 use belfry_core::{ScheduleId, State};
 
+use crate::names::schedule_name;
+
+/// Waiting schedules that a card names: one line of a page.
+pub(super) const NAMED_MAX: usize = 5;
+
 /// The schedules whose runs wait for others.
 #[derive(Clone, Debug, Default)]
 pub(super) struct HeldUp {
     pub(super) schedules: BTreeSet<ScheduleId>,
+    /// The resource names of the first ones.
+    pub(super) names: Vec<String>,
     /// The search was stopped, so there may be more.
     pub(super) is_partial: bool,
 }
@@ -42,7 +49,9 @@ impl ChainSearch {
         }
         let schedules = state.held_up_by(id, &mut self.steps_left);
         let is_partial = self.steps_left == 0 && state.dependents(id).next().is_some();
-        let found = Arc::new(HeldUp { schedules, is_partial });
+        let named = schedules.iter().take(NAMED_MAX).filter_map(|id| state.schedule(*id));
+        let names = named.map(|it| schedule_name(&it.key)).collect();
+        let found = Arc::new(HeldUp { schedules, names, is_partial });
         self.last = Some((id, found.clone()));
         found
     }

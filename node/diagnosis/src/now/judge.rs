@@ -18,7 +18,7 @@ use pb::concern::Cause;
 use super::executors::{can_run, fits, refusal};
 use super::facts::{Facts, Limit, NamedRun, Need, Suspect, Unsettled, Waits};
 use super::held_up::HeldUp;
-use super::words;
+use super::{card, words};
 use crate::account::EXIT_CODE;
 use crate::causes::traits;
 use crate::dropped::Dropped;
@@ -235,6 +235,14 @@ impl<'a> Affected<'a> {
     /// The schedules that users have declared: items count as their group.
     pub(super) fn declared(&self) -> BTreeSet<&str> {
         self.schedules.keys().map(|name| declared(name)).collect()
+    }
+
+    /// The number of schedules that wait in a chain, and whether there may be more.
+    pub(super) fn held_up_count(&self) -> (u64, bool) {
+        let mut found = self.waiting.clone();
+        found.dedup_by(|one, next| std::ptr::eq(*one, *next));
+        let schedules: BTreeSet<_> = found.iter().flat_map(|it| &it.schedules).collect();
+        (schedules.len() as u64, found.iter().any(|it| it.is_partial))
     }
 
     /// The first schedules, beginning with the example.
@@ -468,6 +476,7 @@ pub(super) fn concern(why: &Why, affected: &Affected<'_>) -> pb::Concern {
         runs: affected.runs.iter().map(|Reverse((_, name))| name.clone()).collect(),
         can_wait: why.can_wait(),
         steps: groups.concat(),
+        card: None,
     }
 }
 
@@ -484,6 +493,7 @@ pub(super) fn past(unserved: &Unserved) -> pb::Concern {
         schedules: vec![unserved.schedule.clone()],
         runs: unserved.run.iter().map(|run| run.name.clone()).collect(),
         can_wait: true,
+        card: Some(Box::new(card::past(unserved, &steps))),
         steps,
     }
 }

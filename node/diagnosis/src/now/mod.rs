@@ -3,6 +3,7 @@
 //! - CLEAR-1: all is clear only if the leader judged everything in question, no concern is urgent, and the report of the
 //!   last day is clean.
 
+mod card;
 mod counts;
 mod done;
 pub mod event;
@@ -85,12 +86,13 @@ pub fn attention(facts: &Facts) -> pb::Attention {
         String::new()
     };
     let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+    let with_card = |(why, affected): &(judge::Why, judge::Affected<'_>)| {
+        let concern = judge::concern(why, affected);
+        let card = card::of(why, affected, &concern.steps, facts);
+        pb::Concern { card: Some(Box::new(card)), ..concern }
+    };
     pb::Attention {
-        concerns: found
-            .iter()
-            .take(CONCERNS_MAX)
-            .map(|(why, affected)| judge::concern(why, affected))
-            .collect(),
+        concerns: found.iter().take(CONCERNS_MAX).map(with_card).collect(),
         further_count: count(found.len().saturating_sub(CONCERNS_MAX)),
         urgent_count: count(urgent),
         past_concerns: past.into_iter().take(PAST_MAX).map(|(_, unserved)| judge::past(unserved)).collect(),

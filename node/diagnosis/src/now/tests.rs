@@ -120,7 +120,16 @@ fn late_schedules_share_one_cause_and_a_failure_does_not_end_it() {
     let late = |name: &str| {
         let (cause, text) = (pb::concern::Cause::NotDone, format!("{name} is late"));
         let end = if name == "a" { NOW.next() } else { NOW };
-        let late = super::Late { cause, id: None, run: None, since: NOW, end, text, steps: vec![] };
+        let late = super::Late {
+            cause,
+            id: None,
+            run: None,
+            since: NOW,
+            end,
+            text,
+            predicate: String::new(),
+            steps: vec![],
+        };
         Suspect { late: Some(late), ..suspect(name) }
     };
     let failed =
@@ -538,8 +547,16 @@ fn items_count_as_their_schedule() {
 /// A schedule that is not done in time.
 fn not_done(name: &str, end: UnixMillis, steps: Vec<pb::Step>) -> Suspect {
     let cause = pb::concern::Cause::NotDone;
-    let late =
-        super::Late { cause, id: None, run: None, since: NOW, end, text: format!("{name} is late"), steps };
+    let late = super::Late {
+        cause,
+        id: None,
+        run: None,
+        since: NOW,
+        end,
+        text: format!("{name} is late"),
+        predicate: "is late".to_owned(),
+        steps,
+    };
     Suspect { late: Some(late), ..suspect(name) }
 }
 
@@ -593,4 +610,35 @@ fn a_deadline_has_the_subject_of_the_failure_that_it_waits_for() {
     let found = findings(&facts(vec![head, late])).unwrap().found;
     assert_eq!(found[0].work.subjects.len(), 1);
     assert_eq!(found[0].work.subjects, found[1].work.subjects);
+}
+
+fn only_card(suspects: Vec<Suspect>) -> pb::concern::Card {
+    let mut concerns = attention(&facts(suspects)).concerns;
+    assert_eq!(concerns.len(), 1);
+    *concerns.remove(0).card.unwrap()
+}
+
+#[test]
+fn card_1_a_message_stands_apart_from_the_sentence() {
+    let card = only_card(vec![failing("post", "exit code 2: no rates: 1970-01-07T22:10:00Z")]);
+    assert_eq!([card.title, card.state], ["ops/post", "Failed 3 times"]);
+    assert_eq!(card.text, "The run of 1970-01-07T22:10:00Z is owed.");
+    assert_eq!([card.quote_label, card.quote], ["exit code 2", "no rates: 1970-01-07T22:10:00Z"]);
+
+    let card = only_card(vec![failing("a", "disk full"), failing("b", "disk full")]);
+    assert_eq!([card.title, card.schedule, card.quote], ["2 schedules", "", "disk full"]);
+    let card = only_card(vec![waiting("a", "gpu", 9)]);
+    assert_eq!([card.title, card.state], ["Pool gpu", "No executor"]);
+}
+
+#[test]
+fn the_card_of_several_items_repairs_them_all() {
+    let item = |name: &str| {
+        let mut item = failing(name, "disk full");
+        item.unserved = item.unserved.map(|it| Unserved { has_repair: true, presses: true, ..it });
+        item
+    };
+    let command = |suspects| only_card(suspects).primary_step.unwrap().command;
+    assert_eq!(command(vec![item("post@a")]), "belfry repair ops/post@a --reason …");
+    assert_eq!(command(vec![item("post@a"), item("post@b")]), "belfry repair ops/post --reason …");
 }

@@ -178,11 +178,9 @@ pub(super) fn are_late(cause: Cause) -> &'static str {
 /// The end of a cause's sentence: the schedules that wait in a chain. Empty if none does.
 pub(super) fn waiting(affected: &Affected<'_>) -> String {
     let it = if affected.schedules.len() == 1 { "it" } else { "them" };
-    let mut found = affected.waiting.clone();
-    found.dedup_by(|one, next| std::ptr::eq(*one, *next));
-    let schedules: std::collections::BTreeSet<_> = found.iter().flat_map(|it| &it.schedules).collect();
-    let least = if found.iter().any(|it| it.is_partial) { "at least " } else { "" };
-    match schedules.len() as u64 {
+    let (count, is_partial) = affected.held_up_count();
+    let least = if is_partial { "at least " } else { "" };
+    match count {
         0 => String::new(),
         count => format!("; {least}{} for {it}", counted(count, "schedule waits", "schedules wait")),
     }
