@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use belfry_core::command::Freeze as Verdict;
 use belfry_core::{Run, Schedule, State, UnixMillis};
+use belfry_diagnosis::now::NextDeadline;
 use belfry_proto::v1 as pb;
 use belfry_timing::{Budget, TimeZone};
 
@@ -106,6 +107,24 @@ pub(crate) fn moment(
     let head = state.timed_by(schedule);
     let is_frozen = is_frozen(state, timings, head, &[now, now.minus(THAW)], steps).unwrap_or(false);
     (now, if is_frozen { Verdict::Frozen } else { Verdict::Open })
+}
+
+/// The next deadline of a schedule, unless a freeze will skip its instant.
+pub(crate) fn next_deadline(
+    state: &State,
+    timings: &Timings,
+    schedule: &Schedule,
+    now: UnixMillis,
+    steps: &mut usize,
+) -> Option<NextDeadline> {
+    schedule.done_within()?;
+    let present = moment(state, timings, schedule, now, steps);
+    let next = NextDeadline::of(state, schedule, present, steps)?;
+    let head = state.timed_by(schedule);
+    if next.run.is_none() && is_frozen(state, timings, head, &[next.instant], steps).unwrap_or(false) {
+        return None;
+    }
+    Some(next)
 }
 
 /// Returns the first instant from `at` on that no calendar freezes. `at` must be an instant of the timing. `None` also if

@@ -123,6 +123,26 @@ impl Inquiry {
         }
     }
 
+    /// The earliest deadline in question. Among many schedules it reads only those that the last round noted.
+    pub(crate) fn next_deadline(&self, question: &Question<'_>) -> Option<pb::NextDeadline> {
+        let candidates = if self.omits_healthy() {
+            self.board.next_deadlines(question.namespaces.as_ref())
+        } else {
+            self.replica.read(|state| {
+                let has_deadline =
+                    |id: &ScheduleId| state.schedule(*id).is_some_and(|it| it.done_within().is_some());
+                state.schedule_ids_from(ScheduleId::default()).filter(has_deadline).collect()
+            })
+        };
+        let read = |state: &State, id: ScheduleId| {
+            let schedule = state.schedule(id).filter(|it| (question.is_about)(it))?;
+            crate::freeze::next_deadline(state, &self.timings, schedule, question.now, &mut 0)
+        };
+        let earliest =
+            candidates.into_iter().filter_map(|id| self.replica.read(|state| read(state, id))).min()?;
+        self.replica.read(|state| read(state, earliest.schedule)?.forecast(state, question.now))
+    }
+
     /// Reports whether [`Self::candidates`] may leave out schedules.
     pub(crate) fn omits_healthy(&self) -> bool {
         self.replica.read(|state| state.schedule_count() > STEPS_PER_SLICE)

@@ -21,7 +21,7 @@ use crate::words::time;
 use crate::{Unserved, deadline, names, steps};
 
 /// Runs of one schedule that are judged, the oldest first.
-const JUDGED_MAX: usize = 8;
+pub(super) const JUDGED_MAX: usize = 8;
 
 /// Pieces of work that the expectation of one run looks at. The items of a schedule count as one.
 const WORK_MAX: usize = 64;
@@ -49,19 +49,19 @@ pub struct Late {
 
 /// Work that is not done, with all that must end before it can begin.
 #[derive(Clone, Debug, Default)]
-struct Work {
+pub(super) struct Work {
     /// The resource name of its schedule.
-    schedule: String,
+    pub(super) schedule: String,
     instant: UnixMillis,
-    stand: Stand,
-    not_before: UnixMillis,
-    usual: Option<Duration>,
-    waits_for: Vec<Work>,
+    pub(super) stand: Stand,
+    pub(super) not_before: UnixMillis,
+    pub(super) usual: Option<Duration>,
+    pub(super) waits_for: Vec<Work>,
 }
 
 /// The state of work. A run is given by its resource name.
 #[derive(Clone, Debug, Default)]
-enum Stand {
+pub(super) enum Stand {
     /// Its instant has no row yet.
     #[default]
     Ahead,
@@ -166,9 +166,8 @@ impl Outlook {
             return Self::of_run(state, schedule, state.run(oldest(schedule)?.1)?, moment);
         }
         let (due_at, run) = state.items_under(schedule).filter_map(oldest).min()?;
-        let mut reader = Reader { state, now: moment.0, left: WORK_MAX, looked_at: &mut 0 };
-        let wanted = Wanted { when: When::Succeeded, is_lenient: false };
-        let work = reader.items(schedule, state.run(run)?.nominal_at, wanted);
+        let run = state.run(run)?;
+        let work = Work::of(state, schedule, run.nominal_at, Some(run), moment.0);
         Some(Self { due_at, ends_at: work.and_then(|work| work.known_end(moment.0)) })
     }
 
@@ -191,17 +190,14 @@ impl Outlook {
         instant: UnixMillis,
         now: UnixMillis,
     ) -> Option<Self> {
-        let due_at = instant.plus(schedule.done_within()?);
-        if is_standby(schedule) || schedule.pause.as_ref().is_some_and(|pause| pause.covers(instant)) {
-            return None;
-        }
+        let due_at = limit_of_instant(schedule, instant)?;
         let mut reader = Reader { state, now, left: WORK_MAX, looked_at: &mut 0 };
         Some(Self { due_at, ends_at: reader.ahead(schedule, instant).known_end(now) })
     }
 }
 
 /// The limit of a run that is not over, if it has one.
-fn limit_of(
+pub(super) fn limit_of(
     state: &State,
     schedule: &Schedule,
     run: &Run,
@@ -219,6 +215,14 @@ fn limit_of(
     // A person who asks for work after its limit knows that it is late.
     let is_asked_late = run.is_remedy() && run.created_at >= due_at || schedule.created_at >= due_at;
     (!is_asked_late).then_some(due_at)
+}
+
+/// The limit of an instant that has no row yet, if it has one.
+pub(super) fn limit_of_instant(schedule: &Schedule, instant: UnixMillis) -> Option<UnixMillis> {
+    if is_standby(schedule) || schedule.pause.as_ref().is_some_and(|pause| pause.covers(instant)) {
+        return None;
+    }
+    Some(instant.plus(schedule.done_within()?))
 }
 
 fn is_stopped(schedule: &Schedule, (now, freeze): (UnixMillis, Freeze)) -> bool {
@@ -356,8 +360,26 @@ impl Reader<'_> {
 }
 
 impl Work {
+    /// The work of a schedule for an instant. `run` is its open run, or that of one of its items.
+    pub(super) fn of(
+        state: &State,
+        schedule: &Schedule,
+        instant: UnixMillis,
+        run: Option<&Run>,
+        now: UnixMillis,
+    ) -> Option<Self> {
+        let mut reader = Reader { state, now, left: WORK_MAX, looked_at: &mut 0 };
+        match run {
+            Some(_) if schedule.is_group() => {
+                reader.items(schedule, instant, Wanted { when: When::Succeeded, is_lenient: false })
+            }
+            Some(run) => Some(reader.run(schedule, run)),
+            None => Some(reader.ahead(schedule, instant)),
+        }
+    }
+
     /// The expected end (DONE-2).
-    fn end(&self, now: UnixMillis) -> UnixMillis {
+    pub(super) fn end(&self, now: UnixMillis) -> UnixMillis {
         let usual = self.usual.unwrap_or_default();
         if let Stand::Running(_, begun_at) = self.stand {
             // A run that is over its usual duration needs as much again as it is over, up to a whole further run.
@@ -368,7 +390,7 @@ impl Work {
     }
 
     /// The expected end, unless it rests on work without a usual duration or needs a person.
-    fn known_end(&self, now: UnixMillis) -> Option<UnixMillis> {
+    pub(super) fn known_end(&self, now: UnixMillis) -> Option<UnixMillis> {
         let end = self.end(now);
         (self.has_durations() && end < NEVER).then_some(end)
     }

@@ -16,6 +16,9 @@ use crate::errors::ApiError;
 use crate::inquiry::{Question, STEPS_PER_SLICE};
 use crate::names::{self, NameError};
 
+/// Schedules that an answer lists as firing next.
+const UPCOMING_MAX: usize = 5;
+
 impl Api {
     pub(super) async fn attention(
         &self,
@@ -67,14 +70,19 @@ impl Api {
             // A count by a selector would have to look at each schedule.
             (
                 if selector.is_empty() { count(state, caller, &scope) } else { 0 },
-                next_instant(state, &question),
+                next_instants(state, &question),
             )
         });
-        let (next_at, next_schedule) = next.unzip();
+        let upcoming = next.iter().map(|(at, key)| pb::ScheduleTime {
+            schedule: names::schedule_name(&key.declared()),
+            time: Some(encode::timestamp(*at)),
+        });
         Ok(pb::Attention {
             schedule_count,
-            next_time: next_at.map(encode::timestamp),
-            next_schedule: next_schedule.unwrap_or_default(),
+            next_time: next.first().map(|(at, _)| encode::timestamp(*at)),
+            next_schedule: next.first().map(|(_, key)| names::schedule_name(key)).unwrap_or_default(),
+            upcoming: upcoming.collect(),
+            next_deadline: if is_narrowed { None } else { inquiry.next_deadline(&question) },
             ..attention
         })
     }
@@ -156,15 +164,30 @@ fn count(state: &State, caller: &Caller, scope: &Scope) -> u64 {
     }
 }
 
-/// The next instant that starts a run, if it is among the next ones of the cluster or the question is about few.
-fn next_instant(state: &State, question: &Question<'_>) -> Option<(UnixMillis, String)> {
-    let start = |schedule: &Schedule| {
+/// The next instants that start a run, if they are among the next ones of the cluster or the question is about few.
+/// The first item of a schedule stands for the others.
+fn next_instants(state: &State, question: &Question<'_>) -> Vec<(UnixMillis, ScheduleKey)> {
+    let due = state.due().all().take(STEPS_PER_SLICE).filter_map(|(_, id)| state.schedule(id));
+    let near = first_starts(state, due.filter(|schedule| (question.is_about)(schedule)));
+    if near.len() < UPCOMING_MAX
+        && let Some(mut few) = question.few(state)
+    {
+        few.sort_by_key(|schedule| (schedule.next_fire_at, schedule.id));
+        return first_starts(state, few.into_iter());
+    }
+    near
+}
+
+/// The first instants that no pause covers, of schedules in the order of their next instants.
+fn first_starts<'a>(
+    state: &State,
+    schedules: impl Iterator<Item = &'a Schedule>,
+) -> Vec<(UnixMillis, ScheduleKey)> {
+    let mut seen = BTreeSet::new();
+    let starts = schedules.filter_map(|schedule| {
         let at = schedule.next_fire_at?;
         let is_paused = schedule.pause.as_ref().is_some_and(|pause| pause.covers(at));
-        (!is_paused).then_some((at, schedule.id))
-    };
-    let due = state.due().all().take(STEPS_PER_SLICE).filter_map(|(_, id)| state.schedule(id));
-    let near = due.filter(|schedule| (question.is_about)(schedule)).find_map(start);
-    let (at, id) = near.or_else(|| question.few(state)?.into_iter().filter_map(start).min())?;
-    Some((at, names::schedule_name(&state.schedule(id)?.key)))
+        (!is_paused && seen.insert(state.declared(schedule.id))).then(|| (at, schedule.key.clone()))
+    });
+    starts.take(UPCOMING_MAX).collect()
 }

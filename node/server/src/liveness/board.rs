@@ -26,6 +26,12 @@ const LISTED_MAX: usize = 1000;
 /// Recoveries that are remembered: as many as may wait to be sent.
 const RECOVERED_MAX: usize = 4096;
 
+/// Deadlines that are kept for each namespace. The later ones stand in for those that are met before the next round.
+const DEADLINES_MAX: usize = 16;
+
+/// The earliest deadlines of each namespace.
+type Deadlines = BTreeMap<ArcStr, BTreeSet<(UnixMillis, ScheduleId)>>;
+
 /// Namespaces with metrics of their own. The others are added up.
 const NAMESPACES_MAX: usize = 100;
 
@@ -99,6 +105,8 @@ pub(super) struct Slice {
     noted: Vec<(ScheduleId, ArcStr)>,
     /// Schedules with runs that wait in a chain, with their namespaces.
     held_up: Vec<(ScheduleId, ArcStr)>,
+    /// The next deadline of each schedule that has one, with its namespace.
+    deadlines: Vec<(UnixMillis, ScheduleId, ArcStr)>,
 }
 
 impl Slice {
@@ -118,6 +126,7 @@ pub(super) fn judge_slice(state: &State, timings: &Timings, from: ScheduleId, no
         owing: BTreeMap::new(),
         noted: Vec::new(),
         held_up: Vec::new(),
+        deadlines: Vec::new(),
     };
     let mut looked_at = 0;
     for (seen, id) in state.schedule_ids_from(from).enumerate() {
@@ -138,6 +147,9 @@ pub(super) fn judge_slice(state: &State, timings: &Timings, from: ScheduleId, no
         }
         if belfry_diagnosis::now::is_held_up(state, schedule) {
             slice.held_up.push((id, schedule.key.namespace.clone()));
+        }
+        if let Some(next) = freeze::next_deadline(state, timings, schedule, now, &mut looked_at) {
+            slice.deadlines.push((next.due_at, id, schedule.key.namespace.clone()));
         }
         if judgement.is_well() {
             continue;
@@ -175,6 +187,10 @@ struct Known {
     noted: BTreeMap<ScheduleId, ArcStr>,
     /// Schedules with runs that wait in a chain. They are no suspects, so they cannot crowd one out.
     held_up: BTreeMap<ScheduleId, ArcStr>,
+    /// The deadlines of the last whole round.
+    deadlines: Deadlines,
+    /// The deadlines of the round under way.
+    new_deadlines: Deadlines,
     /// Recent recoveries, oldest first.
     recovered: VecDeque<Transition>,
     /// The end of the last whole round.
@@ -204,6 +220,13 @@ impl Board {
             known.held_up.remove(&id);
         }
         known.held_up.extend(slice.held_up.iter().cloned());
+        for (due_at, id, namespace) in &slice.deadlines {
+            let earliest = known.new_deadlines.entry(namespace.clone()).or_default();
+            earliest.insert((*due_at, *id));
+            if earliest.len() > DEADLINES_MAX {
+                earliest.pop_last();
+            }
+        }
         let mut well = slice.ids_in(&known.unwell);
         well.retain(|id| !slice.unwell.contains_key(id));
         for (id, condition) in &slice.unwell {
@@ -274,8 +297,21 @@ impl Board {
         self.known().held_up.iter().filter(|(_, of)| is_inside(of)).map(|(id, _)| *id).take(max).collect()
     }
 
+    /// The schedules of some namespaces, or of all, that had the earliest deadlines at the last round.
+    pub fn next_deadlines(&self, namespaces: Option<&BTreeSet<String>>) -> Vec<ScheduleId> {
+        let known = self.known();
+        let is_inside = |of: &ArcStr| namespaces.is_none_or(|wanted| wanted.contains(of.as_str()));
+        let inside = known.deadlines.iter().filter(|(of, _)| is_inside(of));
+        let mut all: Vec<_> = inside.flat_map(|(_, earliest)| earliest).collect();
+        all.sort_unstable();
+        all.into_iter().take(DEADLINES_MAX).map(|(_, id)| *id).collect()
+    }
+
     pub(super) fn round_ended(&self, now: UnixMillis, has_state: bool) {
-        self.known().judged_at = Some(now);
+        let mut known = self.known();
+        known.judged_at = Some(now);
+        known.deadlines = std::mem::take(&mut known.new_deadlines);
+        drop(known);
         if has_state {
             self.is_whole.send_replace(true);
         }
@@ -409,6 +445,7 @@ mod tests {
             owing: BTreeMap::new(),
             noted: Vec::new(),
             held_up: Vec::new(),
+            deadlines: Vec::new(),
         }
     }
 
@@ -535,6 +572,22 @@ mod tests {
         assert_eq!(suspects(None, 9), found(&[1, 6, 7]));
         assert_eq!(suspects(None, 2), found(&[1, 7]), "those with a fault go first");
         assert_eq!(suspects(Some("n6"), 9), found(&[6]));
+    }
+
+    #[test]
+    fn the_deadlines_of_one_namespace_hide_none_of_another() {
+        let board = Board::default();
+        let mut deadlines: Vec<_> =
+            (1..100).map(|id| (UnixMillis(50), ScheduleId(id), "busy".into())).collect();
+        deadlines.push((UnixMillis(40), ScheduleId(100), "busy".into()));
+        deadlines.push((UnixMillis(60), ScheduleId(101), "calm".into()));
+        board.take(&Slice { deadlines, ..slice(0, None, &[]) }, UnixMillis(9));
+        board.round_ended(UnixMillis(9), true);
+        let all = board.next_deadlines(None);
+        assert_eq!((all[0], all.len()), (ScheduleId(100), DEADLINES_MAX));
+        assert_eq!(board.next_deadlines(Some(&["calm".to_owned()].into())), [ScheduleId(101)]);
+        board.round_ended(UnixMillis(10), true);
+        assert_eq!(board.next_deadlines(None), []);
     }
 
     #[test]

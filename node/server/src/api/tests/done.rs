@@ -76,9 +76,13 @@ impl Site {
         self.hand.succeed(&leases).await;
     }
 
-    async fn late(&self) -> Vec<pb::Concern> {
+    async fn whole_attention(&self) -> pb::Attention {
         let request = pb::GetAttentionRequest { parent: "namespaces/team".into(), ..Default::default() };
-        let mut all = self.alone.runs().get_attention(request).await.unwrap().into_inner().concerns;
+        self.alone.runs().get_attention(request).await.unwrap().into_inner()
+    }
+
+    async fn late(&self) -> Vec<pb::Concern> {
+        let mut all = self.whole_attention().await.concerns;
         all.retain(|concern| matches!(concern.cause(), Cause::AtRisk | Cause::NotDone));
         all
     }
@@ -294,5 +298,46 @@ async fn the_limit_counts_from_the_moved_instant() {
     let concerns = site.alone.runs().get_attention(request).await.unwrap().into_inner().concerns;
     let said = "team/pay was due at Mon 2027-01-18 10:00:00 CET and is not done: it has yet to run";
     assert!(concerns.iter().any(|concern| concern.text.starts_with(said)), "{concerns:?}");
+    site.alone.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_next_deadline_says_by_when_a_repair_must_begin() {
+    let mut site = Site::with(vec![
+        declared("yearly", "0 0 1 1 *", &[], Some(10)),
+        declared("load", "0 2 * * *", &[], None),
+        declared("publish", "", &["load"], Some(240)),
+    ])
+    .await;
+    let at = |day: u64, hour: u64, minute: u64| {
+        Some(crate::api::encode::timestamp(FRIDAY.plus(Duration::from_mins((day * 24 + hour) * 60 + minute))))
+    };
+    let named = |id: &str| format!("namespaces/team/schedules/{id}");
+
+    let first = site.whole_attention().await;
+    let unknown_end =
+        pb::NextDeadline { schedule: named("publish"), due_time: at(0, 6, 0), ..Default::default() };
+    assert_eq!(first.next_deadline, Some(unknown_end));
+    let upcoming: Vec<_> = first.upcoming.into_iter().map(|it| it.schedule).collect();
+    assert_eq!((upcoming.first(), upcoming.last()), (Some(&named("load")), Some(&named("yearly"))));
+
+    for day in 0..5 {
+        site.at(day, 2, 0).await;
+        site.work(1, 70).await;
+        site.work(1, 30).await;
+    }
+    site.at(5, 2, 0).await;
+    site.fail().await;
+    site.at(5, 2, 20).await;
+    let attention = site.whole_attention().await;
+    let next = attention.next_deadline.unwrap();
+    assert_eq!((next.due_time, next.expected_end_time), (at(5, 6, 0), at(5, 4, 0)));
+    assert_eq!(next.blockers, [pb::ScheduleTime { schedule: named("load"), time: at(5, 4, 20) }]);
+    let starts: Vec<_> = next.stages.iter().map(|stage| stage.start_time).collect();
+    assert_eq!(starts, [at(5, 2, 20), at(5, 3, 30)]);
+
+    let cards: Vec<_> = attention.concerns.into_iter().filter_map(|concern| concern.card).collect();
+    assert_eq!(cards[0].held_up, [named("publish")]);
+    check(cards[1].text.clone(), "It is due at 2027-01-20T06:00:00Z", ": team/load needs attention first.");
     site.alone.stop().await;
 }
