@@ -21,7 +21,7 @@ import { brief, retimed } from "./zone.js";
  */
 export function card(concern, known, here = "") {
   const { cause, subject = "", since, can_wait: canWait, schedules = [], schedule_count: many = 0 } = concern;
-  const text = retimed(concern.text ?? "", (concern.steps ?? []).map(({ time }) => time));
+  const text = retimed(concern.text ?? "");
   // A leader of an older release sends no steps.
   const steps = (concern.steps ?? [{ text: concern.remedy }]).filter((step) => !isAtHand(step, here));
   const own = (/** @type {string} */ name) => steps.filter((step) => isButton(step) && scheduleOf(step.subject ?? "") === name);

@@ -10,7 +10,7 @@
 import { Refused, Unanswered, accountName, change, dryRun, hasLevel, isConflict, readLatest, readSchedules, requestId } from "./api.js";
 import { h, once, patch } from "./dom.js";
 import { away, count, link, now, plain, scheduleOf, short } from "./words.js";
-import { dayAndClock, retimed } from "./zone.js";
+import { dayAndClock, inZone } from "./zone.js";
 
 /** @import { Attention, Child, Consequence, Consequences, Executor, Pause, Period, Pool, Run, Schedule } from "./types" */
 /** @typedef {Record<string, string>} Values */
@@ -131,7 +131,7 @@ export function ask({ title, button, isGrave, isBarred, isUnsigned, isRepeated, 
 export function sightOf(all) {
   // A list that is cut must keep the reasons for a red button.
   const known = all.flatMap((one) => one ?? []).sort((one, other) => Number(Boolean(other.needs_confirmation)) - Number(Boolean(one.needs_confirmation)));
-  const sentence = (/** @type {Consequence} */ { text = "", work = [] }) => retimed(text, work.flatMap((one) => [one.first_time, one.last_time]));
+  const sentence = (/** @type {Consequence} */ { text = "" }) => inZone(text);
   const lines = known.flatMap(({ effects = [], notes = [] }) => [...effects.map(sentence), ...notes]);
   const isGrave = known.some((one) => one.needs_confirmation);
   return { text: [lines.length > 0 && h(isGrave ? "div.effects.grave" : "div.effects", {}, listed(lines))], isGrave };

@@ -59,7 +59,7 @@ export function runPage({ path: name, redraw, reload }) {
             state === "UNKNOWN" && h("button.main", { onclick: () => resolve(run) }, "Settle it…"),
             isOpen && h("button", { onclick: () => cancel(run) }, state === "RUNNING" ? "End it…" : "Cancel it…"),
             !isOpen && h("button", { onclick: () => about(name, repeat) }, "Run it again…"))),
-        (why.concerns ?? []).map(({ text = "" }) => h("p.sentence", {}, retimed(text, [time]))),
+        (why.concerns ?? []).map(({ text = "" }) => h("p.sentence", {}, retimed(text))),
         run.period && h("p.sentence", {}, periodInWords(run.period)),
         doubts(why),
         h("div.steps", {}, advice((why.steps ?? []).filter((step) => !isAtHand(step, name)))),
@@ -125,9 +125,9 @@ function line(fact, name, when = "") {
 }
 
 /** The sentence of a fact, with a link where it names another run. @param {Fact} fact @param {string} name @returns {Child[]} */
-function linked({ kind, time, sentence = plain(kind), run = "" }, name) {
+function linked({ kind, sentence = plain(kind), run = "" }, name) {
   const named = run && run !== name && [short(run), run.split("/runs/")[1]].find((one) => sentence.includes(one));
-  if (!named) return [retimed(sentence, [time])];
+  if (!named) return [retimed(sentence)];
   const at = sentence.indexOf(named);
   return [sentence.slice(0, at), h("a", { href: link(run) }, named), sentence.slice(at + named.length)];
 }

@@ -11,6 +11,7 @@ import { now } from "./words.js";
 /** The key of the choice in the browser's storage. */
 const KEY = "zone";
 const DAYS = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"];
+const MONTHS = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 export const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 
 const OF_BROWSER = Intl.DateTimeFormat().resolvedOptions().timeZone;
@@ -85,6 +86,22 @@ export const moment = (at) => (day(at) === day(now()) ? clock(at) : dayAndClock(
 /** @param {At} at @returns {string} {@link moment} without the seconds of a full minute. */
 export const brief = (at) => moment(at).replace(/:00$/, "");
 
+/** @param {At} at @returns {string} `Today`, `30 Nov`, or `30 Nov 2020` in another year. */
+export function dateInWords(at) {
+  const date = wall(at).slice(0, 10);
+  const today = wall(now()).slice(0, 10);
+  if (date === today) return "Today";
+  const [year, month, dayOfMonth] = date.split("-");
+  const withoutYear = `${Number(dayOfMonth)} ${MONTHS[Number(month) - 1]}`;
+  return today.startsWith(year) ? withoutYear : `${withoutYear} ${year}`;
+}
+
+/** @param {At} at @returns {string} {@link clock} without the seconds of a full minute. */
+export const timeOfDay = (at) => clock(at).replace(/:00$/, "");
+
+/** @param {At} at @returns {string} `Today, 06:00` or `30 Nov, 18:00`. */
+export const when = (at) => `${dateInWords(at)}, ${timeOfDay(at)}`;
+
 /**
  * The time on the clocks of a schedule, to stand beside that of the reader.
  *
@@ -94,15 +111,25 @@ export const brief = (at) => moment(at).replace(/:00$/, "");
  */
 export const alsoIn = (at, zone = "UTC") => (formatOf(zone) && wall(at, zone) !== wall(at) ? `${wall(at, zone).slice(11)} in ${zone}` : "");
 
+/** The node's two forms of a time in UTC: `2026-12-21T03:00:00Z` and `Mon 2026-12-21 03:00:00 UTC`. */
+const IN_UTC = new RegExp(String.raw`(?<=^|[ (])(?:(?:${DAYS.join("|")}) )?(\d{4}-\d\d-\d\d)[T ]([\d:.]+)(?:Z| UTC)`, "g");
+
+/** Puts all times of a text into the reader's zone. Only for texts of the node that quote nothing. @param {string} text */
+export const inZone = (text) => text.replace(IN_UTC, (written, date, time) => {
+  const at = Date.parse(`${date}T${time}Z`);
+  return Number.isNaN(at) ? written : moment(at);
+});
+
 /**
- * Puts the times in a sentence of the node into the reader's zone. Only the given instants change, because a sentence may
- * quote a message of a user.
+ * Puts the node's own times in a fact or a concern into the reader's zone.
+ * Upholds VERBATIM-1: all after the first colon may be the message of a run, and stays as it is.
  *
  * @param {string} sentence
- * @param {(string | undefined)[]} instants
  */
-export const retimed = (sentence, instants) => sentence.replace(/(?<=[ (])\d{4}-\d\d-\d\dT[\d:.]+Z/g, (time) =>
-  (instants.some((at) => at && Date.parse(at) === Date.parse(time)) ? moment(time) : time));
+export function retimed(sentence) {
+  const [own, ...quoted] = sentence.split(": ");
+  return [inZone(own), ...quoted].join(": ");
+}
 
 /**
  * Takes up the stored choice, and lets a button change it.

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { now } from "./words.js";
-import { alsoIn, brief, clock, day, fromWall, lastNight, moment, retimed, setZone, zoneName } from "./zone.js";
+import { alsoIn, brief, clock, day, fromWall, inZone, lastNight, moment, retimed, setZone, when, zoneName } from "./zone.js";
 
 test("all times are in the chosen zone", () => {
   setZone("Europe/Berlin");
@@ -38,8 +38,17 @@ test("last night is that of the reader", () => {
   }
 });
 
-test("a sentence changes only in the instants that the node names", () => {
+test("the node's times move to the reader's zone, and those of a quoted message stay", () => {
   setZone("Asia/Tokyo");
-  assert.equal(retimed("the run of 2020-01-06T03:00:00Z is FAILED (no file 2020-01-05T00:00:00Z)", [undefined, "2020-01-06T03:00:00.000Z"]),
-    "the run of Mon 2020-01-06 12:00:00 is FAILED (no file 2020-01-05T00:00:00Z)");
+  const quoted = "a/b FAILED: no file for 2020-01-06T03:00:00Z (Mon 2020-01-06 03:00:00 UTC)";
+  assert.equal(retimed(quoted), quoted);
+  assert.equal(retimed(`a/c was due at Mon 2020-01-06 03:00:00 UTC: ${quoted}`), `a/c was due at Mon 2020-01-06 12:00: ${quoted}`);
+  assert.equal(inZone("Starts 1 run: b (2020-01-06T03:00:00Z)."), "Starts 1 run: b (Mon 2020-01-06 12:00).");
+  assert.equal(inZone("on 2020-13-06T03:00:00Z"), "on 2020-13-06T03:00:00Z");
+});
+
+test("a date in words has its year unless that is this one", () => {
+  setZone("Asia/Tokyo");
+  assert.equal(when("2020-11-30T18:00:00Z"), "1 Dec 2020, 03:00");
+  assert.equal(when("2020-11-30T09:00:05Z"), "30 Nov 2020, 18:00:05");
 });

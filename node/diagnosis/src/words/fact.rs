@@ -139,6 +139,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn verbatim_1_a_message_follows_the_first_colon() {
+        use Kind::{AttemptEnded, Blocked, CancelAsked, Ended, Paused, Repeated, Resolved};
+        for kind in [AttemptEnded, Blocked, CancelAsked, Ended, Paused, Repeated, Resolved] {
+            let text =
+                sentence(&pb::Fact { kind: kind.into(), text: "no file".into(), ..Default::default() });
+            assert!(text.split_once(": ").unwrap().1.starts_with("no file"), "{text}");
+        }
+    }
+
+    #[test]
     fn every_kind_of_fact_has_a_sentence() {
         for kind in (1..200).filter(|kind| Kind::try_from(*kind).is_ok()) {
             let text = sentence(&pb::Fact { kind, ..Default::default() });

@@ -1,4 +1,7 @@
 //! Messages of the contract as sentences.
+//!
+//! - VERBATIM-1: the sentence of a fact or a concern quotes a message or a reason only after its first `: `. In "a/b was due at
+//!   06:00 UTC and is not done: no file for 06:00 UTC", a client may show the first time in another zone, but not the second.
 
 pub mod discrepancy;
 pub(crate) mod fact;
