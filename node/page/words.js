@@ -1,6 +1,6 @@
 // States, names and lengths of time in words. zone.js has the times of day.
 
-/** @import { Run, State } from "./types" */
+/** @import { Run, Schedule, State } from "./types" */
 
 /** @type {Record<State, { letter: string, tone: "" | "bad" | "unknown" | "wait" | "run", means: string }>} */
 export const STATES = {
@@ -21,6 +21,17 @@ export const FAILED = "failed,timed_out,expired,unknown";
 
 /** @param {string} name - As in `TIMED_OUT`. */
 export const plain = (name) => name.toLowerCase().replaceAll("_", " ");
+
+/** @param {string} text */
+export const capital = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+
+/**
+ * The timing of a schedule that was read `with_words`. A leader of an older release has only the short form.
+ *
+ * @param {Schedule} schedule
+ */
+export const timingInWords = ({ status }) =>
+  status?.words?.timing_phrase ?? status?.words?.timing?.replace(/^0 0 31 2 \*(?=,|$)/, "by hand") ?? "";
 
 /** @param {Run} run @returns {string} The reason for its state, in words. Empty if there is nothing to add. */
 export function why({ state, reason_text: reason = "", message, cancel, missed_deadline: missed }) {

@@ -20,7 +20,7 @@ pub const BASE64: &str = "_base64";
 ///
 /// Names that the contract does not have are values that the command line computes. REST uses nothing of this
 /// table.
-const SHAPES: [(&str, &str); 31] = [
+const SHAPES: [(&str, &str); 32] = [
     (
         "Schedule",
         "name uid etag- generation labels description? timing after? target params? policies pool priority \
@@ -34,8 +34,9 @@ const SHAPES: [(&str, &str); 31] = [
         "ScheduleStatus",
         "next_times ledger_complete_time due_count running_count succeeded_count unsuccessful_count \
          not_started_count begun_count consecutive_failures last_success_time last_failure_time warnings \
-         freeze words? dependents? leader_time_zone? by_hand?",
+         freeze words? dependents? leader_time_zone? by_hand? failing?",
     ),
+    ("ScheduleWords", "timing timing_phrase?"),
     ("Timing", "include time_zone exclude? calendars? workweek? on_holiday?"),
     ("Cron", "expression allow_never resolved_expression?"),
     ("CalendarRule", "years? months? month_days? weekdays? workdays? weeks? from_date? times"),

@@ -220,6 +220,11 @@ impl Timing {
         self.rule.describe()
     }
 
+    /// A single rule in a few words, without its zone: `at 09:00 on Monday to Friday`.
+    pub fn phrase(&self) -> String {
+        self.rule.phrase()
+    }
+
     /// Warnings about the text, which always hold.
     pub fn warnings(&self) -> &[Warning] {
         let Some(searched) = &self.searched else { return &self.warnings };

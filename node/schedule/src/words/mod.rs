@@ -2,6 +2,7 @@
 //!
 //! - WORDS-1: a setting is written exactly. Nothing is rounded or left out, so two timings that differ read differently.
 
+pub mod phrase;
 pub mod policies;
 pub mod target;
 pub mod timing;
@@ -15,11 +16,12 @@ use crate::defaults;
 /// The mark of a default.
 const MARK: &str = " (default)";
 
-/// All words of a schedule, as `ScheduleStatus.words` has them.
+/// The words of `ScheduleStatus.words`. The [`phrase`] is left out, because it has to compile the rules.
 pub fn of(schedule: &pb::Schedule) -> pb::ScheduleWords {
     let setting = |(label, text): (&str, _)| pb::schedule_words::Setting { label: label.to_owned(), text };
     pb::ScheduleWords {
         timing: when(schedule),
+        timing_phrase: String::new(),
         target: target::short(schedule.target.as_ref()),
         circumstances: target::circumstances(schedule.target.as_ref()),
         settings: settings(schedule).into_iter().map(setting).collect(),

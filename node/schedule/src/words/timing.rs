@@ -13,7 +13,12 @@ pub fn short(timing: &pb::Timing) -> String {
     for excluded in timing.exclude.iter().map(rule_in_short) {
         text.push_str(&format!(" − {excluded}"));
     }
-    text.push_str(match timing.on_holiday() {
+    text + &working_days(timing)
+}
+
+/// The end of a timing's words that says what happens on days off. Empty if they are like other days.
+pub(super) fn working_days(timing: &pb::Timing) -> String {
+    let mut text = String::from(match timing.on_holiday() {
         pb::OnHoliday::Unspecified => "",
         pb::OnHoliday::Skip => ", on working days",
         pb::OnHoliday::Next => ", or the next working day",
@@ -41,7 +46,7 @@ pub fn beside(timing: &pb::Timing) -> Vec<String> {
     timing.calendars.iter().map(in_words).chain(spread).collect()
 }
 
-fn rule_in_short(rule: &pb::Rule) -> String {
+pub(super) fn rule_in_short(rule: &pb::Rule) -> String {
     let duration = |part: &Option<_>| duration(&part.unwrap_or_default());
     match &rule.rule {
         Some(Rule::Cron(cron)) => cron.expression.clone(),

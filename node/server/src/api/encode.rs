@@ -39,6 +39,7 @@ pub(super) struct ScheduleView {
     pub(super) items: Option<Box<pb::ItemCounts>>,
     /// The states of the newest runs, as [`recent`] gives them.
     pub(super) recent: String,
+    pub(super) failing: bool,
     pub(super) dropped: Option<Box<Dropped>>,
     /// The warning about links that can never all hold.
     pub(super) contradiction: Option<String>,
@@ -80,6 +81,7 @@ impl ScheduleView {
             leader_zone,
             items: None,
             recent: String::new(),
+            failing: false,
         };
         if let Some(group) = view.schedule.is_group().then(|| state.schedule(view.schedule.id)).flatten()
             && group.uid == view.schedule.uid
@@ -220,7 +222,7 @@ pub(super) fn schedule(view: &ScheduleView, now: UnixMillis, next_times: usize) 
     // SENDER-2.
     let has_newer =
         belfry_schedule::level::newest("Schedule", &schedule.definition.declaration.bytes).is_some();
-    let encoded = pb::Schedule {
+    let mut encoded = pb::Schedule {
         name: names::schedule_name(&schedule.key),
         uid: schedule.uid.to_string(),
         etag: schedule.revision.to_string(),
@@ -232,13 +234,19 @@ pub(super) fn schedule(view: &ScheduleView, now: UnixMillis, next_times: usize) 
         status: Some(status),
         ..declared
     };
-    with_words(encoded, has_newer)
+    if has_newer {
+        let words = Box::new(belfry_schedule::words::of(&encoded));
+        encoded.status.get_or_insert_default().words = Some(words);
+    }
+    encoded
 }
 
 /// Fills in `status.words`, if they are wanted.
 pub(super) fn with_words(mut schedule: pb::Schedule, is_wanted: bool) -> pb::Schedule {
-    if is_wanted && schedule.status.as_ref().is_none_or(|status| status.words.is_none()) {
-        let words = Box::new(belfry_schedule::words::of(&schedule));
+    if is_wanted {
+        let known = schedule.status.as_mut().and_then(|status| status.words.take());
+        let mut words = known.unwrap_or_else(|| Box::new(belfry_schedule::words::of(&schedule)));
+        words.timing_phrase = belfry_schedule::words::phrase::of(&schedule);
         schedule.status.get_or_insert_default().words = Some(words);
     }
     schedule
@@ -276,6 +284,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         by_hand,
         items,
         recent,
+        failing,
         dropped: _,
         contradiction: _,
     } = view;
@@ -336,6 +345,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         freeze: freeze.and_then(|(timing, next)| Freeze::around(timing, next)).map(Freeze::encoded),
         items: items.clone(),
         recent: recent.clone(),
+        failing: *failing,
         owed_count: owed.map_or(0, |owed| owed.count),
         oldest_owed_time: owed.map(|owed| timestamp(owed.oldest.end)),
         holds: schedule

@@ -137,7 +137,9 @@ fn read_slice(state: &State, question: &Question<'_>, from: &ScheduleKey, room: 
         }
         if (wants_items || schedule.item().is_none()) && fits(&question.filter, state, schedule) {
             let view = ScheduleView::of(state, question.timings, schedule.clone());
-            views.push(ScheduleView { recent: encode::recent(state, schedule.id, question.recent), ..view });
+            let recent = encode::recent(state, schedule.id, question.recent);
+            let failing = question.recent > 0 && is_failing(state, schedule);
+            views.push(ScheduleView { recent, failing, ..view });
         }
     }
     Slice { views, next: None }

@@ -40,6 +40,19 @@ impl Rule {
         [what].into_iter().chain(daylight_saving(&self.wall_rules())).collect::<Vec<_>>().join(" ")
     }
 
+    /// The clause without the zone, and without the origin of an interval that has no phase.
+    pub(crate) fn phrase(&self) -> String {
+        match &self.kind {
+            Kind::Cron(cron) => cron::words(&cron.expression),
+            Kind::Calendar(calendar) => calendar::words(&calendar.written),
+            Kind::Every(interval) if interval.parts().1.is_zero() => {
+                format!("every {}", format_duration(interval.parts().0))
+            }
+            Kind::AtLocal(LocalTime { wall, .. }) => format!("once, at {}", format_wall(*wall)),
+            Kind::Every(_) | Kind::At(_) | Kind::Composed(_) => self.clause(),
+        }
+    }
+
     /// The rule as a part of a sentence: `at 09:00 on Monday to Friday by the clocks of Europe/Berlin`.
     fn clause(&self) -> String {
         match &self.kind {

@@ -106,6 +106,10 @@ async fn items_that_fail_are_one_schedule_and_one_cause() {
     let status = alone.get(GROUP).await.status.unwrap();
     assert_eq!((&*status.items.unwrap().summary, status.owed_count, status.succeeded_count), (summary, 3, 1));
     assert_eq!(names(&alone, "state:failing").await, ["vacuum"]);
+    let request =
+        pb::ListSchedulesRequest { parent: "namespaces/-".into(), recent_count: 1, ..Default::default() };
+    let listed = alone.schedules().list_schedules(request).await.unwrap().into_inner();
+    assert!(listed.schedules[0].status.as_ref().unwrap().failing);
     assert_eq!(runs(&alone).await.iter().map(|run| &*run.item).collect::<Vec<_>>(), ["d", "c", "b", "a"]);
     let request = pb::GetAttentionRequest { parent: "namespaces/-".into(), ..Default::default() };
     let attention = alone.runs().get_attention(request).await.unwrap().into_inner();

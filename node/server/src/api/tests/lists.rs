@@ -90,7 +90,9 @@ async fn words_come_only_on_request() {
     let made = minutely(&alone, "shop", "backup", &[]).await;
     assert_eq!(made.status.as_ref().unwrap().words, None);
     for with_words in [false, true] {
-        let expected = with_words.then(|| Box::new(belfry_schedule::words::of(&made)));
+        let timing_phrase = belfry_schedule::words::phrase::of(&made);
+        let words = pb::ScheduleWords { timing_phrase, ..belfry_schedule::words::of(&made) };
+        let expected = with_words.then(|| Box::new(words));
         let request = pb::ListSchedulesRequest { with_words, ..of("namespaces/shop", "") };
         let listed = list(&alone, request).await.unwrap().schedules.remove(0);
         assert_eq!(listed.status.unwrap().words, expected);
