@@ -160,6 +160,26 @@ fn the_demo_has_its_troubles_once_and_they_can_be_repaired() {
         assert!(repeated.stdout.contains("loaded the orders"), "{}{}", repeated.stdout, repeated.stderr);
         assert_eq!(repeated.stderr.contains("uses the old definition"), is_edited);
     }
+    let schedules = dev.json(&["schedule", "list", "-N", "-"]).to_string();
+    assert!(schedules.contains("MAIL_RELAY") && !schedules.contains(folder.path().to_str().unwrap()));
+    check_closing_of_the_demo(&dev);
+}
+
+/// Checks that one item holds up a deadline, and that one repair ends that.
+fn check_closing_of_the_demo(dev: &Dev) {
+    let report = dev.run(&["report", "-N", "fin"]).stdout;
+    for text in ["7 of 8 done, 1 owed: lyon", "2 schedules wait for it", "will miss that without help"] {
+        assert!(report.contains(text), "{text}: {report}");
+    }
+    // An expected end needs five successes.
+    for schedule in ["fin/post@lyon", "fin/close", "fin/statements"] {
+        let succeeded = dev.run(&["run", "list", schedule, "--state", "succeeded", "-o", "name"]).stdout;
+        assert_eq!(succeeded.lines().count(), 5, "{succeeded}");
+    }
+    let repair = dev.run(&["repair", "fin/post", "--reason", "the ledger is back", "--yes", "--wait"]);
+    assert_eq!(repair.code, Some(0), "{}", repair.stderr);
+    let report = dev.run(&["report", "-N", "fin"]);
+    assert_eq!(report.code, Some(0), "{}", report.stdout);
 }
 
 #[test]

@@ -1,6 +1,5 @@
 //! `belfry dev --demo`: a small company with a few troubles. A script of ordinary commands makes it, and its runs are real.
 
-use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -15,11 +14,17 @@ use crate::text;
 /// The script takes some seconds.
 const PATIENCE: Duration = Duration::from_mins(3);
 
-const DAY_MS: i64 = 86_400_000;
+const HOUR_MS: i64 = 3_600_000;
+const DAY_MS: i64 = 24 * HOUR_MS;
 
-/// Commands that show the troubles. The last one ends one of them.
-pub(super) const TOUR: [&str; 4] =
-    ["report -N -", "why billing/payout", "schedule coverage data/load-orders", "executor --pool erp"];
+/// Commands that show the troubles. The last two end one each.
+pub(super) const TOUR: [&str; 5] = [
+    "report -N -",
+    "why billing/payout",
+    "schedule coverage data/load-orders",
+    "repair fin/post --reason 'the ledger is back' --wait",
+    "executor --pool erp",
+];
 
 /// Ends a process group when it is dropped. The script starts an executor, which must not outlive a Ctrl-C.
 struct Group(Pid);
@@ -32,15 +37,14 @@ impl Drop for Group {
 }
 
 /// Adds the parts of the company that the cluster lacks.
-pub(super) async fn make(endpoints: &[String], folder: &Path) -> Result<(), Failure> {
+pub(super) async fn make(endpoints: &[String]) -> Result<(), Failure> {
     let cannot = |cause: &dyn std::fmt::Display| failed(&format!("cannot create the demo: {cause}"));
     let program = std::env::current_exe().map_err(|error| cannot(&error))?;
     let now = text::now_millis();
     let script = Command::new("/bin/sh")
         .args(["-c", include_str!("company.sh"), "company"])
         .arg(program)
-        .args([now - DAY_MS, now].map(belfry_timing::format_time))
-        .arg(std::path::absolute(folder).map_err(|error| cannot(&error))?)
+        .args([now - 6 * DAY_MS, now - DAY_MS, now - now % HOUR_MS, now].map(belfry_timing::format_time))
         // The user's own endpoint, namespace and login are meant for another cluster.
         .env_clear()
         .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))

@@ -290,8 +290,8 @@ async fn show(
     out: &Outlet,
 ) -> Result<(), Failure> {
     if args.demo {
-        out.write("\nCreating a company with four troubles. The errors that follow are theirs.\n");
-        company::make(&cluster.endpoints, &data_folder(args)?).await?;
+        out.write("\nCreating a company with five troubles. The errors that follow are theirs.\n");
+        company::make(&cluster.endpoints).await?;
     }
     let mut ended = EndedRuns::default();
     // Skip runs that ended in an earlier session, or in the past of the company.
