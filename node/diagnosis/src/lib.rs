@@ -23,6 +23,7 @@ pub mod late_notices;
 pub mod names;
 pub mod now;
 pub mod output;
+pub mod overview;
 pub mod periods;
 pub mod range;
 pub mod repair;

@@ -64,6 +64,26 @@ pub fn settings(schedule: &pb::Schedule) -> Vec<(&'static str, String)> {
     params.into_iter().chain(settings).collect()
 }
 
+/// The clauses of [`settings`] that a schedule with all defaults does not have. Items are counted, not named.
+pub fn chosen_settings(mut schedule: pb::Schedule) -> Vec<(&'static str, String)> {
+    if let Some(each) = &mut schedule.each
+        && each.items.len() > 1
+    {
+        each.items = vec![format!("{} items", each.items.len())];
+    }
+    let plain =
+        pb::Schedule { pool: defaults::POOL.into(), priority: defaults::PRIORITY, ..Default::default() };
+    let plain: BTreeMap<_, _> = settings(&plain).into_iter().collect();
+    let mut chosen = settings(&schedule);
+    for (label, text) in &mut chosen {
+        let Some(usual) = plain.get(*label) else { continue };
+        let differs = |clause: &&str| !usual.split("; ").any(|it| it == *clause);
+        *text = text.split("; ").filter(differs).collect::<Vec<_>>().join("; ").replace(MARK, "");
+    }
+    chosen.retain(|(_, text)| !text.is_empty());
+    chosen
+}
+
 /// Labels as flags write them: `team=billing,tier=1`.
 pub fn pairs(map: &BTreeMap<String, String>) -> String {
     map.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",")

@@ -39,6 +39,7 @@ mod members;
 mod messages;
 mod methods;
 mod older_clients;
+mod overview;
 mod pages;
 mod preview;
 mod propose;

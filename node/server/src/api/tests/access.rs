@@ -165,6 +165,7 @@ fn sample(method: &str) -> Vec<u8> {
         }
         "UpdateSchedule" => updated().encode_to_vec(),
         "DeleteSchedule" => pb::DeleteScheduleRequest { name, ..Default::default() }.encode_to_vec(),
+        "GetOverview" => pb::GetOverviewRequest { name, ..Default::default() }.encode_to_vec(),
         "GetCoverage" => pb::GetCoverageRequest { name, ..Default::default() }.encode_to_vec(),
         "ListOwedPeriods" => {
             pb::ListOwedPeriodsRequest { parent: name, ..Default::default() }.encode_to_vec()

@@ -29,6 +29,7 @@ mod metrics;
 mod notify;
 mod older_clients;
 mod outage;
+mod overview;
 mod params;
 mod previews;
 mod repeats;
