@@ -1,8 +1,10 @@
 //! The plan and the progress of a repair, in words.
 
+use std::collections::BTreeMap;
+
 use belfry_core::chain::When;
 use belfry_core::repair::{Entry, Hindrance, Mode, Progress, Request};
-use belfry_core::{RunId, Schedule, State};
+use belfry_core::{RunId, Schedule, ScheduleId, State};
 use belfry_proto::v1 as pb;
 
 use crate::words::{counted, time};
@@ -77,8 +79,48 @@ impl Sums {
     }
 }
 
+/// The order of a plan. If `post@lyon` runs 18:00 again, it has stage 1, `close` behind it 2, and `statements` 3. While a
+/// person's pause holds `post`, all three have stage 0.
+#[derive(Debug, Default)]
+pub struct Stages {
+    /// The stage of each schedule so far. A group has the highest of its items.
+    known: BTreeMap<ScheduleId, u32>,
+}
+
+impl Stages {
+    /// Adds an entry, and returns its stage. Upstream entries come first.
+    pub fn add(&mut self, state: &State, schedule: &Schedule, entry: &Entry, mode: Mode) -> u32 {
+        let upstream = state.named_by(schedule).filter_map(|(other, _)| self.known.get(&other.id));
+        let before = upstream.copied().max().unwrap_or(0);
+        let stage = if self.goes_ahead(state, entry, mode) { before + 1 } else { 0 };
+        let known = self.known.entry(state.declared(schedule.id)).or_default();
+        *known = stage.max(*known);
+        stage
+    }
+
+    fn goes_ahead(&self, state: &State, entry: &Entry, mode: Mode) -> bool {
+        let is_pause = |it: &Hindrance| matches!(it, Hindrance::Paused | Hindrance::PausedRepair(_));
+        if mode != Mode::Done && entry.hindrances.iter().any(is_pause) {
+            return false;
+        }
+        if entry.target.has_work() || entry.is_under_way {
+            return true;
+        }
+        if entry.hindrances.iter().any(|it| matches!(it, Hindrance::Upstream(_))) {
+            return false;
+        }
+        entry.follows.is_some_and(|id| self.known.get(&state.declared(id)) != Some(&0))
+    }
+}
+
 /// The plan for one schedule.
-pub fn entry(state: &State, schedule: &Schedule, entry: &Entry, mode: Mode) -> pb::repair_response::Entry {
+pub fn entry(
+    state: &State,
+    schedule: &Schedule,
+    entry: &Entry,
+    mode: Mode,
+    stage: u32,
+) -> pb::repair_response::Entry {
     let target = &entry.target;
     let hindrances = entry.hindrances.iter().filter_map(|it| hindrance(state, schedule, *it));
     let (mut obstacles, steps): (Vec<_>, Vec<_>) = hindrances.take(ENTRY_STEPS_MAX).unzip();
@@ -98,6 +140,7 @@ pub fn entry(state: &State, schedule: &Schedule, entry: &Entry, mode: Mode) -> p
         run_count: entry.runs + others as u64,
         text: [parts, obstacles].concat().join("; "),
         steps,
+        stage,
     }
 }
 

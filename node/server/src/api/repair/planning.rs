@@ -5,9 +5,10 @@ use belfry_core::coverage::Window;
 use belfry_core::repair::{Hindrance, Mode, PAGE_SIZE, Plan, Planner, Position, Request};
 use belfry_core::run::Resolution;
 use belfry_core::{Rejection, ScheduleKey, State};
-use belfry_diagnosis::repair::{self as words, Sums};
+use belfry_diagnosis::repair::{self as words, Stages, Sums};
 use belfry_proto::v1 as pb;
 use belfry_schedule::Violations;
+use belfry_schedule::filter::Filter;
 use belfry_schedule::selector::Selector;
 use prost::Message as _;
 
@@ -15,7 +16,7 @@ use super::READ_PER_SLICE;
 use crate::access::Caller;
 use crate::api::coverage::read_range;
 use crate::api::pages::{self, PAGE_BYTES_MAX, Place};
-use crate::api::{Api, runs};
+use crate::api::{Api, lists, runs};
 use crate::errors::ApiError;
 use crate::names::{self, RunKey};
 use crate::shares::pace::breathe;
@@ -29,6 +30,7 @@ pub(super) struct Question {
     pub(super) namespace: Option<String>,
     named: Vec<ScheduleKey>,
     selector: Selector,
+    filter: Filter,
     mode: Mode,
     range: Option<Window>,
     verdicts: Vec<Verdict>,
@@ -93,9 +95,16 @@ impl Question {
         if !selector.is_empty() && !request.schedules.is_empty() {
             found.add("selector", "does not go with `schedules`: give one of them");
         }
+        let filter = found.take("filter", Filter::parse(&request.filter))?;
+        if !filter.is_empty() && !request.schedules.is_empty() {
+            found.add("filter", "does not go with `schedules`: give one of them");
+        }
         let has_range = request.from_time.is_some() || request.to_time.is_some();
         let range = has_range.then(|| read_range(request.from_time, request.to_time, found));
-        let list = format!("Repair {} {:?} {selector} {mode:?} {range:?}", request.parent, request.schedules);
+        let list = format!(
+            "Repair {} {:?} {selector} {filter:?} {mode:?} {range:?}",
+            request.parent, request.schedules
+        );
         let after = match pages::place(&list, &request.page_token, found) {
             Some(Place::Repair(namespace, position)) => Some((namespace, position)),
             Some(_) | None => None,
@@ -104,6 +113,7 @@ impl Question {
             namespace: namespace.map(str::to_owned),
             named,
             selector,
+            filter,
             mode,
             range,
             verdicts,
@@ -181,12 +191,18 @@ impl Api {
         let mut plan = Plan { request, targets: Vec::new() };
         let mut page = pb::RepairResponse { parent: names::namespace_name(namespace), ..Default::default() };
         let mut sums = Sums::default();
+        let mut stages = Stages::default();
         let mut last = after;
         let mut size = 0;
         let mut bytes = 0;
         self.take_steps(|state, read| {
             let Some((position, entry)) = planner.step(state, read) else { return false };
-            if Some(position) <= after || !entry.is_notable() {
+            if !entry.is_notable() {
+                return true;
+            }
+            let schedule = state.schedule(position.schedule).expect("the planner has just read it");
+            let stage = stages.add(state, schedule, &entry, question.mode);
+            if Some(position) <= after {
                 return true;
             }
             if size >= PAGE_SIZE || bytes >= PAGE_BYTES_MAX {
@@ -200,8 +216,7 @@ impl Api {
                     page.unknown_runs.extend(words::run_name(state, *run));
                 }
             }
-            let schedule = state.schedule(position.schedule).expect("the planner has just read it");
-            let told = words::entry(state, schedule, &entry, question.mode);
+            let told = words::entry(state, schedule, &entry, question.mode, stage);
             last = Some(position);
             size += entry.target.size();
             bytes += told.encoded_len();
@@ -215,7 +230,7 @@ impl Api {
         Ok((plan, page))
     }
 
-    /// Gives a planner the named schedules, or those of a namespace that fit the selector.
+    /// Gives a planner the named schedules, or those of a namespace that fit the selector and the filter.
     async fn select(
         &self,
         planner: &mut Planner,
@@ -240,7 +255,9 @@ impl Api {
                 let mut all =
                     state.schedules_from(&from).take_while(|it| it.key.namespace == namespace).fuse();
                 for schedule in all.by_ref().take(READ_PER_SLICE) {
-                    if state.may_need_repair(schedule) && question.selector.fits(&schedule.definition.labels)
+                    if state.may_need_repair(schedule)
+                        && question.selector.fits(&schedule.definition.labels)
+                        && lists::fits(&question.filter, state, schedule)
                     {
                         planner.select(state, schedule);
                     }

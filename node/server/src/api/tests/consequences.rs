@@ -159,3 +159,26 @@ async fn a_trigger_that_leaves_debts_points_to_repair() {
     assert!(notes().await[0].contains("`belfry repair team/load "));
     alone.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_plan_takes_the_schedules_of_a_filter_and_has_stages() {
+    let (alone, _) = after_a_failure().await;
+    let stages = async |filter: &str| {
+        let request = pb::RepairRequest {
+            parent: "namespaces/-".into(),
+            filter: filter.into(),
+            validate_only: true,
+            ..Default::default()
+        };
+        let mut client = pb::repair_service_client::RepairServiceClient::new(alone.channel.clone());
+        let plan = client.repair(request).await.unwrap().into_inner();
+        plan.entries.iter().map(|entry| entry.stage).collect::<Vec<_>>()
+    };
+    assert_eq!(stages("team/lo").await, [1, 2]);
+    assert_eq!(stages("clo").await, [0], "its upstream schedule is not selected");
+    assert!(stages("other").await.is_empty());
+    let pause = pb::PauseScheduleRequest { name: LOAD.into(), reason: "move".into(), ..Default::default() };
+    alone.schedules().pause_schedule(pause).await.unwrap();
+    assert_eq!(stages("").await, [0, 0]);
+    alone.stop().await;
+}
