@@ -110,6 +110,7 @@ impl ControlArgs {
             actor: self.actor.name(),
             request_id: self.request.id(),
             validate_only: self.check.dry_run,
+            explain: false,
         })
     }
 }

@@ -269,6 +269,7 @@ impl Api {
         verb: BackfillVerb,
     ) -> Result<pb::Backfill, ApiError> {
         let mut found = Violations::default();
+        let flags = Flags::take(request.validate_only, &mut request.explain);
         // The three verbs have the same request message, so the verb must be part of the fingerprint.
         let request_key = request_key(&mut request, caller, &mut found).map(|key| {
             let fingerprint = key.fingerprint.rotate_left(verb as u32);
@@ -284,31 +285,25 @@ impl Api {
         let (key, id) = self.backfill_name(&request.name)?;
         let permit = caller.may(Right::Run, &key.namespace)?;
         self.barrier(&permit, Freshness::Linearizable).await?;
-        let current = self.0.replica.read(|state| find(state, &key, id).cloned());
-        let (actor, reason): (ArcStr, ArcStr) = (caller.signed(&request.actor).into(), request.reason.into());
-        match current {
-            Some(mut backfill) if request.validate_only => {
-                let verdict = belfry_core::run::Verdict { actor, reason, at: self.0.clock.now() };
-                backfill.state = backfill.state.after(verb, verdict);
-                return Ok(encode(&key, &backfill));
+        if self.0.replica.read(|state| find(state, &key, id).is_none()) {
+            let refusal = Rejection::BackfillNotFound { backfill: id }.into();
+            if request.validate_only {
+                return Err(refusal);
             }
-            Some(_) => {}
-            None => {
-                let refusal = Rejection::BackfillNotFound { backfill: id }.into();
-                if request.validate_only {
-                    return Err(refusal);
-                }
-                return encode_object(
-                    &key,
-                    &object_of(self.answered(&permit, &key, request_key, refusal).await?)?,
-                );
-            }
+            return encode_object(
+                &key,
+                &object_of(self.answered(&permit, &key, request_key, refusal).await?)?,
+            );
         }
-        let action = Action::ControlBackfill { backfill: id, verb, actor, reason };
-        encode_object(
-            &key,
-            &object_of(self.propose(&permit, self.0.clock.now(), request_key, action).await?)?,
-        )
+        let actor: ArcStr = caller.signed(&request.actor).into();
+        let action = Action::ControlBackfill { backfill: id, verb, actor, reason: request.reason.into() };
+        let Foreseen { checked, consequences } =
+            self.look_ahead(&permit, flags, request_key.as_ref(), &action).await?;
+        let outcome = match checked {
+            Some(checked) => checked.outcome,
+            None => self.propose(&permit, self.0.clock.now(), request_key, action).await?,
+        };
+        Ok(pb::Backfill { consequences, ..encode_object(&key, &object_of(outcome)?)? })
     }
 
     fn backfill_name(&self, name: &str) -> Result<(ScheduleKey, BackfillId), ApiError> {

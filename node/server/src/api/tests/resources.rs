@@ -331,9 +331,10 @@ async fn a_backfill_is_counted_made_and_cancelled() {
     };
     let unexplained = pb::ControlBackfillRequest { reason: String::new(), ..control.clone() };
     assert_eq!(fields(&alone.backfills().cancel_backfill(unexplained).await.unwrap_err()), ["reason"]);
-    let check = pb::ControlBackfillRequest { validate_only: true, ..control.clone() };
+    let check = pb::ControlBackfillRequest { validate_only: true, explain: true, ..control.clone() };
     let checked = alone.backfills().cancel_backfill(check.clone()).await.unwrap().into_inner();
     assert_eq!((checked.state(), checked.change_reason.as_str()), (pb::backfill::State::Cancelled, "enough"));
+    assert!(checked.consequences.unwrap().needs_confirmation, "its waiting run is cancelled");
     let missing = pb::ControlBackfillRequest { name: format!("{NAME}/backfills/99"), ..check.clone() };
     let refused = alone.backfills().pause_backfill(missing).await.unwrap_err();
     assert_eq!(told(&refused), (Code::NotFound, "BACKFILL_NOT_FOUND".into()));
