@@ -11,6 +11,7 @@ import { h, patch } from "./dom.js";
 import { editPage } from "./edit.js";
 import { askForLogin, endSignOn, showWho } from "./login.js";
 import { nowPage } from "./now.js";
+import { icon } from "./parts.js";
 import { runPage } from "./run.js";
 import { runsPage } from "./runs.js";
 import { schedulePage } from "./schedule.js";
@@ -204,7 +205,7 @@ function alarmInWords() {
 
 function tick() {
   const [time, name] = [clock(now()), zoneName()];
-  patch(byId("clock"), [h("b", {}, time), h("span", {}, name.replaceAll("_", " "))]);
+  patch(byId("clock"), [icon("clock"), h("b", {}, time), h("span", {}, name.replaceAll("_", " "))]);
   byId("clock").title = `${day(now())}. All times are in ${name}. Press to choose another zone.`;
   for (const one of document.querySelectorAll("time")) {
     const { lasting: lasts, coming: comes } = one.dataset;

@@ -8,7 +8,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 
 /// The kinds of files that browsers load.
-const KINDS: [&str; 3] = ["html", "js", "svg"];
+const KINDS: [&str; 4] = ["css", "html", "js", "svg"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let folder = Path::new(&std::env::var("CARGO_MANIFEST_DIR")?).join("../page").canonicalize()?;

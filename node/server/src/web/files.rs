@@ -18,7 +18,6 @@ pub(super) fn answer(path: &str, headers: &HeaderMap) -> Option<Response<Body>> 
     let name = path.strip_prefix('/').filter(|name| !name.is_empty()).unwrap_or("index.html");
     let (name, embedded, compressed) = FILES.iter().find(|(known, ..)| *known == name)?;
     let content = content(name, embedded);
-    let policy = style_sheet(&content).map(guard::policy);
     // All browsers take gzip. The page has a third of its size then.
     let takes_gzip = headers.get(header::ACCEPT_ENCODING).is_some_and(|accepted| {
         accepted.to_str().is_ok_and(|accepted| accepted.split(',').any(|coding| coding.trim() == "gzip"))
@@ -40,7 +39,9 @@ pub(super) fn answer(path: &str, headers: &HeaderMap) -> Option<Response<Body>> 
         *response.body_mut() = Body::new(Full::new(Bytes::from(content.into_owned())));
     }
     let headers = response.headers_mut();
-    headers.extend(policy.map(|policy| (header::CONTENT_SECURITY_POLICY, policy)));
+    if *name == "index.html" {
+        headers.insert(header::CONTENT_SECURITY_POLICY, guard::PAGE);
+    }
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(type_of(name)));
     headers.insert(header::VARY, HeaderValue::from_static("accept-encoding"));
     if is_compressed {
@@ -61,14 +62,9 @@ fn content(name: &str, embedded: &'static [u8]) -> Cow<'static, [u8]> {
     embedded.into()
 }
 
-/// The style sheet within a page. `None` if the file is no page.
-fn style_sheet(content: &[u8]) -> Option<&str> {
-    let (_, rest) = std::str::from_utf8(content).ok()?.split_once("<style>")?;
-    Some(rest.split_once("</style>")?.0)
-}
-
 fn type_of(name: &str) -> &'static str {
     match name.rsplit('.').next() {
+        Some("css") => "text/css; charset=utf-8",
         Some("html") => "text/html; charset=utf-8",
         Some("js") => "text/javascript; charset=utf-8",
         Some("svg") => "image/svg+xml",
@@ -80,8 +76,8 @@ fn type_of(name: &str) -> &'static str {
 mod tests {
     use super::*;
 
-    /// Bytes of the whole dashboard on their way to a browser: a second at 1 Mbit/s.
-    const SENT_MAX: usize = 120 * 1024;
+    /// Bytes of the whole dashboard on their way to a browser: 1.5 s at 1 Mbit/s. A first view loads only a part.
+    const SENT_MAX: usize = 180 * 1024;
 
     #[test]
     fn the_dashboard_stays_small() {

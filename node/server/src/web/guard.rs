@@ -11,26 +11,19 @@
 
 use std::net::IpAddr;
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
 use http::uri::Authority;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
-use ring::digest::{SHA256, digest};
 
 use super::errors::Refused;
 
 /// The policy for answers that are no page.
 const NO_PAGE: HeaderValue = HeaderValue::from_static("default-src 'none'; frame-ancestors 'none'");
 
-/// The rights of the dashboard: its own files, its own API, one style sheet, and no text that becomes script.
-pub(super) fn policy(style_sheet: &str) -> HeaderValue {
-    let hash = BASE64_STANDARD.encode(digest(&SHA256, style_sheet.as_bytes()));
-    let policy = format!(
-        "default-src 'none'; script-src 'self'; style-src 'sha256-{hash}'; img-src 'self' data:; connect-src 'self'; \
-        form-action 'none'; frame-ancestors 'none'; base-uri 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
-    );
-    HeaderValue::try_from(policy).expect("base64 is plain")
-}
+/// The rights of the dashboard: its own files, its own API, and no text that becomes script or style.
+pub(super) const PAGE: HeaderValue = HeaderValue::from_static(
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; \
+    form-action 'none'; frame-ancestors 'none'; base-uri 'none'; require-trusted-types-for 'script'; trusted-types 'none'",
+);
 
 /// Judges a request to `host` by its method and headers.
 pub(super) fn check(

@@ -56,7 +56,8 @@ async fn the_dashboard_is_there_and_may_run_no_foreign_script() {
     assert!(page.text.contains("Belfry"));
     assert_eq!(page.header("content-type"), "text/html; charset=utf-8");
     let policy = page.header("content-security-policy");
-    assert!(policy.contains("script-src 'self'; style-src 'sha256-"), "{policy}");
+    assert!(policy.contains("script-src 'self'; style-src 'self';"), "{policy}");
+    assert_eq!(site.get("/base.css").await.header("content-type"), "text/css; charset=utf-8");
     let again = site.request(Method::GET, "/").header("if-none-match", page.header("etag"));
     assert_eq!(site.send(again, "").await.head.status(), StatusCode::NOT_MODIFIED);
     let compressed =
