@@ -126,6 +126,16 @@ impl Browser {
         Ok(())
     }
 
+    /// Waits for the element that a selector names, and clicks twice on its place with the mouse.
+    pub async fn double_click(&self, selector: &str) -> anyhow::Result<()> {
+        let element = self.wait(&format!("document.querySelector({})", json!(selector))).await?;
+        let go = json!({ "type": "pointerMove", "origin": element, "x": 0, "y": 0 });
+        let [down, up] = ["pointerDown", "pointerUp"].map(|kind| json!({ "type": kind, "button": 0 }));
+        let mouse = json!({ "type": "pointer", "id": "mouse", "actions": [go, down, up, down, up] });
+        self.ask("POST", "/actions", &json!({ "actions": [mouse] })).await?;
+        Ok(())
+    }
+
     /// Types into the field of this name in the open dialog.
     pub async fn fill(&self, name: &str, text: &str) -> anyhow::Result<()> {
         self.enter(&format!("dialog[open] [name={name}]"), text).await

@@ -10,6 +10,7 @@ mod chain;
 mod channels;
 mod edits;
 mod items;
+mod month_end;
 mod tour;
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
