@@ -235,7 +235,7 @@ export function differences(fields, before, after) {
     const [was, is] = [old, next].map((rows) => rows.get(key)?.text ?? "");
     if (was === is) return [];
     if (field.isSecret) return [{ label: field.label, gone: was ? ["the stored value"] : [], come: is ? ["a new value"] : [] }];
-    const [from, to] = [was, is].map((text) => (text ? text.split("\n") : []));
+    const [from, to] = [was, is].map((text) => (text ? text.split(field.type === TYPES.words ? ", " : "\n") : []));
     const [gone, come] = [[from, to], [to, from]].map(([lines, others]) => lines.filter((line) => !others.includes(line)));
     // Lines that moved or are repeated make sense only together with the others.
     const isPlain = from.filter((line) => !gone.includes(line)).join("\n") === to.filter((line) => !come.includes(line)).join("\n");
