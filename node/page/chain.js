@@ -1,52 +1,148 @@
-// The chain of a schedule: those that it waits for and those that wait for it, in the order in which they run.
+// The chain of a schedule at one instant: a box for each schedule, and an edge for each link.
 
-import { read, readSchedules } from "./api.js";
+import { withQuery } from "./api.js";
 import { h } from "./dom.js";
-import { badge } from "./strip.js";
-import { link } from "./words.js";
+import { ONE_LINE, layout } from "./layout.js";
+import { LOOKS, instantChooser, itemsInWords, own, workBadge } from "./overview.js";
+import { capital, link, millis, span } from "./words.js";
+import { day, timeOfDay, when } from "./zone.js";
 
-/** @import { Run, Schedule } from "./types" */
-/** @typedef {{ schedule: Schedule, newest?: Run }} Member */
+/** @import { Box, Edge } from "./layout.js" */
+/** @import { Source } from "./overview.js" */
+/** @import { Overview_Link as Link, Overview_Member as Member, Schedule } from "./types" */
 
-/** Schedules that are drawn on each side. */
-const SIDE_MAX = 20;
+/** The kinds of edges. Later ones are drawn over earlier ones. */
+const KINDS = { unused: "Not in use", met: "Met", awaited: "Awaited" };
+/** The radius of a lane's corners, and the straight piece before a tip, in points. */
+const BEND = 8;
 
-const own = (/** @type {Schedule} */ { name }) => name.slice(name.lastIndexOf("/") + 1);
-const named = (/** @type {Schedule} */ { after = [] }) => after.map(({ schedule }) => schedule);
-
-/** The nearest schedules in one direction. @param {Schedule} start @param {(one: Schedule) => string[]} next */
-async function side(start, next) {
-  const parent = start.name.slice(0, -own(start).length);
-  /** @type {Schedule[]} */
-  const found = [];
-  for (let last = [start]; last.length; found.push(...last)) {
-    const names = [...new Set(last.flatMap(next))].filter((name) => !found.some((one) => own(one) === name));
-    last = await readSchedules(names.slice(0, SIDE_MAX - found.length).map((name) => parent + name), { with_words: true });
-  }
-  return found;
+/** Without an overview, a schedule still knows its neighbours. @param {Schedule} schedule @param {Source} source @returns {Member[]} */
+export function membersOf({ name, after = [], status }, { answer }) {
+  if (answer) return answer.members ?? [];
+  const parent = name.slice(0, -own(name).length);
+  return [
+    { work: { schedule: name }, links: after.map(({ schedule }) => ({ upstream: parent + schedule })) },
+    ...after.map(({ schedule }) => ({ work: { schedule: parent + schedule } })),
+    ...(status?.dependents ?? []).map((other) => ({ work: { schedule: parent + other }, links: [{ upstream: name }] })),
+  ];
 }
 
-/** Empty for a schedule that is in no chain. @param {Schedule} schedule @returns {Promise<Member[]>} */
-export async function readChain(schedule) {
-  const others = (await Promise.all([side(schedule, named), side(schedule, ({ status }) => status?.dependents ?? [])])).flat();
-  const member = async (/** @type {Schedule} */ one) =>
-    ({ schedule: one, newest: (await read(`v1/${one.name}/runs`, { page_size: 1 }).catch(() => ({}))).runs?.[0] });
-  return others.length ? Promise.all([schedule, ...others].map(member)) : [];
+/** Returns the function that draws the chain. The page's own schedule is its first member. @param {Source} source @param {() => void} redraw */
+export function chainPanel(source, redraw) {
+  let width = 0;
+  let traced = "";
+  const observer = new ResizeObserver(() => requestAnimationFrame(measure));
+  /** @type {Element | null} */
+  let observed = null;
+  function measure() {
+    if (!observed?.isConnected || observed.clientWidth === width) return;
+    width = observed.clientWidth;
+    redraw();
+  }
+  function observe() {
+    const shown = document.querySelector(".chain .graph");
+    if (shown === observed) return;
+    observer.disconnect();
+    observed = shown;
+    if (shown) observer.observe(shown);
+    measure();
+  }
+  const onpointermove = (/** @type {PointerEvent} */ { target }) => {
+    const name = /** @type {Element} */ (target).closest(".node")?.getAttribute("data-key") ?? "";
+    if (name === traced) return;
+    traced = name;
+    redraw();
+  };
+  return (/** @type {Member[]} */ members) => {
+    // The width is known once the panel is in the document.
+    queueMicrotask(observe);
+    return h("section.card.panel.chain", { "data-key": "chain" },
+      h("header", {}, h("h2", {}, "Chain"), instantChooser(source), source.answer?.time && legend(members)),
+      h("div.canvas", { onpointermove }, h("div.graph", {}, width > 0 && graph(members, width, traced, source))),
+      source.answer?.partial && h("footer", {}, `These are the nearest ${members.length} schedules of a larger chain.`),
+      source.trouble && h("footer", {}, `Only the direct links are shown: ${source.trouble}`));
+  };
 }
 
-/** One column for each step. @param {Member[]} members - The schedule of the page comes first. */
-export function chain(members) {
-  const steps = [];
-  for (let left = members; left.length;) {
-    const waiting = left.filter(({ schedule }) => left.some((other) => named(schedule).includes(own(other.schedule))));
-    // Reads before and after an edit may show a circle.
-    const later = waiting.length < left.length ? waiting : [];
-    steps.push(left.filter((one) => !later.includes(one)));
-    left = later;
-  }
-  const box = (/** @type {Member} */ member) => h("div", { "aria-current": member === members[0] && "true" },
-    h("a", { href: link(member.schedule.name) }, own(member.schedule)),
-    h("span.soft", {}, member.schedule.status?.words?.timing),
-    member.schedule.status?.items?.summary ?? (member.newest && h("a", { href: link(member.newest.name) }, badge(member.newest.state))));
-  return members.length > 0 && h("section.chain", {}, h("h2", {}, "Its chain"), h("ol", {}, steps.map((step) => h("li", {}, step.map(box)))));
+/** @param {Link} [link] */
+function kindOf({ met, awaited } = {}) {
+  if (awaited) return "awaited";
+  return met ? "met" : "unused";
+}
+
+/** @param {Member[]} members */
+function legend(members) {
+  /** @type {string[]} */
+  const used = members.flatMap(({ links = [] }) => links.map(kindOf));
+  return h("p.legend.end", {}, Object.entries(KINDS).filter(([kind]) => used.includes(kind)).map(([kind, word]) =>
+    h("span", {}, h("svg.edges", { width: 20, height: 8, "aria-hidden": "true" }, h(`path.${kind}`, { d: "M0 4h20" })), word)));
+}
+
+/** @param {Member[]} members @param {number} width @param {string} traced - The box under the pointer. @param {Source} source */
+function graph(members, width, traced, { question }) {
+  const byName = new Map(members.map((member) => [own(member.work?.schedule), member]));
+  const vertices = [...byName].map(([name, { links = [] }]) => ({ name, after: links.map((one) => own(one.upstream)) }));
+  const { boxes, edges, height, isAcross } = layout(vertices, width);
+  const linkOf = (/** @type {Edge} */ { from, to }) => byName.get(to)?.links?.find((one) => own(one.upstream) === from);
+  const lines = Object.keys(KINDS).map((kind) => edges.filter((edge) => kindOf(linkOf(edge)) === kind).map((edge) =>
+    h("g", { class: traced && traced !== edge.from && traced !== edge.to && "is-faint" },
+      h(`path.edge.${kind}`, { d: isAcross ? curve(edge.points) : lane(edge.points) }),
+      h(`path.tip.${kind}`, { d: tip(edge.points) }))));
+  return h("svg", { width, height },
+    h("g.edges", { "aria-hidden": "true" }, lines),
+    boxes.map((box) => node(box, byName.get(box.name) ?? {}, byName.get(box.name) === members[0], Boolean(question.time))));
+}
+
+/** @param {number[][]} points */
+function curve(points) {
+  const pieces = points.slice(1).map(([x, y], index) => {
+    const [fromX, fromY] = points[index];
+    const half = (fromX + x - BEND) / 2;
+    return `C${half} ${fromY} ${half} ${y} ${x - BEND} ${y}H${x}`;
+  });
+  return `M${points[0]}${pieces.join("")}`;
+}
+
+/** @param {number[][]} points */
+function lane(points) {
+  if (points.length === 2) return `M${points.join("L")}`;
+  const [[x, exit], [side], [, entry]] = points;
+  return `M${x} ${exit}H${side + BEND}q${-BEND} 0 ${-BEND} ${BEND}V${entry - BEND}q0 ${BEND} ${BEND} ${BEND}H${x}`;
+}
+
+/** @param {number[][]} points */
+function tip(points) {
+  const [[before], [x, y]] = points.slice(-2);
+  return before === x ? `M${x - 4} ${y - 6}l4 5 4-5` : `M${x - 6} ${y - 4}l5 4-5 4`;
+}
+
+/** @param {Box} box @param {Member} member @param {boolean} isCurrent @param {boolean} keepsInstant */
+function node({ name, ...place }, member, isCurrent, keepsInstant) {
+  const { work = {}, links = [] } = member;
+  const note = noteOf(member);
+  const inputs = links.map((one) => `After ${linkInWords(one)} (${KINDS[kindOf(one)].toLowerCase()})`);
+  return h("foreignObject", { ...place, "data-key": name },
+    h(`a.card.node.${LOOKS[work.state ?? "NO_RUN"].tone}${place.width >= ONE_LINE ? ".is-low" : ""}`, {
+      href: isCurrent && work.run ? link(work.run) : withQuery(link(work.schedule ?? ""), { at: keepsInstant && work.time }),
+      title: [name, note, ...inputs].filter(Boolean).join("\n"),
+      "aria-current": isCurrent && "true",
+      "data-key": name,
+    }, h("b", {}, name), workBadge(work), note && h("small", {}, note)));
+}
+
+/** @param {Link} link */
+const linkInWords = ({ upstream, condition }) => (condition ? `${own(upstream)} has ${condition}` : own(upstream));
+
+/** @param {Member} member */
+function noteOf({ work = {}, links = [], usual_duration: usual }) {
+  const awaited = links.filter((one) => one.awaited).map((one) => own(one.awaited));
+  const parts = [];
+  if (awaited.length > 2) parts.push(`for ${awaited[0]} and ${awaited.length - 1} more`);
+  else if (awaited.length) parts.push(`for ${awaited.join(" and ")}`);
+  else if (work.item_counts) parts.push(itemsInWords(work));
+  else if (work.end_time && day(work.end_time) === day(work.time ?? 0)) parts.push(`ended at ${timeOfDay(work.end_time)}`);
+  else if (work.end_time) parts.push(`ended ${when(work.end_time).replace("Today", "today")}`);
+  parts.push(...links.filter((one) => one.condition).map((one) => `if ${linkInWords(one)}`));
+  if (usual && !work.end_time) parts.push(`usually ${span(millis(usual))}`);
+  return capital(parts.join(" · "));
 }

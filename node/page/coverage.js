@@ -2,7 +2,8 @@
 
 import { buttons } from "./concerns.js";
 import { h } from "./dom.js";
-import { badge, stretch } from "./strip.js";
+import { panel } from "./parts.js";
+import { stretch } from "./strip.js";
 import { count, link, now, plain } from "./words.js";
 import { DAY, brief, dayAndClock, wall } from "./zone.js";
 
@@ -35,17 +36,23 @@ export function account(name, { periods: all = [], owed_count: owed = 0 }, runs,
   const urgency = (/** @type {Period} */ { owing, state }) => Number(Boolean(owing) || state === "UNKNOWN");
   const notable = periods.filter(({ state }) => state !== "SERVED" && state !== "OPEN").reverse().sort((one, other) => urgency(other) - urgency(one));
   const least = all.some(({ owing, state }) => owing && state === "BLURRED") ? " at least" : "";
-  return h("section.account", {},
-    h("h2", {}, "Is the work done?", h("span.soft", {}, owed ? `${least} ${count(owed, "period is", "periods are")} owed` : "")),
+  const aside = [
+    owed > 0 && h("small", {}, `${least} ${count(owed, "period is", "periods are")} owed`),
+    h("p.labels.legend.end", {}, states.map((state) => h("span", {}, isRare ? h(`span.day.is-due.${state}`) : sample(state), plain(state)))),
+  ];
+  return panel("Is the work done?", { kind: "account", aside }, h("div.pad", {},
     isRare ? calendar(periods, runs, fires) : [h("svg.strip", {
       viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", height: HEIGHT, role: "img",
       "aria-label": `The time from ${dayAndClock(from)} to ${dayAndClock(to)} is ${states.map(plain).join(", ")}`,
     }, states.map((state) => stretch(FORMS[state], periods.filter((period) => period.state === state).map(place), HEIGHT))),
-    h("p.ends.soft", {}, h("span", {}, dayAndClock(from)), h("span", {}, dayAndClock(to)))],
-    h("p.labels", {}, states.map((state) => (isRare ? h("span.state.well", {}, h(`span.day.is-due.${state}`), plain(state)) : badge(FORMS[state], plain(state))))),
-    h("ul", {}, notable.slice(0, LISTED).map((period) => line(name, period))),
-    notable.length > LISTED && h("p.soft", {}, `and ${notable.length - LISTED} more: `, h("code", {}, "belfry schedule coverage"), " lists all."));
+    h("p.ends.soft", {}, h("span", {}, dayAndClock(from)), h("span", {}, dayAndClock(to)))]),
+    h("ul.list", {}, notable.slice(0, LISTED).map((period) => line(name, period))),
+    notable.length > LISTED && h("footer", {}, `and ${notable.length - LISTED} more: `, h("code", {}, "belfry schedule coverage"), " lists all."));
 }
+
+/** A piece of the bar, for its legend. @param {Period["state"]} state */
+const sample = (state) =>
+  h("svg.strip", { width: 12, height: 12, "aria-hidden": "true" }, stretch(FORMS[state], [{ left: 0, width: 12 }], 12));
 
 /** @param {string | number} at @returns {number} The number of its day in the reader's zone. */
 const dayOf = (at) => Date.parse(wall(at).slice(0, 10)) / DAY;
@@ -98,7 +105,7 @@ function line(subject, { start_time: start, end_time: time, state, count: many =
   if (state === "OWED") steps.push({ action: "MAKE_UP", subject, time });
   // A period does not include its start.
   if (owing && state !== "UNKNOWN") steps.push({ action: "DISMISS", subject, time, first_time: many === 1 ? time : new Date(Date.parse(start) + 1).toISOString() });
-  return h("li.affected", { "data-key": start },
+  return h("li", { "data-key": start },
     h("span", {}, h("b", {}, many === 1 ? brief(time) : `${brief(start)} to ${brief(time)}`), ` ${text ?? plain(state)}`,
       many > 1 && h("span.soft", {}, ` · ${count(many, "period")}`)),
     buttons(steps));

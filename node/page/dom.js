@@ -4,7 +4,7 @@
 
 /** @import { Child } from "./types" */
 
-const DRAWN = new Set(["svg", "path", "rect", "line", "g", "circle", "text", "use"]);
+const DRAWN = new Set(["svg", "path", "rect", "line", "g", "circle", "text", "use", "foreignObject"]);
 const SVG = "http://www.w3.org/2000/svg";
 /** Properties of nodes, beside the attributes. {@link patch} takes them over. */
 const PROPERTIES = /** @type {const} */ ([

@@ -1,14 +1,15 @@
 // The durations of a schedule's runs over time, on linear axes, against their usual value and their limits.
 
 import { h } from "./dom.js";
+import { panel } from "./parts.js";
 import { length } from "./strip.js";
 import { exact, millis, now, span } from "./words.js";
-import { DAY, HOUR, MINUTE, clock, day, wall } from "./zone.js";
+import { DAY, HOUR, MINUTE, clock, dateInWords, day, wall } from "./zone.js";
 
 /** @import { Run, Schedule } from "./types" */
 
 /** The height of the plot, in points. Its width is that of the page, so places along it are percentages. */
-const HEIGHT = 150;
+const HEIGHT = 120;
 /** The distances that the marks of an axis may have, in milliseconds. */
 const STEPS = [[1, [1, 2, 5, 10, 20, 50, 100, 200, 500]], [1_000, [1, 2, 5, 10, 15, 30]], [MINUTE, [1, 2, 5, 10, 15, 30]], [HOUR, [1, 2, 3, 6, 12]], [DAY, [1, 2, 7, 14, 28, 91, 365, 3_650]]]
   .flatMap(([unit, factors]) => /** @type {number[]} */ (factors).map((factor) => factor * Number(unit)));
@@ -52,23 +53,23 @@ export function durations(all, schedule, chosen, choose) {
   const level = (/** @type {string} */ kind, /** @type {number} */ ms) => h(`line.${kind}`, { x1: 0, x2: "100%", y1: y(ms), y2: y(ms) });
 
   // Marks stand at round times of the reader's clocks.
-  const every = Math.max(1_000, stepFor(to - from, innerWidth < 768 ? 3 : 8));
+  const every = Math.max(1_000, stepFor(to - from, innerWidth < 768 ? 3 : 6));
   const offset = Date.parse(`${wall(from)}Z`) - Math.floor(from / 1_000) * 1_000;
   const first = Math.ceil((from + offset) / every) * every - offset;
   const marks = Array.from({ length: Math.floor((to - first) / every) + 1 }, (_, index) => first + index * every);
-  const named = (/** @type {number} */ at) => (every >= DAY ? wall(at + HOUR).slice(0, 10)
-    : `${day(at) === day(now()) ? "" : day(at).slice(9)} ${clock(at).slice(0, every < MINUTE ? 8 : 5)}`);
+  const named = (/** @type {number} */ at) => (every >= DAY ? dateInWords(at + HOUR)
+    : `${day(at) === day(now()) ? "" : dateInWords(at)} ${clock(at).slice(0, every < MINUTE ? 8 : 5)}`);
 
   const point = (/** @type {PointerEvent} */ event) => {
     const rim = /** @type {Element} */ (event.currentTarget).getBoundingClientRect();
     const distances = times.map((time) => Math.abs(from + ((event.clientX - rim.left) / rim.width) * (to - from) - time));
     choose(runs[distances.indexOf(Math.min(...distances))].name);
   };
-  const keys = [...usual === undefined ? [] : [{ name: "usual", text: `usually ${span(usual)}`, ms: usual }],
+  const keys = [...usual === undefined ? [] : [{ name: "usual", text: `median ${span(usual)}`, ms: usual }],
     ...limits.map(({ name, limit }) => ({ name, text: `${name} after ${exact(limit)}`, ms: millis(limit) }))];
-  return h("section.durations", {},
-    h("div.head", {}, h("h2", {}, "How long it takes"),
-      h("p.labels", {}, keys.map(({ name, text, ms }) => (ms <= top ? h(`span.key.${name}`, {}, text) : h("span.soft", {}, `${text}, far above`))))),
+  const aside = h("p.legend.end", {},
+    keys.map(({ name, text, ms }) => (ms <= top ? h(`span.key.${name}`, {}, text) : h("span", {}, `${text}, far above`))));
+  return panel("How long it takes", { kind: "durations", aside },
     h("svg", {
       height: HEIGHT, role: "img", onpointermove: point, onpointerdown: point,
       "aria-label": `The newest run took ${span(length(runs[0]))}, and the longest ${span(Math.max(...runs.map(length)))}`,

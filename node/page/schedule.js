@@ -1,33 +1,41 @@
-// A schedule: its troubles and its last failure, its account, its last hundred runs, its next instants, and its changes.
+// A schedule: its figures, its troubles, its chain and items, its runs and coverage, its settings and its changes.
 
-import { Refused, may, read, readLatest, readSchedules, withQuery } from "./api.js";
+import { Refused, may, read, readLatest, readSchedules } from "./api.js";
 import { backfill, backfillNotice } from "./backfills.js";
-import { chain, readChain } from "./chain.js";
+import { chainPanel, membersOf } from "./chain.js";
 import { changesOf } from "./changes.js";
 import { card, doubts } from "./concerns.js";
 import { account } from "./coverage.js";
 import { about, pause, resume, stops, trigger } from "./dialogs.js";
 import { h, withLinks } from "./dom.js";
 import { durations } from "./durations.js";
+import { figures } from "./figures.js";
+import { itemsPanel } from "./items.js";
 import { plainText } from "./output.js";
-import { badge, instants, largeStrip, legend } from "./strip.js";
+import { overviewOf } from "./overview.js";
+import { badge, panel, stateBadge } from "./parts.js";
+import { FAILURES, recentPanel, rowsOfInstants, rowsOfRuns } from "./recent.js";
+import { settingsPanel } from "./settings.js";
+import { instants, largeStrip, legend } from "./strip.js";
 import { fireLine, preview as previewOf } from "./timing.js";
-import { away, count, link, now, short, textIn, why } from "./words.js";
-import { moment } from "./zone.js";
+import { away, capital, link, now, short, textIn, timingInWords, why } from "./words.js";
+import { when } from "./zone.js";
 
-/** @import { Attention, Backfill, Coverage, Fire, Page, Preview, Run, Schedule, Shell, Target } from "./types" */
+/** @import { Attention, Backfill, Coverage, Fire, Page, Preview, Run, Schedule, Shell } from "./types" */
 
 const RUNS = 100;
 /** Instants to come that the list has. */
-const LISTED = 8;
+const LISTED = 5;
 /** Lines of the last failure's output. */
 const LINES = 6;
 /** Milliseconds for which changed rows are gathered. A backfill changes dozens in a second. */
 const GATHERED = 200;
-const FAILURES = ["FAILED", "TIMED_OUT", "UNKNOWN"];
+/** Schedules of a chain that stands above the columns. A longer one would push the runs and the settings out of sight. */
+const SHORT_CHAIN = 12;
 
 /** @param {Shell} shell @returns {Page} */
-export function schedulePage({ path: name, redraw }) {
+export function schedulePage(shell) {
+  const { path: name, redraw } = shell;
   /** Absent: it was deleted. @type {Schedule | undefined} */
   let schedule;
   /** @type {Run[]} */
@@ -47,8 +55,9 @@ export function schedulePage({ path: name, redraw }) {
   /** The newest run that did not succeed, with its output. @type {Run | undefined} */
   let failure;
   let failureOf = "";
-  /** @type {import("./chain.js").Member[]} */
-  let members = [];
+  const overview = overviewOf(shell);
+  const chain = chainPanel(overview, redraw);
+  const settings = settingsPanel(redraw);
   const changes = changesOf(name, redraw);
 
   /** The timing in words, and its next instants by its own clocks. An older node cannot say them. */
@@ -87,18 +96,27 @@ export function schedulePage({ path: name, redraw }) {
       chosen = id;
       redraw();
     };
-    return [
-      h("section.history", {},
-        h("h2", {}, "Its last runs", h("a.aside", { href: runsOf(name) }, "All runs"), Boolean(schedule?.status?.unsuccessful_count) && h("a.aside", { href: runsOf(name, FAILURES) }, "All failures")),
-        all.length ? largeStrip(all, chosen, choose) : h("p.soft", {}, "It has not run yet."), legend()),
-      durations(runs, schedule, chosen, choose),
-    ];
+    const bars = runs.length + fires.filter((fire) => !isToCome(fire)).length > 0 &&
+      h("div.pad", {}, largeStrip(all, chosen, choose), legend());
+    return [recentPanel(name, schedule, rowsOfRuns(runs), bars), durations(runs, schedule, chosen, choose)];
+  };
+
+  /** The runs and the coverage of a schedule with items are those of its items. @param {Schedule} schedule @param {boolean} hasChain */
+  const work = (schedule, hasChain) => {
+    if (!schedule.status?.items) {
+      return [history(firesOf(schedule, preview)), account(name, coverage, runs, preview.fires ?? [])];
+    }
+    const recent = overview.answer?.recent;
+    const rows = recent ? rowsOfInstants(recent) : rowsOfRuns(runs);
+    return [itemsPanel(schedule, overview, !hasChain), recentPanel(name, schedule, rows)];
   };
 
   return {
     title: short(name),
     every: 8_000,
     async load() {
+      // The page does not wait for it: it may have to read thousands of items.
+      if (!overview.isLoading()) overview.load();
       const [[one], rows, open, judged] = await Promise.all([
         readSchedules([name], { with_words: true }),
         read(`v1/${name}/runs`, { page_size: RUNS }),
@@ -114,75 +132,100 @@ export function schedulePage({ path: name, redraw }) {
       [schedule, runs, attention] = [one, rows.runs ?? [], judged];
       revision ||= rows.revision ?? 0;
       backfills = (open.backfills ?? []).filter((/** @type {Backfill} */ { state }) => state === "RUNNING" || state === "PAUSED");
-      [members] = await Promise.all([one ? readChain(one) : [], changes.load(one), one && describe(one), one && findFailure(one)]);
+      await Promise.all([changes.load(one), one && describe(one), one && findFailure(one)]);
     },
     stream: () => ({ path: `v1/${name}/runs:watch`, revision, receive }),
     draw() {
-      const [namespace, own] = short(name).split("/");
-      const title = h("h1", {}, h("a.soft", { href: `#/schedules?filter=${namespace}/` }, namespace, "/"), own);
-      if (!schedule) return [title, h("p.notice", {}, h("b", {}, "Deleted. "), "The ledger keeps its runs for a while."), history([]), h("div.columns", {}, changes.draw(undefined))];
-
-      const { timing, status = {}, labels = {} } = schedule;
-      const words = status.words ?? {};
-      const zone = status.leader_time_zone || timing.time_zone || "UTC";
-      const next = (status.next_times ?? []).map((time) => ({ time }));
-      const isToCome = (/** @type {Fire} */ { time }) => Date.parse(time) > now();
-      // Only the ledger knows which instants have come and have no row. They are the first of its next ones.
-      const fires = schedule.state === "PAUSED" ? [] : [...next.filter((fire) => !isToCome(fire)), ...(preview.fires ?? next).filter(isToCome)];
-      const warnings = [...new Set(preview.warnings ?? status.warnings)];
+      const edits = h("div.card.edits", { "data-key": "edits" }, changes.draw(schedule));
+      if (!schedule) {
+        const notice = h("p.notice", {}, h("b", {}, "Deleted. "), "The ledger keeps its runs for a while.");
+        return [title(name), notice, history([]), edits];
+      }
+      const members = membersOf(schedule, overview);
+      const hasChain = members.length > 1;
+      const isLong = members.length > SHORT_CHAIN;
       return [
-        h("div.head", {}, title, may("RUN", name) && buttons(schedule)),
-        schedule.description && h("p.sentence", { dir: "auto" }, withLinks(schedule.description)),
-        h("p.sentence", {}, preview.description ?? words.timing),
-        h("p.labels.soft", {}, Object.entries(labels).map(([key, value]) => h("span", {}, `${key}=${value}`))),
-        notices(schedule, backfills),
-        doubts(attention),
-        h("div.concerns", {}, attention.concerns?.map((concern) => card(concern, undefined, name))),
-        failure && lastFailure(failure, attention),
-        chain(members),
-        // The runs and the account of a schedule with items are those of its items.
-        status.items ? items(name, status.items) : [account(name, coverage, runs, preview.fires ?? []), history(fires)],
-        h("div.columns", {},
-          h("section", {}, h("h2", {}, "Fires next"),
-            warnings.map((text) => h("p.wait", {}, text)),
-            h("ol.fires", {}, fires.filter(isToCome).slice(0, LISTED).map((fire) => fireLine(fire, zone, away(fire.time)))),
-            !fires.length && !warnings.length && h("p", {}, schedule.state === "PAUSED" ? "Not while it is paused." : "Never.")),
-          changes.draw(schedule),
-          h("section", {}, h("h2", {}, "What it does"), h("pre", { tabindex: 0 }, words.target), h("p", {}, words.circumstances?.join(", ")), values(schedule.target),
-            h("p.soft", {}, outcomes(status))),
-          h("section", {}, h("h2", {}, "Settings"), h("dl", {}, words.settings?.map(({ label, text }) => [h("dt", {}, label), h("dd", {}, text)])))),
+        head(schedule),
+        h("div.stack.opening", { "data-key": "opening" },
+          figures(schedule, overview.answer),
+          notices(schedule, backfills),
+          doubts(attention),
+          attention.concerns?.map((concern) => card(concern, { here: name }))),
+        hasChain && !isLong && chain(members),
+        h("div.split", { "data-key": "columns" },
+          h("div.stack", {}, work(schedule, hasChain), failure && lastFailure(failure, attention), isLong && chain(members), edits),
+          h("div.stack", {}, settings(schedule, overview.answer), upcoming(schedule, preview))),
       ];
     },
   };
 }
 
-/** @param {string} name @param {{ summary?: string }} counts */
-const items = (name, { summary }) => h("section.items", {},
-  h("h2", {}, "Its items", h("a.aside", { href: withQuery("#/schedules", { filter: `${short(name)}@` }) }, "All items"), h("a.aside", { href: runsOf(name) }, "All runs")),
-  h("p.sentence", {}, summary));
+/** The namespace and the schedule of an item lead to their pages. @param {string} name */
+function title(name) {
+  const [namespace, own, item] = short(name).split(/[/@]/);
+  return h("h1", {}, h("a.soft", { href: `#/schedules?filter=${namespace}/` }, namespace, "/"),
+    item ? [h("a", { href: link(name.split("@")[0]) }, own), `@${item}`] : own);
+}
 
-/** The address of a schedule's runs. @param {string} name @param {string[]} [states] */
-const runsOf = (name, states) => withQuery("#/runs", { schedule: short(name), state: states?.join().toLowerCase() });
+/** @param {Schedule} schedule */
+const head = (schedule) => h("div.head", {},
+  h("div.title", {},
+    h("div.row", {}, title(schedule.name), badges(schedule)),
+    schedule.description && h("p.sentence", { dir: "auto" }, withLinks(schedule.description)),
+    h("p.sentence", {}, capital(timingInWords(schedule)))),
+  may("RUN", schedule.name) && buttons(schedule));
+
+/** @param {Schedule} schedule */
+function badges({ state, status: { items, running_count: running, consecutive_failures: failures } = {} }) {
+  const [owed, all] = [items?.owed_count, items?.count].map((number) => number?.toLocaleString("en"));
+  return [
+    owed && badge("bad", `${owed} of ${all} owed`),
+    !items && failures && badge("bad", "Failing"),
+    running && badge("run", "Running"),
+    state === "PAUSED" && badge("wait", "Paused"),
+  ];
+}
+
+const isToCome = (/** @type {Fire} */ { time }) => Date.parse(time) > now();
+
+/** @param {Schedule} schedule @param {Preview} preview @returns {Fire[]} */
+function firesOf({ state, status }, preview) {
+  if (state === "PAUSED") return [];
+  const next = (status?.next_times ?? []).map((time) => ({ time }));
+  // Only the ledger knows which instants have come and have no row. They are the first of its next ones.
+  return [...next.filter((fire) => !isToCome(fire)), ...(preview.fires ?? next).filter(isToCome)];
+}
+
+/** @param {Schedule} schedule @param {Preview} preview */
+function upcoming(schedule, preview) {
+  const { timing, state, status = {} } = schedule;
+  const zone = status.leader_time_zone || timing.time_zone || "UTC";
+  const fires = firesOf(schedule, preview);
+  const warnings = [...new Set(preview.warnings ?? status.warnings)];
+  return panel("Fires next", { kind: "next-fires" },
+    h("div.pad", {},
+      preview.description && h("p.soft", {}, preview.description),
+      warnings.map((text) => h("p.wait", {}, text)),
+      !fires.length && !warnings.length && h("p", {}, state === "PAUSED" ? "Not while it is paused." : "Never.")),
+    h("ol.fires", {}, fires.filter(isToCome).slice(0, LISTED).map((fire) => fireLine(fire, zone, away(fire.time)))));
+}
 
 /** Open while the node names this run in a cause, and else folded away. @param {Run} run @param {Attention} attention */
 function lastFailure(run, { concerns = [] }) {
   const lines = plainText(textIn(run, "output_tail")).trimEnd().split("\n").slice(-LINES).map((line) => (line.length > 300 ? `${line.slice(0, 300)} […]` : line)).join("\n");
   const isOpen = concerns.some(({ runs = [], cause }) => runs.includes(run.name) || cause === "FAILING" || cause === "PAUSED_BY_FAILURES");
-  return h("details.fold.failure", { open: isOpen, "data-key": `failure ${isOpen}` },
-    h("summary", {}, h("b", {}, "Last failure"), h("span", {}, moment(run.nominal_time)), badge(run.state), h("bdi.soft", {}, why(run))),
+  return h("details.card.failure", { open: isOpen, "data-key": `failure ${isOpen}` },
+    h("summary", {}, h("b", {}, "Last failure"), h("span", {}, when(run.nominal_time), run.item && `, ${run.item}`),
+      stateBadge(run.state), h("bdi.soft", {}, why(run))),
     lines ? h("pre", { tabindex: 0 }, lines) : h("p.soft", {}, run.output_note ?? "It printed nothing."),
-    h("p", {}, h("a", { href: link(run.name) }, "Open this run")));
+    h("p", {}, h("a.link", { href: link(run.name) }, "Open this run")));
 }
 
 /** @param {Refused} error */
 const unlessDeleted = (error) => (error.code === 404 ? {} : Promise.reject(error));
 
-/** @param {NonNullable<Schedule["status"]>} status */
-const outcomes = ({ succeeded_count: well = 0, unsuccessful_count: others = 0 }) =>
-  (well + others ? `${count(well, "run")} succeeded, ${others.toLocaleString("en")} did not` : "no run has ended yet");
-
 /** @param {Schedule} schedule */
-const buttons = (schedule) => h("div.do", {},
+const buttons = (schedule) => h("div.row", {},
   may("EDIT", schedule.name) && h("a.button", { href: `${link(schedule.name.split("@")[0])}/edit` }, "Change"),
   h("button", { onclick: () => about(schedule.name, trigger) }, "Run now…"),
   !schedule.status?.items &&
@@ -194,19 +237,8 @@ const buttons = (schedule) => h("div.do", {},
 function notices(schedule, backfills) {
   return [
     stops(schedule),
-    schedule.state === "COMPLETED" && h("p.notice", {}, h("b", {}, "Completed. "), "No instant is left, so it runs only by hand."),
+    schedule.state === "COMPLETED" && !schedule.status?.by_hand &&
+      h("p.notice", {}, h("b", {}, "Completed. "), "No instant is left, so it runs only by hand."),
     backfills.map(backfillNotice),
   ];
-}
-
-/** The values that a target carries. Its words only name them. @param {Target} target */
-function values({ command, http, container, handler }) {
-  const rows = [
-    ...Object.entries((command ?? container?.command)?.environment ?? {}),
-    ...Object.entries(http?.headers ?? {}),
-    ["body", textIn(http, "body")],
-    ["payload", textIn(handler, "payload")],
-  ];
-  const given = rows.filter(([, value]) => value);
-  return given.length > 0 && h("dl", {}, given.map(([key, value]) => [h("dt", {}, key), h("dd", { dir: "auto" }, value)]));
 }

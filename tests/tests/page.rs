@@ -533,7 +533,7 @@ async fn a_follower_shows_that_a_pool_has_no_executor() {
     site.see("belfry executor --pool empty").await;
     assert!(!site.shows(ALL_CLEAR).await && !site.shows("The leader did not answer").await);
     site.open(follower, "#/namespaces/default/schedules/export").await;
-    site.browser.wait("document.querySelector('.account svg')?.ariaLabel.endsWith('is open')").await.unwrap();
+    site.browser.wait("document.querySelector('.account [role=img]')?.ariaLabel.endsWith('is open')").await.unwrap();
     site.see("belfry executor --pool empty").await;
     site.has_no_complaints().await;
 }

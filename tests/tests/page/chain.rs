@@ -15,11 +15,11 @@ async fn a_chain_is_drawn_run_and_changed() {
     site.write("after[0].schedule", "load").await;
     site.press("Remove").await;
     site.press("Save").await;
-    site.see_in("section.chain li:first-child", "extract").await;
+    site.see_in(".chain a[data-key=extract]", "No run").await;
     assert!(site.get("default/publish").await["timing"]["include"][0].is_null());
 
     site.open(1, "#/namespaces/default/schedules/extract").await;
-    site.see_in("section.chain li:last-child", "after load").await;
+    site.see_in(".chain a[data-key=publish]", "No run").await;
     site.press("Run now…").await;
     site.fill("downstream", "yes").await;
     site.see_in("dialog .effects", "publish").await;
@@ -38,6 +38,8 @@ async fn a_downstream_page_warns_of_a_dismissal_and_records_work_done_by_hand() 
     site.cli(&[&backfill[..], &range].concat()).await.ok().unwrap();
     site.open(1, "#/namespaces/default/schedules/load").await;
     site.hurry().await;
+    site.see_in(".chain a[data-key=load]", "For extract").await;
+    site.browser.wait("document.querySelectorAll('.chain .edge.awaited').length === 1").await.unwrap();
     site.press_on_card("extract", "Dismiss").await;
     site.see_in("dialog .effects", "load").await;
     assert!(site.is_dialog_red().await);
@@ -48,5 +50,8 @@ async fn a_downstream_page_warns_of_a_dismissal_and_records_work_done_by_hand() 
     site.fill("mode", "DONE").await;
     site.confirm("the file was loaded by hand").await;
     site.run_in("load", "succeeded").await;
+    site.browser.wait("document.querySelectorAll('.chain .edge.met').length === 1").await.unwrap();
+    site.open(1, "#/namespaces/default/schedules/load?at=2020-01-01T00:00:00Z").await;
+    site.see_in(".chain a[data-key=load]", "No run").await;
     site.has_no_complaints().await;
 }

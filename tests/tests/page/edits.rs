@@ -174,7 +174,7 @@ async fn a_backfill_is_counted_and_steered_and_waits_for_its_paused_pool() {
     site.see_in("dialog .plan", "3 runs").await;
     site.confirm("the disk has space again").await;
     site.browser.wait("document.querySelectorAll('.durations .SUCCEEDED').length === 3").await.unwrap();
-    site.see("usually").await;
+    site.see("median").await;
     assert_eq!(site.periods_done("dumps"), 3);
     assert_eq!(site.run("return document.querySelector('.strip .late').getAttribute('d')").await, "");
     let pool = site.cli(&["pool", "get", "default", "-o", "json"]).await.ok().unwrap();

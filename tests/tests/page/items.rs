@@ -12,7 +12,12 @@ async fn items_are_summed_up_listed_and_changed() {
     site.see("2 of 3 done, 1 owed: b").await;
     assert!(!site.shows("vacuum@").await);
     site.open(1, "#/namespaces/default/schedules/vacuum").await;
-    site.see_in("section.items", "2 of 3 done").await;
+    site.see_in("section.items", "1 failed, 2 succeeded").await;
+    site.see_in("section.items li:first-child", "Failed").await;
+    assert!(!site.shows("(default)").await);
+    site.press("Show defaults").await;
+    site.see_in(".settings", "(default)").await;
+    site.see_in(".settings", "3 items").await;
     site.press("All items").await;
     site.see("vacuum@c").await;
     site.open(1, "#/namespaces/default/schedules/vacuum@b").await;
@@ -20,6 +25,6 @@ async fn items_are_summed_up_listed_and_changed() {
     site.press("Change").await;
     site.write("each.items", "a, c").await;
     site.press("Save").await;
-    site.see_in("section.items", "2 of 2 done").await;
+    site.see_in(".settings", "2 items").await;
     site.has_no_complaints().await;
 }
