@@ -1,29 +1,21 @@
-// The shell around the pages: the address, the clock, the alarm that nothing fires, and the login.
+// The shell around the pages: the address, the alarm that nothing fires, and the login.
 //
 // - PAGE-1: content older than 15 s is greyed, says its age, and has no verdict. The cause of the delay does not matter.
 // - PAGE-2: a hidden page asks for nothing.
 
 import { Refused, Unanswered, follow, identify, read, requestId } from "./api.js";
-import { channelPage, channelsPage } from "./channels.js";
-import { clusterPage } from "./cluster.js";
 import { CHANGED } from "./dialogs.js";
-import { h, patch } from "./dom.js";
-import { editPage } from "./edit.js";
+import { byId, h, patch } from "./dom.js";
 import { askForLogin, endSignOn, showWho } from "./login.js";
-import { nowPage } from "./now.js";
-import { icon } from "./parts.js";
-import { runPage } from "./run.js";
-import { runsPage } from "./runs.js";
-import { schedulePage } from "./schedule.js";
-import { schedulesPage } from "./schedules.js";
+import { deadEnd } from "./parts.js";
+import { outdateCount, recount, showClock, showCount, showNodes, showPlace } from "./sidebar.js";
 import { away, coming, lasting, now, setClock } from "./words.js";
-import { clock, day, offerZones, zoneName } from "./zone.js";
+import { offerZones } from "./zone.js";
 
-/** @import { Cluster, Page, Shell } from "./types" */
+/** @import { Child, Cluster, Page, Shell } from "./types" */
+/** @typedef {(shell: Shell) => Page} View */
 
-const byId = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
 const main = byId("main");
-const find = /** @type {HTMLInputElement} */ (byId("find"));
 
 /** Milliseconds between two looks at the cluster. */
 const PULSE = 5_000;
@@ -47,35 +39,62 @@ const places = new Map();
 history.scrollRestoration = "manual";
 
 /** Addresses and their pages. Names have no other characters, so an address leads to no other place of this host. */
-const ROUTES = /** @type {[RegExp, (shell: Shell) => Page][]} */ ([
-  [/^$/, nowPage],
-  [/^schedules$/, schedulesPage],
-  [/^runs$/, runsPage],
-  [/^cluster$/, clusterPage],
-  [/^channels$/, channelsPage],
-  [/^channels\/new$|^namespaces\/[\w.-]+\/channels\/[\w.-]+\/edit$/, channelPage],
-  [/^new$|^namespaces\/[\w.-]+\/schedules\/[\w.-]+\/edit$/, editPage],
-  [/^namespaces\/[\w.-]+\/schedules\/[\w.@-]+$/, schedulePage],
-  [/^namespaces\/[\w.-]+\/schedules\/[\w.@-]+\/runs\/[\w.-]+$/, runPage],
+const ROUTES = /** @type {[RegExp, () => Promise<View>][]} */ ([
+  [/^$/, async () => (await import("./now.js")).nowPage],
+  [/^schedules$/, async () => (await import("./schedules.js")).schedulesPage],
+  [/^runs$/, async () => (await import("./runs.js")).runsPage],
+  [/^cluster$/, async () => (await import("./cluster.js")).clusterPage],
+  [/^channels$/, async () => (await import("./channels.js")).channelsPage],
+  [/^channels\/new$|^namespaces\/[\w.-]+\/channels\/[\w.-]+\/edit$/, async () => (await import("./channels.js")).channelPage],
+  [/^new$|^namespaces\/[\w.-]+\/schedules\/[\w.-]+\/edit$/, async () => (await import("./edit.js")).editPage],
+  [/^namespaces\/[\w.-]+\/schedules\/[\w.@-]+$/, async () => (await import("./schedule.js")).schedulePage],
+  [/^namespaces\/[\w.-]+\/schedules\/[\w.@-]+\/runs\/[\w.-]+$/, async () => (await import("./run.js")).runPage],
 ]);
 
-/** @param {Shell} shell @returns {Page} */
-function pageFor(shell) {
-  const isPlain = !shell.path.split("/").some((part) => part === "." || part === "..");
-  const [, page] = ROUTES.find(([form]) => isPlain && form.test(shell.path)) ?? [];
-  return page?.(shell) ?? { title: "Nothing here", every: Infinity, load: async () => {}, draw: () => [h("h1", {}, "There is no such page")] };
+const address = () => location.hash.replace(/^#\/?/, "").split("?");
+
+/** @param {string} title @param {() => Child} draw @returns {View} */
+const fixedView = (title, draw) => () => ({ title, every: Infinity, load: async () => {}, draw: () => [draw()] });
+
+const noSuchPage = (why = "Check the address.") =>
+  deadEnd("find", "There is no such page", why, h("a.button", { href: "#/schedules" }, "All schedules"));
+
+/** Loads the code for the address. @returns {Promise<View>} */
+async function loadView() {
+  const [path] = address();
+  const isPlain = !path.split("/").some((part) => part === "." || part === "..");
+  const [, load] = ROUTES.find(([form]) => isPlain && form.test(path)) ?? [];
+  if (!load) return fixedView("Nothing here", noSuchPage);
+  try {
+    return await load();
+  } catch (error) {
+    reportError(error);
+    // A browser does not ask twice for a module that failed.
+    return fixedView("Not loaded", () => deadEnd("out", "This cannot be shown", "A part of the dashboard did not load.",
+      h("button", { onclick: () => location.reload() }, "Reload")));
+  }
 }
 
 /** Opens the page that the address names. */
-function open() {
+async function open() {
+  const wanted = location.hash;
+  const view = await loadView();
+  if (location.hash === wanted) await show(view);
+}
+
+/** @param {View} view */
+function show(view) {
   leave();
   /** @type {HTMLDialogElement} */ (byId("dialog")).close();
   if (!history.state) history.replaceState(requestId(), "");
   const entry = history.state;
-  const [path, query] = location.hash.replace(/^#\/?/, "").split("?");
+  const [path, query] = address();
   /** @type {Shell} */
-  const shell = { path, query: new URLSearchParams(query), get cluster() { return isLost ? undefined : cluster; }, isOld: false, redraw, reload };
-  const page = pageFor(shell);
+  const shell = {
+    path, query: new URLSearchParams(query), isOld: false, redraw, reload, showCount,
+    get cluster() { return isLost ? undefined : cluster; },
+  };
+  const page = view(shell);
   let [isOpen, isLoaded, isDrawn, timer, stream] = [true, false, false, 0, { path: "", close: () => {} }];
   /** The start of the load whose content is shown. The wall clock goes on while a laptop sleeps. */
   let loadedAt = 0;
@@ -108,6 +127,7 @@ function open() {
       pause = Math.max(pause, Math.min(PAUSE_MAX, (Date.now() - begin) / SHARE));
       redraw();
       listen();
+      recount();
     } catch (error) {
       trouble = /** @type {Error} */ (error).message;
       if (isOpen) fail(error, isLoaded);
@@ -142,12 +162,7 @@ function open() {
   };
   // The former page has no age any more, so it must not stay while this one loads.
   const slow = setTimeout(() => isOpen && !isLoaded && patch(main, [h("p.soft", {}, "Loading…")]), 1_000);
-  for (const one of document.querySelectorAll("nav a")) {
-    const isHere = one.getAttribute("href") === `#/${path.split("/")[path.startsWith("namespaces/") ? 2 : 0]}`;
-    if (isHere) one.setAttribute("aria-current", "page");
-    else one.removeAttribute("aria-current");
-  }
-  if (document.activeElement !== find) find.value = (path === "schedules" && shell.query.get("filter")) || "";
+  showPlace(path, shell.query);
   scrollTo(0, 0);
   return reload().finally(() => clearTimeout(slow));
 }
@@ -166,7 +181,8 @@ function fail(error, isShown) {
   if (error.code === 401) return logIn();
   if (!(error instanceof Refused || error instanceof Unanswered)) reportError(error);
   performance.mark("shown");
-  if (!isShown) patch(main, [h("h1", {}, error.code === 404 ? "There is no such page" : "This cannot be shown"), h("p", {}, error.message)]);
+  if (isShown) return;
+  patch(main, [error.code === 404 ? noSuchPage(error.message) : deadEnd("out", "This cannot be shown", error.message)]);
 }
 
 // ---- the cluster: on every page
@@ -189,6 +205,7 @@ async function pulse() {
 }
 
 function alarm() {
+  if (cluster || isLost) showNodes(isLost ? undefined : cluster);
   patch(byId("alarm"), alarmInWords().map((text, index) => (index ? h("span", {}, text) : h("b", {}, text))));
 }
 
@@ -204,9 +221,7 @@ function alarmInWords() {
 // ---- the clock, and times that move on
 
 function tick() {
-  const [time, name] = [clock(now()), zoneName()];
-  patch(byId("clock"), [icon("clock"), h("b", {}, time), h("span", {}, name.replaceAll("_", " "))]);
-  byId("clock").title = `${day(now())}. All times are in ${name}. Press to choose another zone.`;
+  showClock();
   for (const one of document.querySelectorAll("time")) {
     const { lasting: lasts, coming: comes } = one.dataset;
     const inWords = lasts !== undefined ? lasting : comes !== undefined ? coming : away;
@@ -224,40 +239,19 @@ function logIn(trouble = "") {
 }
 
 async function start() {
+  // The code of the first page travels while the node says who reads.
+  loadView();
   await identify().catch((error) => error.code === 401 && Promise.reject(error));
   showWho();
   await Promise.all([open(), pulse()]);
+  // The other pages follow at once: later the node may be away, or run another release.
+  await Promise.allSettled(ROUTES.map(([, load]) => load()));
 }
-
-// ---- the keyboard, and the field that finds
-
-let typing = 0;
-find.addEventListener("input", () => {
-  clearTimeout(typing);
-  typing = setTimeout(() => {
-    const filter = find.value.trim();
-    const address = filter ? `#/schedules?${new URLSearchParams({ filter })}` : "#/schedules";
-    // The letters of one word are one step back.
-    if (location.hash.startsWith("#/schedules")) location.replace(address);
-    else location.hash = address;
-  }, 250);
-});
-find.addEventListener("keydown", (event) => {
-  // The first one found. The address has the filter that the list belongs to.
-  const isFound = new URLSearchParams(location.hash.split("?")[1]).get("filter") === find.value.trim();
-  const first = /** @type {HTMLElement | null} */ (document.querySelector("td.name a, a.found"));
-  if (event.key === "Enter" && isFound) first?.click();
-});
-addEventListener("keydown", (event) => {
-  const at = /** @type {HTMLElement} */ (event.target);
-  if (event.key !== "/" || event.ctrlKey || event.metaKey || at.closest("input, textarea, select, dialog")) return;
-  event.preventDefault();
-  find.select();
-});
 
 offerZones(byId("clock"), /** @type {HTMLDialogElement} */ (byId("dialog")), () => dispatchEvent(new Event(CHANGED)));
 byId("skip").onclick = () => main.focus();
 document.addEventListener("visibilitychange", pulse);
+addEventListener(CHANGED, outdateCount);
 addEventListener("hashchange", open);
 setInterval(pulse, PULSE);
 setInterval(() => {

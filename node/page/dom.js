@@ -31,6 +31,9 @@ export function h(tag, attributes = {}, ...children) {
   return node;
 }
 
+/** An element of index.html. @param {string} id */
+export const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
+
 /** A text of a user, with its addresses of http and https as links. @param {string} text @returns {Child[]} */
 export const withLinks = (text) => text.split(/\b(https?:\/\/[^\s\p{C}<>"]*[^\s\p{C}<>".,;:!?)\]'])/u)
   .map((part, index) => (index % 2 ? h("a", { href: part, rel: "noopener noreferrer", dir: "ltr" }, part) : part));

@@ -1,11 +1,10 @@
-// The login: by single sign-on or with a pasted token, and the line that says who reads.
+// The login: by single sign-on or with a pasted token, and the button that says who reads.
 
 import { Refused, accountName, change, hasSession, read } from "./api.js";
 import { say } from "./dialogs.js";
-import { h, patch } from "./dom.js";
+import { byId, h, patch } from "./dom.js";
+import { icon } from "./parts.js";
 import { away } from "./words.js";
-
-const byId = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
 
 /** The address to which the provider sends the browser back. It must be registered there. */
 const PAGE = location.origin + location.pathname;
@@ -42,13 +41,16 @@ export async function askForLogin(trouble, start) {
     sessionStorage.setItem(PLACE, location.hash.slice(1));
     location.assign(address);
   };
-  const byProvider = sso && h("button.main", { type: "button", onclick: () => signOn().catch(fail) }, `Log in with ${sso}`);
+  const byProvider = sso && h("button.solid", { type: "button", onclick: () => signOn().catch(fail) }, `Log in with ${sso}`);
   const token = h("input", { type: "password", name: "token", required: true, autocomplete: "current-password" });
   // Browsers keep a password only together with a name.
   const username = h("input", { name: "username", value: "belfry", autocomplete: "username", hidden: true });
-  const form = h("form.login", {}, h("h1", {}, "Log in to Belfry"), byProvider, wrong,
-    h("p", {}, sso ? "Or use a token. " : "This cluster requires a token. ", h("code", {}, "belfry account token NAME"), " makes one."),
-    username, h("label", {}, "Token", token), h("div.do", {}, h(sso ? "button" : "button.main", {}, "Log in")));
+  const form = h("form.card.login", {},
+    h("img", { src: "icon.svg", alt: "", width: 40, height: 40 }), h("h1", {}, "Log in to Belfry"), byProvider,
+    h("p.soft", {}, sso ? "Or use a token." : "This cluster requires a token."),
+    username, h("label", {}, "Token", token), wrong, h(sso ? "button" : "button.solid", {}, "Log in"),
+    h("p.hint", {}, h("code", {}, "belfry account token NAME"), " makes one."));
+  document.title = "Log in · Belfry";
   form.onsubmit = async (/** @type {Event} */ event) => {
     event.preventDefault();
     try {
@@ -66,15 +68,25 @@ export async function askForLogin(trouble, start) {
   (byProvider || token).focus();
 }
 
-/** Shows the account below each page. */
+/** Shows the account in the sidebar. */
 export function showWho() {
   const name = accountName();
-  const logOut = () => change("POST", "logout").then(() => location.reload(), (error) => say([`You are still logged in. ${inWords(error)}`]));
-  const offer = () => showToken().catch((error) => say([inWords(error)]));
   if (!name) return;
-  patch(byId("who"), [
-    `You are ${name}.`, hasSession() && h("button", { onclick: offer }, "Token for the command line"), h("button", { onclick: logOut }, "Log out"),
-  ]);
+  const button = byId("who");
+  patch(button, [icon("person"), h("span.wide", {}, name)]);
+  button.ariaLabel = `You are ${name}`;
+  button.onclick = showAccount;
+}
+
+function showAccount() {
+  const logOut = () => change("POST", "logout").then(() => location.reload(), (error) => say([`You are still logged in. ${inWords(error)}`]));
+  const wrong = h("p.wrong", { role: "alert" });
+  const offer = () => showToken().catch((error) => { wrong.textContent = inWords(error); });
+  const dialog = /** @type {HTMLDialogElement} */ (byId("dialog"));
+  dialog.replaceChildren(h("form", { method: "dialog" }, h("h2", {}, `You are ${accountName()}`), wrong,
+    h("div.row", {}, hasSession() && h("button", { type: "button", onclick: offer }, "Token for the command line"),
+      h("button", { onclick: logOut }, "Log out"), h("button.solid.end", { autofocus: true }, "Close"))));
+  dialog.showModal();
 }
 
 async function showToken() {
@@ -83,7 +95,8 @@ async function showToken() {
   const field = h("input", { name: "token", readonly: true, value: token, onfocus: () => field.select() });
   dialog.replaceChildren(h("form", { method: "dialog" }, h("h2", {}, "Token for the command line"),
     h("p", {}, "Run ", h("code", {}, "belfry login NODE:7400"), ` and paste it. It has your permissions, and expires ${away(end)} or when you log out here.`),
-    h("label", {}, "Token", field), h("div.do", {}, h("button.main", {}, "Close"))));
+    h("label", {}, "Token", field), h("div.row", {}, h("button.solid.end", {}, "Close"))));
   dialog.addEventListener("close", () => field.remove(), { once: true });
   dialog.showModal();
+  field.focus();
 }

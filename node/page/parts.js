@@ -63,3 +63,7 @@ export const pageHead = (title, sentence, ...actions) =>
 export const empty = (shape, title, sentence, ...actions) =>
   h("div.card.empty", {}, icon(shape, shape === "ok" ? "ok" : "idle"),
     h("h2", {}, title), sentence && h("p", {}, sentence), h("div.row", {}, actions));
+
+/** Stands in for a whole page. @param {string} shape @param {string} title @param {Child} sentence @param {...Child} actions */
+export const deadEnd = (shape, title, sentence, ...actions) =>
+  h("div.empty.whole", {}, icon(shape, "idle"), h("h1", {}, title), h("p", {}, sentence), h("div.row", {}, actions));

@@ -49,6 +49,8 @@ export interface Shell {
   isOld: boolean;
   /** Draws the page anew, with the data that it has. */
   redraw(): void;
+  /** Puts the number of urgent concerns into the sidebar, which then need not ask for it. */
+  showCount(attention: Attention): void;
   /** Loads the page anew. */
   reload(): Promise<void>;
 }

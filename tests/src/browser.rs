@@ -119,7 +119,7 @@ impl Browser {
 
     /// Presses the first visible button or link with this text, as a pointer does.
     pub async fn press(&self, text: &str) -> anyhow::Result<()> {
-        let all = "[...document.querySelectorAll('dialog[open] button')].concat([...document.querySelectorAll('main button, main a, header a, #said a, #who button')])";
+        let all = "[...document.querySelectorAll('dialog[open] button')].concat([...document.querySelectorAll('main button, main a, header a, #said a, #who')])";
         let found = format!("{all}.find(one => one.innerText.trim() === {} && !one.disabled)", json!(text));
         self.wait(&format!("Boolean({found})")).await?;
         self.run(&format!("{found}.click()")).await?;

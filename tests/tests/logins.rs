@@ -127,7 +127,7 @@ async fn a_person_signs_on_at_a_real_provider_and_logs_out_everywhere() {
     browser.command("Network.clearBrowserCookies", json!({})).await.unwrap();
 
     sign_on(&browser, &balancer, followers, "anna").await;
-    browser.see("You are anna@example.com").await.unwrap();
+    browser.see("anna@example.com").await.unwrap();
     balancer.balance(followers.into());
     assert_eq!(browser.run("return location.search + location.hash").await.unwrap(), place);
     browser.press("Pause…").await.unwrap();
@@ -139,6 +139,7 @@ async fn a_person_signs_on_at_a_real_provider_and_logs_out_everywhere() {
     let audit = admin(&cluster, "audit --by company:anna -o json").await;
     assert!(audit.contains("\"company:anna\""), "{audit}");
 
+    browser.press("anna@example.com").await.unwrap();
     browser.press("Token for the command line").await.unwrap();
     let token = browser.wait("document.querySelector('dialog[open] [name=token]')?.value").await.unwrap();
     browser.press("Close").await.unwrap();
@@ -166,6 +167,7 @@ async fn a_person_signs_on_at_a_real_provider_and_logs_out_everywhere() {
 
     // Logging out ends the cookie, the token and open streams on every node.
     let watched = watch(&cluster, leader, &cookie).await;
+    browser.press("anna@example.com").await.unwrap();
     browser.press("Log out").await.unwrap();
     browser.see("Log in to Belfry").await.unwrap();
     assert!(rest_of(watched).await.contains("TOKEN_UNKNOWN"));

@@ -580,12 +580,13 @@ async fn an_account_sees_all_its_namespaces_while_it_may() {
     site.see("aaa/mail").await;
     site.press("billing/payout").await;
     site.see("Fires next").await;
+    assert_eq!(site.run("return document.querySelector('#count').innerText").await, "1");
 
     site.cli(&["account", "set", "anna", "--no-access=aaa", "--no-access=billing"]).await.ok().unwrap();
     site.let_time_pass().await;
     site.hurry().await;
     site.is_old("anna").await;
-    site.press("Now").await;
+    site.press("Belfry").await;
     site.see("This account may not view any namespace").await;
     assert!(!site.shows("Nothing needs").await && !site.shows("no schedule yet").await);
     site.has_no_complaints().await;
@@ -669,15 +670,16 @@ async fn people_log_in_and_see_what_they_may_do() {
 
     // PAGE-5
     site.log_in(&reader).await;
-    site.see("You are ben").await;
+    site.see_in("#who", "ben").await;
     site.see("03:00:00").await;
     assert_eq!(site.buttons().await, json!([]));
     site.run("location.hash += '/edit'").await;
     site.see("Your account may not do this").await;
     site.press("Go back").await;
+    site.press("ben").await;
     site.press("Log out").await;
     site.log_in(&operator).await;
-    site.see("You are anna").await;
+    site.see_in("#who", "anna").await;
     site.see("03:00:00").await;
     assert_eq!(site.buttons().await, json!(["Run now…", "Backfill…", "Pause…"]));
 
