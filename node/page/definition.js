@@ -6,7 +6,7 @@ import { ruleFrom, ruleInLine } from "./timing.js";
 
 /** @import { Field } from "./fields.js" */
 
-const { duration, flag, lines, number, numbers, pairs, script, time, words } = TYPES;
+const { duration, flag, lines, names, number, numbers, pairs, script, time, words } = TYPES;
 const required = (placeholder = "") => ({ required: true, placeholder });
 
 /** Bytes that are not UTF-8 come under another name. @param {string} at @param {string} label @returns {Field[]} */
@@ -70,10 +70,32 @@ const under = (at, policies) => (/** @type {any} */ around) => policies.test(aro
 
 /** @type {Field[]} */
 export const SCHEDULE = [
-  { at: "timing.include", label: "Fires", item: [rule("Fires"), { cron: {} }, "Another rule"], attributes: required(), unless: "after" },
+  { heading: "When it runs", at: "timing.include", label: "Fires", item: [rule("Fires"), { cron: {} }, "Another rule"], attributes: required(), unless: {
+    at: "after", means: "It has the instants of the first schedule that it runs after.", add: "A rule of its own",
+  } },
   { at: "timing.time_zone", label: "In the time zone", attributes: { list: "zones", placeholder: "UTC" } },
-  { at: "pool", label: "Pool", attributes: { list: "pools" } },
-  { at: "target", label: "Runs", kinds: {
+  { at: "timing", label: "Exceptions", hint: "calendars, working days, start and end, spread", when: (timing) => timing.exclude || timing.calendars || timing.on_holiday, fold: [
+    { at: "exclude", label: "Does not fire", item: [rule("Does not fire"), { cron: {} }, "A rule for times to leave out"] },
+    { at: "calendars", label: "Calendars", item: [[
+      { at: "calendar", label: "Calendar", attributes: required("holidays") },
+      { at: "mode", label: "Its days", choices: { EXCLUDE: "are left out", INCLUDE: "are the only ones", FREEZE: "are a freeze" } },
+    ], { mode: "EXCLUDE" }, "A calendar"] },
+    { at: "on_holiday", label: "Instants on weekends and holidays", choices: {
+      ON_HOLIDAY_UNSPECIFIED: "fire, unless a calendar leaves them out", ON_HOLIDAY_SKIP: "are left out",
+      ON_HOLIDAY_NEXT: "move to the next working day", ON_HOLIDAY_PREVIOUS: "move to the previous working day",
+    } },
+    { at: "workweek", label: "Workweek", attributes: { placeholder: "MON-FRI" } },
+    { at: "start_time", label: "Not before", type: time, hint: "In your zone" },
+    { at: "end_time", label: "Only before", type: time, hint: "In your zone" },
+    { at: "spread", label: "Spread", type: duration, hint: "Runs begin up to this much later" },
+  ] },
+  { label: "After other schedules", hint: "without a rule of its own, it has the instants of the first", when: (schedule) => schedule.after, fold: [
+    { at: "after", label: "Runs after", item: [[
+      { at: "schedule", label: "Schedule", attributes: required("extract"), hint: "In the same namespace" },
+      { at: "when", label: "Once it has", choices: { SUCCEEDED: "succeeded", ENDED: "ended with any result", FAILED: "failed" } },
+    ], { when: "SUCCEEDED" }, "A schedule"] },
+  ] },
+  { heading: "What it runs", at: "target", label: "Runs", kinds: {
     command: ["A command", command("command")],
     container: ["A container", [
       { at: "container.image", label: "Image", attributes: required("registry.example/backup:3") },
@@ -98,30 +120,10 @@ export const SCHEDULE = [
     ]],
     handler: ["An SDK handler", [{ at: "handler.handler", label: "Handler", attributes: required("send-invoices") }, { at: "handler", label: "More about the handler", hint: "payload", fold: bytes("payload", "Payload") }]],
   } },
-  { at: "description", label: "Description", attributes: { class: "wide", placeholder: "Its purpose, and a link to its runbook" } },
+  { at: "pool", label: "Pool", attributes: { list: "pools" } },
+  { heading: "About it", at: "description", label: "Description", attributes: { class: "full", placeholder: "Its purpose, and a link to its runbook" } },
   { at: "labels", label: "Labels", type: pairs },
-  { at: "timing", label: "Exceptions", hint: "calendars, working days, start and end, spread", when: (timing) => timing.exclude || timing.calendars || timing.on_holiday, fold: [
-    { at: "exclude", label: "Does not fire", item: [rule("Does not fire"), { cron: {} }, "A rule for times to leave out"] },
-    { at: "calendars", label: "Calendars", item: [[
-      { at: "calendar", label: "Calendar", attributes: required("holidays") },
-      { at: "mode", label: "Its days", choices: { EXCLUDE: "are left out", INCLUDE: "are the only ones", FREEZE: "are a freeze" } },
-    ], { mode: "EXCLUDE" }, "A calendar"] },
-    { at: "on_holiday", label: "Instants on weekends and holidays", choices: {
-      ON_HOLIDAY_UNSPECIFIED: "fire, unless a calendar leaves them out", ON_HOLIDAY_SKIP: "are left out",
-      ON_HOLIDAY_NEXT: "move to the next working day", ON_HOLIDAY_PREVIOUS: "move to the previous working day",
-    } },
-    { at: "workweek", label: "Workweek", attributes: { placeholder: "MON-FRI" } },
-    { at: "start_time", label: "Not before", type: time, hint: "In your zone" },
-    { at: "end_time", label: "Only before", type: time, hint: "In your zone" },
-    { at: "spread", label: "Spread", type: duration, hint: "Runs begin up to this much later" },
-  ] },
-  { label: "After other schedules", hint: "without a rule of its own, it has the instants of the first", when: (schedule) => schedule.after, fold: [
-    { at: "after", label: "Runs after", item: [[
-      { at: "schedule", label: "Schedule", attributes: required("extract"), hint: "In the same namespace" },
-      { at: "when", label: "Once it has", choices: { SUCCEEDED: "succeeded", ENDED: "ended with any result", FAILED: "failed" } },
-    ], { when: "SUCCEEDED" }, "A schedule"] },
-  ] },
-  { label: "Parameters", hint: "values that a run by hand may set", when: (schedule) => schedule.params, fold: [
+  { heading: "More settings", label: "Parameters", hint: "values that a run by hand may set", when: (schedule) => schedule.params, fold: [
     { at: "params", label: "Parameters", item: [[
       { at: "name", label: "Name", attributes: required("region") },
       { at: "default_value", label: "Default" },
@@ -166,7 +168,7 @@ export const SCHEDULE = [
     { at: "disabled", label: "Turn these alerts off", type: flag },
   ] },
   { at: "each", label: "One run for each", hint: "shards, tenants, hosts", when: (each) => each.items || each.executors, fold: [
-    { at: "items", label: "Items", type: words, hint: "Each gets a run at every instant" },
+    { at: "items", label: "Items", type: names, hint: "Each gets a run at every instant" },
     { at: "executors", label: "Run on each executor with a fixed name", type: flag },
     { at: "forget_after", label: "Forget an executor that is away for", type: duration, when: (each) => each.executors },
     { at: "max_running", label: "Maximum items at once", type: number },

@@ -3,12 +3,12 @@
 import { change, dryRun, may, read, readLatest, viewable, withQuery } from "./api.js";
 import { SCHEDULE } from "./definition.js";
 import { h } from "./dom.js";
-import { isSame } from "./fields.js";
+import { isSame, set } from "./fields.js";
 import { formPage, nameField, split } from "./form.js";
-import { consequences, preview } from "./timing.js";
+import { consequences, preview, ruleInLine } from "./timing.js";
 import { link, short } from "./words.js";
 
-/** @import { Executor, Page, Shell } from "./types" */
+/** @import { Executor, Page, Rule, Shell } from "./types" */
 
 /** @param {Shell} shell @returns {Page} */
 export function editPage(shell) {
@@ -38,9 +38,10 @@ export function editPage(shell) {
       const edited = Object.keys({ ...stored, ...draft }).filter((key) => !isSame(stored[key], draft[key]));
       return change("PATCH", withQuery(`v1/${name}`, { ...(query.validate_only ? await dryRun() : query), update_mask: edited.join() || "description" }), draft);
     },
+    adjust: fitRules,
     done: (saved) => [short(saved.name), link(saved.name)],
     async meaning({ name: typed, timing, after }) {
-      if (after && !timing.include) return [h("h2", {}, "It fires"), h("p", {}, `At the instants of ${after[0].schedule || "the first schedule that it runs after"}.`)];
+      if (after && !timing?.include) return [h("h2", {}, "It fires"), h("p", {}, `At the instants of ${after[0].schedule || "the first schedule that it runs after"}.`)];
       // Before the name is typed, the question goes to a namespace that the reader may view.
       const unnamed = viewable()[0] === "-" ? "" : `${viewable()[0]}/`;
       const answer = await preview(isNew ? `namespaces/${split(typed || unnamed).join("/schedules/")}` : name, timing).catch(() => undefined);
@@ -53,4 +54,13 @@ export function editPage(shell) {
   });
   const zones = options("zones", ["UTC", ...Intl.supportedValuesOf("timeZone")]);
   return { ...page, draw: () => [page.draw(), options("pools", pools ?? []), zones] };
+}
+
+/** A schedule that runs after another needs no rule, and any other needs one. @param {any} draft @param {string} edited - A path. */
+function fitRules(draft, edited) {
+  if (edited !== "after") return;
+  /** @type {Rule[]} */
+  const rules = draft.timing?.include ?? [];
+  const isBlank = rules.every((rule) => rule.cron && !ruleInLine(rule));
+  if (isBlank) set(draft, "timing.include", draft.after ? undefined : [{ cron: {} }]);
 }

@@ -4,6 +4,7 @@
 // - FORM-2: the node checks all values. A text that cannot be converted is sent as it is.
 
 import { h } from "./dom.js";
+import { icon } from "./parts.js";
 import { exact } from "./words.js";
 import { fromWall, wall } from "./zone.js";
 
@@ -13,6 +14,7 @@ import { fromWall, wall } from "./zone.js";
  * @typedef {object} Type - The text of a value in a control, and back.
  * @property {(value: any) => string} show
  * @property {(text: string, former?: any, stored?: any) => any} read
+ * @property {boolean} [isSet] - The text lists names, and a difference has only those that go and come.
  * @property {Record<string, any>} [attributes] - With `rows`, the control has several lines.
  *
  * @typedef {object} Field - A value, or with `kinds`, `item` or `fold` a group of them.
@@ -26,7 +28,9 @@ import { fromWall, wall } from "./zone.js";
  * @property {Record<string, [label: string, fields: Field[], initial?: any]>} [kinds] - A oneof. Members that share their
  *   fields share a key, with spaces between them.
  * @property {[fields: Field[], initial: any, add: string]} [item] - A list of messages.
- * @property {string} [unless] - A field of the document with which a required list may be empty.
+ * @property {{ at: string, means: string, add: string }} [unless] - A field of the document with which a required list
+ *   may be empty, and the words for the empty list.
+ * @property {string} [heading] - In a form, a card with this title begins here.
  * @property {Field[]} [fold] - Fields that are folded away.
  * @property {string[]} [clears] - Fields beside it that depend on its value.
  * @property {(around: any, errors: string) => unknown} [when] - The condition for showing it, or for opening a fold.
@@ -70,6 +74,7 @@ export const TYPES = {
     attributes: { type: "datetime-local", step: 1 },
   },
   words: { show: (list) => list.join(", "), read: wordsOf },
+  names: { show: (list) => list.join(", "), read: wordsOf, isSet: true, attributes: { rows: 2 } },
   numbers: { show: (list) => list.join(", "), read: (text) => wordsOf(text).map(number) },
   lines: { show: (list) => list.map(quoted).join("\n"), read: (text) => linesOf(text).map(unquoted), attributes: { rows: 2 } },
   pairs: {
@@ -165,7 +170,7 @@ function single(field, path, editor, around) {
   };
   // FORM-1: an <input> drops line breaks.
   const isLong = "rows" in attributes || textOf(field, field.at && get(editor.stored, path)).includes("\n");
-  return h(isLong ? "label.wide" : "label", {}, label, isLong ? h("textarea", attributes, text) : h("input", { ...attributes, value: text }), notes);
+  return h(isLong ? "label.full" : "label", {}, label, isLong ? h("textarea", attributes, text) : h("input", { ...attributes, value: text }), notes);
 }
 
 /** @param {object} attributes @param {Record<string, string>} choices @param {string | undefined} value @param {(value: string) => void} choose */
@@ -190,15 +195,21 @@ function oneOf(field, path, editor) {
 }
 
 /** @param {Field} field @param {string} path @param {Editor} editor */
-function list({ label, item: [fields, initial, add] = [[], {}, ""], attributes, unless = "" }, path, editor) {
+function list({ label, item: [fields, initial, add] = [[], {}, ""], attributes, unless }, path, editor) {
   /** @type {any[]} */
   const items = get(editor.draft, path) ?? [];
   const write = (/** @type {any[]} */ next) => () => editor.write(path, next.length ? next : undefined);
-  return h("div.items", { role: "group", "aria-label": label },
-    items.map((_, index) => h("div.item", { "data-key": index }, controls(fields, `${path}[${index}]`, editor),
-      (items.length > 1 || !attributes?.required || editor.draft[unless]) && h("button.quiet", { type: "button", "aria-label": `Remove ${index + 1} of ${label}`, onclick: write(items.toSpliced(index, 1)) }, "Remove"))),
+  const mayRemove = items.length > 1 || !attributes?.required || (unless && editor.draft[unless.at]);
+  const remove = (/** @type {number} */ index) => h("button.quiet",
+    { type: "button", "aria-label": `Remove ${index + 1} of ${label}`, onclick: write(items.toSpliced(index, 1)) }, "Remove");
+  const instead = items.length ? undefined : unless;
+  return h("div.entries", { role: "group", "aria-label": label },
+    instead && h("p.note", {}, instead.means),
+    items.map((_, index) =>
+      h("div.entry", { "data-key": index }, controls(fields, `${path}[${index}]`, editor), mayRemove && remove(index))),
     errorsOf(path, editor),
-    h("button.quiet", { type: "button", "data-key": "add", onclick: write([...items, structuredClone(initial)]) }, `+ ${add}`));
+    h("button.quiet", { type: "button", "data-key": "add", onclick: write([...items, structuredClone(initial)]) },
+      `+ ${instead?.add ?? add}`));
 }
 
 /** @param {Field} field @param {string} path @param {Editor} editor */
@@ -206,7 +217,7 @@ function folded({ label, hint, fold = [], when }, path, editor) {
   const before = editor.errors.length;
   const inner = controls(fold, path, editor);
   const open = editor.errors.length < before || Boolean(when?.(get(editor.draft, path) ?? {}, ""));
-  return h("details.fold", { open }, h("summary", {}, label, hint && h("span.hint", {}, hint)), h("div.group", {}, inner));
+  return h("details.fold", { open }, h("summary", {}, icon("right"), label, hint && h("span.hint", {}, hint)), h("div.group", {}, inner));
 }
 
 // ---- differences
@@ -235,12 +246,31 @@ export function differences(fields, before, after) {
     const [was, is] = [old, next].map((rows) => rows.get(key)?.text ?? "");
     if (was === is) return [];
     if (field.isSecret) return [{ label: field.label, gone: was ? ["the stored value"] : [], come: is ? ["a new value"] : [] }];
+    if (field.type?.isSet) return [{ label: field.label, ...changedNames(wordsOf(was), wordsOf(is)) }];
     const [from, to] = [was, is].map((text) => (text ? text.split(field.type === TYPES.words ? ", " : "\n") : []));
     const [gone, come] = [[from, to], [to, from]].map(([lines, others]) => lines.filter((line) => !others.includes(line)));
     // Lines that moved or are repeated make sense only together with the others.
     const isPlain = from.filter((line) => !gone.includes(line)).join("\n") === to.filter((line) => !come.includes(line)).join("\n");
     return [{ label: field.label, gone: isPlain ? gone : from, come: isPlain ? come : to }];
   });
+}
+
+/** Most names in a line of a difference. */
+const NAMED = 20;
+
+/** @param {string[]} before @param {string[]} after */
+function changedNames(before, after) {
+  const gone = lineOfMissing(before, new Set(after));
+  const come = lineOfMissing(after, new Set(before));
+  return gone.length || come.length ? { gone, come } : { gone, come: ["the same names, listed differently"] };
+}
+
+/** The names that a set lacks, as one line or none. @param {string[]} names @param {Set<string>} others */
+function lineOfMissing(names, others) {
+  const missing = names.filter((name) => !others.has(name));
+  if (!missing.length) return [];
+  const line = missing.slice(0, NAMED).join(", ");
+  return [missing.length > NAMED ? `${line} and ${missing.length - NAMED} more` : line];
 }
 
 /** {@link differences} as a list. `null` if there are none. @param {Field[]} fields @param {any} before @param {any} after */

@@ -35,6 +35,14 @@ test("a difference has the lines that go and come", () => {
   assert.equal(differences(SCHEDULE, every, delay).length, 1);
 });
 
+test("a difference of 500 items names only those that go and come", () => {
+  const items = Array.from({ length: 500 }, (_, index) => `shard-${index}`);
+  const change = (next) => differences(SCHEDULE, { each: { items } }, { each: { items: next } })[0];
+  assert.deepEqual(change(items.toSpliced(17, 1, "a", "b")), { label: "Items", gone: ["shard-17"], come: ["a, b"] });
+  assert.match(change([]).gone[0], /, shard-19 and 480 more$/);
+  assert.deepEqual(change(items.toReversed()).come, ["the same names, listed differently"]);
+});
+
 test("a difference does not show a secret", () => {
   assert.doesNotMatch(JSON.stringify(differences([{ at: "key", label: "Key", isSecret: true }], { key: "***" }, { key: "hunter2" })), /hunter2/);
 });

@@ -9,7 +9,9 @@ import { Refused, isConflict, requestId } from "./api.js";
 import { say, sightOf } from "./dialogs.js";
 import { h, once } from "./dom.js";
 import { controls, difference, isSame, isWithin, keepKinds, merged, set } from "./fields.js";
+import { deadEnd, pageHead, panel } from "./parts.js";
 
+/** @import { Editor, Field } from "./fields.js" */
 /** @import { Child, Page, Shell } from "./types" */
 
 /**
@@ -18,10 +20,11 @@ import { controls, difference, isSame, isWithin, keepKinds, merged, set } from "
  * @property {string} back - The address for leaving without a save.
  * @property {boolean} isNew
  * @property {boolean} isAllowed
- * @property {import("./fields.js").Field[]} fields
+ * @property {Field[]} fields
  * @property {() => Promise<any>} read - The stored document, or the beginning of a new one.
  * @property {(draft: any, stored: any, query: { request_id?: string, validate_only?: boolean }) => Promise<any>} write
  * @property {(saved: any) => [name: string, address: string]} done
+ * @property {(draft: any, edited: string) => void} [adjust] - Fits the rest of a draft to the edit of a path.
  * @property {(draft: any) => Promise<Child[]>} [meaning] - The consequences of a draft.
  * @property {(draft: any) => Record<string, string | false>} [warnings] - By path.
  */
@@ -29,7 +32,7 @@ import { controls, difference, isSame, isWithin, keepKinds, merged, set } from "
 /** Pause in typing after which the node is asked, in milliseconds. */
 const TYPED = 300;
 
-/** The first field of a new document. @param {string} placeholder @returns {import("./fields.js").Field} */
+/** The first field of a new document. @param {string} placeholder @returns {Field} */
 export const nameField = (placeholder) => ({
   at: "name", label: "Name", hint: "namespace/name", attributes: { required: true, placeholder, pattern: "[\\w.\\-]+(/[\\w.\\-]+)?" },
 });
@@ -38,7 +41,7 @@ export const nameField = (placeholder) => ({
 export const split = (name = "") => (name.includes("/") ? name.split(/\/(.*)/, 2) : ["default", name]).map((part) => encodeURIComponent(part).replace(/^\./, "%252E"));
 
 /** @param {Shell} shell @param {Form} form @returns {Page} */
-export function formPage({ redraw }, { title, back, isNew, isAllowed, fields, read, write, done, meaning, warnings }) {
+export function formPage({ redraw }, { title, back, isNew, isAllowed, fields, read, write, done, adjust, meaning, warnings }) {
   /** The version that the draft began from, the draft, and the draft with the node's defaults. @type {any} */
   let stored, /** @type {any} */ draft, /** @type {any} */ checked;
   /** @type {Error | undefined} */
@@ -68,6 +71,7 @@ export function formPage({ redraw }, { title, back, isNew, isAllowed, fields, re
   /** @param {string} path @param {any} value */
   const edit = (path, value) => {
     set(draft, path, value);
+    adjust?.(draft, path);
     touched.add(path);
     [id, edits] = [requestId(), edits + 1];
     clearTimeout(typing);
@@ -125,29 +129,45 @@ export function formPage({ redraw }, { title, back, isNew, isAllowed, fields, re
       check();
     },
     draw() {
-      if (!isAllowed) return [h("h1", {}, title), h("p.calm", {}, "Your account may not do this. ", h("a", { href: back }, "Go back"))];
+      if (!isAllowed) return [deadEnd("person", title, "Your account may not do this.", h("a.button", { href: back }, "Go back"))];
       const named = refusal instanceof Refused ? errorsOf(refusal) : [];
       const errors = named.filter(({ field }) => isTried || !isNew || [...touched].some((path) => isWithin(field, path)));
       const editor = { draft, stored, checked, errors, warnings: warnings?.(draft) ?? {}, write: edit };
-      const inputs = controls(fields, "", editor);
+      const inputs = cards(fields, editor);
       const wrong = [
         ...editor.errors.map(({ field, message }) => `${field}: ${message}`),
         named.length ? isTried && editor.errors.length < errors.length && "Correct the marked fields." : refusal?.message,
       ];
       return [
-        h("h1", {}, title),
+        pageHead(title),
         h("form.editor", { onsubmit, autocomplete: "off" },
-          h("div.group", {}, inputs),
-          h("section", {},
-            h("div", { role: "alert" }, conflict.length > 0 && h("div.notice.wait.about", {}, conflict)),
-            h("div.about", {}, !isNew && [h("h2", {}, "Your changes"), difference(fields, stored, draft) ?? h("p.soft", {}, "None so far.")]),
-            h("div.about", {}, means),
-            h("div.about", { role: "status" }, sight.text),
+          h("div.stack", {}, inputs),
+          h("section.card.outlook", { "aria-label": "Preview" },
+            h("div", { role: "alert" }, conflict.length > 0 && h("div.note.wait", {}, conflict)),
+            h("div", {}, !isNew && [h("h2", {}, "Your changes"), difference(fields, stored, draft) ?? h("p.soft", {}, "None so far.")]),
+            h("div", {}, means),
+            h("div", { role: "status" }, sight.text),
             h("p.wrong", { role: "alert" }, wrong.filter(Boolean).join(" ")),
-            h("div.do", {}, h("a.button", { href: back }, isNew ? "Discard" : "Leave it as it is"), h(sight.isGrave ? "button.grave" : "button.main", { onclick: once }, isNew ? "Create" : sight.isGrave ? "Save anyway" : "Save")))),
+            h("footer.row", {}, h("a.button", { href: back }, isNew ? "Discard" : "Cancel"),
+              h(sight.isGrave ? "button.solid.danger" : "button.solid", { onclick: once }, isNew ? "Create" : "Save")))),
       ];
     },
   };
+}
+
+/** The controls, in a card for each heading. @param {Field[]} fields @param {Editor} editor */
+function cards(fields, editor) {
+  /** @type {Field[][]} */
+  const groups = [];
+  for (const field of fields) {
+    if (field.heading || !groups.length) groups.push([]);
+    groups[groups.length - 1].push(field);
+  }
+  return groups.map((group) => {
+    const [{ heading }] = group;
+    const body = h("div.group.pad", {}, controls(group, "", editor));
+    return heading ? panel(heading, {}, body) : h("div.card", {}, body);
+  });
 }
 
 /** The errors of a refusal, with their paths within the document. @param {Refused} refusal */

@@ -138,6 +138,17 @@ async fn a_new_schedule_fires_as_its_preview_says_and_the_form_has_every_field()
             return ofContract({ $ref: 'Schedule' }, '').filter(path => !has.includes(path) && !fixed.test(path) && !inOneLine.test(path));
         })";
     assert_eq!(site.run(missing).await, json!([]), "node/page/definition.js lacks fields of the contract");
+
+    // A downstream schedule needs no rule.
+    site.open(1, "#/new").await;
+    site.write("name", "shop/mail").await;
+    site.write("target.command.shell", "true").await;
+    site.run("document.querySelectorAll('details').forEach(one => one.open = true)").await;
+    site.press("+ A schedule").await;
+    site.write("after[0].schedule", "report").await;
+    site.see("+ A rule of its own").await;
+    site.press("Create").await;
+    site.see("shop/mail is saved").await;
     site.has_no_complaints().await;
 }
 
