@@ -5,6 +5,7 @@ import { about, ask } from "./dialogs.js";
 import { h, withLinks } from "./dom.js";
 import { TYPES } from "./fields.js";
 import { formPage, nameField, split } from "./form.js";
+import { badge, empty, icon, pageHead, scheduleName } from "./parts.js";
 import { away, count, exact, link } from "./words.js";
 
 /** @import { Field } from "./fields.js" */
@@ -17,7 +18,7 @@ const KEPT = "Secret parts show as ***. Leave them to keep them";
 
 const shortName = (/** @type {string} */ name) => name.replace("namespaces/", "").replace("/channels/", "/");
 /** @param {string} kind @param {string} placeholder @returns {Field} */
-const url = (kind, placeholder) => ({ at: `${kind}.url`, label: "URL", hint: KEPT, isSecret: true, attributes: { required: true, placeholder, class: "wide" } });
+const url = (kind, placeholder) => ({ at: `${kind}.url`, label: "URL", hint: KEPT, isSecret: true, attributes: { required: true, placeholder, class: "full" } });
 
 /** @type {NonNullable<Field["kinds"]>} */
 const RECEIVERS = {
@@ -25,12 +26,12 @@ const RECEIVERS = {
   teams: ["Microsoft Teams", [url("teams", "https://….environment.api.powerplatform.com/…")]],
   pagerduty: ["PagerDuty", [
     { at: "pagerduty.routing_key", label: "Routing key", hint: KEPT, isSecret: true, attributes: { required: true } },
-    { at: "pagerduty.url", label: "URL", isSecret: true, attributes: { placeholder: "PagerDuty's default", class: "wide" } },
+    { at: "pagerduty.url", label: "URL", isSecret: true, attributes: { placeholder: "PagerDuty's default", class: "full" } },
   ]],
-  mail: ["Mail", [{ at: "mail.to", label: "To", type: TYPES.words, attributes: { required: true, placeholder: "ops@example.org", class: "wide" } }]],
+  mail: ["Mail", [{ at: "mail.to", label: "To", type: TYPES.words, attributes: { required: true, placeholder: "ops@example.org", class: "full" } }]],
   alertmanager: ["Alertmanager", [
     url("alertmanager", "http://alertmanager:9093"),
-    { at: "alertmanager.peers", label: "Other peers", type: TYPES.words, attributes: { placeholder: "alertmanager-1:9093", class: "wide" } },
+    { at: "alertmanager.peers", label: "Other peers", type: TYPES.words, attributes: { placeholder: "alertmanager-1:9093", class: "full" } },
   ]],
   webhook: ["Webhook", [url("webhook", "https://example.org/belfry"), { at: "webhook.signing_secret", label: "Signing secret", isSecret: true, keepsEmpty: true }]],
 };
@@ -39,15 +40,15 @@ const EVERY_RUN = { FAILED: "each run that fails", SUCCEEDED: "each run that suc
 
 /** @type {Field[]} */
 const CHANNEL = [
-  { label: "Receiver", kinds: RECEIVERS },
-  { at: "selector", label: "Only schedules with the labels", attributes: { placeholder: "team=billing,tier!=test" } },
+  { heading: "Where it sends", label: "Receiver", kinds: RECEIVERS },
+  { heading: "What it sends", at: "selector", label: "Only schedules with the labels", attributes: { placeholder: "team=billing,tier!=test" } },
   { at: "remind", label: "Remind after", type: TYPES.duration, attributes: { placeholder: "never, or 4h" } },
   { at: "after_failures", label: "Failures in a row before a message", type: TYPES.number, attributes: { placeholder: "1" } },
   { at: "urgent_only", label: "Leave out what can wait until morning", type: TYPES.flag },
   { at: "cluster", label: "Include cluster problems, such as a node that is down", type: TYPES.flag, when: isAdmin },
   { at: "all_namespaces", label: "Include all namespaces and the cluster (cannot be changed later)", type: TYPES.flag, when: isAdmin },
   { at: "every_run", label: "Also send a message for", flags: EVERY_RUN },
-  { at: "description", label: "Description", attributes: { class: "wide" } },
+  { at: "description", label: "Description", attributes: { class: "full" } },
 ];
 
 /** The API judges again. @param {Channel} channel */
@@ -75,12 +76,21 @@ export function channelsPage({ query }) {
       [channels, next] = [found, all.includes(place) ? `${place}/${token}` : ""];
     },
     draw: () => [
-      h("div.head", {}, h("h1", {}, "Channels"), may("EDIT") && h("a.button", { href: "#/channels/new" }, "New")),
-      channels.length ? h("div.concerns", {}, channels.map(card))
-        : h("p.calm", {}, next || query.has("from") ? "There is no channel on this page." : "There is no channel yet. A channel sends a message when something needs attention, and another when it is over."),
-      h("div.pages", {}, query.has("from") && h("a.button", { href: "#/channels" }, "First page"), next && h("a.button", { href: withQuery("#/channels", { from: next }) }, "Next page")),
+      pageHead("Channels", "A channel sends a message when something needs attention, and another when it is over.",
+        may("EDIT") && h("a.button.solid", { href: "#/channels/new" }, icon("plus"), "New channel")),
+      channels.length ? channels.map(card) : noChannel(Boolean(next) || query.has("from")),
+      h("div.row", {},
+        query.has("from") && h("a.button", { href: "#/channels" }, "First page"),
+        next && h("a.button", { href: withQuery("#/channels", { from: next }) }, "Next page")),
     ],
   };
+}
+
+/** @param {boolean} hasOtherPages */
+function noChannel(hasOtherPages) {
+  if (hasOtherPages) return empty("channels", "There is no channel on this page");
+  return empty("channels", "There is no channel yet",
+    "Belfry can report to Slack, Microsoft Teams, PagerDuty, Alertmanager, a webhook, or by mail.");
 }
 
 /** @param {Channel} channel */
@@ -94,18 +104,22 @@ function card(channel) {
   const told = [isUrgent ? "urgent problems" : "all problems", selector && `of schedules with ${selector}`, channel.all_namespaces && "in all namespaces",
     (cluster || channel.all_namespaces) && "and of the cluster"].filter(Boolean).join(" ");
   const tolerance = (channel.after_failures ?? 0) > 1 && `after ${channel.after_failures} failures in a row`;
-  return h(`article.concern.channel.${isFailing ? "bad" : "idle"}`, { "data-key": name },
-    h("div.affected", {},
-      h("h2", {}, shortName(name)), h("span", {}, RECEIVERS[kind]?.[0], " ", (receiver.to ?? [receiver.url, ...receiver.peers ?? []]).join(", ")),
-      mayChange(channel) && h("div.do", {},
-        h("button", { onclick: () => testChannel(name) }, "Test…"),
-        h("a.button", { href: `${link(name)}/edit` }, "Change"),
-        h("button", { onclick: () => remove(channel) }, "Delete…"))),
-    description && h("p", { dir: "auto" }, withLinks(description)),
+  const working = delivered ? badge("ok", "Delivers") : badge("idle", "Nothing sent yet", "out");
+  const addresses = receiver.to ?? [receiver.url, ...receiver.peers ?? []];
+  return h("article.card.panel.channel", { "data-key": name },
+    h("header", {},
+      h("h2", {}, scheduleName(shortName(name))), isFailing ? badge("bad", "Failing") : working,
+      mayChange(channel) && h("div.row.end", {},
+        h("button.quiet", { onclick: () => remove(channel) }, "Delete…"),
+        h("a.button.quiet", { href: `${link(name)}/edit` }, "Change"),
+        h("button.primary", { onclick: () => testChannel(name) }, "Test…"))),
     h("dl", {},
+      description && [h("dt", {}, "About"), h("dd", { dir: "auto" }, withLinks(description))],
+      h("dt", {}, "Receiver"), h("dd", {}, RECEIVERS[kind]?.[0], " ", h("code.soft", {}, addresses.join(", "))),
       h("dt", {}, "Sends"), h("dd", {}, [told, tolerance, ...runs.map((one) => EVERY_RUN[one] ?? one), remind && `a reminder after ${exact(remind)}`].filter(Boolean).join(", ")),
       h("dt", {}, "Last delivery"), h("dd", {}, delivered ? ago(delivered) : "none yet", pending && ` · ${count(pending, "message waits", "messages wait")}`),
-      failed && [h("dt", {}, "Last error"), h(isFailing ? "dd.wrong" : "dd.soft", {}, ago(failed), ": ", h("bdi", {}, error))],
+      failed && [h("dt", {}, "Last error"),
+        h("dd", {}, h(isFailing ? "pre.error.bad" : "pre.error.idle", {}, h("b", {}, ago(failed)), " ", h("samp", {}, error)))],
       incidents.length > 0 && [h("dt", {}, "Open"), h("dd", {}, incidents.slice(0, 5).map(({ text, delivery_time: sent }) => h("p", {}, text, !sent && h("span.soft", {}, " · not sent yet"))),
         incidents.length > 5 && h("p.soft", {}, `and ${incidents.length - 5} more`))]));
 }

@@ -5,6 +5,7 @@ import { aside } from "./chart.js";
 import { aboutPool, drain, pausePool, resumePool } from "./dialogs.js";
 import { h } from "./dom.js";
 import { forecastChart } from "./forecast.js";
+import { badge, empty, pageHead, panel } from "./parts.js";
 import { count, millis, span } from "./words.js";
 
 /** @import { Child, Cluster, Executor, Forecast, Namespace, Node, Page, Pool, Shell } from "./types" */
@@ -41,20 +42,26 @@ export function clusterPage(shell) {
     draw() {
       const { nodes = [], version, cluster_id: id } = cluster;
       return [
-        h("div.head", {}, h("h1", {}, "Cluster"), h("p.soft.health", {}, `Belfry ${version} · ${id}`)),
-        h("h2", {}, "Nodes"),
-        table("nodes", ["Node", "Address", "State", "Behind", "Clock"], nodes.map((node) => nodeRow(node, cluster))),
-        h("h2", {}, "The next hour"),
-        hour.draw(drawHour),
-        h("h2", {}, "Executors"),
-        executors ? byPool(executors, pools, hour.answer) : h("p.soft", {}, "Only the leader knows them, and it does not answer."),
-        namespaces.length > 0 && [h("h2", {}, "Namespaces with limits"),
+        pageHead("Cluster", `Belfry ${version} · ${id}`),
+        totals(cluster, executors),
+        panel("Nodes", {}, table("nodes", ["Node", "State", "Address", "Behind", "Clock"], nodes.map((node) => nodeRow(node, cluster)))),
+        executors ? byPool(executors, pools, hour.answer)
+          : panel("Executors", {}, h("p.pad.soft", {}, "Only the leader knows them, and it does not answer.")),
+        panel("The next hour", {}, h("div.pad", {}, hour.draw(drawHour))),
+        namespaces.length > 0 && panel("Namespaces with limits", {},
           table("limits", ["Namespace", "Running", "Schedules", "Weight"], namespaces.map((one) => [
             one.name.replace("namespaces/", ""), of(one.running_count, one.running_max), of(one.schedule_count, one.schedules_max), one.weight ?? 1,
-          ]))],
+          ]))),
       ];
     },
   };
+}
+
+/** @param {Cluster} cluster @param {Executor[] | undefined} executors */
+function totals({ schedule_count: schedules, running_count: running, due_count: due }, executors) {
+  const figures = { Schedules: of(schedules), Running: of(running), Waiting: of(due), Executors: executors ? of(executors.length) : "–" };
+  return h("dl.card.figures.totals", {},
+    Object.entries(figures).map(([label, figure]) => h("div", {}, h("dt", {}, label), h("dd.figure", {}, figure))));
 }
 
 /** @param {number | undefined} used @param {number | undefined} most */
@@ -62,7 +69,7 @@ const of = (used = 0, most = 0) => `${used.toLocaleString("en")}${most ? ` of ${
 
 /** @param {string} kind @param {string[]} heads @param {Child[][]} rows */
 const table = (kind, heads, rows) =>
-  h(`table.${kind}`, {}, h("thead", {}, h("tr", {}, heads.map((head) => h("th", {}, head)))),
+  h(`table.records.${kind}`, {}, h("thead", {}, h("tr", {}, heads.map((head) => h("th", {}, head)))),
     h("tbody", {}, rows.map((row) => h("tr", {}, row.map((cell, index) => h("td", { "data-head": heads[index] }, cell))))));
 
 /** @param {Node} node @param {Cluster} cluster @returns {Child[]} */
@@ -70,10 +77,11 @@ function nodeRow(node, { applied_index: applied = 0, clock_offset_max_ms: most =
   const { node_id: id, answers, silent_ms: silent = 0, clock_ahead_ms: ahead, matched_index: matched } = node;
   const isAway = answers === false || silent > SILENT;
   const behind = matched === undefined ? undefined : Math.max(0, applied - matched);
+  const role = node.voter ? badge("ok", node.leader ? "Leader" : "Follower") : badge("wait", "Learner");
   return [
-    h("b", {}, id),
-    node.api_address,
-    isAway ? h("b.bad", {}, `does not answer${silent > SILENT ? `, since ${span(silent)}` : ""}`) : [node.leader ? h("b", {}, "leads") : node.voter ? "follows" : "learns", id === asked && h("span.soft", {}, " · shows this page")],
+    [h("b", {}, id), id === asked && h("span.soft", {}, " · shows this page")],
+    isAway ? [badge("bad", "Does not answer"), silent > SILENT && h("small", {}, ` for ${span(silent)}`)] : role,
+    h("code", {}, node.api_address),
     behind === undefined ? !node.leader && h("span.soft", {}, "the leader knows") : behind ? count(behind, "entry", "entries") : "no",
     ahead === undefined ? "" : h(Math.abs(ahead) > most ? "b.bad" : "span", {}, Math.abs(ahead) < 10 ? "right" : `${span(ahead)} ${ahead > 0 ? "ahead" : "behind"}`),
   ];
@@ -83,18 +91,28 @@ function nodeRow(node, { applied_index: applied = 0, clock_offset_max_ms: most =
 function byPool(executors, pools, forecast) {
   const inUse = [...executors, ...(forecast?.pools ?? [])].map(({ pool }) => pool);
   const names = [...new Set([...inUse, ...pools.map(({ name }) => name.replace("pools/", ""))])].sort();
-  if (!names.length) return h("p.wait", {}, "None is connected: nothing can run. ", h("code", {}, "belfry executor"), " starts one.");
-  return names.map((name) => {
-    const members = executors.filter(({ pool }) => pool === name);
-    const limits = pools.find((pool) => pool.name === `pools/${name}`);
-    const [running, slots] = [members.reduce((sum, { running = 0 }) => sum + running, 0), members.reduce((sum, { slots = 0 }) => sum + slots, 0)];
-    return h("section.pool", { "data-key": name },
-      h("div.affected", {}, h("h3", {}, name, h("span.soft", {}, slots ? ` ${running} of ${count(slots, "slot")} in use` : "",
-        limits?.slots ? ` · at most ${limits.slots} at once` : "", limits?.rate ? ` · at most ${limits.rate.count} starts in ${span(millis(limits.rate.per))}` : "")),
-        isAdmin() && h("div.do", {}, h("button", { onclick: () => aboutPool(name, limits?.pause ? resumePool : pausePool) }, limits?.pause ? "Resume the pool…" : "Pause the pool…"))),
-      limits?.pause && h("p.notice.wait", {}, h("b", {}, `Paused${limits.pause.actor ? ` by ${limits.pause.actor}` : ""}: `), h("bdi", {}, limits.pause.reason)),
-      members.length ? h("ul.executors", {}, members.map((one) => executorLine(one, members))) : h("p.wait", {}, "No executor is connected: its runs wait. ", h("code", {}, `belfry executor --pool ${name}`), " starts one."));
-  });
+  if (!names.length) {
+    return empty("cluster", "No executor is connected", ["Nothing can run. ", h("code", {}, "belfry executor"), " starts one."]);
+  }
+  return names.map((name) =>
+    poolCard(name, executors.filter(({ pool }) => pool === name), pools.find((pool) => pool.name === `pools/${name}`)));
+}
+
+/** @param {string} name @param {Executor[]} members @param {Partial<Pool>} [limits] */
+function poolCard(name, members, { pause, rate, slots: most } = {}) {
+  const running = members.reduce((sum, { running = 0 }) => sum + running, 0);
+  const slots = members.reduce((sum, { slots = 0 }) => sum + slots, 0);
+  const facts = [
+    slots && `${running} of ${count(slots, "slot")} in use`,
+    most && `at most ${most} at once`,
+    rate && `at most ${rate.count} starts in ${span(millis(rate.per))}`,
+  ];
+  const onclick = () => aboutPool(name, pause ? resumePool : pausePool);
+  const button = isAdmin() && h("button.end", { onclick }, pause ? "Resume the pool…" : "Pause the pool…");
+  return panel(`Pool ${name}`, { kind: "pool", aside: [h("small", {}, facts.filter(Boolean).join(" · ")), button] },
+    pause && h("p.note.wait", {}, h("b", {}, `Paused${pause.actor ? ` by ${pause.actor}` : ""}: `), h("bdi", {}, pause.reason)),
+    members.length ? h("ul.list", {}, members.map((one) => executorLine(one, members)))
+      : h("p.note.wait", {}, "No executor is connected: its runs wait. ", h("code", {}, `belfry executor --pool ${name}`), " starts one."));
 }
 
 /** @param {Executor} executor @param {Executor[]} members - All executors of its pool. */
@@ -104,5 +122,7 @@ function executorLine(executor, members) {
     h("b", {}, name || id),
     h("meter", { min: 0, max: slots || 1, value: running, "aria-label": "slots in use" }), h("span", {}, `${running} of ${slots}`),
     h("span.soft", {}, [handlers.join(", "), namespaces.length && `only ${namespaces.join(", ")}`, version].filter(Boolean).join(" · ")),
-    draining ? h("span.wait", {}, refusal ?? "drains") : isAdmin() && h("button", { onclick: () => drain(executor, members) }, "Drain…"));
+    draining ? h("span.end", {}, badge("wait", "Draining"))
+      : isAdmin() && h("button.quiet.end", { onclick: () => drain(executor, members) }, "Drain…"),
+    refusal && h("p.note.wait", {}, refusal));
 }

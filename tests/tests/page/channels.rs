@@ -14,7 +14,7 @@ async fn a_channel_is_made_changed_tested_and_deleted_and_keeps_its_secret() {
     let site = Site { cluster, browser: Browser::start(&programs).await.unwrap() };
     let slack = StandIn::start(Service::Slack, &[]).await.unwrap();
     site.open(1, "#/channels").await;
-    site.press("New").await;
+    site.press("New channel").await;
     site.write("name", "billing/team").await;
     site.write("slack.url", "nonsense").await;
     site.browser.wait("document.querySelector('[aria-invalid]')?.name === 'slack.url'").await.unwrap();
@@ -23,7 +23,7 @@ async fn a_channel_is_made_changed_tested_and_deleted_and_keeps_its_secret() {
     site.see("billing/team is saved").await;
 
     // The call that creates a channel would also replace one.
-    site.press("New").await;
+    site.press("New channel").await;
     site.write("name", "billing/team").await;
     site.write("slack.url", &slack.url.replace("s3cr3t", "other")).await;
     site.press("Create").await;
