@@ -2,10 +2,10 @@
 
 import { isAdmin, read } from "./api.js";
 import { aside } from "./chart.js";
-import { aboutPool, drain, pausePool, resumePool } from "./dialogs.js";
 import { h } from "./dom.js";
 import { forecastChart } from "./forecast.js";
 import { badge, empty, pageHead, panel } from "./parts.js";
+import { aboutPool, drain, pausePool, resumePool } from "./pools.js";
 import { count, millis, span } from "./words.js";
 
 /** @import { Child, Cluster, Executor, Forecast, Namespace, Node, Page, Pool, Shell } from "./types" */

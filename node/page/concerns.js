@@ -3,9 +3,12 @@
 import { isAdmin, may } from "./api.js";
 import { backfill } from "./backfills.js";
 import { testChannel } from "./channels.js";
-import { about, aboutPool, cancel, dismiss, limitPool, makeUp, repeat, resolve, resume, resumePool, trigger } from "./dialogs.js";
+import { about } from "./dialogs.js";
 import { h } from "./dom.js";
+import { resume } from "./pauses.js";
+import { aboutPool, limitPool, resumePool } from "./pools.js";
 import { repairOne } from "./repair.js";
+import { cancel, dismiss, makeUp, repeat, resolve, trigger } from "./run-dialogs.js";
 import { strip } from "./strip.js";
 import { count, lasting, link, scheduleOf, short } from "./words.js";
 import { brief, retimed } from "./zone.js";

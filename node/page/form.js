@@ -6,7 +6,8 @@
 // - FORM-5: a save that redoes or drops work needs a press of the red button, below its consequences.
 
 import { Refused, isConflict, requestId } from "./api.js";
-import { say, sightOf } from "./dialogs.js";
+import { sightOf } from "./consequences.js";
+import { say } from "./dialogs.js";
 import { h, once } from "./dom.js";
 import { controls, difference, isSame, isWithin, keepKinds, merged, set } from "./fields.js";
 import { deadEnd, pageHead, panel } from "./parts.js";

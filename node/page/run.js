@@ -2,9 +2,10 @@
 
 import { may, readLatest } from "./api.js";
 import { advice, doubts, isAtHand } from "./concerns.js";
-import { about, cancel, periodInWords, repeat, resolve } from "./dialogs.js";
+import { about } from "./dialogs.js";
 import { h } from "./dom.js";
 import { afterGap, outputBox } from "./output.js";
+import { cancel, periodInWords, repeat, resolve } from "./run-dialogs.js";
 import { badge } from "./strip.js";
 import { STATES, away, link, now, plain, scheduleOf, short, textIn } from "./words.js";
 import { alsoIn, clock, day, moment, retimed } from "./zone.js";

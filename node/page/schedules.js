@@ -1,8 +1,9 @@
 // Schedules: finds some of up to a million, and shows how all of them do. The node filters, sorts and pages.
 
 import { Refused, may, read, viewable, withQuery } from "./api.js";
-import { holdsOf, pauseMany, resume, say } from "./dialogs.js";
+import { say } from "./dialogs.js";
 import { h } from "./dom.js";
+import { holdsOf, pauseMany, resume } from "./pauses.js";
 import { legend, strip } from "./strip.js";
 import { away, coming, count, link, now, short } from "./words.js";
 
