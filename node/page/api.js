@@ -23,11 +23,20 @@ export class Refused extends Error {
   }
 }
 
-/** True if a change was refused because it names an older version. @param {unknown} error */
-export const isConflict = (error) => error instanceof Refused && ["ETAG_MISMATCH", "PLAN_CHANGED"].includes(error.reason);
+/** True if a change was refused because another change came first. @param {unknown} error */
+export const isConflict = (error) => error instanceof Refused && ["ETAG_MISMATCH", "PLAN_CHANGED", "NOT_OWED"].includes(error.reason);
 
 /** A call without an answer of the node: the node, the network or a proxy between them failed. */
 export class Unanswered extends Error {}
+
+/** True if a later try may succeed, as after a change of the leader. @param {unknown} error */
+export const isTransient = (error) => error instanceof Unanswered || (error instanceof Refused && error.code >= 500);
+
+/** @param {any} error @returns {string} Its message, or those about its fields. */
+export function errorInWords(error) {
+  if (!(error instanceof Refused) || !error.fields.length) return error.message;
+  return error.fields.map(({ field, message }) => `${field.split(".").at(-1)?.replaceAll("_", " ")}: ${message}`).join(". ");
+}
 
 const STALE = { "belfry-consistency": "stale" };
 

@@ -1,0 +1,116 @@
+// Draws the plan of a repair. The node gives each entry its stage and its words.
+
+import { sightOf, total } from "./consequences.js";
+import { h } from "./dom.js";
+import { icon, scheduleName } from "./parts.js";
+import { capital, count, link } from "./words.js";
+import { dateInWords, inZone, timeOfDay, when } from "./zone.js";
+
+/** @import { Sight } from "./consequences.js" */
+/** @import { Consequence, Consequences, RepairResponse, RepairResponse_Entry as Entry, Step } from "./types" */
+
+/** Most rows of one stage. */
+const ROWS_MAX = 50;
+/** Most items that one row names. */
+const ITEMS_MAX = 5;
+
+/** @param {RepairResponse[]} plans @param {string} mode @returns {Sight} */
+export function sightOfPlans(plans, mode) {
+  const entries = plans.flatMap((plan) => plan.entries ?? []);
+  const told = plans.flatMap((plan) => plan.consequences ?? []);
+  const staged = new Set(entries.filter((entry) => entry.stage).map((entry) => entry.schedule));
+  const needsLine = (/** @type {Consequence} */ { kind, work = [] }) =>
+    (kind !== "STARTS" && kind !== "RELEASES") || work.some((one) => !staged.has(one.schedule));
+  const sight = sightOf(told, needsLine);
+  const hasWork = plans.some((plan) => plan.has_work);
+  const why = [...new Set(plans.map((plan) => plan.summary))].join(" ");
+  return {
+    ...sight,
+    text: [
+      !hasWork && h("p.note", {}, h("b", {}, "Nothing to repair. "), why),
+      sight.text,
+      stages(entries, mode),
+      leftOut(entries.filter((entry) => !entry.stage)),
+    ],
+    summary: hasWork && summary(told),
+    isBarred: !hasWork,
+    kept: plans,
+  };
+}
+
+/** @param {Consequences[]} told */
+function summary(told) {
+  if (told.some((one) => one.incomplete)) return "The forecast is incomplete.";
+  const released = total(told, "RELEASES");
+  const redone = total(told, "REDOES");
+  const starts = `Starts ${count(total(told, "STARTS") + redone, "run")}${released ? ` and releases ${released}` : ""}.`;
+  return redone ? `${starts} ${count(redone, "redoes", "redo")} work.` : starts;
+}
+
+/** @param {Entry[]} entries @param {string} mode */
+function stages(entries, mode) {
+  const numbers = [...new Set(entries.flatMap((entry) => entry.stage ?? []))].sort((one, other) => one - other);
+  const heading = (/** @type {number} */ index) => {
+    if (mode === "DONE") return "Recorded as done";
+    if (index === 0) return "Runs first";
+    if (index === 1) return ["Runs next ", h("small", {}, "as each input succeeds")];
+    return index === numbers.length - 1 ? "Runs last" : "Runs after that";
+  };
+  return numbers.length > 0 && h("ol.stages", {}, numbers.map((number, index) =>
+    h("li", {}, h("h3", {}, heading(index)), table(entries.filter((entry) => entry.stage === number)))));
+}
+
+/** @param {Entry[]} entries */
+const leftOut = (entries) => entries.length > 0 &&
+  h("section.left-out", {}, icon("out", "idle"), h("h3", {}, "Left out or held"), table(entries));
+
+/** @param {Entry[]} entries */
+function table(entries) {
+  const rows = folded(entries);
+  return h("ul.plan", {}, rows.slice(0, ROWS_MAX).map(row),
+    rows.length > ROWS_MAX && h("li.soft", {}, `and ${rows.length - ROWS_MAX} more`));
+}
+
+/** Puts the items of a schedule into one row if their plans are equal. @param {Entry[]} entries @returns {Entry[][]} */
+export function folded(entries) {
+  /** @type {Map<string, Entry[]>} */
+  const rows = new Map();
+  for (const entry of entries) {
+    const key = JSON.stringify({ ...entry, schedule: entry.schedule?.replace(/@.*/, "@") });
+    const alike = rows.get(key) ?? [];
+    alike.push(entry);
+    rows.set(key, alike);
+  }
+  return [...rows.values()];
+}
+
+/** @param {Entry[]} alike */
+function row(alike) {
+  const [{ schedule = "", first_time: first, last_time: last = "", text = "", steps = [] }] = alike;
+  const isMany = alike.length > 1;
+  return h("li", {},
+    h("b", {}, scheduleName(isMany ? schedule.split("@")[0] : schedule)),
+    h("span.soft", {}, first && times(first, last)),
+    h("span", {}, isMany ? `${count(alike.length, "item")}, each: ${inZone(text)}` : capital(inZone(text))),
+    isMany && h("small", {}, itemNames(alike)),
+    // The dialog asks for verdicts itself.
+    steps.filter(({ action }) => action !== "SETTLE").map(advice));
+}
+
+/** @param {string} first @param {string} last */
+export function times(first, last) {
+  if (first === last) return when(first);
+  return `${when(first)} to ${dateInWords(first) === dateInWords(last) ? timeOfDay(last) : when(last)}`;
+}
+
+/** @param {Entry[]} items */
+function itemNames(items) {
+  const named = items.slice(0, ITEMS_MAX).map(({ schedule = "" }) => schedule.split("@")[1]).join(", ");
+  return items.length > ITEMS_MAX ? `${named} and ${items.length - ITEMS_MAX} more` : named;
+}
+
+/** @param {Step} step */
+function advice({ subject, text, command }) {
+  if (subject) return h("small", {}, h("a.link", { href: link(subject) }, text));
+  return h("small", {}, text, command && [": ", h("code", {}, command)]);
+}

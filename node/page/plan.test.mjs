@@ -1,0 +1,9 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { folded } from "./plan.js";
+
+test("only items of one schedule with equal plans share a row", () => {
+  const entries = [["a@1", "1 run"], ["a@2", "2 runs"], ["a@3", "1 run"], ["b@1", "1 run"], ["c", "1 run"]];
+  const rows = folded(entries.map(([schedule, text]) => ({ schedule, text })));
+  assert.deepEqual(rows.map((row) => row.map(({ schedule }) => schedule)), [["a@1", "a@3"], ["a@2"], ["b@1"], ["c"]]);
+});
