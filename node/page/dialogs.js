@@ -1,17 +1,19 @@
-// The changes that people make, and the question before each.
+// The frame of every dialog: it asks the node what a change will do, shows that, and sends the change.
 //
 // - ACT-1: a dialog has one request id. So a double click, or a second try after a lost answer, is carried out once.
 // - ACT-2: a change names the version (etag) that its author has seen. After a change by another person it is refused, and
 //   the dialog shows the present state for a new decision.
 // - ACT-3: the dialog names its schedule, because a list may have moved under the finger.
-// - ACT-4: only a red button does work twice, drops work, or passes a pause or a freeze. The node tells the consequences.
 
-import { Unanswered, accountName, change, dryRun, isConflict, readLatest, requestId } from "./api.js";
-import { h, once, patch } from "./dom.js";
-import { now, plain } from "./words.js";
-import { inZone } from "./zone.js";
+import { Unanswered, accountName, errorInWords, isConflict, isTransient, readLatest, requestId } from "./api.js";
+import { counted } from "./consequences.js";
+import { byId, h, once, patch } from "./dom.js";
+import { icon } from "./parts.js";
+import { now } from "./words.js";
 
-/** @import { Child, Consequence, Consequences } from "./types" */
+/** @import { Sight } from "./consequences.js" */
+/** @import { Child } from "./types" */
+/** @typedef {[value: string, text: string, detail?: string]} Choice */
 /** @typedef {Record<string, string>} Values */
 
 /**
@@ -21,28 +23,20 @@ import { inZone } from "./zone.js";
  * @property {string} [hint]
  * @property {string} [value]
  * @property {Record<string, any>} [attributes]
- * @property {[value: string, text: string][]} [choices]
+ * @property {Choice[]} [choices]
  * @property {boolean} [isOpen] - None of the choices is chosen at first.
- */
-
-/**
- * The node's answer to the question what a change will do.
- *
- * @typedef {object} Sight
- * @property {Child[]} text
- * @property {boolean} [isGrave]
- * @property {boolean} [isBarred]
- * @property {any} [kept] - Passed on to `send`.
  */
 
 /**
  * @typedef {object} Question
  * @property {string} title
- * @property {string} button - What it does, not "OK".
- * @property {boolean | ((values: Values) => boolean)} [isGrave] - Work may be done twice, or is ended.
+ * @property {string} [lead] - A sentence below the title.
+ * @property {boolean} [isWide]
+ * @property {string | ((sight: Sight) => string)} button - A verb, not "OK". A plain text gets the node's counts.
+ * @property {boolean} [isGrave] - It passes a pause, or ends something for good. The forecast may add other reasons.
  * @property {boolean} [isBarred] - It cannot be done now, and `about` says why.
  * @property {boolean} [isUnsigned] - The call takes no name of its author.
- * @property {(values: Values) => Child[]} [about] - What will happen, for the values so far.
+ * @property {(values: Values) => Child[]} [about] - Facts for the decision, given the values so far.
  * @property {boolean} [isRepeated] - The call takes no request id, so a second try is carried out again.
  * @property {(values: Values) => Promise<Sight>} [look] - Asks the node what will happen. The button waits for its answer.
  * @property {() => Promise<unknown>} [again] - Asks the question anew after a conflict.
@@ -53,145 +47,204 @@ import { inZone } from "./zone.js";
 /** Sent to the window after a change, so that the page is loaded anew. */
 export const CHANGED = "belfry-changed";
 
-const byId = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
-
 /** The time at which the present dialog was opened. */
 export let askedAt = 0;
 
 /** Pause in typing after which the node is asked, in milliseconds. */
 const TYPED = 250;
 
-/** @param {Question} question */
-export function ask({ title, button, isGrave, isBarred, isUnsigned, isRepeated, about = () => [], look, again, fields = [], send }) {
-  const id = requestId();
-  askedAt = now();
-  const dialog = /** @type {HTMLDialogElement} */ (byId("dialog"));
-  const [what, found] = [h("div.about", {}, about({})), h("div.about", { role: "status" })];
-  const wrong = h("p.wrong", { role: "alert" });
-  const go = h("button", { onclick: once }, button);
-  const values = () => /** @type {Values} */ (Object.fromEntries(new FormData(form)));
-  let looked = "";
-  /** @type {Sight} */
-  let sight = { text: [] };
-  const paint = () => {
-    go.className = sight.isGrave || (typeof isGrave === "function" ? isGrave(values()) : isGrave) ? "grave" : "main";
-  };
-  const oninput = () => {
-    const given = values();
-    patch(what, about(given));
-    paint();
-    const key = JSON.stringify({ ...given, reason: "", actor: "" });
-    if (!look || isBarred || key === looked) return;
-    const pause = looked ? TYPED : 0;
-    [looked, go.disabled] = [key, true];
-    setTimeout(async () => {
-      if (key !== looked) return;
-      const isComplete = !form.querySelector("[name]:invalid:not([name=reason])");
-      const answer = isComplete ? await look({ ...given, reason: given.reason?.trim() || "dry run", actor: given.actor || "dashboard" }).catch((error) => error) : { text: [] };
-      if (key !== looked) return;
-      sight = answer instanceof Error ? { text: [h("p.wrong", {}, inWords(answer, true))], isBarred: true } : answer;
-      go.disabled = Boolean(sight.isBarred);
-      patch(found, sight.text);
-      paint();
-      // The next key tries again.
-      if (answer instanceof Unanswered) looked = "";
-    }, pause);
-  };
-  const form = h("form", { method: "dialog", oninput },
-    h("h2", {}, title), what, !isBarred && [fields.map(control), !accountName() && !isUnsigned && control(ACTOR)], found, wrong,
-    h("div.do", {}, h("button", { type: "button", onclick: () => dialog.close() }, "Leave it as it is"), !isBarred && go));
-  form.onsubmit = async (/** @type {Event} */ event) => {
-    event.preventDefault();
-    if (go.disabled) return;
-    const given = values();
-    if (given.actor !== undefined) localStorage.setItem("actor", given.actor);
-    go.disabled = true;
-    wrong.textContent = "";
-    try {
-      const done = await send({ ...given, actor: given.actor || "dashboard" }, id, (text) => { wrong.textContent = text; }, sight.kept);
-      if (form.isConnected) dialog.close();
-      say(done);
-    } catch (error) {
-      if (isConflict(error) && dialog.open && form.isConnected) await again?.();
-      go.disabled = false;
-      if (form.isConnected || !isConflict(error)) wrong.textContent = inWords(error, isRepeated);
-      else carryOver(dialog, given);
-    }
-    dispatchEvent(new Event(CHANGED));
-  };
-  patch(dialog, []);
-  dialog.append(form);
-  dialog.close();
-  dialog.showModal();
-  oninput();
-}
+/** Waits a second, which is about the length of an election. */
+export const beforeNextTry = () => new Promise((resolve) => { setTimeout(resolve, 1_000); });
 
-/** The consequences of some calls. An older cluster tells none. @param {(Consequences | undefined)[]} all @returns {Sight} */
-export function sightOf(all) {
-  // A list that is cut must keep the reasons for a red button.
-  const known = all.flatMap((one) => one ?? []).sort((one, other) => Number(Boolean(other.needs_confirmation)) - Number(Boolean(one.needs_confirmation)));
-  const sentence = (/** @type {Consequence} */ { text = "" }) => inZone(text);
-  const lines = known.flatMap(({ effects = [], notes = [] }) => [...effects.map(sentence), ...notes]);
-  const isGrave = known.some((one) => one.needs_confirmation);
-  return { text: [lines.length > 0 && h(isGrave ? "div.effects.grave" : "div.effects", {}, listed(lines))], isGrave };
-}
+const dialog = () => /** @type {HTMLDialogElement} */ (byId("dialog"));
 
-/** Most calls whose consequences one dialog asks for. */
-const FORESEEN_MAX = 20;
+export const shownForm = () => /** @type {HTMLFormElement} */ (dialog().querySelector("form"));
+
+/** False once the dialog of a form is closed or replaced. @param {Element} form */
+export const isShown = (form) => form.isConnected && dialog().open;
 
 /**
- * Asks for the consequences of calls (ACT-4). If they are not known the button is red, but it works: a pause must not
- * depend on a forecast.
+ * Opens a dialog in place of the present one.
  *
- * @param {...[path: string, body: object]} calls
- * @returns {Promise<Sight>}
+ * @param {{ title: string, lead?: string, isWide?: boolean }} head
+ * @param {Child} body
+ * @param {Child} foot
+ * @returns {HTMLFormElement}
  */
-export async function foresee(...calls) {
-  try {
-    const dry = await dryRun();
-    if (!dry.explain) return { text: [] };
-    const answers = await Promise.all(calls.slice(0, FORESEEN_MAX).map(([path, body]) => change("POST", `v1/${path}`, { ...body, ...dry })));
-    const rest = calls.length > FORESEEN_MAX ? { notes: [`This forecast covers only the first ${FORESEEN_MAX} schedules.`], needs_confirmation: true } : undefined;
-    return sightOf([rest, ...answers.map((answer) => answer.consequences ?? answer.status?.consequences)]);
-  } catch (error) {
-    return { text: [h("p.wrong", {}, inWords(error, true))], isGrave: true };
+export function show({ title, lead, isWide }, body, foot) {
+  const heading = h("h2", { id: "dialog-title", tabindex: -1 }, title);
+  const form = h(isWide ? "form.framed.broad" : "form.framed", { method: "dialog", onclick: closeAtLink },
+    h("header", {}, h("div", {}, heading, lead && h("p.soft", {}, lead)),
+      h("button.quiet.end", { type: "button", "aria-label": "Close", onclick: close }, icon("close"))),
+    h("div.stack", { tabindex: 0, role: "group", "aria-label": "Details" }, body),
+    h("footer", {}, foot));
+  dialog().close();
+  dialog().replaceChildren(form);
+  dialog().showModal();
+  // The keyboard of a phone would cover the consequences.
+  const field = matchMedia("(pointer: coarse)").matches ? null : form.querySelector("input:not([name=actor])");
+  (field ?? heading).focus();
+  return form;
+}
+
+/** The double click that opened a dialog does not close it. @param {MouseEvent} event */
+function close(event) {
+  if (event.detail <= 1) dialog().close();
+}
+
+/** A link to the page behind the dialog changes no address, and would seem dead. @param {MouseEvent} event */
+function closeAtLink(event) {
+  if (/** @type {Element} */ (event.target).closest("a:not([target])")) close(event);
+}
+
+/** @param {Question} question */
+export function ask(question) {
+  askedAt = now();
+  new Asking(question).onInput();
+}
+
+/** One open question. */
+class Asking {
+  /** ACT-1 */
+  id = requestId();
+  /** @type {Sight} */
+  sight = { text: [] };
+  /** The values that the node was last asked about, and the number of that look. An answer to an older one is dropped. */
+  looked = "";
+  looks = 0;
+  isLooking = false;
+  isSending = false;
+
+  facts = h("div.about");
+  forecast = h("div.about", { role: "status" });
+  summary = h("p", { role: "status" });
+  wrong = h("p.wrong", { role: "alert" });
+  go = h("button.solid", { onclick: once });
+
+  /** @param {Question} question */
+  constructor(question) {
+    const { button, isBarred, isUnsigned } = question;
+    const fields = isBarred ? [] : question.fields ?? [];
+    const options = fields.filter(({ name }) => name !== "reason");
+    const signature = fields.filter(({ name }) => name === "reason");
+    if (!isBarred && !isUnsigned && !accountName()) signature.push(actorField());
+    const leave = typeof button === "string" && button.startsWith("Cancel") ? "Keep it" : "Cancel";
+    this.question = question;
+    this.form = show(question, [this.facts, h("div.options", {}, options.map(control)), this.forecast], [
+      h("div.signature", {}, signature.map(control)),
+      this.wrong,
+      h("div.row", {}, this.summary, h("button.end", { type: "button", onclick: close }, leave), !isBarred && this.go),
+    ]);
+    this.form.oninput = () => this.onInput();
+    this.form.onsubmit = (event) => {
+      event.preventDefault();
+      if (!this.go.disabled) this.send();
+    };
+  }
+
+  values() {
+    return /** @type {Values} */ (Object.fromEntries(new FormData(this.form)));
+  }
+
+  draw() {
+    const { about, button, isGrave } = this.question;
+    const { sight, go } = this;
+    patch(this.facts, about?.(this.values()) ?? []);
+    patch(this.summary, [this.isLooking ? "Checking…" : sight.summary]);
+    go.textContent = typeof button === "string" ? counted(button, sight) : button(sight);
+    go.classList.toggle("danger", Boolean(isGrave || sight.isGrave));
+    go.disabled = Boolean(this.isLooking || this.isSending || sight.isBarred);
+    for (const part of this.form.querySelectorAll(".stack, .signature")) part.toggleAttribute("inert", this.isSending);
+  }
+
+  onInput() {
+    const deciding = Object.entries(this.values()).filter(([name, value]) => value && name !== "reason" && name !== "actor");
+    const key = JSON.stringify(deciding);
+    if (this.question.look && !this.question.isBarred && key !== this.looked) {
+      const number = ++this.looks;
+      setTimeout(() => this.look(number), this.looked ? TYPED : 0);
+      this.looked = key;
+      this.isLooking = true;
+    }
+    this.draw();
+  }
+
+  /** Asks the node what the change will do, and again while it does not answer. @param {number} number */
+  async look(number) {
+    if (number !== this.looks || !isShown(this.form)) return;
+    const given = this.values();
+    const signed = { ...given, reason: given.reason?.trim() || "dry run", actor: given.actor || "dashboard" };
+    const isComplete = !this.form.querySelector("[name]:invalid:not([name=reason])");
+    const answer = isComplete ? await this.question.look?.(signed).catch((error) => error) : { text: [] };
+    if (number !== this.looks) return;
+    this.sight = answer instanceof Error ? { text: [h("p.wrong", {}, errorInWords(answer))], isBarred: true } : answer;
+    this.isLooking = false;
+    patch(this.forecast, this.sight.text);
+    this.draw();
+    if (isTransient(answer)) beforeNextTry().then(() => this.look(number));
+  }
+
+  async send() {
+    const given = this.values();
+    if (given.actor !== undefined) localStorage.setItem("actor", given.actor);
+    const report = (/** @type {string} */ text) => patch(this.wrong, [text]);
+    this.isSending = true;
+    this.draw();
+    report("");
+    try {
+      const done = await this.question.send({ ...given, actor: given.actor || "dashboard" }, this.id, report, this.sight.kept);
+      if (isShown(this.form)) dialog().close();
+      say(done);
+    } catch (error) {
+      await this.fail(error, given);
+    }
+    dispatchEvent(new Event(CHANGED));
+  }
+
+  /** @param {unknown} error @param {Values} given */
+  async fail(error, given) {
+    if (!isShown(this.form)) return say([errorInWords(error)]);
+    if (isConflict(error)) await this.question.again?.();
+    if (!this.form.isConnected) return carryOver(given);
+    const isSafeToRetry = error instanceof Unanswered && !this.question.isRepeated;
+    this.wrong.textContent = isSafeToRetry
+      ? "No response. Try again: the change is applied only once, even if the first try arrived."
+      : errorInWords(error);
+    this.isSending = false;
+    this.draw();
+    this.go.focus();
   }
 }
 
-/** ACT-2: the dialog that was opened anew keeps what its reader typed. @param {HTMLDialogElement} dialog @param {Values} given */
-function carryOver(dialog, given) {
-  for (const one of dialog.querySelectorAll("label:not(.choice) > [name]")) {
+/** ACT-2: the dialog that was opened anew keeps what its reader typed. @param {Values} given */
+function carryOver(given) {
+  for (const one of dialog().querySelectorAll("[name]:not([type=radio])")) {
     const name = one.getAttribute("name") ?? "";
     if (name in given) Object.assign(one, { value: given[name] }).dispatchEvent(new Event("input", { bubbles: true }));
   }
-  dialog.querySelector("[role=alert]")?.append("Someone else changed this first. Check the current state and decide again.");
-}
-
-/** @param {any} error @param {boolean} [isRepeated] @returns {string} */
-function inWords(error, isRepeated) {
-  if (error.fields?.length) return error.fields.map((/** @type {{ field: string, message: string }} */ { field, message }) => `${plain(field.split(".").at(-1) ?? "")}: ${message}`).join(". ");
-  return error instanceof Unanswered && !isRepeated ? "No response. Try again: the change is applied only once, even if the first try arrived." : error.message;
+  dialog().querySelector("[role=alert]")?.append("Someone else changed this first. Check the current state and decide again.");
 }
 
 /** @param {Field} field */
 function control({ name, label, hint, value: initial, attributes, choices, isOpen }) {
   if (isOpen && choices) {
-    return h("fieldset", {}, h("legend", {}, label), choices.map(([value, text], index) =>
-      h("label.choice", {}, h("input", { type: "radio", name, value, required: true, autofocus: !index }), text)));
+    return h("fieldset", {}, h("legend", {}, label), h("div.choices", {}, choices.map((one) => choice(one, { name, required: true }))));
   }
-  const isActor = name === ACTOR.name;
   return h("label", {}, label, choices
     ? h("select", { name }, choices.map(([value, text]) => h("option", { value, selected: value === initial }, text)))
-    : h("input", {
-      name, placeholder: hint, required: !isActor, autofocus: !isActor, maxlength: 500, autocomplete: "off",
-      dir: "auto", value: isActor ? localStorage.getItem(name) : initial, ...attributes,
-    }));
+    : h("input", { name, placeholder: hint, required: true, maxlength: 500, autocomplete: "off", dir: "auto", value: initial, ...attributes }));
 }
 
-/** @type {Field} */
-const ACTOR = { name: "actor", label: "Your name", hint: "so that others can ask you" };
+/** A radio button as a tile. @param {Choice} choice @param {Record<string, any>} attributes */
+export const choice = ([value, text, detail], attributes) =>
+  h("label", {}, h("input", { type: "radio", value, ...attributes }), h("b", {}, text), detail && h("small", {}, detail));
+
+/** @returns {Field} */
+const actorField = () =>
+  ({ name: "actor", label: "Your name", hint: "optional", value: localStorage.getItem("actor") ?? "", attributes: { required: false } });
+
 /** @param {string} hint @returns {Field} */
-export const reason = (hint) => ({ name: "reason", label: "Why?", hint });
+export const reason = (hint) => ({ name: "reason", label: "Reason", hint });
 
 let saidUntil = 0;
 /** Shows a short text at the edge of the page. @param {Child[]} text */
@@ -216,9 +269,3 @@ export const NAMED = 10;
 /** @param {Child[]} lines */
 export const listed = (lines, most = NAMED) => [h("ul.names", {}, lines.slice(0, most).map((line) => h("li", {}, line))),
   lines.length > most && h("p", {}, `and ${lines.length - most} more`)];
-
-/** The range of a request for the instants from `first` to `last`, both included. @param {string} first @param {string} last */
-export const rangeOf = (first, last) => ({ from_time: first, to_time: new Date(Date.parse(last) + 1).toISOString() });
-
-/** The verdicts on an UNKNOWN run. @type {[string, string][]} */
-export const OUTCOMES = [["SUCCEEDED", "did its work"], ["FAILED", "began, and did not do its work"], ["DID_NOT_RUN", "did nothing at all"]];

@@ -1,142 +1,194 @@
-// The dialog of a repair. The node plans, and has the words.
+// The dialog of a repair. The node selects the work, plans, and has the words.
 //
 // - PLAN-1: the dialog sends the plan that it shows. Each plan has one request id, so a second try doubles nothing.
 // - PLAN-2: an UNKNOWN run gets no verdict unless the reader chooses one.
 
-import { change, hasLevel, may, readLatest, requestId, viewable, withQuery } from "./api.js";
-import { OUTCOMES, ask, listed, rangeOf, reason, say, sightOf } from "./dialogs.js";
+import { Unanswered, change, hasLevel, isTransient, readLatest, requestId } from "./api.js";
+import { ask, beforeNextTry, choice, isShown, reason, shownForm } from "./dialogs.js";
 import { h } from "./dom.js";
-import { count, short } from "./words.js";
-import { brief } from "./zone.js";
+import { stateBadge } from "./parts.js";
+import { sightOfPlans } from "./plan.js";
+import { showProgress } from "./progress.js";
+import { link, scheduleOf, short } from "./words.js";
+import { when } from "./zone.js";
 
-/** @import { RepairResponse, RepairResponse_Entry, Step } from "./types" */
+/** @import { Sight } from "./consequences.js" */
+/** @import { Choice, Field, Values } from "./dialogs.js" */
+/** @import { Child, RepairResponse, Run, Step } from "./types" */
 
 /**
  * The fields of a request that select work in one namespace, or with `-` in all.
  *
- * @typedef {{ namespace: string, schedules?: string[], from_time?: string, to_time?: string }} Part
+ * @typedef {{ namespace: string, schedules?: string[], filter?: string, from_time?: string, to_time?: string }} Selection
  */
-/** @typedef {RepairResponse & { id: string }} Plan */
+/** A page of a plan, with the request that may have started it. @typedef {RepairResponse & { request?: object }} Plan */
 
 /** The feature level that has repairs. */
 const REPAIR_LEVEL = 8;
-/** Most pages that are read of a list or a plan. Each namespace with work has one. */
-const PAGES = 100;
-/** Most entries in a page of a list, and most names in a request. */
-const NAMES_MAX = 1_000;
+/** Most pages of a plan. Each namespace with work has one. */
+const PAGES_MAX = 100;
 /** Most UNKNOWN runs that one dialog asks about. */
 const VERDICTS_MAX = 20;
-/** Most schedules that a plan lists. */
-const LISTED = 100;
+/** Tries of a request without an answer. They are a second apart, and so outlast several elections. */
+const TRIES_MAX = 30;
+
+/** The verdicts on an UNKNOWN run. @type {Choice[]} */
+export const OUTCOMES = [
+  ["SUCCEEDED", "It ran", "The work is done"],
+  ["FAILED", "It failed", "It began, but failed"],
+  ["DID_NOT_RUN", "It did not run", "It did nothing at all"],
+];
+/** PLAN-2 @type {Choice} */
+const LATER = ["", "Decide later", "Repair only the rest"];
+
+/** The range of a request for the instants from `first` to `last`, both included. @param {string} first @param {string} last */
+export const rangeOf = (first, last) => ({ from_time: first, to_time: new Date(Date.parse(last) + 1).toISOString() });
+
+/** @param {string} name - A schedule. `-` stands for all, as in ListRuns. @returns {Selection} */
+function selecting(name) {
+  const [namespace, id] = short(name).split("/");
+  return id === "-" ? { namespace } : { namespace, schedules: [id] };
+}
 
 /** Repairs the schedule of a step. @param {Step} step */
 export function repairOne({ action, subject = "", first_time: first, time = "" }) {
-  const [namespace, id] = short(subject).split("/");
   const range = first ? rangeOf(first, time) : {};
-  return open(`Repair ${short(subject)}`, async () => [{ namespace, schedules: [id], ...range }], action === "REPAIR_STALE" ? "STALE" : "RUN");
+  open(`Repair ${short(subject)}`, { ...selecting(subject), ...range }, action === "REPAIR_STALE" ? "STALE" : "RUN");
 }
 
 /**
- * Repairs many schedules, with one call for each namespace.
+ * Repairs many schedules.
  *
  * @param {string} parent - As in ListRuns.
  * @param {{ filter?: string, from_time?: string, to_time?: string }} [query] - Without a time: the debts that need attention.
  */
-export const repairAll = (parent, { filter, ...range } = {}) => open("Repair all", async () => {
-  const [namespace, id] = short(parent).split("/");
-  if (id !== "-") return [{ namespace, schedules: [id], ...range }];
-  if (!filter) return [{ namespace, ...range }];
-  // A repair takes names or labels, and a filter has parts of names, too.
-  const lists = (namespace === "-" ? viewable() : [namespace]).map((one) => namesIn(one, filter));
-  const names = (await Promise.all(lists)).flat().filter((name) => may("RUN", name)).map((name) => short(name).split("/"));
-  return [...new Set(names.map(([one]) => one))].sort().map((one) => ({
-    namespace: one, schedules: names.filter(([of]) => of === one).map(([, own]) => own), ...range,
-  }));
-}, "RUN");
-
-/** Reads all pages of an answer. @param {(token?: string) => Promise<any>} readPage */
-async function pagesOf(readPage) {
-  const pages = [await readPage()];
-  while (pages.at(-1).next_page_token) {
-    if (pages.length === PAGES) throw new Error("This is too much for one dialog. Choose one namespace or a shorter range, or use `belfry repair`.");
-    pages.push(await readPage(pages.at(-1).next_page_token));
-  }
-  return pages;
+export function repairAll(parent, { filter, ...range } = {}) {
+  const selection = { ...selecting(parent), ...range };
+  open("Repair all", selection.schedules ? selection : { ...selection, filter }, "RUN");
 }
 
-/** The schedules that fit a filter. @param {string} namespace @param {string} filter @returns {Promise<string[]>} */
-async function namesIn(namespace, filter) {
-  const pages = await pagesOf((page_token) => readLatest(withQuery(`v1/namespaces/${namespace}/schedules`, { filter, page_size: NAMES_MAX, page_token })));
-  return pages.flatMap((page) => page.schedules ?? []).map(({ name }) => name);
+/** The plan for one UNKNOWN run that did nothing. {@link start} takes its `kept`. @param {Run} run */
+export async function planRerun({ name, nominal_time: time }) {
+  const selection = { ...selecting(scheduleOf(name)), ...rangeOf(time, time) };
+  return withRisk(sightOfPlans(await plansFor(selection, "RUN", [{ run: name, outcome: "DID_NOT_RUN" }]), "RUN"));
 }
 
-/** @param {Part[]} parts @param {Record<string, string>} values - The mode, and a verdict under the name of each run. @param {boolean} explain */
-async function plansFor(parts, values, explain) {
-  /** @type {Plan[]} */
-  const plans = [];
-  for (const { namespace, ...selection } of parts) {
-    const prefix = namespace === "-" ? "namespaces/" : `namespaces/${namespace}/`;
-    const verdicts = Object.entries(values).filter(([run, outcome]) => outcome && run.startsWith(prefix)).map(([run, outcome]) => ({ run, outcome }));
-    const body = { ...selection, mode: values.mode, verdicts, validate_only: true, explain };
-    const pages = await pagesOf((page_token) => change("POST", `v1/namespaces/${namespace}:repair`, { ...body, page_token }));
-    plans.push(...pages.map((page) => ({ ...page, id: requestId() })));
-  }
-  return plans;
-}
-
-/** @param {string} title @param {() => Promise<Part[]>} select @param {string} mode */
-async function open(title, select, mode) {
-  say(["Planning…"]);
-  try {
-    if (!await hasLevel(REPAIR_LEVEL)) throw new Error("A repair needs all nodes upgraded. Until then, use the buttons of each schedule.");
-    const parts = await select();
-    const unknown = (await plansFor(parts, { mode }, false)).flatMap((plan) => plan.unknown_runs ?? []);
-    say([]);
-    askAbout(title, parts, mode, unknown);
-  } catch (error) {
-    say([/** @type {Error} */ (error).message]);
-  }
-}
-
-/** @param {string} title @param {Part[]} parts @param {string} mode @param {string[]} unknown - The names of UNKNOWN runs. */
-function askAbout(title, parts, mode, unknown) {
-  /** @type {[string, string][]} */
-  const modes = [["RUN", "runs now"], ["STALE", "runs now, and stale work runs again"]];
-  if (parts.length === 1 && parts[0].schedules?.length === 1) modes.push(["DONE", "was done by hand"]);
-  /** PLAN-2 @type {[string, string][]} */
-  const verdicts = [["", "stays unknown"], ...OUTCOMES];
+/** @param {string} title @param {Selection} selection @param {string} mode */
+function open(title, selection, mode) {
+  /** The runs of all plans so far: a verdict takes its run out of the next plan. @type {Map<string, Run>} */
+  const unknown = new Map();
+  let hasMore = false;
   ask({
     title,
-    button: "Repair",
-    about: () => [unknown.length > VERDICTS_MAX && h("p.notice.wait", {}, `${count(unknown.length, "run")} are UNKNOWN. The next repair asks about those that are not listed here.`)],
-    fields: [
-      { name: "mode", label: "The owed work", value: mode, choices: modes },
-      ...unknown.slice(0, VERDICTS_MAX).map((name) => ({ name, label: `The UNKNOWN run ${short(name)}`, choices: verdicts })),
-      reason("the database is back"),
+    lead: "The plan assumes that every run succeeds. A schedule stops at its first failure.",
+    isWide: true,
+    button: ({ tally }) => (tally ? `Repair with ${tally}` : "Repair"),
+    about: (values) => [
+      [...unknown].map(([name, run]) => question(name, run, values[name])),
+      hasMore && h("p.note.wait", {}, "More runs are unknown. The next repair asks about them."),
     ],
+    fields: [modeField(selection, mode), reason("the database is back")],
     async look(values) {
-      const plans = await plansFor(parts, values, true);
-      const working = plans.filter((plan) => plan.has_work);
-      const { text, isGrave } = sightOf(working.map((plan) => plan.consequences));
-      const entries = h("div.plan", {}, listed(plans.flatMap((plan) => plan.entries ?? []).map(entry), LISTED));
-      return { text: [entries, working.length ? text : h("p", {}, h("b", {}, "Nothing to repair."))], isGrave, isBarred: !working.length, kept: working };
+      const verdicts = [...unknown.keys()].filter((run) => values[run]).map((run) => ({ run, outcome: values[run] }));
+      const plans = await plansFor(selection, values.mode, verdicts);
+      hasMore = await addUnknown(unknown, plans);
+      const sight = sightOfPlans(plans, values.mode);
+      const runsAgain = values.mode !== "DONE" && verdicts.some(({ outcome }) => outcome !== "SUCCEEDED");
+      return runsAgain ? withRisk(sight) : sight;
     },
-    again: () => open(title, async () => parts, mode),
-    async send({ reason, actor }, _, progress, /** @type {Plan[]} */ plans) {
-      for (const [index, { parent, plan, plan_base64, id }] of plans.entries()) {
-        if (plans.length > 1) progress(`${index + 1} of ${plans.length}`);
-        // PLAN-1
-        await change("POST", `v1/${parent}:repair`, { plan, plan_base64, reason, actor, request_id: id });
-      }
-      return ["The repair has begun. ", h("a", { href: "#/runs" }, "See how it goes")];
-    },
+    again: async () => open(title, selection, mode),
+    send: (values, _, report, plans) => start(title, plans, values, report),
   });
 }
 
-/** @param {RepairResponse_Entry} entry */
-const entry = ({ schedule = "", first_time: first, last_time: last = "", text = "", steps = [] }) => [
-  h("b", {}, short(schedule)), first && h("span.soft", {}, ` ${brief(first)}${first === last ? "" : ` to ${brief(last)}`}`),
-  h("p", {}, text),
-  // The dialog asks for verdicts itself.
-  steps.filter(({ action }) => action !== "SETTLE").map((step) => h("p.soft", {}, step.text, step.command && [": ", h("code", {}, step.command)])),
-];
+/** @param {Selection} selection @param {string} mode @returns {Field} */
+function modeField(selection, mode) {
+  /** @type {Choice[]} */
+  const choices = [["RUN", "Run it"], ["STALE", "Run it, and redo stale work"]];
+  if (selection.schedules) choices.push(["DONE", "Record it as done by hand"]);
+  return { name: "mode", label: "Owed work", value: mode, choices };
+}
+
+/** The forecast believes a verdict, but a person can be wrong. @param {Sight} sight @returns {Sight} */
+const withRisk = (sight) =>
+  ({ ...sight, isGrave: true, summary: [sight.summary, " ", h("b", {}, "If the unknown run did work, that is done twice.")] });
+
+/** @param {Selection} selection @param {string} mode @param {object[]} verdicts */
+async function plansFor({ namespace, ...selection }, mode, verdicts) {
+  if (!await hasLevel(REPAIR_LEVEL)) {
+    throw new Error("A repair needs all nodes upgraded. Until then, settle and repeat each run on its page.");
+  }
+  const body = { ...selection, mode, verdicts, validate_only: true, explain: true };
+  /** @type {Plan[]} */
+  const pages = [];
+  while (pages.length < PAGES_MAX) {
+    const page = await change("POST", `v1/namespaces/${namespace}:repair`, { ...body, page_token: pages.at(-1)?.next_page_token });
+    pages.push(page);
+    if (!page.next_page_token) return pages.filter((one) => one.has_work || one.entries);
+  }
+  throw new Error("This is too much for one dialog. Choose one namespace or a shorter range, or use `belfry repair`.");
+}
+
+/** Reads the UNKNOWN runs of plans. Returns true if some found no room. @param {Map<string, Run>} known @param {Plan[]} plans */
+async function addUnknown(known, plans) {
+  const names = plans.flatMap((plan) => plan.unknown_runs ?? []).filter((name) => !known.has(name));
+  const room = Math.max(0, VERDICTS_MAX - known.size);
+  const runs = await Promise.all(names.slice(0, room).map((name) => readLatest(`v1/${name}`)));
+  runs.forEach((run, index) => known.set(names[index], run));
+  return names.length > room;
+}
+
+/** @param {string} name @param {Run} run */
+function question(name, run, verdict = "") {
+  const text = `Did ${short(scheduleOf(name))} run?`;
+  const time = when(run.nominal_time);
+  return h("section.question.unknown", { "data-key": name },
+    h("div.row", {}, h("h3", {}, text), stateBadge("UNKNOWN"), h("small.end", {}, time)),
+    h("p", {}, clues(run), " ", h("a", { href: link(name), target: "_blank" }, "Open the run")),
+    h("div.choices", { role: "radiogroup", "aria-label": `${text} ${time}` },
+      [...OUTCOMES, LATER].map((one) => choice(one, { name, checked: one[0] === verdict }))));
+}
+
+/** The facts with which a person can find out the outcome of a run. @param {Run} run @returns {Child[]} */
+export const clues = ({ executor_name: executor, idempotency_key: key }) =>
+  [`Check whether its work was done${executor ? ` on ${executor}` : ""}. It used this key: `, h("code", {}, key)];
+
+/**
+ * Starts the pages of a plan, and shows their progress. A page without work is sent too, so that the end names the
+ * work that it leaves.
+ *
+ * @param {string} title
+ * @param {Plan[]} plans
+ * @param {Values} values
+ * @param {(text: string) => void} report
+ * @returns {Promise<Child[]>}
+ */
+export async function start(title, plans, { reason, actor }, report) {
+  const form = shownForm();
+  for (const page of plans) {
+    // PLAN-1: a second try is the same request, even if the reason was edited in between.
+    page.request ??= { plan: page.plan, plan_base64: page.plan_base64, reason, actor, request_id: requestId() };
+    page.start_time ??= await startPage(page, form, report);
+  }
+  if (!isShown(form)) return ["The repair has begun. ", h("a", { href: "#/runs" }, "See how it goes")];
+  showProgress(title, plans);
+  return [];
+}
+
+/** Tries again while the dialog is open. @param {Plan} page @param {Element} form @param {(text: string) => void} report */
+async function startPage(page, form, report) {
+  for (let tries = 0; tries < TRIES_MAX; tries++) {
+    try {
+      return (await change("POST", `v1/${page.parent}:repair`, page.request)).start_time;
+    } catch (error) {
+      if (!isTransient(error)) {
+        page.request = undefined;
+        throw error;
+      }
+    }
+    report("No response. Trying again; nothing runs twice.");
+    await beforeNextTry();
+    if (!isShown(form)) break;
+  }
+  throw new Unanswered("No response. The repair may have begun.");
+}
