@@ -1,9 +1,11 @@
 // Backfills: the dialog that counts and creates one, and the notice that steers an open one.
 
 import { change, dryRun, may, withQuery } from "./api.js";
-import { ask, isStopped, reason, sightOf, stops } from "./dialogs.js";
+import { foresee, sightOf, toldIn } from "./consequences.js";
+import { ask, reason } from "./dialogs.js";
 import { h } from "./dom.js";
 import { TYPES } from "./fields.js";
+import { isStopped, stops } from "./pauses.js";
 import { count, now, short } from "./words.js";
 import { DAY, brief, wall, zoneName } from "./zone.js";
 
@@ -34,9 +36,10 @@ export function backfill(schedule, from = now() - DAY, to = now(), scope = "miss
   };
   ask({
     title: `Backfill ${short(name)}`,
-    button: "Start the backfill",
-    isGrave: (values) => values.scope === "reprocess" || isStopped(schedule),
-    about: () => [h("p", {}, `This runs past instants one at a time, with the current target. Times are in ${zoneName()}.`), stops(schedule)],
+    button: "Backfill",
+    isGrave: isStopped(schedule),
+    lead: `Runs past instants one at a time, with the current target. Times are in ${zoneName()}.`,
+    about: () => [stops(schedule)],
     fields: [
       { name: "from", label: "From", value: wall(from), attributes: TYPES.time.attributes },
       { name: "to", label: "Until", value: wall(to), attributes: TYPES.time.attributes },
@@ -44,11 +47,11 @@ export function backfill(schedule, from = now() - DAY, to = now(), scope = "miss
       reason("the warehouse was rebuilt"),
     ],
     async look(values) {
-      const { instant_count: many = 0, left_out: rests = [], consequences } = await create(values, await dryRun());
-      const sight = sightOf([consequences]);
+      const answer = await create(values, await dryRun());
+      const { instant_count: many = 0, left_out: rests = [] } = answer;
+      const sight = sightOf([toldIn(answer)]);
       const text = [
-        h("p", {}, h("b", {}, `The range has ${count(many, "instant")}. `),
-          values.scope === "reprocess" ? h("span.grave", {}, "All of them run, so work that is done is done twice.") : `It runs the periods ${SCOPES[values.scope][0]}.`),
+        h("p", {}, `The range has ${count(many, "instant")}.`),
         rests.map(({ start_time: start = "", end_time: end }) => h("p.soft", {}, `${brief(start)} to ${brief(end)} is only a part of a window, and is left out.`)),
       ];
       return { ...sight, text: [text, sight.text] };
@@ -60,11 +63,11 @@ export function backfill(schedule, from = now() - DAY, to = now(), scope = "miss
   });
 }
 
-/** The consequence of each verb. @type {Record<string, string>} */
+/** The meaning of each verb. @type {Record<string, string>} */
 const VERBS = {
   Pause: "It creates no more runs until it is resumed.",
   Resume: "It continues with its next instant.",
-  Cancel: "It ends for good. Its waiting run is cancelled, and a running one finishes.",
+  Cancel: "It ends for good, and creates no more runs.",
 };
 
 /** @param {string} name - The backfill. @param {string} verb */
@@ -72,8 +75,9 @@ const steer = (name, verb) => ask({
   title: `${verb} the backfill of ${short(name.split("/backfills/")[0])}`,
   button: `${verb} the backfill`,
   isGrave: verb === "Cancel",
-  about: () => [h("p", {}, VERBS[verb])],
+  lead: VERBS[verb],
   fields: verb === "Resume" ? [] : [reason("it slows the database down")],
+  look: ({ reason, actor }) => foresee([`${name}:${verb.toLowerCase()}`, { reason, actor }]),
   async send({ reason, actor }, request_id) {
     const { state = "" } = await change("POST", `v1/${name}:${verb.toLowerCase()}`, { reason, actor, request_id });
     return [`The backfill is ${state.toLowerCase()}`];
@@ -83,10 +87,10 @@ const steer = (name, verb) => ask({
 /** @param {Backfill} backfill - Running or paused. */
 export function backfillNotice({ name, state, reason, actor, instant_count: all = 0, created_count: made = 0, present_count: present = 0, unsuccessful_count: failed, changed_by: by, change_reason: why }) {
   const isPaused = state === "PAUSED";
-  return h(`div.notice.affected${isPaused ? ".wait" : ""}`, { "data-key": name },
+  return h("div.card.backfill", { "data-key": name },
     h("p", {}, h("b", {}, `A backfill${actor ? ` by ${actor}` : ""} ${isPaused ? "is paused" : "runs"}: `), h("bdi", {}, reason),
       isPaused && h("span.soft", {}, ` · paused${by ? ` by ${by}` : ""}: `, h("bdi", {}, why))),
     h("meter", { min: 0, max: all || 1, value: made + present, "aria-label": "Instants handled" }),
     h("span", {}, `${made + present} of ${count(all, "instant")}`, failed && h("span.bad", {}, `, ${failed} failed`)),
-    may("RUN", name) && h("div.do", {}, [isPaused ? "Resume" : "Pause", "Cancel"].map((verb) => h("button", { onclick: () => steer(name, verb) }, `${verb} the backfill…`))));
+    may("RUN", name) && h("div.row", {}, [isPaused ? "Resume" : "Pause", "Cancel"].map((verb) => h("button", { onclick: () => steer(name, verb) }, `${verb} the backfill…`))));
 }

@@ -1,8 +1,9 @@
 // The edits and pauses of a schedule, and the way back to a former definition.
 
 import { change, dryRun, may, read, withQuery } from "./api.js";
+import { sightOf, toldIn } from "./consequences.js";
 import { SCHEDULE } from "./definition.js";
-import { about, ask, say, sightOf } from "./dialogs.js";
+import { about, ask, say } from "./dialogs.js";
 import { h } from "./dom.js";
 import { difference, isSame } from "./fields.js";
 import { consequences, preview } from "./timing.js";
@@ -79,15 +80,16 @@ async function goBack(schedule, undone) {
   const changes = difference(SCHEDULE, schedule, former);
   const fires = isSame(timing, former.timing) ? undefined : await preview(name, former.timing).catch(() => undefined);
   ask({
-    title: `Revert ${short(name)} to its state before ${moment(undone.change_time)}`,
+    title: `Revert ${short(name)}`,
+    lead: `Restores its definition from before ${moment(undone.change_time)}.`,
     button: "Revert",
     isBarred: !changes,
     isUnsigned: true,
     about: () => (changes ? [difference(SCHEDULE, schedule, former), fires && consequences(fires, former.timing.time_zone), h("p.soft", {}, "Pauses and past runs stay as they are.")]
       : [h("p", {}, "It already has that definition.")]),
     async look() {
-      const { status } = await change("PATCH", withQuery(`v1/${name}`, { ...await dryRun(), update_mask: "*" }), { ...former, etag: undefined });
-      return sightOf([status?.consequences]);
+      const answer = await change("PATCH", withQuery(`v1/${name}`, { ...await dryRun(), update_mask: "*" }), { ...former, etag: undefined });
+      return sightOf([toldIn(answer)]);
     },
     again: () => about(name, (present) => goBack(present, undone)),
     async send(_, request_id) {

@@ -3,7 +3,8 @@
 // - ACT-5: a pause adds a hold, and a resume lifts the holds of one reason. Other holds stay as they are.
 
 import { change, hasLevel, isConflict, readSchedules } from "./api.js";
-import { NAMED, about, ask, askedAt, foresee, listed, reason, say } from "./dialogs.js";
+import { foresee } from "./consequences.js";
+import { NAMED, about, ask, askedAt, listed, reason, say } from "./dialogs.js";
 import { h } from "./dom.js";
 import { away, count, short } from "./words.js";
 import { dayAndClock } from "./zone.js";
@@ -32,7 +33,7 @@ export const holdInWords = ({ actor, reason, pause_time: since, until }) => [
 export function stops(schedule) {
   const freeze = schedule.status?.freeze;
   const frozen = freeze ? [[h("b", {}, `Frozen by calendar ${freeze.calendar}`), freeze.end_time && ` until ${dayAndClock(freeze.end_time)}`]] : [];
-  return [...holdsOf(schedule).map(holdInWords), ...frozen].map((words) => h("p.notice.wait", {}, words));
+  return [...holdsOf(schedule).map(holdInWords), ...frozen].map((words) => h("p.note.wait", {}, words));
 }
 
 /** @param {Schedule} schedule */
@@ -42,7 +43,7 @@ export const isStopped = (schedule) => Boolean(schedule.pause || schedule.status
 function staying(schedules, lifted) {
   const lines = schedules.flatMap((schedule) => holdsOf(schedule).filter(({ reason }) => reason !== lifted)
     .map((hold) => [schedules.length > 1 && `${short(schedule.name)} · `, holdInWords(hold)]));
-  return lines.length > 0 && h("div.notice.wait", {}, h("p", {}, lines.length > 1 ? "These pauses stay as they are:" : "This pause stays as it is:"), listed(lines));
+  return lines.length > 0 && h("div.note.wait", {}, h("p", {}, lines.length > 1 ? "These pauses stay as they are:" : "This pause stays as it is:"), listed(lines));
 }
 
 /** The feature level from which on a second pause leaves the first one alone. */
@@ -65,10 +66,7 @@ export const pause = (schedule) => ask({
   title: `Pause ${short(schedule.name)}`,
   button: "Pause",
   fields: [reason("storage is being moved"), HOW_LONG],
-  about({ hours = "1" }) {
-    const until = end(hours);
-    return [h("p", {}, `Skips every instant until ${until ? dayAndClock(until) : "someone resumes it"}.`), staying([schedule])];
-  },
+  about: () => [staying([schedule])],
   look: (values) => foreseePauses([schedule], values),
   again: () => about(schedule.name, pause),
   async send({ reason, actor, hours }, request_id) {
@@ -124,12 +122,11 @@ export function resume(schedules) {
     button: "Resume",
     isBarred: !holds.length,
     fields: only === undefined ? [{ name: "hold", label: "Which pause is over?", isOpen: true, choices }, MISSED] : [MISSED],
-    about: ({ hold = only, missed = "MISSED_SKIP" }) => [
+    about: ({ hold = only }) => [
       !holds.length && h("p", {}, "Nothing here is paused."),
       only !== undefined && holds.map((hold) => h("p", {}, holdInWords(hold))),
       schedules.length === 1 && one.pause && h("p", {}, `${count(one.pause.skipped_count ?? 0, "instant was", "instants were")} skipped.`),
       hold !== undefined && staying(schedules, hold),
-      missed !== "MISSED_SKIP" && reasons.length > 1 && h("p", {}, "A schedule that stays paused makes up for nothing yet."),
     ],
     again: () => aboutAll(schedules, resume),
     look(values) {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { upstreamFirst } from "./dialogs.js";
+import { upstreamFirst } from "./pauses.js";
 
 test("schedules are resumed after those that they name", () => {
   const of = (id, ...named) => ({ name: `namespaces/n/schedules/${id}`, after: named.map((schedule) => ({ schedule })) });

@@ -21,7 +21,7 @@ export function drain(executor, members) {
     isUnsigned: true,
     about: () => [
       h("p", {}, running ? `It takes no more runs, and exits when it has finished its ${count(running, "run")}.` : "It takes no more runs, and exits."),
-      lost.length > 0 && h("p.grave", {}, `It is the last executor of pool ${pool}${others.length ? ` with ${lost.join(", ")}` : ""}. Runs will wait until another one is started.`),
+      lost.length > 0 && h("p.note.bad", {}, `It is the last executor of pool ${pool}${others.length ? ` with ${lost.join(", ")}` : ""}.`),
     ],
     async send() {
       await change("POST", "v1/executors:drain", { executor_id });
@@ -68,7 +68,7 @@ export const pausePool = (pool) => changePool(pool, pausePool, {
 /** @param {Pool} pool @returns {void} */
 export const resumePool = (pool) => changePool(pool, resumePool, {
   title: "Resume", button: "Resume", isUnsigned: true, isBarred: !pool.pause,
-  about: () => [poolsHold(pool), h("p", {}, pool.pause ? "The runs that wait for it begin." : "It is not paused.")],
+  about: () => [poolsHold(pool), h("p", {}, pool.pause ? "Runs may begin in it again." : "It is not paused.")],
 }, () => ({ pause: undefined }), "is resumed");
 
 /** @param {Pool} pool @returns {void} */

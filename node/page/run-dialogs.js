@@ -1,14 +1,17 @@
 // The dialogs that start, end and settle runs, and the one that gives up owed work.
 
-import { Refused, change, readLatest, readSchedules } from "./api.js";
-import { NAMED, OUTCOMES, about, ask, foresee, rangeOf, reason } from "./dialogs.js";
+import { change, dryRun, isTransient, readLatest, readSchedules } from "./api.js";
+import { foresee, sightOf, toldIn } from "./consequences.js";
+import { NAMED, about, ask, reason } from "./dialogs.js";
 import { h } from "./dom.js";
 import { isStopped, stops } from "./pauses.js";
+import { times } from "./plan.js";
+import { OUTCOMES, clues, planRerun, rangeOf, repairOne, start } from "./repair.js";
 import { away, count, link, plain, scheduleOf, short } from "./words.js";
-import { dayAndClock } from "./zone.js";
+import { retimed, when } from "./zone.js";
 
 /** @import { Field, Values } from "./dialogs.js" */
-/** @import { Attention, Child, Executor, Period, Run, Schedule } from "./types" */
+/** @import { Attention, Child, Executor, Period, Run, Schedule, Step } from "./types" */
 
 /** @param {Schedule} schedule */
 export async function trigger(schedule) {
@@ -17,6 +20,7 @@ export async function trigger(schedule) {
   const [{ concerns = [] }, { executors = [] }, { runs = [] }] =
     await Promise.all([readLatest(`v1/${name}:attention`), readLatest("v1/executors"), readLatest(`v1/${name}/runs?page_size=${NAMED}`)]);
   const has = (/** @type {string} */ cause) => concerns.some((concern) => concern.cause === cause);
+  const repair = concerns.flatMap(({ steps = [] }) => steps).find(({ action }) => action === "REPAIR");
   const before = runs.find((run) => run.trigger === "MANUAL");
   /** @type {Field[]} */
   const followers = status.dependents ? [{ name: "downstream", label: "Downstream schedules", choices: [["", "get no extra run"], ["yes", "run after it"]] }] : [];
@@ -34,12 +38,12 @@ export async function trigger(schedule) {
     button: has("UNKNOWN_OUTCOME") || isStopped(schedule) ? "Run it anyway" : "Run now",
     isGrave: has("UNKNOWN_OUTCOME") || isStopped(schedule),
     about: () => [
+      repair && repairInstead(repair),
       Boolean(status.running_count) && h("p", {}, "It is running at the moment."),
-      params.some(({ required }) => !required) && h("p", {}, "With values other than the defaults, it does not make up for a lost run."),
       before && h("p", {}, "It was run by hand before: ", whoRan(before)),
       stops(schedule),
-      concerns.filter(({ can_wait }) => !can_wait).map(({ text }) => h("p.notice.wait", {}, text)),
-      !has("NO_EXECUTOR") && !executors.some((one) => one.pool === pool && !one.draining) && h("p.notice.wait", {}, `Pool ${pool} has no executor, so the run will wait.`),
+      concerns.filter(({ can_wait }) => !can_wait).map(({ text }) => h("p.note.wait", {}, retimed(text ?? ""))),
+      !has("NO_EXECUTOR") && !executors.some((one) => one.pool === pool && !one.draining) && h("p.note.wait", {}, `Pool ${pool} has no executor.`),
     ],
     look: (values) => foresee([`${name}:trigger`, bodyOf(values)]),
     async send(values, request_id) {
@@ -47,6 +51,10 @@ export async function trigger(schedule) {
     },
   });
 }
+
+/** @param {Step} step */
+const repairInstead = (step) => h("div.note.run.row", {}, "A repair runs only the work that is missing.",
+  h("button.end", { type: "button", onclick: () => repairOne(step) }, "Repair instead…"));
 
 /** @param {Run} run @returns {Child[]} */
 function started({ name, item_runs: all = [] }) {
@@ -59,7 +67,8 @@ function started({ name, item_runs: all = [] }) {
 
 /** The node refuses a period that is not owed, so this does nothing twice. @param {Schedule} schedule @param {string} time */
 export const makeUp = (schedule, time) => ask({
-  title: `Run ${short(schedule.name)} of ${dayAndClock(time)} again`,
+  title: `Run ${short(schedule.name)} again`,
+  lead: when(time),
   button: isStopped(schedule) ? "Run it anyway" : "Run it again",
   isGrave: isStopped(schedule),
   about: () => [h("p", {}, "If an earlier run began, part of the work may already be done."), stops(schedule)],
@@ -73,8 +82,8 @@ export const makeUp = (schedule, time) => ask({
 /** Gives up the owed periods from `first` to `last`, both included. @param {string} name @param {string} first @param {string} last */
 export const dismiss = (name, first, last) => ask({
   title: `Dismiss the owed work of ${short(name)}`,
-  button: "Dismiss it",
-  about: () => [h("p", {}, `The work of ${dayAndClock(first)}${first === last ? "" : ` to ${dayAndClock(last)}`} stays undone, and is not reported any more.`)],
+  lead: times(first, last),
+  button: "Dismiss",
   fields: [reason("the customer has left")],
   look: ({ reason, actor }) => foresee([`${name}:dismiss`, { ...rangeOf(first, last), reason, actor }]),
   async send({ reason, actor }, request_id) {
@@ -86,41 +95,37 @@ export const dismiss = (name, first, last) => ask({
 // ---- runs
 
 /** @param {Run} run */
-const title = ({ name, nominal_time: time }) => `${short(scheduleOf(name))} of ${dayAndClock(time)}`;
+const title = ({ name }) => short(scheduleOf(name));
 
-/** The verdict DID_NOT_RUN, followed by a repeat. */
+/** The verdict DID_NOT_RUN as a part of a repair. */
 const RUN_IT = "RUN_IT";
 
-/** @param {Run} run */
+/** @param {Run} run @returns {void} */
 export const resolve = (run) => ask({
-  title: `What became of ${title(run)}?`,
-  button: "Record the result",
-  about: () => [
-    h("p", {}, `Check whether its work was done${run.executor_name ? ` on ${run.executor_name}` : ""}. It used this key:`),
-    h("p", {}, h("code", {}, run.idempotency_key)),
-  ],
+  title: `Did ${title(run)} run?`,
+  lead: when(run.nominal_time),
+  isWide: true,
+  button: "Settle",
+  about: () => [h("p", {}, clues(run))],
   fields: [
-    { name: "outcome", label: "The run", isOpen: true, choices: [...OUTCOMES, [RUN_IT, "did nothing at all, so run it now"]] },
+    { name: "outcome", label: "Its outcome", isOpen: true, choices: [...OUTCOMES, [RUN_IT, "Run it now", "It did nothing at all"]] },
     { ...reason("the bank has the transfer"), label: "How do you know?" },
   ],
-  // The node forecasts one call, and RUN_IT makes two.
-  look: ({ outcome, reason, actor }) => (outcome === RUN_IT ? foresee() : foresee([`${run.name}:resolve`, { outcome, reason, actor }])),
-  async send({ outcome, reason, actor }, request_id) {
-    await change("POST", `v1/${run.name}:resolve`, { outcome: outcome === RUN_IT ? "DID_NOT_RUN" : outcome, reason, actor, request_id });
-    if (outcome !== RUN_IT) return ["The result is recorded"];
-    return change("POST", `v1/${run.name}:repeat`, { reason, actor, request_id: `${request_id}-run`, unless_served: true })
-      .then(started, (error) => (error instanceof Refused && error.code < 500 ? [`The result is recorded, but no run was started: ${error.message}`] : Promise.reject(error)));
+  look: ({ outcome, reason, actor }) => (outcome === RUN_IT ? planRerun(run) : foresee([`${run.name}:resolve`, { outcome, reason, actor }])),
+  again: () => about(run.name, resolve),
+  async send({ outcome, reason, actor }, request_id, report, plans) {
+    if (outcome === RUN_IT) return start(`Repair ${title(run)}`, plans, { reason, actor }, report);
+    await change("POST", `v1/${run.name}:resolve`, { outcome, reason, actor, request_id });
+    return ["The result is recorded"];
   },
 });
 
 /** @param {Run} run */
 export const cancel = (run) => ask({
   title: `${run.state === "RUNNING" ? "End" : "Cancel"} ${title(run)}`,
+  lead: when(run.nominal_time),
   button: run.state === "RUNNING" ? "End it" : "Cancel it",
-  isGrave: run.state === "RUNNING",
-  about: () => [h("p", {}, run.state === "RUNNING"
-    ? "It is asked to stop, and killed if it does not. Work that it has done is not undone."
-    : "It has not begun, and will not.")],
+  about: () => [run.state === "RUNNING" && h("p", {}, "It is asked to stop, and killed if it does not. Work that it has done is not undone.")],
   fields: [reason("it works on the wrong data")],
   look: ({ reason, actor }) => foresee([`${run.name}:cancel`, { reason, actor }]),
   async send({ reason, actor }, request_id) {
@@ -142,34 +147,45 @@ export async function repeat(run) {
   const { name, period, begin_time: begun, repeated_by: repeatedBy } = run;
   /** @type {Run | undefined} */
   const before = repeatedBy && repeatedBy !== period?.run ? await readLatest(`v1/${repeatedBy}`) : undefined;
-  // A trigger that has done nothing has no period. Neither has any run if the leader is of an older release.
-  const isIdleTrigger = run.window_start_time === run.nominal_time && run.state !== "SUCCEEDED" && run.state !== "UNKNOWN" && !before;
-  const isUndone = period ? period.state === "OWED" || period.state === "EXCUSED" : isIdleTrigger;
   const stopped = (await readSchedules([scheduleOf(name)], {})).filter(isStopped);
-  const isGrave = !isUndone || stopped.length > 0;
   ask({
     title: `Run ${title(run)} again`,
-    button: !isGrave ? "Run it again" : period?.state === "SERVED" ? "Do it twice" : "Run it anyway",
-    isGrave,
+    lead: when(run.nominal_time),
+    button: stopped.length ? "Run it anyway" : "Run it again",
+    isGrave: stopped.length > 0,
     isBarred: period?.state === "OPEN",
     about: () => [
-      period && h(isUndone ? "p" : "p.grave", {}, periodInWords(period)),
+      period && h("p", {}, periodInWords(period)),
       before && h("p", {}, "It was repeated before: ", whoRan(before)),
       stopped.map(stops),
-      period?.state !== "OPEN" && h("p", {}, isUndone
-        ? (begun || period?.cause === "FAILED") && "An earlier run began, so part of the work may already be done."
-        : "Make sure that its work is safe to do twice: the new run has another idempotency key."),
+      begun && run.state !== "SUCCEEDED" && h("p", {}, "This run began, so part of the work may already be done."),
     ],
     fields: [reason("the disk has space again")],
-    look: ({ reason, actor }) => foresee([`${name}:repeat`, { reason, actor, unless_served: isUndone || undefined }]),
-    async send({ reason, actor }, request_id) {
-      try {
-        return started(await change("POST", `v1/${name}:repeat`, { reason, actor, request_id, unless_served: isUndone || undefined }));
-      } catch (error) {
-        // Another person was faster. The new dialog names them.
-        if (/** @type {{ reason?: string }} */ (error).reason === "NOT_OWED") await about(name, repeat);
-        throw error;
-      }
+    look: ({ reason, actor }) => foreseeRepeat(name, { reason, actor }),
+    again: () => about(name, repeat),
+    async send({ reason, actor }, request_id, _, guard) {
+      return started(await change("POST", `v1/${name}:repeat`, { reason, actor, request_id, ...guard }));
     },
   });
+}
+
+/**
+ * Tries the repeat that the node refuses once the work is done. Only the red button sends one without that guard.
+ *
+ * @param {string} name
+ * @param {object} body
+ */
+async function foreseeRepeat(name, body) {
+  const dry = await dryRun();
+  // Both `explain` and `unless_unknown` need level 8.
+  const guard = { unless_served: true, unless_unknown: dry.explain };
+  try {
+    const answer = await change("POST", `v1/${name}:repeat`, { ...body, ...guard, ...dry });
+    return { ...sightOf([toldIn(answer)]), kept: guard };
+  } catch (error) {
+    if (isTransient(error)) throw error;
+    const sight = await foresee([`${name}:repeat`, body]);
+    const warning = h("p", {}, "Make sure that its work is safe to do twice: the new run has another idempotency key.");
+    return { ...sight, text: [sight.text, warning], isGrave: true };
+  }
 }

@@ -130,7 +130,7 @@ impl Site {
     /// Waits for a dialog whose main button works.
     async fn await_forecast(&self) {
         self.browser
-            .wait("Boolean(document.querySelector('dialog[open] .do > :last-child:enabled'))")
+            .wait("Boolean(document.querySelector('dialog[open] button.solid:enabled'))")
             .await
             .unwrap();
     }
@@ -145,12 +145,15 @@ impl Site {
     async fn confirm(&self, reason: &str) {
         self.fill("reason", reason).await;
         self.submit().await;
-        self.browser.wait("!document.querySelector('dialog').open").await.unwrap();
+        // A repair goes on to show its progress.
+        let is_over = "!document.querySelector('dialog[open] button.solid')";
+        self.browser.wait(is_over).await.unwrap();
+        self.run("document.querySelector('dialog').close()").await;
     }
 
     async fn is_dialog_red(&self) -> bool {
         self.await_forecast().await;
-        self.run("return Boolean(document.querySelector('dialog[open] button.grave'))").await == true
+        self.run("return Boolean(document.querySelector('dialog[open] button.danger'))").await == true
     }
 
     /// Creates a daily schedule whose first instant is about to come, and returns the name of that run once it is in a state.

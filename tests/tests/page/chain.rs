@@ -43,7 +43,8 @@ async fn a_downstream_page_warns_of_a_dismissal_and_records_work_done_by_hand() 
     site.press_on_card("extract", "Dismiss").await;
     site.see_in("dialog .effects", "load").await;
     assert!(site.is_dialog_red().await);
-    site.press("Leave it as it is").await;
+    site.see_in("dialog button.solid", "dropped").await;
+    site.press("Cancel").await;
 
     site.press_on_card("extract", "Repair").await;
     site.see_in("dialog .plan", "default/extract").await;

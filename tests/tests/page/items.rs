@@ -18,6 +18,11 @@ async fn items_are_summed_up_listed_and_changed() {
     site.press("Show defaults").await;
     site.see_in(".settings", "(default)").await;
     site.see_in(".settings", "3 items").await;
+    site.press("Run now…").await;
+    site.see_in("dialog button.solid", "Run now: 3 runs").await;
+    site.press("Repair instead…").await;
+    site.see_in("dialog button.solid", "Repair with 1 run").await;
+    site.press("Cancel").await;
     site.press("All items").await;
     site.see("vacuum@c").await;
     site.open(1, "#/namespaces/default/schedules/vacuum@b").await;

@@ -122,7 +122,8 @@ async fn failed_work_of_two_namespaces_is_repaired_once() {
     // PLAN-2
     site.press("Repair all…").await;
     site.see_in("dialog .plan", "shop/also-owed").await;
-    site.see("The UNKNOWN run billing/payout").await;
+    site.see("Did billing/payout run?").await;
+    site.see("Repair with 2 runs").await;
     assert!(!site.is_dialog_red().await);
     site.fill("reason", "the disk has space again").await;
     // PLAN-1: the first request arrives, and its answer is lost.
@@ -130,7 +131,8 @@ async fn failed_work_of_two_namespaces_is_repaired_once() {
     site.submit().await;
     site.see("No response").await;
     site.run("window.fetch = real; const form = document.querySelector('dialog form'); form.requestSubmit(); form.requestSubmit()").await;
-    site.see("The repair has begun").await;
+    site.see_in("dialog [data-progress=left]", "billing/payout").await;
+    site.press("Close").await;
     site.hurry().await;
     site.see("1 unknown, 3 made up for").await;
     site.press("Repair all…").await;
@@ -138,7 +140,8 @@ async fn failed_work_of_two_namespaces_is_repaired_once() {
     let done = ["owed", "also-owed", "served", "foreign", "payout"].map(|file| site.periods_done(file));
     assert_eq!(done, [1, 1, 1, 0, 0]);
 
-    site.browser.enter("dialog [name*='/payout/']", "DID_NOT_RUN").await.unwrap();
+    site.run("document.querySelector('dialog [value=DID_NOT_RUN]').click()").await;
+    assert!(site.is_dialog_red().await);
     site.confirm("the bank has no transfer").await;
     site.run_in("billing/payout", "succeeded").await;
     assert_eq!(site.periods_done("payout"), 1);
@@ -153,7 +156,7 @@ async fn only_a_red_button_passes_a_pause() {
     site.cli(&["schedule", "pause", "billing/letters", "--reason", "legal hold"]).await.ok().unwrap();
     site.open(1, "#/runs?range=24h").await;
     site.press("Repair all…").await;
-    site.see_in("dialog .plan", "pause").await;
+    site.see_in("dialog .left-out", "pause").await;
     let schedule = "#/namespaces/billing/schedules/letters";
     let run = format!("{schedule}/runs/{}", run.rsplit('/').next().unwrap());
     for (address, button) in [(schedule, "Backfill…"), (&run, "Run it again…")] {
