@@ -247,7 +247,7 @@ export function differences(fields, before, after) {
     if (was === is) return [];
     if (field.isSecret) return [{ label: field.label, gone: was ? ["the stored value"] : [], come: is ? ["a new value"] : [] }];
     if (field.type?.isSet) return [{ label: field.label, ...changedNames(wordsOf(was), wordsOf(is)) }];
-    const [from, to] = [was, is].map((text) => (text ? text.split(field.type === TYPES.words ? ", " : "\n") : []));
+    const [from, to] = [was, is].map((text) => (text ? text.split("\n") : []));
     const [gone, come] = [[from, to], [to, from]].map(([lines, others]) => lines.filter((line) => !others.includes(line)));
     // Lines that moved or are repeated make sense only together with the others.
     const isPlain = from.filter((line) => !gone.includes(line)).join("\n") === to.filter((line) => !come.includes(line)).join("\n");

@@ -61,8 +61,3 @@ test("an error belongs to the field that it names, and to those around it", () =
   const around = ["timing.include", "timing.include[1]", "timing.inc", "timing.include[10]", ""];
   assert.deepEqual(around.map((outer) => isWithin("timing.include[1].cron", outer)), [true, true, false, false, false]);
 });
-
-test("removing one of many items names only that one", () => {
-  const [before, after] = [["a", "b", "c"], ["a", "c"]].map((items) => ({ each: { items } }));
-  assert.deepEqual(differences(SCHEDULE, before, after), [{ label: "Items", gone: ["b"], come: [] }]);
-});

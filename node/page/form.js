@@ -6,7 +6,7 @@
 // - FORM-5: a save that redoes or drops work needs a press of the red button, below its consequences.
 
 import { Refused, isConflict, requestId } from "./api.js";
-import { sightOf } from "./consequences.js";
+import { counted, sightOf } from "./consequences.js";
 import { say } from "./dialogs.js";
 import { h, once } from "./dom.js";
 import { controls, difference, isSame, isWithin, keepKinds, merged, set } from "./fields.js";
@@ -147,14 +147,18 @@ export function formPage({ redraw }, { title, back, isNew, isAllowed, fields, re
             h("div", { role: "alert" }, conflict.length > 0 && h("div.note.wait", {}, conflict)),
             h("div", {}, !isNew && [h("h2", {}, "Your changes"), difference(fields, stored, draft) ?? h("p.soft", {}, "None so far.")]),
             h("div", {}, means),
-            h("div", { role: "status" }, sight.text),
-            h("p.wrong", { role: "alert" }, wrong.filter(Boolean).join(" ")),
-            h("footer.row", {}, h("a.button", { href: back }, isNew ? "Discard" : "Cancel"),
-              h(sight.isGrave ? "button.solid.danger" : "button.solid", { onclick: once }, isNew ? "Create" : "Save")))),
+            h("footer.row", {},
+              h("div", { role: "status" }, sight.text),
+              h("p.wrong", { role: "alert" }, wrong.filter(Boolean).join(" ")),
+              h("a.button", { href: back }, isNew ? "Discard" : "Cancel"),
+              h(sight.isGrave ? "button.solid.danger" : "button.solid", { onclick: once }, isNew ? "Create" : saveInWords(sight))))),
       ];
     },
   };
 }
+
+/** A red button differs by more than its colour. @param {import("./consequences.js").Sight} sight */
+const saveInWords = (sight) => (sight.isGrave && !sight.tally ? "Save anyway" : counted("Save", sight));
 
 /** The controls, in a card for each heading. @param {Field[]} fields @param {Editor} editor */
 function cards(fields, editor) {

@@ -1,7 +1,7 @@
 // The login: by single sign-on or with a pasted token, and the button that says who reads.
 
 import { Refused, accountName, change, hasSession, read } from "./api.js";
-import { say } from "./dialogs.js";
+import { isShown, say, show } from "./dialogs.js";
 import { byId, h, patch } from "./dom.js";
 import { icon } from "./parts.js";
 import { away } from "./words.js";
@@ -82,21 +82,23 @@ function showAccount() {
   const logOut = () => change("POST", "logout").then(() => location.reload(), (error) => say([`You are still logged in. ${inWords(error)}`]));
   const wrong = h("p.wrong", { role: "alert" });
   const offer = () => showToken().catch((error) => { wrong.textContent = inWords(error); });
-  const dialog = /** @type {HTMLDialogElement} */ (byId("dialog"));
-  dialog.replaceChildren(h("form", { method: "dialog" }, h("h2", {}, `You are ${accountName()}`), wrong,
-    h("div.row", {}, hasSession() && h("button", { type: "button", onclick: offer }, "Token for the command line"),
-      h("button", { onclick: logOut }, "Log out"), h("button.solid.end", { autofocus: true }, "Close"))));
-  dialog.showModal();
+  show({ title: "Your account" }, [h("p", {}, "You are ", h("b.name", {}, accountName()), "."), wrong], h("div.row", {},
+    hasSession() && h("button", { type: "button", onclick: offer }, "Token for the command line"),
+    h("button.end", { onclick: logOut }, "Log out")));
 }
 
 async function showToken() {
   const { token, expire_time: end } = await change("POST", "token");
-  const dialog = /** @type {HTMLDialogElement} */ (byId("dialog"));
   const field = h("input", { name: "token", readonly: true, value: token, onfocus: () => field.select() });
-  dialog.replaceChildren(h("form", { method: "dialog" }, h("h2", {}, "Token for the command line"),
-    h("p", {}, "Run ", h("code", {}, "belfry login NODE:7400"), ` and paste it. It has your permissions, and expires ${away(end)} or when you log out here.`),
-    h("label", {}, "Token", field), h("div.row", {}, h("button.solid.end", {}, "Close"))));
-  dialog.addEventListener("close", () => field.remove(), { once: true });
-  dialog.showModal();
-  field.focus();
+  const form = show({ title: "Token for the command line" }, [
+    h("p", {}, "Run ", h("code", {}, "belfry login NODE:7400"),
+      ` and paste it. It has your permissions, and expires ${away(end)} or when you log out here.`),
+    h("label", {}, "Token", field),
+  ], h("div.row", {}, h("button.solid.end", {}, "Close")));
+  // The event of the dialog before this one is still to come.
+  byId("dialog").addEventListener("close", function forget() {
+    if (isShown(form)) return;
+    field.remove();
+    this.removeEventListener("close", forget);
+  });
 }
