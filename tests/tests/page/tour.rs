@@ -1,23 +1,35 @@
 //! A tour of every page, and the way from a failed night to its remedy.
 //!
 //! - PAGE-6: no page has a script error, asks another host, scrolls sideways on a phone, or breaks a rule of axe-core.
+//!   The keyboard reaches every control.
 
 use super::*;
 
-/// A page of the tour: its address, a text that it shows when all of it is there, and a button that opens a dialog.
-/// `RUN` stands for the name of a failed run.
-const STOPS: &[(&str, &str, Option<&str>)] = &[
-    ("#/", "Did not go as planned", None),
-    ("#/runs?range=24h", "Did not go as planned", Some("Repair all…")),
-    ("#/runs?state=owed&schedule=billing/payout", "Still owed", None),
-    ("#/schedules", "billing/payout", None),
-    ("#/namespaces/billing/schedules/payout", "Is the work done?", Some("Backfill…")),
-    ("#/namespaces/billing/schedules/payout", "What changed?", Some("Undo…")),
-    ("#/namespaces/billing/schedules/payout/edit", "Save", None),
-    ("#/RUN", "What happened", None),
-    ("#/new", "Create", None),
-    ("#/cluster", "in pool default", Some("Pause the pool…")),
+/// A page of the tour: its address, a text that it shows when all of it is there, and buttons that open a dialog.
+type Stop<'a> = (&'a str, &'a str, &'a [&'a str]);
+
+/// The pages of a cluster without schedules. `channels.rs` checks the other views of channels.
+const EMPTY_STOPS: &[Stop<'_>] = &[
+    ("#/channels", "There is no channel yet", &[]),
+    ("#/", "There is no schedule yet", &[]),
+    ("#/nowhere", "There is no such page", &[]),
 ];
+
+const STOPS: &[Stop<'_>] = &[
+    ("#/", "Last 12 hours", &["Repair…"]),
+    ("#/runs?range=24h", "Timeline", &[]),
+    ("#/runs?state=owed&schedule=billing/payout", "billing/payout", &[]),
+    ("#/schedules", "billing/payout", &[]),
+    ("#/namespaces/billing/schedules/payout", "Is the work done?", &["Backfill…", "Undo…"]),
+    ("#/namespaces/fin/schedules/post", "Chain", &["Run now…"]),
+    ("#/namespaces/billing/schedules/payout/edit", "Save", &[]),
+    ("#/new", "Create", &[]),
+    ("#/cluster", "worker-1", &["Pause the pool…"]),
+];
+
+/// WebDriver's codes of two keys.
+const ENTER: &str = "\u{e007}";
+const ESCAPE: &str = "\u{e00c}";
 
 /// The script of axe-core, which `node/page/check.sh` installs.
 pub(super) fn axe() -> anyhow::Result<String> {
@@ -31,13 +43,7 @@ pub(super) fn axe() -> anyhow::Result<String> {
 impl Site {
     /// The breaches of PAGE-6 on the open page, in both themes and at both widths.
     pub(super) async fn breaches(&self) -> Vec<String> {
-        let script = "return axe.run({ resultTypes: ['violations'] }).then(({ violations }) => [
-            ...violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`),
-            ...performance.getEntriesByType('resource').map(({ name }) => name).filter((name) => new URL(name).host !== location.host),
-            ...[...document.querySelectorAll('svg.cells rect')].filter((cell) =>
-                cell.getBoundingClientRect().right > cell.ownerSVGElement.getBoundingClientRect().right + 1).map(() => 'a cell leaves its lane'),
-            ...document.documentElement.scrollWidth > document.documentElement.clientWidth ? ['it scrolls sideways'] : [],
-        ])";
+        let script = include_str!("breaches.js");
         let mut found = Vec::new();
         for (width, theme) in [(1280, "light"), (390, "dark")] {
             let screen = json!({ "width": width, "height": 844, "deviceScaleFactor": 1, "mobile": false });
@@ -49,42 +55,86 @@ impl Site {
         }
         found
     }
+
+    /// Goes to a stop within the open document, and returns the breaches of its page and its dialogs.
+    async fn visit(&self, (address, text, buttons): Stop<'_>) -> Vec<String> {
+        self.run(&format!("performance.clearMarks('shown'); location.hash = {}", json!(address))).await;
+        self.browser.wait("performance.getEntriesByName('shown').length").await.unwrap();
+        self.see_in("main", text).await;
+        self.browser.wait("!document.querySelector('main').innerText.includes('Loading…')").await.unwrap();
+        // The chosen cell of a timeline has its words and links below it.
+        self.run("document.querySelector('[data-key=\"namespaces/shop\"] svg')?.dispatchEvent(new KeyboardEvent('keydown', { key: 'Enter' }))").await;
+        assert!(!self.shows("ignored `").await, "{address}");
+        let mut found = self.breaches().await;
+        for button in buttons {
+            let within = self.breaches_of_dialog(button).await;
+            found.extend(within.into_iter().map(|breach| format!("{button} {breach}")));
+        }
+        self.has_no_complaints().await;
+        found.into_iter().map(|breach| format!("{address} at {breach}")).collect()
+    }
+
+    /// Opens the dialog of a button and closes it, both with the keyboard, and returns its breaches.
+    async fn breaches_of_dialog(&self, button: &str) -> Vec<String> {
+        let all = "[...document.querySelectorAll('main button')]";
+        let focus = format!("{all}.find(one => one.innerText.trim() === {})?.focus()", json!(button));
+        let has_focus = format!("document.activeElement.innerText?.trim() === {}", json!(button));
+        self.browser.wait(&format!("({focus}, {has_focus})")).await.unwrap();
+        self.browser.key(ENTER).await.unwrap();
+        self.await_forecast().await;
+        let found = self.breaches().await;
+        self.browser.key(ESCAPE).await.unwrap();
+        self.browser.wait(&format!("!document.querySelector('dialog').open && {has_focus}")).await.unwrap();
+        found
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_page_is_accessible_and_keeps_to_its_host_and_its_screen() {
     let test = "the tour of the dashboard";
     let Some(axe) = needs::or_not_run(test, axe()) else { return };
-    let Some(site) = Site::start(test, 1).await else { return };
+    let Some(site) = Site::start_by(test, Setup::new(1).secured()).await else { return };
+    let token = site.account("anna", &["--admin"]).await;
+    site.browser.open(&format!("http://{}/", site.cluster.web(1).await.unwrap())).await.unwrap();
+    site.see("Log in to Belfry").await;
+    site.run(&axe).await;
+    let mut breaches = site.breaches().await;
+    site.log_in(&token).await;
+    site.see("There is no schedule yet").await;
+    site.run(&axe).await;
+    // The whole tour is one document, whose requests must all stay on record.
+    site.run("performance.setResourceTimingBufferSize(100_000)").await;
+    for stop in EMPTY_STOPS {
+        breaches.extend(site.visit(*stop).await);
+    }
+
+    let (run, ()) = tokio::join!(fail_payout(&site), add_other_schedules(&site));
+    for stop in STOPS {
+        breaches.extend(site.visit(*stop).await);
+    }
+    breaches.extend(site.visit((&run, "What happened", &[])).await);
+    assert!(breaches.is_empty(), "PAGE-6\n{}", breaches.join("\n"));
+}
+
+/// Creates an edited schedule with a debt, and returns the address of its failed run.
+async fn fail_payout(site: &Site) -> String {
     let run =
         site.daily("billing/payout", &["--command", &format!("echo '{MARKUP}'; exit 1")], "failed").await;
     let run = run.rsplit('/').next().unwrap();
     site.cli(&["schedule", "set", "billing/payout", "--description", MARKUP]).await.ok().unwrap();
+    format!("#/namespaces/billing/schedules/payout/runs/{run}")
+}
+
+/// Creates a long name, a pause, and a chain with items and a deadline.
+async fn add_other_schedules(site: &Site) {
     let long = "shop/a-name-as-long-as-people-make-them-when-nobody-stops-them-in-time";
     site.ran(long, "exit 1").await;
     site.cli(&["schedule", "pause", long, "--reason", MARKUP]).await.ok().unwrap();
     site.schedule("shop/feed", &["--every", "5m", "--command", "true"]).await;
-
-    let mut breaches = Vec::new();
-    for (address, text, button) in STOPS {
-        site.open(1, &address.replace("RUN", &format!("namespaces/billing/schedules/payout/runs/{run}")))
-            .await;
-        site.see(text).await;
-        site.browser.wait("!document.querySelector('main').innerText.includes('Loading…')").await.unwrap();
-        // The chosen cell of a timeline has its words and links below it.
-        site.run("document.querySelector('[data-key=\"namespaces/shop\"] svg')?.dispatchEvent(new KeyboardEvent('keydown', { key: 'Enter' }))").await;
-        assert!(!site.shows("ignored `").await, "{address}");
-        site.run(&axe).await;
-        let mut found = site.breaches().await;
-        if let Some(button) = button {
-            site.press(button).await;
-            site.browser.wait("document.querySelector('dialog').open").await.unwrap();
-            found.extend(site.breaches().await);
-        }
-        breaches.extend(found.into_iter().map(|breach| format!("{address} at {breach}")));
-        site.has_no_complaints().await;
-    }
-    assert!(breaches.is_empty(), "PAGE-6\n{}", breaches.join("\n"));
+    let lyon_fails = "test $BELFRY_ITEM != lyon";
+    site.schedule("fin/post", &["--cron", "@daily", "--each", "berlin,lyon", "--command", lyon_fails]).await;
+    site.schedule("fin/close", &["--after", "post", "--done-within", "2h", "--command", "true"]).await;
+    site.cli(&["schedule", "trigger", "fin/post", "--wait"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
