@@ -39,7 +39,7 @@ export function heard(before, message) {
   return { isNew, text: gap ? (isNew ? "" : "\n") + afterGap(text) : text, attempt, end: position + (bytes ? atob(bytes).length : new TextEncoder().encode(data).length) };
 }
 
-/** A box for output. Its node must be a child of the page itself, which leaves its content alone. */
+/** A box for output. Its parent must outlast each drawing: a node that moves loses its scroll position. */
 export function outputBox() {
   const node = /** @type {HTMLElement} */ (h("pre.output", { tabindex: 0, "data-key": "output" }));
   /** The text of each block of the node, with its control characters. @type {string[]} */

@@ -4,6 +4,7 @@
 // read without seeing red or green, and from afar. One path holds all cells of a kind: a page of strips has few nodes.
 
 import { h } from "./dom.js";
+import { stateBadge } from "./parts.js";
 import { STATES, away, link, now, plain, span, why } from "./words.js";
 import { clock, day, dayAndClock } from "./zone.js";
 
@@ -67,18 +68,20 @@ function summary(states) {
 }
 
 /**
- * The strip of a list. Where it is narrow, only the newest cells are seen.
+ * The strip of a list. Free places are drawn faintly. Where it is narrow, only the newest cells are seen.
  *
  * @param {string} [recent] - A letter for each state, as `ScheduleStatus.recent` has them.
  * @param {number} [most]
  */
 export function strip(recent = "", most = 60) {
-  const [pitch, height] = [6, 28];
+  const [pitch, height] = [7, 20];
   const states = [...recent].slice(-most).map((letter) => BY_LETTER[letter] ?? "SKIPPED");
-  const width = states.length * pitch;
+  const width = most * pitch;
+  const free = (most - states.length) * pitch;
   return h("svg.strip", {
-    viewBox: `0 0 ${width} ${height}`, width, height, preserveAspectRatio: "xMaxYMax slice", role: "img", "aria-label": summary(states),
-  }, cells(states, { pitch, height }));
+    viewBox: `${-free} 0 ${width} ${height}`, width, height, preserveAspectRatio: "xMaxYMax slice",
+    role: "img", "aria-label": summary(states),
+  }, h("path.free", { d: `M${-free} ${height - 3.6}H0` }), cells(states, { pitch, height }));
 }
 
 /** Stretches of time in the form of a state. @param {State} state @param {{ left: number, width: number }[]} places @param {number} height */
@@ -86,17 +89,17 @@ export const stretch = (state, places, height) => h(HOLLOW.has(state) ? `path.ho
   d: places.flatMap(({ left, width }) => PIECES[state].map(([top, bottom]) => box(left, top * height, width, (bottom - top) * height))).join(""),
 });
 
-/** @param {State} state @param {string} [text] @returns {any} The state in words, beside its cell. */
-export const badge = (state, text = plain(state)) =>
-  h(`span.state.${STATES[state].tone || "well"}`, {},
-    h("svg.sign", { viewBox: "0 0 8 16", width: 8, height: 16, "aria-hidden": "true" }, cells([state], { pitch: 9.5, height: 16 })),
-    text);
+/** @param {State} state @returns {any} The state in words, beside its cell. */
+const sample = (state) =>
+  h("span.state", {},
+    h("svg.strip.sign", { viewBox: "0 0 8 16", width: 8, height: 16, "aria-hidden": "true" }, cells([state], { pitch: 9.5, height: 16 })),
+    plain(state));
 
 /** The meaning of the forms. */
 export const legend = () =>
-  h("details.legend", {}, h("summary", {}, "What the bars mean"),
+  h("details.meanings", {}, h("summary", {}, "What the bars mean"),
     h("ul", {}, Object.entries(STATES).map(([state, { means }]) =>
-      h("li", {}, badge(/** @type {State} */ (state)), h("span", {}, means)))),
+      h("li", {}, sample(/** @type {State} */ (state)), h("span", {}, means)))),
     h("p", {}, "On the page of a schedule, a mark below a bar says that the run began more than a second late."));
 
 // ---- the large strip of one schedule
@@ -118,7 +121,7 @@ export function instants(runs, fires) {
 }
 
 /** A run that begins this long after its time is late, in milliseconds. */
-const LATE = 1_000;
+export const LATE = 1_000;
 
 /** @param {string} from @param {string} [to] */
 const between = (from, to) => (to ? Math.max(0, Date.parse(to) - Date.parse(from)) : 0);
@@ -206,7 +209,7 @@ function inWords({ run, fire, isMissing }) {
     ];
     return [
       h("p", {}, h("a", { href: link(run.name) }, day(run.nominal_time), " ", h("b", {}, clock(run.nominal_time))),
-        badge(run.state), h("span", {}, why(run))),
+        stateBadge(run.state), h("span", {}, why(run))),
       h("p.soft", {}, times.filter(Boolean).join(" · ") || "never began"),
     ];
   }

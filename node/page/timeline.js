@@ -20,7 +20,7 @@ const [ABOVE, HEIGHT] = [13, 20];
  *
  * @type {Record<string, [string, string, [number, number][]]>}
  */
-const OUTCOMES = {
+export const OUTCOMES = {
   OWED: ["still owed", "owed", [[0, 20]]],
   UNKNOWN: ["unknown", "unknown", [[0, 3.5], [5.5, 9], [11, 14.5], [16.5, 20]]],
   FAILED_BY_HAND: ["started by hand and failed", FAILED, [[0, 6], [8, 20]]],
@@ -39,7 +39,7 @@ const MARKS = {
 };
 
 /** @param {string} outcome @param {string | number} x @param {string | number} width @param {number} top */
-const cell = (outcome, x, width, top) =>
+export const cell = (outcome, x, width, top) =>
   OUTCOMES[outcome]?.[2].map(([start, end]) => h("rect", { "data-outcome": outcome, x, width, y: top + start, height: end - start }));
 
 /** @param {string} kind */
@@ -87,7 +87,7 @@ export function timelineChart(redraw, filter) {
           const beside = marks.filter(({ cell }) => cell === mark.cell);
           return h("svg.mark", { x: x((mark.cell ?? 0) + 0.5), y: name ? 0 : ABOVE }, h("path", { d: MARKS[mark.kind]?.[1], transform: `translate(${(beside.indexOf(mark) - beside.length + 1) * 11})` }));
         })),
-      text ? h("a.count", { href: runs(name, listed, from, to) }, text) : h("span.count"),
+      text ? h("a.tally", { href: runs(name, listed, from, to) }, text) : h("span.tally"),
       isChosen && h("div.detail", {},
         h("p", {}, h("b", {}, told), here ? [": ", h("a", { href: runs(name, OUTCOMES[here.outcome]?.[1], start, end) }, here.text)] : !marksHere.length && ": nothing on record"),
         marksHere.map(markInWords)));
@@ -116,7 +116,7 @@ export function timelineChart(redraw, filter) {
       rows.length > 0 && h("div.timeline", {}, h("div.lane.top", {}, axis(scale)), rows),
       further && h("p.soft", {}, `and ${count(further, "more namespace")}`),
       whole && Date.parse(whole) > scale.from && h("p.soft", {}, `There is too much to draw: before ${brief(whole)}, marks and runs that did not fail may be missing.`),
-      h("p.keys.soft", {},
+      h("p.legend", {},
         Object.entries(OUTCOMES).map(([outcome, [words]]) => has(outcome) && h("span", {}, h("svg.sign", { width: 9, height: HEIGHT, "aria-hidden": "true" }, cell(outcome, 0.75, 7.5, 0)), words)),
         Object.entries(MARKS).map(([kind, [words]]) => has(kind) && h("span", {}, sign(kind), words))),
     ];
