@@ -5,13 +5,15 @@
 import { Refused, may, read, withQuery } from "./api.js";
 import { aside } from "./chart.js";
 import { h } from "./dom.js";
+import { heldUpPanel, ledgerTable } from "./ledger.js";
+import { segments, withCode } from "./listing.js";
+import { empty, icon, pageHead, panel } from "./parts.js";
 import { repairAll } from "./repair.js";
-import { badge } from "./strip.js";
 import { timelineChart } from "./timeline.js";
-import { FAILED, STATES, link, now, scheduleOf, short, why } from "./words.js";
-import { DAY, HOUR, MINUTE, brief, fromWall, lastNight, moment, wall } from "./zone.js";
+import { FAILED, link, now } from "./words.js";
+import { DAY, HOUR, MINUTE, fromWall, lastNight, wall, when } from "./zone.js";
 
-/** @import { Child, Page, Period, Run, Shell, Timeline } from "./types" */
+/** @import { Attention, Page, Period, Run, Shell, Timeline } from "./types" */
 
 const ROWS = 50;
 /** Most pages of the node for one page here. The node looks at so many rows for a page, and few of them may fit. */
@@ -51,6 +53,8 @@ export function runsPage({ query, redraw }) {
   const chart = timelineChart(redraw, filter);
   const timeline = aside(() => /** @type {Promise<Timeline>} */ (read(`v1/namespaces/${namespace}:timeline`, question())), 10_000, redraw);
   const hasTimeline = () => own === "-" && !page && !wrong && from < now();
+  const attention = aside(() => /** @type {Promise<Attention>} */ (read(`v1/namespaces/${namespace}:attention`)), 10_000, redraw);
+  const isAboutFailures = () => (isOwed || states.includes("FAILED")) && rows.length > 0;
 
   async function list() {
     const isTime = (/** @type {string | undefined} */ text) => !text || Date.parse(text) >= 0;
@@ -68,9 +72,9 @@ export function runsPage({ query, redraw }) {
     [rows, next, wrong] = [found, token, ""];
   }
 
-  /** @param {string} label @param {string[][]} all @param {string} key @param {string} now @param {Record<string, string>} [more] */
-  const choices = (label, all, key, now, more) => h("nav.chips", { "aria-label": label },
-    all.map(([text, value]) => h("a", { href: address({ [key]: value, ...more }), "aria-current": value === now && "true" }, text)));
+  /** @param {string[][]} all @param {string} key @param {string} chosen @param {Record<string, string>} [more] */
+  const choices = (all, key, chosen, more) =>
+    all.map(([text, value]) => ({ text, href: address({ [key]: value, ...more }), isChosen: value === chosen }));
   /** @param {(values: Record<string, string>) => Record<string, string>} changes */
   const goTo = (changes) => (/** @type {SubmitEvent} */ event) => {
     event.preventDefault();
@@ -78,7 +82,47 @@ export function runsPage({ query, redraw }) {
   };
   const time = (/** @type {string} */ label, /** @type {string} */ name, /** @type {number} */ at) =>
     h("label", {}, label, h("input", { type: "datetime-local", name, value: at >= 0 && wall(at).slice(0, 16) }));
-  const inWords = () => [from >= 0 && `from ${brief(from)}`, to >= 0 ? `until ${brief(to)}` : from >= 0 && "until now"].filter(Boolean).join(" ");
+
+  function head() {
+    const subject = own === "-" ? namespace : h("a", { href: link(parent) }, schedule);
+    const mayRepair = !wrong && state !== "due,running" && may("RUN", namespace === "-" ? undefined : parent);
+    return pageHead(["Runs", namespace !== "-" && [h("span.soft", {}, " of "), subject]], rangeInWords(from, to),
+      schedule && h("a.button", { href: address({ schedule: "" }) }, "All schedules"),
+      mayRepair && h(isAboutFailures() ? "button.solid" : "button", { onclick: repair }, icon("repair"), "Repair all…"));
+  }
+
+  function toolbar() {
+    const range = given.range ?? (given.from || given.to ? "other" : "");
+    const setRange = goTo((values) => ({ range: "", from: stamp(fromWall(values.from)), to: stamp(fromWall(values.to)) }));
+    return h("div.toolbar", {},
+      segments("State", choices(CHOICES, "state", state)),
+      segments("Time", choices(RANGES, "range", range, { from: "", to: "" })),
+      h("details.range", { onkeydown: closeOnEscape }, h("summary.button", {}, icon("schedules"), "Range"),
+        h("form.card", { onsubmit: setRange }, time("From", "from", from), time("Until", "to", to), h("button.primary", {}, "Show"))),
+      own === "-" && h("form", { role: "search", "aria-label": "Runs", onsubmit: goTo((values) => ({ filter: values.filter.trim() })) },
+        h("input", {
+          type: "search", name: "filter", value: filter, placeholder: "backup team=ops",
+          "aria-label": "Filter by name or label", spellcheck: "false", maxlength: 200,
+        }),
+        h("button", {}, "Filter")));
+  }
+
+  function answer() {
+    if (wrong) return h("p.note.bad", { role: "alert" }, withCode(wrong));
+    if (rows.length > 0) return h("div.card", {}, ledgerTable(rows));
+    if (next) return empty("find", "No matches so far", "There is more to search.");
+    const title = isOwed ? "No such period is owed" : "The ledger has no such run";
+    return empty("runs", title, query.size > 0 ? "Try another state, range or filter." : "Runs appear here when a schedule fires.");
+  }
+
+  function pages() {
+    const onward = isOwed ? "Next page" : "Older";
+    // A token holds only for the same range.
+    const href = address({ from: stamp(from), to: stamp(to), page: next });
+    return h("div.row", {},
+      page && h("a.button", { href: address(given.range ? { from: "", to: "" } : {}) }, "First page"),
+      next && h("a.button.end", { href }, rows.length < ROWS ? "Search further" : onward, icon("right")));
+  }
 
   return {
     title: "Runs",
@@ -88,61 +132,30 @@ export function runsPage({ query, redraw }) {
       // A mistake in the question must leave its form on the page.
       await list().catch((error) => (error.code === 400 ? [rows, next, wrong] = [[], "", error.message] : Promise.reject(error)));
       if (hasTimeline()) timeline.poll();
+      if (isAboutFailures()) attention.poll();
     },
     draw: () => [
-      h("div.head", {},
-        h("h1", {}, "Runs", namespace !== "-" && [h("span.soft", {}, " of "), own === "-" ? namespace : h("a", { href: link(parent) }, schedule)]),
-        h("div.do", {}, schedule && h("a.button", { href: address({ schedule: "" }) }, "All schedules"),
-          !wrong && state !== "due,running" && may("RUN", namespace === "-" ? undefined : parent) && h("button", { onclick: repair }, "Repair all…"))),
-      h("div.question", {},
-        choices("State", CHOICES, "state", state),
-        choices("Time", RANGES, "range", given.range ?? (given.from || given.to ? "other" : ""), { from: "", to: "" }),
-        own === "-" && h("form", { role: "search", onsubmit: goTo((values) => ({ filter: values.filter.trim() })) },
-          h("input", { type: "search", name: "filter", value: filter, placeholder: "backup team=ops", "aria-label": "Filter by name or label", spellcheck: "false", maxlength: 200 }), h("button", {}, "Filter"))),
-      h("details.range", {}, h("summary", {}, inWords() ? `Due ${inWords()}` : "Due at any time"),
-        h("form", { onsubmit: goTo((values) => ({ range: "", from: stamp(fromWall(values.from)), to: stamp(fromWall(values.to)) })) },
-          time("From", "from", from), time("Until", "to", to), h("button", {}, "Show"))),
-      h("section.night", {}, hasTimeline() && timeline.draw(chart)),
-      wrong ? h("p.wrong", { role: "alert" }, wrong) : rows.length
-        ? h("table.runs", {}, h("thead", {}, h("tr", {}, ["Due", "Schedule", "Result", "Is its work done?"].map((head) => h("th", {}, head)))),
-          h("tbody", {}, rows.map((one) => ("name" in one ? runRow(one) : owedRow(one)))))
-        : h("p.calm", {}, next ? "No matches so far, but there is more to search." : isOwed ? "No such period is owed." : "The ledger has no such run."),
-      h("div.pages", {},
-        page && h("a.button", { href: address(given.range ? { from: "", to: "" } : {}) }, "First page"),
-        // A token holds only for the same range.
-        next && h("a.button", { href: address({ from: stamp(from), to: stamp(to), page: next }) }, rows.length < ROWS ? "Search further" : isOwed ? "Next page" : "Older")),
+      head(),
+      toolbar(),
+      answer(),
+      pages(),
+      heldUpPanel(rows, attention.answer?.concerns ?? []),
+      hasTimeline() && panel("Timeline", { kind: "night" }, h("div.pad", {}, timeline.draw(chart))),
     ],
   };
 }
 
-/** @param {string} schedule @param {string | undefined} run @param {string} time @param {Child} result @param {Child} work */
-function row(schedule, run, time, result, work) {
-  const [namespace, own] = short(schedule).split("/");
-  return h("tr", { "data-key": run ?? `${schedule} ${time}` },
-    h("td.due", {}, run ? h("a", { href: link(run) }, moment(time)) : moment(time)),
-    h("td.name", {}, h("a", { href: link(schedule) }, h("span.soft", {}, namespace, "/"), own)),
-    h("td.result", {}, result), h("td.work", {}, work));
+/** @param {number} from @param {number} to */
+function rangeInWords(from, to) {
+  const inSentence = (/** @type {number} */ at) => when(at).replace("Today", "today");
+  if (from >= 0) return `Due from ${inSentence(from)} until ${to >= 0 ? inSentence(to) : "now"}.`;
+  return to >= 0 ? `Due until ${inSentence(to)}.` : "Due at any time.";
 }
 
-/** @type {Record<string, string>} */
-const TRIGGERS = { MANUAL: "by hand", BACKFILL: "backfill", RESUME: "resume", REPEAT: "repeat" };
-/** The answer for each state of a period, if the run has not succeeded itself. @type {Record<Period["state"], [string, string]>} */
-const ANSWERS = {
-  SERVED: ["b", "✓ Made up for"], OWED: ["b.bad", "Still owed"], OPEN: ["b.wait", "Under way"], UNKNOWN: ["b.unknown", "Not known"], EXCUSED: ["b", "Excused"], BLURRED: ["b", "Not known"],
-};
-
-/** @param {Run} run */
-function runRow(run) {
-  const { name, state, period, trigger = "" } = run;
-  const result = [badge(state), " ", h("span.soft", {}, [TRIGGERS[trigger], why(run)].filter(Boolean).map((text, index) => [index > 0 && " · ", h("bdi", {}, text)]))];
-  const isOwn = state === "SUCCEEDED" || period?.run === name;
-  const [tag, answer] = period ? ANSWERS[period.state] : ["b", "No"];
-  const more = period?.run ? h("a", { href: link(period.run), title: period.text }, period.actor ? `by ${period.actor}` : "by another run", period.run_time && ` at ${brief(period.run_time)}`)
-    : period ? period.state === "EXCUSED" && period.text?.replace(/^excused:? /, "") : "(by hand, so nothing is owed)";
-  const work = isOwn ? h("span.soft", {}, state === "SUCCEEDED" ? "Yes" : "Not yet") : [h(tag, {}, period?.state === "SERVED" && !STATES[state].tone ? "Yes" : answer), " ", h("span.soft", {}, more)];
-  return row(scheduleOf(name), name, run.nominal_time, result, work);
+/** The open form covers the list. @param {KeyboardEvent} event */
+function closeOnEscape(event) {
+  if (event.key !== "Escape") return;
+  const details = /** @type {HTMLDetailsElement} */ (event.currentTarget);
+  details.open = false;
+  details.querySelector("summary")?.focus();
 }
-
-/** @param {Period} period */
-const owedRow = ({ schedule = "", run, end_time: time, text = "" }) =>
-  row(schedule, run, time, h("span.soft", {}, text.replace(/^owed: /, "")), h(ANSWERS.OWED[0], {}, ANSWERS.OWED[1]));

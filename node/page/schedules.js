@@ -3,11 +3,14 @@
 import { Refused, may, read, viewable, withQuery } from "./api.js";
 import { say } from "./dialogs.js";
 import { h } from "./dom.js";
+import { segments, stateInList, timeInList, withCode } from "./listing.js";
+import { empty, icon, pageHead, scheduleLink } from "./parts.js";
 import { holdsOf, pauseMany, resume } from "./pauses.js";
 import { legend, strip } from "./strip.js";
-import { away, coming, count, link, now, short } from "./words.js";
+import { away, capital, coming, count, link, now, short, timingInWords } from "./words.js";
+import { HOUR, zoneName } from "./zone.js";
 
-/** @import { Page, Schedule, Shell } from "./types" */
+/** @import { Child, Page, Schedule, Shell } from "./types" */
 
 const ROWS = 50;
 /** Most pages of the node that one page here has. */
@@ -56,6 +59,20 @@ export function schedulesPage({ query, redraw }) {
     redraw();
   };
 
+  function table() {
+    const isAll = choosable().every(({ name }) => chosen.has(name));
+    const hasBoxes = choosable().length > 0;
+    return h("div.card", {}, h("table.listing.schedules", {},
+      h("thead", {}, h("tr", {},
+        hasBoxes && h("th.pick", {}, checkbox("Select all on this page", isAll, toggleAll)),
+        ["Schedule", "State", "Fires", "Next", "Recent runs"].map((head) => h("th", {}, head)))),
+      h("tbody", {}, schedules.map((schedule) => {
+        const { name } = schedule;
+        const box = may("RUN", name) && checkbox(`Choose ${short(name)}`, chosen.has(name), () => toggle(schedule));
+        return h("tr", { "data-key": name }, hasBoxes && h("td.pick", {}, box), cells(schedule));
+      }))));
+  }
+
   return {
     title: filter || "Schedules",
     every: 5_000,
@@ -77,24 +94,21 @@ export function schedulesPage({ query, redraw }) {
       for (const schedule of schedules) if (chosen.has(schedule.name)) chosen.set(schedule.name, schedule);
     },
     draw: () => [
-      h("div.head", {}, h("h1", {}, "Schedules"), h("nav.choices", { "aria-label": "State" }, CHOICES.map(([label, word]) => choice(label, word, filter))), may("EDIT") && h("a.button", { href: "#/new" }, "New")),
-      schedules.length > 0
-        ? h("table.schedules", {},
-          h("thead", {}, h("tr", {},
-            h("th.pick", {}, choosable().length > 0 && h("input", { type: "checkbox", "aria-label": "Select all on this page", checked: choosable().every(({ name }) => chosen.has(name)), onchange: toggleAll })),
-            ["Schedule", "Fires", "Next"].map((head) => h("th", {}, head)), h("th.cells", {}, "Last 60 instants"))),
-          h("tbody", {}, schedules.map((schedule) => row(schedule, chosen.has(schedule.name), () => toggle(schedule)))))
-        : nothing(filter, wrong),
-      h("div.pages", {},
+      pageHead("Schedules", filter && ["Matching ", h("code", {}, filter)],
+        may("EDIT") && h("a.button.solid", { href: "#/new" }, icon("plus"), "New")),
+      h("div.toolbar", {}, segments("State", CHOICES.map(([label, word]) => choice(label, word, filter)))),
+      schedules.length > 0 ? table() : nothing(filter, wrong, next),
+      h("div.row", {},
         query.get("from") && h("a.button", { href: address({ filter }) }, "First page"),
-        next && h("a.button", { href: address({ filter, from: next }) }, schedules.length < ROWS ? "Search further" : "Next page")),
+        next && h("a.button.end", { href: address({ filter, from: next }) },
+          schedules.length < ROWS ? "Search further" : "Next page", icon("right"))),
       schedules.length > 0 && legend(),
-      chosen.size > 0 && h("div.chosen", { role: "region", "aria-label": "Selected schedules" },
+      chosen.size > 0 && h("div.card.row.selection", { role: "region", "aria-label": "Selected schedules" },
         h("b", {}, `${count(chosen.size, "schedule")} chosen`),
         next && chosen.size < CHANGED_MAX && h("button", { onclick: chooseMatching }, filter ? "Select all that match" : "Select all"),
         h("button", { onclick: () => pauseMany([...chosen.values()]) }, "Pause…"),
         h("button", { onclick: () => resume([...chosen.values()]) }, "Resume…"),
-        h("button", { onclick: () => { chosen.clear(); redraw(); } }, "Select none")),
+        h("button.quiet", { onclick: () => { chosen.clear(); redraw(); } }, "Select none")),
     ],
   };
 }
@@ -115,14 +129,15 @@ async function list(query, place) {
   return { schedules, next: more ? `${namespace}/${more}` : following ? `${following}/` : "" };
 }
 
-/** The place of an empty list. A pasted name leads to its page. @param {string} filter @param {string} wrong */
-function nothing(filter, wrong) {
+/** The place of an empty list. A pasted name leads to its page. @param {string} filter @param {string} wrong @param {string} next */
+function nothing(filter, wrong, next) {
   const [, namespace, id, run] = /^namespaces\/([\w.-]+)\/schedules\/([\w.@-]+)(?:\/runs\/([\w.-]+))?$/.exec(filter) ?? /^([\w.-]+)\/([\w.@-]+)\/(\d{8}T[\w.-]+)$/.exec(filter) ?? [];
   const name = `namespaces/${namespace}/schedules/${id}${run ? `/runs/${run}` : ""}`;
-  if (id) return h("p.calm", {}, "Open ", h("a.found", { href: link(name) }, short(name)));
-  return h("p.calm", {}, filter ? "No schedule matches. " : "There is no schedule yet. ", h("span.soft", {}, wrong
-    ? wrong.split("`").map((part, index) => (index % 2 ? h("code", {}, part) : part))
-    : ["The filter takes parts of names, labels (", h("code", {}, "team=billing"), ") and states (", h("code", {}, "state:paused"), ")."]));
+  if (id) return empty("find", short(name), undefined, h("a.button.primary.found", { href: link(name) }, "Open"));
+  if (next) return empty("find", "No matches so far", "There is more to search.");
+  if (!filter) return empty("schedules", "There is no schedule yet", "A schedule says what to run, and when.");
+  const hint = "The filter takes parts of names, labels (`team=billing`) and states (`state:paused`).";
+  return empty("find", "No schedule matches", withCode(wrong || hint), h("a.button", { href: address({}) }, "Show all"));
 }
 
 /** @param {Record<string, string>} query */
@@ -132,30 +147,60 @@ const address = (query) => withQuery("#/schedules", query);
 function choice(label, word, filter) {
   const others = filter.split(/\s+/).filter((one) => one && !one.startsWith("state:"));
   const isHere = word ? filter.split(/\s+/).includes(word) : !filter.includes("state:");
-  return h("a", { href: address({ filter: [...others, word].join(" ").trim() }), "aria-current": isHere && "true" }, label);
+  return { text: label, href: address({ filter: [...others, word].join(" ").trim() }), isChosen: isHere };
 }
 
-/** @param {Schedule} schedule @param {boolean} isChosen @param {() => void} toggle */
-function row(schedule, isChosen, toggle) {
-  const { name, timing, status = {} } = schedule;
-  const [namespace, own] = short(name).split("/");
-  const zone = status.leader_time_zone || (timing.time_zone && timing.time_zone !== "UTC" ? timing.time_zone : "");
-  return h("tr", { "data-key": name, "aria-selected": isChosen && "true" },
-    h("td.pick", {}, may("RUN", name) && h("input", { type: "checkbox", "aria-label": `Choose ${short(name)}`, checked: isChosen, onchange: toggle })),
-    h("td.name", {}, h("a", { href: link(name) }, h("span.soft", {}, namespace, "/"), own)),
-    h("td.fires", {}, status.words?.timing, zone && h("span.soft", {}, " ", zone.split("/").at(-1)?.replaceAll("_", " "))),
+/** @param {string} label @param {boolean} checked @param {() => void} onchange */
+const checkbox = (label, checked, onchange) =>
+  h("label", {}, h("input", { type: "checkbox", checked, onchange }), h("span.unseen", {}, label));
+
+/** @param {Schedule} schedule @returns {Child[]} */
+function cells(schedule) {
+  const { name, status = {} } = schedule;
+  return [
+    h("td.name", {}, scheduleLink(name)),
+    h("td.status", {}, h("div", {}, states(schedule))),
+    h("td.timing", { title: !status.by_hand && status.words?.timing }, capital(timingInWords(schedule)), zoneOf(schedule)),
     h("td.next", {}, nextInWords(schedule)),
-    h("td.cells", {}, status.items ? status.items.summary : strip(status.recent)));
+    h("td.recent", {}, status.items ? `Items: ${status.items.summary}` : strip(status.recent)),
+  ];
 }
 
-/** @param {Schedule} schedule */
-function nextInWords(schedule) {
+/** Upholds DISPLAY-1: rules that follow the clocks of another zone name it. @param {Schedule} schedule */
+function zoneOf({ timing, status }) {
+  const zone = timing.time_zone || "UTC";
+  const followsClocks = timing.include?.some((rule) => rule.cron || rule.quartz || rule.calendar || rule.at_local_time);
+  if (!followsClocks || status?.by_hand || zone === zoneName()) return undefined;
+  return [" ", h("small", {}, `(${zone.split("/").at(-1)?.replaceAll("_", " ")})`)];
+}
+
+/** A failure and a pause are both shown. @param {Schedule} schedule @returns {Child} */
+function states(schedule) {
   const { state, status = {} } = schedule;
+  // A node of an older release does not send `failing`.
+  const isFailing = status.failing || Boolean(status.consecutive_failures);
+  const stop = stopOf(schedule);
+  if (isFailing || stop) return [isFailing && stateInList("bad", "Failing"), stop];
+  if (status.running_count) return stateInList("run", "Running");
+  if (status.due_count) return stateInList("wait", "Waiting");
+  if (status.by_hand) return stateInList("idle", "Manual", "person");
+  return state === "COMPLETED" ? stateInList("idle", "Completed", "ok") : stateInList("ok", "Active");
+}
+
+/** @param {Schedule} schedule @returns {Child} */
+function stopOf(schedule) {
+  if (schedule.state === "PAUSED") {
+    return h("span", { title: holdsOf(schedule).map(({ reason }) => reason).join("; ") }, stateInList("idle", "Paused"));
+  }
+  const freeze = schedule.status?.freeze;
+  return freeze && h("span", { title: `by calendar ${freeze.calendar}` }, stateInList("idle", "Frozen"));
+}
+
+/** @param {Schedule} schedule @returns {Child} */
+function nextInWords({ state, status = {} }) {
   const next = status.next_times?.[0];
-  if (state === "PAUSED") return h("span.wait", { title: holdsOf(schedule).map(({ reason }) => reason).join("; ") }, "paused");
-  if (status.freeze) return h("span.wait", { title: `by calendar ${status.freeze.calendar}` }, "frozen");
-  if (state === "COMPLETED" || !next) return h("span.soft", {}, state === "COMPLETED" ? "completed" : "never");
-  const isLate = Date.parse(next) < now() - 3_000;
-  if (isLate) return h("span.bad", {}, "due ", h("time", { datetime: next }, away(next)));
-  return h("time", { datetime: next, "data-coming": true }, coming(next));
+  if (state !== "ACTIVE" || !next) return undefined;
+  const distance = Date.parse(next) - now();
+  if (distance < -3_000) return h("span.bad", {}, "due ", h("time", { datetime: next }, away(next)));
+  return distance < HOUR ? h("time", { datetime: next, "data-coming": true }, coming(next)) : timeInList(next);
 }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { ruleFrom, ruleInLine } from "./timing.js";
-import { away, exact, millis, now, span } from "./words.js";
+import { away, exact, millis, now, span, timingInWords } from "./words.js";
 
 test("lengths of time are as exact as people need them", () => {
   const lengths = [0, 7, 999, 1_000, 4_260, 9_990, 95_000, 119_000, 1_380_000, 7_199_000, 7_200_000, 172_800_000];
@@ -26,4 +26,11 @@ test("a rule keeps its dialect and its other fields through an edit", () => {
   assert.deepEqual(edited({ quartz: { expression: "0 0 9 ? * 2-6" } }, "9", "10"), { quartz: { expression: "0 0 10 ? * 2-6" } });
   assert.deepEqual(edited({ cron: { expression: "0 0 30 2 *", allow_never: true } }, "30", "31"), { cron: { expression: "0 0 31 2 *", allow_never: true } });
   assert.deepEqual(edited({ interval: { every: "3600s", phase: "60s" } }, "1h", "1h 30min"), { interval: { every: "1h30m", phase: "60s" } });
+});
+
+test("a timing from a leader of an older release is never 31 February", () => {
+  const said = (words) => timingInWords({ status: { words } });
+  assert.equal(said({ timing: "0 0 31 2 *" }), "by hand");
+  assert.equal(said({ timing: "0 3 * * *" }), "0 3 * * *");
+  assert.equal(said({ timing: "0 3 * * *", timing_phrase: "at 03:00 every day" }), "at 03:00 every day");
 });
