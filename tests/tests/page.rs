@@ -10,6 +10,7 @@ mod chain;
 mod channels;
 mod edits;
 mod items;
+mod lists;
 mod month_end;
 mod tour;
 
@@ -261,8 +262,8 @@ async fn every_page_tells_its_story_and_keeps_markup_as_text() {
     site.open(1, "#/namespaces/default/schedules/odd").await;
     site.see("ends within 2h30m").await;
     site.open(1, "#/schedules").await;
-    site.see("every 2h30m + 7m − 0 9 * * SUN").await;
-    site.see("30 2 * * *").await;
+    site.see("7m later, except at 09:00 on Sunday").await;
+    site.see("At 02:30 every day").await;
     site.press("default/backup").await;
     site.see("Europe/Berlin").await;
     site.see("02:30:00").await;
@@ -360,7 +361,7 @@ async fn people_end_repeat_and_settle_runs() {
     site.press("End it…").await;
     site.fill("reason", "it works on the wrong data").await;
     site.submit().await;
-    site.see("cancelled").await;
+    site.see_in("h1", "Cancelled").await;
     site.see("it works on the wrong data").await;
 
     site.press("Run it again…").await;
@@ -443,7 +444,7 @@ async fn people_find_schedules_and_executors() {
     site.browser.wait("document.querySelectorAll('tbody tr').length === 1").await.unwrap();
     assert_eq!(site.run("return location.hash").await, "#/schedules?filter=team%3Dops");
     site.run(&find.replace("team=ops", "state:fai")).await;
-    site.see("No schedule matches. state:fai").await;
+    site.see_in(".empty", "state:fai is not a valid condition").await;
     site.run(&find.replace("team=ops", &site.run_in("mail", "failed").await)).await;
     site.browser.wait("document.querySelector('a.found')?.hash.includes('/mail/runs/')").await.unwrap();
 
@@ -536,7 +537,10 @@ async fn a_follower_shows_that_a_pool_has_no_executor() {
     site.see("belfry executor --pool empty").await;
     assert!(!site.shows(ALL_CLEAR).await && !site.shows("The leader did not answer").await);
     site.open(follower, "#/namespaces/default/schedules/export").await;
-    site.browser.wait("document.querySelector('.account [role=img]')?.ariaLabel.endsWith('is open')").await.unwrap();
+    site.browser
+        .wait("document.querySelector('.account [role=img]')?.ariaLabel.endsWith('is open')")
+        .await
+        .unwrap();
     site.see("belfry executor --pool empty").await;
     site.has_no_complaints().await;
 }
@@ -637,7 +641,7 @@ async fn a_pause_and_a_resume_of_many_leave_the_hold_of_another_person() {
     site.press("Pause…").await;
     site.see("default/dunning · Paused by ben").await;
     site.confirm("deploy").await;
-    site.browser.wait("document.querySelectorAll('td.next [title*=deploy]').length === 2").await.unwrap();
+    site.browser.wait("document.querySelectorAll('td.status [title*=deploy]').length === 2").await.unwrap();
 
     // ACT-5
     site.press("Resume…").await;
@@ -743,7 +747,7 @@ async fn the_output_of_a_running_run_goes_on() {
 
     std::fs::write(end, "").unwrap();
     site.see("the end").await;
-    site.see("succeeded").await;
+    site.see_in("h1", "Succeeded").await;
     site.has_no_complaints().await;
 }
 

@@ -164,7 +164,7 @@ async fn failed_work_of_two_namespaces_is_repaired_once() {
     site.log_in(&token).await;
     site.see("2 still owed, 1 unknown, 1 made up for").await;
     site.press("What failed last night?").await;
-    site.see("18:00 until 08:00").await;
+    site.see("18:00 until today, 08:00").await;
     site.press("24 h").await;
     site.see("Made up for").await;
     assert!(!site.shows("foreign").await);
@@ -230,9 +230,9 @@ async fn the_reader_chooses_a_zone_and_pages_back_through_the_runs() {
     site.open(1, "#/runs?schedule=default/hourly&to=2025-01-01T00:00:00Z").await;
     site.run("document.querySelector('#clock').click(); const zone = document.querySelector('dialog select'); zone.value = 'Asia/Tokyo'; zone.dispatchEvent(new Event('change'))").await;
     site.press("Done").await;
-    site.see("Wed 2024-01-03 20:00:00").await;
+    site.see("3 Jan 2024, 20:00").await;
     site.press("Older").await;
-    site.press("Mon 2024-01-01 09:00:00").await;
+    site.press("1 Jan 2024, 09:00").await;
     site.see("00:00:00 in UTC").await;
 
     // DISPLAY-1: the choice outlasts the page. A wrong filter leaves its field there.
