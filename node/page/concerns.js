@@ -1,100 +1,158 @@
-// The node's judgement as cards: each cause with its schedules, and its steps as buttons. The node has the words.
+// The node's judgement as cards: a title and a state, one sentence, the error, who is held up, and one primary action.
+//
+// Upholds CARD-1: the times of the sentence move into the reader's zone, and the quote stays as it is.
 
-import { isAdmin, may } from "./api.js";
-import { backfill } from "./backfills.js";
-import { testChannel } from "./channels.js";
-import { about } from "./dialogs.js";
 import { h } from "./dom.js";
-import { resume } from "./pauses.js";
-import { aboutPool, limitPool, resumePool } from "./pools.js";
-import { repairOne } from "./repair.js";
-import { cancel, dismiss, makeUp, repeat, resolve, trigger } from "./run-dialogs.js";
-import { strip } from "./strip.js";
-import { count, lasting, link, scheduleOf, short } from "./words.js";
-import { brief, retimed } from "./zone.js";
+import { badge, icon, scheduleLink } from "./parts.js";
+import { button, isAdvice, isAtHand, isButton, sentence } from "./steps.js";
+import { capital, lasting, link, plain, scheduleOf, short } from "./words.js";
+import { casual, inZone, retimed } from "./zone.js";
 
-/** @import { Child, Concern, Schedule, Step } from "./types" */
+/** @import { Concern, Concern_Card as Card, NextDeadline, Step } from "./types" */
+
+/** Causes under which work waits or is late, and nothing has failed. */
+const WAITING = ["NO_SLOT", "POOL_PAUSED", "OVERDUE", "SLOW", "AT_RISK", "STALE_RUNS", "AHEAD"];
+/** Causes that leave a debt, for which other schedules may wait. */
+const OWING = ["FAILING", "NOT_SERVED", "UNKNOWN_OUTCOME"];
 
 /**
- * The card of a cause.
- *
  * @param {Concern} concern
- * @param {Map<string, Schedule>} [known] - Schedules with their newest runs.
- * @param {string} [here] - The schedule or run whose page this is. It gets no link, and a run no buttons.
+ * @param {object} [place]
+ * @param {string} [place.here] - The schedule whose page this is.
+ * @param {NextDeadline} [place.deadline]
+ * @param {boolean} [place.isRow] - The card is one row of a panel.
  */
-export function card(concern, known, here = "") {
-  const { cause, subject = "", since, can_wait: canWait, schedules = [], schedule_count: many = 0 } = concern;
-  const text = retimed(concern.text ?? "");
-  // A leader of an older release sends no steps.
-  const steps = (concern.steps ?? [{ text: concern.remedy }]).filter((step) => !isAtHand(step, here));
-  const own = (/** @type {string} */ name) => steps.filter((step) => isButton(step) && scheduleOf(step.subject ?? "") === name);
-  const others = steps.filter((step) => !schedules.some((name) => own(name).includes(step)));
-  const isOther = (/** @type {string} */ name) => name !== scheduleOf(here);
-  // A sentence about one schedule begins with its name.
-  const [first] = schedules;
-  const isNamed = schedules.length === 1 && text.startsWith(`${short(first)} `);
-  return h(`article.concern.${canWait ? "idle" : cause === "UNKNOWN_OUTCOME" ? "unknown" : "bad"}`, { "data-key": `${cause} ${subject} ${first}`, "data-cause": cause },
-    h("h2", {},
-      h("span", {}, isNamed && isOther(first) ? [h("a", { href: link(first) }, short(first)), text.slice(short(first).length)] : text),
-      since && h("time.soft", { datetime: since, "data-lasting": true }, lasting(since))),
-    schedules.map((name) => h("div.affected", { "data-key": name },
-      !isNamed && isOther(name) && h("a.name", { href: link(name) }, short(name)),
-      known && strip(known.get(name)?.status?.recent),
-      buttons(own(name)))),
-    many > schedules.length && h("p.soft", {}, `and ${count(many - schedules.length, "more schedule")}`),
-    advice(others));
+export function card(concern, { here = "", deadline, isRow } = {}) {
+  const { cause, subject = "", since, schedules = [] } = concern;
+  const parts = concern.card ?? olderCard(concern);
+  const text = concern.card ? inZone(parts.text ?? "", casual) : retimed(concern.text ?? "");
+  const [tone, shape] = lookOf(concern);
+  const key = `${cause} ${subject} ${parts.schedule ?? schedules[0]}`;
+  return h(`article.concern.${tone}${isRow ? "" : ".card"}`, { "data-key": key, "data-cause": cause },
+    h("header", {},
+      h("div.row", {},
+        h(isRow ? "h3" : "h2", {}, parts.schedule ? scheduleLink(parts.schedule) : parts.title),
+        badge(tone, parts.state, shape),
+        since && h("small.end", {}, h("time", { datetime: since, "data-lasting": true }, lasting(since)))),
+      h("p", {}, text, actBy(concern, deadline))),
+    quote(parts),
+    remedies(concern, parts, here));
 }
-
-/** Steps as buttons where the page can do them, and else as sentences with their commands. @param {Step[]} steps @returns {Child[]} */
-export const advice = (steps) => [
-  steps.filter((step) => step.text && !isButton(step)).map((step) => {
-    const [label, onclick] = forCommand(step) ?? [];
-    return h("p.remedy", {}, step.text, step.command && [": ", label ? h("button", { onclick }, label) : h("code", {}, step.command)]);
-  }),
-  buttons(steps.filter(isButton), true),
-];
-
-/** True for a step that the page of `here` has already. @param {Step} step @param {string} here */
-export const isAtHand = ({ action, subject }, here) => subject === here && (action === "INSPECT" || here !== scheduleOf(here));
-
-/** The label and the dialog of each action. @type {Record<string, (step: Required<Step>) => [string, () => void]>} */
-const ACTIONS = {
-  REPAIR: (step) => ["Repair…", () => repairOne(step)],
-  REPAIR_STALE: (step) => ["Repair stale work…", () => repairOne(step)],
-  REPEAT_RUN: ({ subject, time }) => [`Run ${brief(time)} again…`, () => about(subject, repeat)],
-  MAKE_UP: ({ subject, time }) => [`Run ${brief(time)} again…`, () => about(subject, (schedule) => makeUp(schedule, time))],
-  DISMISS: ({ subject, first_time: first, time }) => ["Dismiss…", () => dismiss(subject, first, time)],
-  SETTLE: ({ subject, time }) => [`Settle ${brief(time)}…`, () => about(subject, resolve)],
-  CANCEL_RUN: ({ subject, time }) => [`End ${brief(time)}…`, () => about(subject, cancel)],
-  RESUME: ({ subject }) => ["Resume…", () => about(subject, (schedule) => resume([schedule]))],
-  TRIGGER: ({ subject }) => ["Run now…", () => about(subject, trigger)],
-  RESUME_POOL: ({ subject }) => [`Resume pool ${subject}…`, () => aboutPool(subject, resumePool)],
-};
-
-/** The label and the dialog for advice that has a command and no action, if the reader may do it. @param {Step} step @returns {[string, () => void] | undefined} */
-function forCommand({ action, command = "" }) {
-  const [, namespace, id, from, to, scope] = /^belfry backfill create ([\w.-]+)\/([\w.@-]+) --from (\S+) --to (\S+)(?: --(failed|reprocess))? --reason/.exec(command) ?? [];
-  const name = `namespaces/${namespace}/schedules/${id}`;
-  if (!action && id && may("RUN", name)) return [`Backfill ${id} from ${brief(from)}…`, () => about(name, (schedule) => backfill(schedule, from, to, scope))];
-  const channel = /^belfry channel test [\w.-]+\/[\w.-]+$/.test(command) && `namespaces/${command.split(" ")[3].replace("/", "/channels/")}`;
-  if (channel && may("EDIT", channel)) return ["Test the channel…", () => testChannel(channel)];
-  const [, pool] = /^belfry pool set ([\w.-]+) --slots/.exec(command) ?? [];
-  return pool && isAdmin() ? [`Set the slots of ${pool}…`, () => aboutPool(pool, limitPool)] : undefined;
-}
-
-/** A reader who may not do a step reads it as a sentence. @param {Step} step */
-const isButton = ({ action, subject }) =>
-  action === "INSPECT" || (action !== undefined && action in ACTIONS && (action === "RESUME_POOL" ? isAdmin() : may("RUN", subject)));
-
-/** @param {Step[]} steps @param {boolean} [isApart] - They stand beside no name, and may be about an upstream schedule. */
-export const buttons = (steps, isApart) => steps.some(isButton) && h("div.do", {}, steps.filter(isButton).map((step) => {
-  const { action = "", subject = "", text } = step;
-  if (action === "INSPECT") return h("a.button", { href: link(subject) }, text);
-  const [label, onclick] = ACTIONS[action](/** @type {Required<Step>} */ (step));
-  const needsName = isApart && (action === "REPAIR" || action === "DISMISS");
-  return h("button", { onclick, title: text }, needsName ? label.replace("…", ` ${short(subject)}…`) : label);
-}));
 
 /** Says what an answer could not judge. @param {{ unjudged?: string[], is_stale?: boolean }} answer */
-export const doubts = ({ unjudged = [], is_stale: isStale }) => (isStale || unjudged.length > 0) &&
-  h("p.notice.wait", {}, isStale && h("b", {}, "The leader did not answer, so this is one node's view. "), unjudged.join(" "));
+export function doubts({ unjudged = [], is_stale: isStale }) {
+  if (!isStale && unjudged.length === 0) return null;
+  const stale = isStale && h("b", {}, "The leader did not answer, so this is one node's view. ");
+  return h("p.note.wait", {}, stale, unjudged.join(" "));
+}
+
+/** A leader of an older release sends no card. @param {Concern} concern @returns {Card} */
+function olderCard({ cause, subject = "", schedules = [], schedule_count: many = 0 }) {
+  const state = capital(plain(cause));
+  if (many === 1) return { state, schedule: schedules[0] };
+  if (many > 1) return { state, title: `${many} schedules` };
+  return { state, title: subject.includes("/") ? short(subject) : "The cluster" };
+}
+
+/** @param {Concern} concern @returns {string[]} The tone, and the icon if it is not that of the tone. */
+function lookOf({ cause, can_wait: canWait }) {
+  if (canWait) return ["idle", cause === "LONG_PAUSE" ? "idle" : "clock"];
+  if (cause === "UNKNOWN_OUTCOME") return ["unknown"];
+  return [WAITING.includes(cause) ? "wait" : "bad"];
+}
+
+/** @param {Concern} concern @param {NextDeadline} [deadline] */
+function actBy({ schedules = [] }, { blockers = [], due_time: due } = {}) {
+  const time = blockers.find(({ schedule = "" }) => schedules.includes(schedule))?.time;
+  if (!time || !due) return null;
+  const wholeMinute = new Date(time).setUTCSeconds(0, 0);
+  return [" ", h("b", {}, `Act by ${casual(wholeMinute)}`), ` to meet the ${casual(due)} deadline.`];
+}
+
+/** @param {Card} parts */
+const quote = ({ quote: text, quote_label: label }) =>
+  text && h("pre.error", {}, label && [h("b", {}, label), " "], h("samp", {}, text));
+
+/** The lower half of a card. @param {Concern} concern @param {Card} parts @param {string} here */
+function remedies(concern, parts, here) {
+  // A leader of an older release sends no steps.
+  const given = concern.steps ?? [{ text: concern.remedy }];
+  const steps = distinct([...given, parts.primary_step ?? {}]).filter((step) => !isAtHand(step, here));
+  const primary = steps.find((step) => isSame(step, parts.primary_step));
+  const own = steps.filter((step) => isButton(step) && isOfTitle(step, concern, parts));
+  const others = steps.filter((step) => isButton(step) && !own.includes(step));
+  // A reader who may not act learns the primary step, to pass it on.
+  const told = steps.filter((step) => isAdvice(step) || (step === primary && !isButton(step)));
+  return [
+    affected(concern, parts, others, primary),
+    told.map(sentence),
+    h("footer", {}, heldUp(parts) ?? unheld(concern), actions(own, primary, parts.schedule)),
+  ];
+}
+
+/** @param {Step} one @param {Step} [other] */
+const isSame = (one, other) => one.command === other?.command && one.text === other?.text;
+
+/** Schedules that wait for one upstream schedule have equal steps. @param {Step[]} steps */
+const distinct = (steps) => steps.filter((step, at) => steps.findIndex((other) => isSame(step, other)) === at);
+
+/** @param {Step} step */
+const ownerOf = ({ subject = "" }) => scheduleOf(subject);
+
+/** True for a step that needs no name beside it. @param {Step} step @param {Concern} concern @param {Card} parts */
+function isOfTitle(step, { schedules = [] }, { schedule }) {
+  if (step.action === "RESUME_POOL" || ownerOf(step) === schedule) return true;
+  // The other buttons name an upstream schedule themselves.
+  return Boolean(schedule) && schedules.length === 1 && step.action !== "CANCEL_RUN" && step.action !== "SETTLE";
+}
+
+/**
+ * The schedules that the title does not name, each with its buttons.
+ *
+ * @param {Concern} concern @param {Card} parts @param {Step[]} steps @param {Step} [primary]
+ */
+function affected({ schedules = [], schedule_count: many = 0 }, parts, steps, primary) {
+  const names = [...new Set([...schedules, ...steps.map(ownerOf)])].filter((name) => name !== parts.schedule);
+  if (names.length === 0) return null;
+  const more = further(many - schedules.length);
+  if (steps.length === 0) return h("p.row", {}, h("small", {}, "Affects"), names.map((name) => chip(name)), more);
+
+  const row = (/** @type {string} */ name) => h("li", { "data-key": name },
+    scheduleLink(name), actions(steps.filter((step) => ownerOf(step) === name), primary, name));
+  const list = h("ul.affected", {}, names.map(row), more && h("li", {}, more));
+  const hasStepForAll = primary && ownerOf(primary) === parts.schedule;
+  return hasStepForAll ? h("details", {}, h("summary", {}, "Item by item"), list) : list;
+}
+
+/** Quiet buttons, and then the primary one. @param {Step[]} steps @param {Step} [primary] @param {string} [beside] */
+function actions(steps, primary, beside) {
+  if (steps.length === 0) return null;
+  const isLast = (/** @type {Step} */ step) => Number(step.action === primary?.action);
+  const sorted = [...steps].sort((one, other) => isLast(one) - isLast(other));
+  const [{ action, subject = "" }] = steps;
+  return h("div.actions", { "data-key": scheduleOf(subject) },
+    steps.length === 1 && action === "SETTLE" && h("a.button.quiet", { href: link(subject) }, "See the run"),
+    sorted.map((step) =>
+      button(step, { look: step === primary ? "primary" : "quiet", isApart: ownerOf(step) !== beside })));
+}
+
+/** @param {Card} parts */
+function heldUp({ schedule, held_up: names = [], held_up_count: many = 0, held_up_partial: isPartial }) {
+  if (names.length === 0) return null;
+  // A chain stays within the namespace that the title shows.
+  const label = (/** @type {string} */ name) => (schedule ? name.split("/")[3] : short(name));
+  return h("p.row.held-up", {}, h("small", {}, isPartial ? "Holds up at least" : "Holds up"),
+    names.map((name) => chip(name, label(name), icon("wait", "wait"))), further(many - names.length));
+}
+
+/** An older leader names no waiting schedules, and a partial search may miss some. @param {Concern} concern */
+function unheld({ cause, card: parts, can_wait: canWait }) {
+  const isKnown = parts?.schedule && !parts.held_up_partial;
+  return isKnown && !canWait && OWING.includes(cause) && h("small", {}, "No run waits for it");
+}
+
+/** @param {string} name @param {Node} [sign] */
+const chip = (name, label = short(name), sign) => h("a.chip", { href: link(name) }, sign, h("span", {}, label));
+
+/** @param {number} many */
+const further = (many) => many > 0 && h("small", {}, `and ${many.toLocaleString("en")} more`);

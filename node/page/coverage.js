@@ -1,9 +1,9 @@
 // The account of a schedule: a bar over its time or a calendar of days, and the stretches that are not served as a list.
 
-import { buttons } from "./concerns.js";
 import { h } from "./dom.js";
 import { panel } from "./parts.js";
 import { stretch } from "./strip.js";
+import { buttons } from "./steps.js";
 import { count, link, now, plain } from "./words.js";
 import { DAY, brief, dayAndClock, wall } from "./zone.js";
 

@@ -40,7 +40,7 @@ export function forecastChart(redraw) {
       h("div.detail", {},
         h("p", {}, h("b", {}, brief(from + at * step)), ` and the ${span(step)} after it: ${fires(sums[at])}`,
           h("span.soft", {}, largest.slice(0, POOLS).map(({ pool, own }) => ` · ${own.toLocaleString("en")} in pool ${pool}`))),
-        h("p.labels", {}, schedules.map((name) => h("a", { href: link(name) }, short(name))),
+        h("p.row", {}, schedules.map((name) => h("a", { href: link(name) }, short(name))),
           many > schedules.length && h("span.soft", {}, `and ${count(many - schedules.length, "more schedule")}`))));
   };
 }

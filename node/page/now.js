@@ -1,31 +1,35 @@
 // Now: for the person on call. It shows the node's verdict on all namespaces that the reader may view.
 //
 // - NOW-1: the page concludes nothing. It shows the all-clear only if the leader gave it, in an answer that is not old.
-// - NOW-2: the verdict does not wait for the timeline or the forecast.
+// - NOW-2: the verdict takes one request. It does not wait for the timeline or for the timings.
 
 import { may, read, readLatest, readSchedules, viewable } from "./api.js";
 import { aside } from "./chart.js";
 import { card, doubts } from "./concerns.js";
 import { h } from "./dom.js";
-import { forecastChart } from "./forecast.js";
+import { deadlinePanel, lastHours, upNextPanel } from "./outlook.js";
+import { empty, icon, pageHead, panel } from "./parts.js";
 import { repairAll } from "./repair.js";
-import { legend } from "./strip.js";
-import { timelineChart } from "./timeline.js";
-import { FAILED, away, count, link, short } from "./words.js";
+import { FAILED, count } from "./words.js";
 
-/** @import { Attention, Cluster, Concern, Page, Schedule, Shell } from "./types" */
-
-/** Most schedules whose newest runs are read. */
-const STRIPS = 200;
+/** @import { Attention, Cluster, Concern, Page, ScheduleTime, Shell } from "./types" */
 
 /** @param {Shell} shell @returns {Page} */
 export function nowPage(shell) {
   /** @type {Attention} */
   let attention = {};
-  /** @type {Map<string, Schedule>} */
-  let known = new Map();
-  const [night, drawNight] = [aside(() => read("v1/namespaces/-:timeline"), 10_000, shell.redraw), timelineChart(shell.redraw)];
-  const [day, drawDay] = [aside(() => read("v1/namespaces/-:forecast", { whole_day: true }), 60_000, shell.redraw), forecastChart(shell.redraw)];
+  const nextNames = () => upcoming(attention).map(({ schedule = "" }) => schedule);
+  const timeline = aside(() => read("v1/namespaces/-:timeline"), 10_000, shell.redraw);
+  const timings = aside(() => readSchedules(nextNames(), { with_words: true }), 0, shell.redraw);
+
+  function panels() {
+    const runs = h("a.link.end", { href: "#/runs?range=24h" }, "Runs");
+    return [
+      attention.next_deadline && deadlinePanel(attention.next_deadline),
+      panel("Last 12 hours", { kind: "last-hours", aside: runs }, h("div.pad", {}, timeline.draw(lastHours))),
+      nextNames().length > 0 && upNextPanel(upcoming(attention), timings.answer),
+    ];
+  }
 
   return {
     every: 5_000,
@@ -34,62 +38,74 @@ export function nowPage(shell) {
       return urgent ? `(${urgent}) Now` : "Now";
     },
     async load() {
-      /** @type {Attention} */
-      const found = await readLatest("v1/namespaces/-:attention");
-      const names = new Set([...found.concerns ?? [], ...found.past_concerns ?? []].flatMap(({ schedules = [] }) => schedules));
-      const schedules = await readSchedules([...names].slice(0, STRIPS), { recent_count: 60 });
-      known = new Map(schedules.map((schedule) => [schedule.name, schedule]));
-      attention = found;
+      attention = await readLatest("v1/namespaces/-:attention");
+      shell.showCount(attention);
       // NOW-2
-      if (viewable().length) for (const chart of [night, day]) chart.poll();
+      if (viewable().length) for (const part of [timeline, timings]) part.poll();
     },
     draw() {
-      const { concerns = [], past_concerns: past = [], further_count: further = 0 } = attention;
-      const namespaces = viewable();
+      if (viewable().length === 0) {
+        const refusal = empty("person", "This account may not view any namespace", "Ask an administrator for access.");
+        return [pageHead("Now"), refusal, cards(attention)];
+      }
       // NOW-1
-      const hasVerdict = !shell.isOld && namespaces.length > 0 && !(attention.all_clear && attention.is_stale);
-      const steps = concerns.flatMap(({ steps = [] }) => steps).filter(({ action, subject }) => action === "REPAIR" && may("RUN", subject));
-      const repairs = new Set(steps.map(({ subject }) => subject));
-      const cards = (/** @type {Concern[]} */ some) => some.map((concern) => card(concern, known));
-      const calmer = (/** @type {string} */ title, /** @type {Concern[]} */ some) => some.length > 0 && [h("h2", {}, title), h("div.concerns", {}, cards(some))];
+      const hasVerdict = !shell.isOld && !(attention.all_clear && attention.is_stale);
+      const isClear = hasVerdict && attention.all_clear;
+      if (isClear && !attention.schedule_count) return [pageHead("Now", scope()), firstUse(), cards(attention)];
+      const facts = [hasVerdict && !isClear && attention.summary, scope()].filter(Boolean).join(" ");
       return [
-        h("div.head", {}, h("h1", {}, (hasVerdict && attention.headline) || "Now"), !shell.isOld && health(shell.cluster)),
-        namespaces[0] !== "-" && h("p.soft", {}, namespaces.length ? `In ${namespaces.join(", ")}` : "This account may not view any namespace."),
+        pageHead((hasVerdict && attention.headline) || "Now", facts, headActions(attention)),
         doubts(attention),
-        hasVerdict && summary(attention),
-        Boolean(attention.schedule_count) && h("p", {}, h("a", { href: `#/runs?state=${FAILED}&range=night` }, "What failed last night?")),
-        repairs.size > 1 && h("div.do.all", {}, h("button.main", { onclick: () => repairAll("namespaces/-/schedules/-") }, "Repair all…")),
-        h("div.concerns", {}, cards(concerns.filter(({ can_wait }) => !can_wait))),
-        further > 0 && h("p.soft", {}, `and ${further} more, less urgent ones`),
-        calmer("Can wait until morning", concerns.filter(({ can_wait }) => can_wait)),
-        calmer("Not served in the last day", past.map((concern) => ({ ...concern, can_wait: true }))),
-        concerns.length + past.length > 0 && legend(),
-        Boolean(attention.schedule_count) && [
-          h("section.night", { "data-key": "night" }, h("h2", {}, "The last 12 hours"), night.draw(drawNight)),
-          h("section.night", { "data-key": "day" }, h("h2", {}, "The next 24 hours"), day.draw(drawDay)),
-        ],
+        h("div.split", { "data-key": "now" },
+          h("div.stack", {}, isClear && empty("ok", attention.summary, activity(shell.cluster)), cards(attention)),
+          h("div.stack.outlook", {}, panels())),
       ];
     },
   };
 }
 
-/** @param {Cluster | undefined} cluster */
-function health(cluster) {
-  if (!cluster) return null;
-  const nodes = cluster.nodes ?? [];
-  const well = nodes.filter((node) => node.answers !== false).length;
-  const facts = [
-    `${well} of ${count(nodes.length, "node")}`,
-    `${(cluster.running_count ?? 0).toLocaleString("en")} running`,
-    `${(cluster.due_count ?? 0).toLocaleString("en")} waiting`,
-    count(cluster.schedule_count ?? 0, "schedule"),
+/** Names the reader's namespaces, unless they are all. */
+const scope = () => (viewable()[0] === "-" ? "" : `In ${viewable().join(", ")}.`);
+
+/** A leader of an older release names one fire. @param {Attention} attention @returns {ScheduleTime[]} */
+const upcoming = ({ upcoming: all, next_schedule: schedule, next_time: time }) =>
+  all ?? (schedule ? [{ schedule, time }] : []);
+
+/** @param {Attention} attention */
+function headActions({ concerns = [] }) {
+  const steps = concerns.flatMap((concern) => concern.steps ?? []);
+  const repairs = steps.filter(({ action, subject }) => action === "REPAIR" && may("RUN", subject));
+  const hasSeveral = new Set(repairs.map(({ subject }) => subject)).size > 1;
+  const onclick = () => repairAll("namespaces/-/schedules/-");
+  return [
+    h("a.button", { href: `#/runs?state=${FAILED}&range=night` }, "What failed last night?"),
+    hasSeveral && h("button.solid", { onclick }, icon("repair"), "Repair all…"),
   ];
-  return h("p.soft.health", {}, facts.join(" · "));
 }
 
 /** @param {Attention} attention */
-function summary({ summary, all_clear: isClear, urgent_count: urgent, schedule_count: many = 0, next_time: next, next_schedule: name }) {
-  if (!many && isClear) return h("p.calm", {}, "There is no schedule yet. ", h("code", {}, "belfry schedule create"), " makes one.");
-  return h(isClear ? "p.calm.clear" : "p.calm", {}, summary,
-    !urgent && next && name && [" Next: ", h("a", { href: link(name) }, short(name)), " ", h("time", { datetime: next }, away(next)), "."]);
+function cards({ concerns = [], past_concerns: past = [], further_count: further = 0, next_deadline: deadline }) {
+  const calm = (/** @type {string} */ title, /** @type {Concern[]} */ some) =>
+    some.length > 0 && panel(title, {}, some.map((concern) => card(concern, { isRow: true })));
+  return [
+    concerns.filter((concern) => !concern.can_wait).map((concern) => card(concern, { deadline })),
+    calm("Can wait until morning", concerns.filter((concern) => concern.can_wait)),
+    further > 0 && h("p.soft", {}, `and ${further} more, less urgent ones`),
+    calm("Not served in the last day", past),
+  ];
+}
+
+/** @param {Cluster | undefined} cluster */
+function activity(cluster) {
+  if (!cluster) return null;
+  const { schedule_count: schedules = 0, running_count: running = 0, due_count: due = 0 } = cluster;
+  const runs = `${running.toLocaleString("en")} running · ${due.toLocaleString("en")} waiting`;
+  return `${count(schedules, "schedule")} · ${runs}`;
+}
+
+function firstUse() {
+  const title = "There is no schedule yet";
+  if (!may("EDIT")) return empty("schedules", title, "This page will show what needs attention.");
+  const ways = ["Create one here, or bring your crontab with ", h("code", {}, "belfry import"), "."];
+  return empty("schedules", title, ways, h("a.button.solid", { href: "#/new" }, icon("plus"), "New schedule"));
 }

@@ -1,13 +1,14 @@
 // A run: why it is in its state, or why it waits, and the end of its output.
 
 import { may, readLatest } from "./api.js";
-import { advice, doubts, isAtHand } from "./concerns.js";
+import { doubts } from "./concerns.js";
 import { about } from "./dialogs.js";
 import { h, patch } from "./dom.js";
 import { afterGap, outputBox } from "./output.js";
 import { TONES, pageHead, panel, scheduleLink, stateBadge } from "./parts.js";
 import { cancel, periodInWords, repeat, resolve } from "./run-dialogs.js";
 import { LATE, lateness, length } from "./strip.js";
+import { advice, isAtHand } from "./steps.js";
 import { away, link, millis, now, plain, scheduleOf, short, span, textIn } from "./words.js";
 import { alsoIn, clock, dateInWords, retimed, when } from "./zone.js";
 

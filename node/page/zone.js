@@ -102,6 +102,9 @@ export const timeOfDay = (at) => clock(at).replace(/:00$/, "");
 /** @param {At} at @returns {string} `Today, 06:00` or `30 Nov, 18:00`. */
 export const when = (at) => `${dateInWords(at)}, ${timeOfDay(at)}`;
 
+/** A time within a sentence. @param {At} at @returns {string} `06:00` today, else `30 Nov, 18:00`. */
+export const casual = (at) => (day(at) === day(now()) ? timeOfDay(at) : when(at));
+
 /**
  * The time on the clocks of a schedule, to stand beside that of the reader.
  *
@@ -115,9 +118,9 @@ export const alsoIn = (at, zone = "UTC") => (formatOf(zone) && wall(at, zone) !=
 const IN_UTC = new RegExp(String.raw`(?<=^|[ (])(?:(?:${DAYS.join("|")}) )?(\d{4}-\d\d-\d\d)[T ]([\d:.]+)(?:Z| UTC)`, "g");
 
 /** Puts all times of a text into the reader's zone. Only for texts of the node that quote nothing. @param {string} text */
-export const inZone = (text) => text.replace(IN_UTC, (written, date, time) => {
+export const inZone = (text, inWords = moment) => text.replace(IN_UTC, (written, date, time) => {
   const at = Date.parse(`${date}T${time}Z`);
-  return Number.isNaN(at) ? written : moment(at);
+  return Number.isNaN(at) ? written : inWords(at);
 });
 
 /**

@@ -171,10 +171,12 @@ async fn every_reader_names_the_same_cause() {
         let browser = Browser::start(&programs).await.unwrap();
         browser.open(&format!("http://{web}/")).await.unwrap();
         for concern in attention["concerns"].as_array().unwrap() {
-            // The number of unserved periods rises meanwhile.
-            let text = concern["text"].as_str().unwrap();
-            let is_rising = concern["cause"] == Cause::NotServed.as_str_name();
-            browser.see(if is_rising { text.rsplit(" is ").next().unwrap() } else { text }).await.unwrap();
+            let cards = format!("[...document.querySelectorAll('[data-cause={}]')]", concern["cause"]);
+            for part in ["title", "state"] {
+                let text = &concern["card"][part];
+                assert!(text.is_string(), "{concern:#}");
+                browser.wait(&format!("{cards}.some(it => it.innerText.includes({text}))")).await.unwrap();
+            }
         }
     }
 

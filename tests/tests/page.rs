@@ -461,11 +461,30 @@ async fn the_first_page_says_what_needs_a_person() {
     site.open(1, "#/").await;
     site.see("There is no schedule yet").await;
     site.hurry().await;
-    site.ran("mail", "exit 75").await;
+    site.ran("mail", "echo no rates for 2024-01-01T00:00:00Z; exit 75").await;
     site.see("1 thing needs").await;
-    site.see("default/mail FAILED").await;
-    site.press("Look at its output").await;
+    site.see_in(".concern h2", "default/mail").await;
+    site.see_in(".concern .badge", "Failed").await;
+    site.see_in(".concern .error", "no rates for 2024-01-01T00:00:00Z").await;
+    site.see_in(".concern .primary", "Repair…").await;
+    site.schedule("close", &["--cron", "@yearly", "--done-within", "6h", "--command", "true"]).await;
+    site.see_in(".next-deadline", "default/close").await;
+    site.see_in(".up-next", "default/close").await;
+    site.press("Output").await;
     site.see("It ended FAILED with exit code 75").await;
+    site.has_no_complaints().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failed_items_have_their_names_and_one_repair() {
+    let Some(site) = Site::start("the dashboard's card of items", 1).await else { return };
+    site.schedule("vacuum", &["--cron", "@yearly", "--each", "a,b", "--command", "exit 1"]).await;
+    site.cli(&["schedule", "trigger", "vacuum", "--wait"]).await;
+    site.open(1, "#/namespaces/default/schedules/vacuum").await;
+    site.see("Item by item").await;
+    site.run("document.querySelector('.concern summary').click()").await;
+    site.see_in(".affected li:last-child", "default/vacuum@b").await;
+    assert_eq!(site.run("return document.querySelectorAll('.concern .primary').length").await, 1);
     site.has_no_complaints().await;
 }
 
@@ -579,7 +598,7 @@ async fn an_account_sees_all_its_namespaces_while_it_may() {
     let token = site.account("anna", &["--run=aaa", "--run=billing"]).await;
     site.browser.open(&format!("http://{}/", site.cluster.web(1).await.unwrap())).await.unwrap();
     site.log_in(&token).await;
-    site.see("billing/payout FAILED").await;
+    site.see_in(".concern h2", "billing/payout").await;
     assert!(
         site.shows("In aaa, billing").await && !site.shows("secret").await && !site.shows(ALL_CLEAR).await
     );
@@ -606,7 +625,7 @@ async fn only_the_red_button_does_served_work_twice() {
     site.mend();
     site.open(1, "#/namespaces/default/schedules/payout").await;
     site.see("1 period is owed").await;
-    site.press("Look at its output").await;
+    site.press("Output").await;
     site.press("Run it again…").await;
     site.fill("reason", "the bank is back").await;
     assert!(!site.is_dialog_red().await);

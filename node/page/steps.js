@@ -1,0 +1,88 @@
+// The node's next steps: as buttons where the page can do them, and else as sentences with their commands.
+
+import { isAdmin, may } from "./api.js";
+import { backfill } from "./backfills.js";
+import { testChannel } from "./channels.js";
+import { about } from "./dialogs.js";
+import { h } from "./dom.js";
+import { resume } from "./pauses.js";
+import { aboutPool, limitPool, resumePool } from "./pools.js";
+import { repairOne } from "./repair.js";
+import { cancel, dismiss, makeUp, repeat, resolve, trigger } from "./run-dialogs.js";
+import { link, scheduleOf, short } from "./words.js";
+import { casual } from "./zone.js";
+
+/** @import { Child, Step } from "./types" */
+
+/** The label and the dialog of each action. @type {Record<string, (step: Required<Step>) => [string, () => void]>} */
+const ACTIONS = {
+  REPAIR: (step) => ["Repair…", () => repairOne(step)],
+  REPAIR_STALE: (step) => ["Repair stale work…", () => repairOne(step)],
+  REPEAT_RUN: ({ subject, time }) => [`Run ${casual(time)} again…`, () => about(subject, repeat)],
+  MAKE_UP: ({ subject, time }) => [`Run ${casual(time)} again…`, () => about(subject, (schedule) => makeUp(schedule, time))],
+  DISMISS: ({ subject, first_time: first, time }) => ["Dismiss…", () => dismiss(subject, first, time)],
+  SETTLE: ({ subject, time }) => [`Settle ${casual(time)}…`, () => about(subject, resolve)],
+  CANCEL_RUN: ({ subject, time }) => [`End ${casual(time)}…`, () => about(subject, cancel)],
+  RESUME: ({ subject }) => ["Resume…", () => about(subject, (schedule) => resume([schedule]))],
+  TRIGGER: ({ subject }) => ["Run now…", () => about(subject, trigger)],
+  RESUME_POOL: ({ subject }) => [`Resume pool ${subject}…`, () => aboutPool(subject, resumePool)],
+};
+
+/** The steps of a run's page. They may be about an upstream schedule. @param {Step[]} steps @returns {Child[]} */
+export const advice = (steps) => [steps.filter((step) => !isButton(step)).map(sentence), buttons(steps, true)];
+
+/** @param {Step[]} steps @param {boolean} [isApart] - They stand beside no name. */
+export const buttons = (steps, isApart) =>
+  steps.some(isButton) && h("div.row.remedies", {}, steps.filter(isButton).map((step) => button(step, { isApart })));
+
+/** @param {Step} step @param {{ look?: "primary" | "quiet", isApart?: boolean }} options */
+export function button(step, { look, isApart }) {
+  const { action = "", subject = "", text } = step;
+  const classes = look ? `.${look}` : "";
+  if (action === "INSPECT") {
+    return h(`a.button${classes}`, { href: link(subject), title: text }, h("span", {}, look ? target(step) : text));
+  }
+  const [label, onclick] = ACTIONS[action](/** @type {Required<Step>} */ (step));
+  const needsName = isApart && ["REPAIR", "DISMISS", "RESUME"].includes(action);
+  const words = needsName ? label.replace("…", ` ${short(subject)}…`) : label;
+  return h(`button${classes}`, { onclick, title: text }, h("span", {}, words));
+}
+
+/** @param {Step} step */
+export function sentence(step) {
+  if (!step.text) return null;
+  const [label, onclick] = forCommand(step) ?? [];
+  const means = label ? h("button", { onclick }, h("span", {}, label)) : h("code", {}, step.command);
+  return h("p.remedy", {}, step.text, step.command ? [": ", means] : ".");
+}
+
+/** True for a step that the page of `here` has already. @param {Step} step @param {string} here */
+export const isAtHand = ({ action, subject }, here) =>
+  subject === here && (action === "INSPECT" || here !== scheduleOf(here));
+
+/** True for a step that no reader gets as a button. @param {Step} step */
+export const isAdvice = ({ action }) => !action || (action !== "INSPECT" && !(action in ACTIONS));
+
+/** True for a step that the page can do, and the reader may. @param {Step} step */
+export function isButton(step) {
+  if (isAdvice(step)) return false;
+  if (step.action === "INSPECT") return true;
+  return step.action === "RESUME_POOL" ? isAdmin() : may("RUN", step.subject);
+}
+
+/** A short label for the page that a step opens. @param {Step} step */
+function target({ subject = "", command = "" }) {
+  if (subject === scheduleOf(subject)) return "See its runs";
+  return command.startsWith("belfry why") ? "See why" : "Output";
+}
+
+/** The label and the dialog for advice that has a command and no action, if the reader may do it. @param {Step} step @returns {[string, () => void] | undefined} */
+function forCommand({ action, command = "" }) {
+  const [, namespace, id, from, to, scope] = /^belfry backfill create ([\w.-]+)\/([\w.@-]+) --from (\S+) --to (\S+)(?: --(failed|reprocess))? --reason/.exec(command) ?? [];
+  const name = `namespaces/${namespace}/schedules/${id}`;
+  if (!action && id && may("RUN", name)) return [`Backfill ${id} from ${casual(from)}…`, () => about(name, (schedule) => backfill(schedule, from, to, scope))];
+  const channel = /^belfry channel test [\w.-]+\/[\w.-]+$/.test(command) && `namespaces/${command.split(" ")[3].replace("/", "/channels/")}`;
+  if (channel && may("EDIT", channel)) return ["Test the channel…", () => testChannel(channel)];
+  const [, pool] = /^belfry pool set ([\w.-]+) --slots/.exec(command) ?? [];
+  return pool && isAdmin() ? [`Set the slots of ${pool}…`, () => aboutPool(pool, limitPool)] : undefined;
+}
