@@ -4,6 +4,7 @@ import { withQuery } from "./api.js";
 import { h } from "./dom.js";
 import { ONE_LINE, layout } from "./layout.js";
 import { LOOKS, instantChooser, itemsInWords, own, workBadge } from "./overview.js";
+import { icon } from "./parts.js";
 import { capital, link, millis, span } from "./words.js";
 import { day, timeOfDay, when } from "./zone.js";
 
@@ -12,7 +13,9 @@ import { day, timeOfDay, when } from "./zone.js";
 /** @import { Overview_Link as Link, Overview_Member as Member, Schedule } from "./types" */
 
 /** The kinds of edges. Later ones are drawn over earlier ones. */
-const KINDS = { unused: "Not in use", met: "Met", awaited: "Awaited" };
+const KINDS = { unused: "Not checked", met: "Met", awaited: "Awaited" };
+/** Schedules that are in sight without scrolling, on a phone too. */
+const IN_SIGHT = 7;
 /** The radius of a lane's corners, and the straight piece before a tip, in points. */
 const BEND = 8;
 
@@ -31,6 +34,7 @@ export function membersOf({ name, after = [], status }, { answer }) {
 export function chainPanel(source, redraw) {
   let width = 0;
   let traced = "";
+  let isRevealed = false;
   const observer = new ResizeObserver(() => requestAnimationFrame(measure));
   /** @type {Element | null} */
   let observed = null;
@@ -41,6 +45,11 @@ export function chainPanel(source, redraw) {
   }
   function observe() {
     const shown = document.querySelector(".chain .graph");
+    const current = shown?.querySelector("[aria-current]");
+    if (current && source.answer && !isRevealed) {
+      reveal(current);
+      isRevealed = true;
+    }
     if (shown === observed) return;
     observer.disconnect();
     observed = shown;
@@ -59,9 +68,26 @@ export function chainPanel(source, redraw) {
     return h("section.card.panel.chain", { "data-key": "chain" },
       h("header", {}, h("h2", {}, "Chain"), instantChooser(source), source.answer?.time && legend(members)),
       h("div.canvas", { onpointermove }, h("div.graph", {}, width > 0 && graph(members, width, traced, source))),
+      members.length > IN_SIGHT && source.answer && summary(members),
       source.answer?.partial && h("footer", {}, `These are the nearest ${members.length} schedules of a larger chain.`),
       source.trouble && h("footer", {}, `Only the direct links are shown: ${source.trouble}`));
   };
+}
+
+/** Scrolls a box to the middle of the canvas, and leaves the page where it is. @param {Element} box */
+function reveal(box) {
+  const canvas = /** @type {Element} */ (box.closest(".canvas"));
+  canvas.scrollTop = Number(box.parentElement?.getAttribute("y")) + box.clientHeight - canvas.clientHeight / 2;
+}
+
+/** Counts a long chain by state. Each count leads to the first such schedule. @param {Member[]} members */
+function summary(members) {
+  const buttons = Object.entries(LOOKS).map(([state, { tone, shape, word }]) => {
+    const { length } = members.filter(({ work }) => work?.state === state);
+    const onclick = () => /** @type {HTMLElement | null} */ (document.querySelector(`.node[data-state=${state}]`))?.focus();
+    return length > 0 && h("button.quiet", { onclick }, icon(shape, tone), word, h("b", {}, length));
+  });
+  return h("footer", {}, `${members.length} schedules`, h("div.row.end", {}, buttons));
 }
 
 /** @param {Link} [link] */
@@ -89,8 +115,8 @@ function graph(members, width, traced, { question }) {
       h(`path.edge.${kind}`, { d: isAcross ? curve(edge.points) : lane(edge.points) }),
       h(`path.tip.${kind}`, { d: tip(edge.points) }))));
   return h("svg", { width, height },
-    h("g.edges", { "aria-hidden": "true" }, lines),
-    boxes.map((box) => node(box, byName.get(box.name) ?? {}, byName.get(box.name) === members[0], Boolean(question.time))));
+    boxes.map((box) => node(box, byName.get(box.name) ?? {}, byName.get(box.name) === members[0], Boolean(question.time))),
+    h("g.edges", { "aria-hidden": "true" }, lines));
 }
 
 /** @param {number[][]} points */
@@ -119,22 +145,24 @@ function tip(points) {
 /** @param {Box} box @param {Member} member @param {boolean} isCurrent @param {boolean} keepsInstant */
 function node({ name, ...place }, member, isCurrent, keepsInstant) {
   const { work = {}, links = [] } = member;
-  const note = noteOf(member);
+  const isLow = place.width >= ONE_LINE;
+  const note = noteOf(member, isLow);
   const inputs = links.map((one) => `After ${linkInWords(one)} (${KINDS[kindOf(one)].toLowerCase()})`);
   return h("foreignObject", { ...place, "data-key": name },
-    h(`a.card.node.${LOOKS[work.state ?? "NO_RUN"].tone}${place.width >= ONE_LINE ? ".is-low" : ""}`, {
+    h(`a.card.node.${LOOKS[work.state ?? "NO_RUN"].tone}${isLow ? ".is-low" : ""}`, {
       href: isCurrent && work.run ? link(work.run) : withQuery(link(work.schedule ?? ""), { at: keepsInstant && work.time }),
       title: [name, note, ...inputs].filter(Boolean).join("\n"),
       "aria-current": isCurrent && "true",
       "data-key": name,
+      "data-state": work.state,
     }, h("b", {}, name), workBadge(work), note && h("small", {}, note)));
 }
 
 /** @param {Link} link */
 const linkInWords = ({ upstream, condition }) => (condition ? `${own(upstream)} has ${condition}` : own(upstream));
 
-/** @param {Member} member */
-function noteOf({ work = {}, links = [], usual_duration: usual }) {
+/** @param {Member} member @param {boolean} namesAll - There is room for all links, whose starts may be out of sight. */
+function noteOf({ work = {}, links = [], usual_duration: usual }, namesAll) {
   const awaited = links.filter((one) => one.awaited).map((one) => own(one.awaited));
   const parts = [];
   if (awaited.length > 2) parts.push(`for ${awaited[0]} and ${awaited.length - 1} more`);
@@ -142,7 +170,8 @@ function noteOf({ work = {}, links = [], usual_duration: usual }) {
   else if (work.item_counts) parts.push(itemsInWords(work));
   else if (work.end_time && day(work.end_time) === day(work.time ?? 0)) parts.push(`ended at ${timeOfDay(work.end_time)}`);
   else if (work.end_time) parts.push(`ended ${when(work.end_time).replace("Today", "today")}`);
-  parts.push(...links.filter((one) => one.condition).map((one) => `if ${linkInWords(one)}`));
+  const named = links.filter((one) => namesAll || one.condition);
+  if (named.length) parts.push(`after ${named.map(linkInWords).join(", ")}`);
   if (usual && !work.end_time) parts.push(`usually ${span(millis(usual))}`);
   return capital(parts.join(" · "));
 }

@@ -9,7 +9,7 @@ import { DAY, HOUR, MINUTE, clock, dateInWords, day, wall } from "./zone.js";
 /** @import { Run, Schedule } from "./types" */
 
 /** The height of the plot, in points. Its width is that of the page, so places along it are percentages. */
-const HEIGHT = 120;
+const HEIGHT = 150;
 /** The distances that the marks of an axis may have, in milliseconds. */
 const STEPS = [[1, [1, 2, 5, 10, 20, 50, 100, 200, 500]], [1_000, [1, 2, 5, 10, 15, 30]], [MINUTE, [1, 2, 5, 10, 15, 30]], [HOUR, [1, 2, 3, 6, 12]], [DAY, [1, 2, 7, 14, 28, 91, 365, 3_650]]]
   .flatMap(([unit, factors]) => /** @type {number[]} */ (factors).map((factor) => factor * Number(unit)));
@@ -42,7 +42,7 @@ export function scale(runs, limits) {
 export function durations(all, schedule, chosen, choose) {
   // The end of an UNKNOWN run is the end of its lease, and not of its work.
   const runs = all.filter(({ state, begin_time, end_time, resolution }) => begin_time && (end_time || state === "RUNNING") && state !== "UNKNOWN" && !resolution);
-  if (!runs.length) return null;
+  if (runs.length < 2) return null;
   const limits = [["timeout", schedule?.policies?.attempt_timeout], ["slow", schedule?.liveness?.warn_after]].flatMap(([name, limit]) => (name && limit ? { name, limit } : []));
   const { usual, step, top } = scale(runs, limits.map(({ limit }) => millis(limit)));
   const times = runs.map(({ nominal_time }) => Date.parse(nominal_time));
@@ -53,7 +53,7 @@ export function durations(all, schedule, chosen, choose) {
   const level = (/** @type {string} */ kind, /** @type {number} */ ms) => h(`line.${kind}`, { x1: 0, x2: "100%", y1: y(ms), y2: y(ms) });
 
   // Marks stand at round times of the reader's clocks.
-  const every = Math.max(1_000, stepFor(to - from, innerWidth < 768 ? 3 : 6));
+  const every = Math.max(1_000, stepFor(to - from, innerWidth < 768 ? 3 : 5));
   const offset = Date.parse(`${wall(from)}Z`) - Math.floor(from / 1_000) * 1_000;
   const first = Math.ceil((from + offset) / every) * every - offset;
   const marks = Array.from({ length: Math.floor((to - first) / every) + 1 }, (_, index) => first + index * every);

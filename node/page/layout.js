@@ -11,7 +11,7 @@
 /** @typedef {{ isAcross: boolean, height: number, boxes: Box[], edges: Edge[] }} Layout */
 
 const ACROSS = { height: 64, gap: 16, widthMin: 200, widthMax: 280, spaceMin: 48, spaceMax: 112, rowsMax: 8 };
-const DOWN = { height: 52, lowHeight: 36, gap: 14, lane: 12, entry: 18, port: 7, indent: 20 };
+const DOWN = { height: 52, lowHeight: 36, widthMax: 960, gap: 14, lane: 16, entry: 18, port: 7, indent: 20 };
 /** Least width of a box that has all its words in one line. */
 export const ONE_LINE = 480;
 
@@ -152,7 +152,8 @@ function down(sorted, room) {
   const pitch = Math.min(DOWN.lane, room / 4 / outermost);
   const x = lanes.size ? Math.ceil(DOWN.entry + outermost * pitch) : 0;
   const height = room - x >= ONE_LINE ? DOWN.lowHeight : DOWN.height;
-  const boxes = sorted.map(({ name }, row) => ({ name, x, y: row * (height + DOWN.gap), width: room - x, height }));
+  const width = Math.min(DOWN.widthMax, room - x);
+  const boxes = sorted.map(({ name }, row) => ({ name, x, y: row * (height + DOWN.gap), width, height }));
 
   /** @param {Box} from @param {Box} to */
   function way(from, to) {

@@ -20,7 +20,7 @@ export const LOOKS = {
   REPAIRED: { tone: "ok", shape: "repair", word: "Repaired" },
   SUCCEEDED: { tone: "ok", shape: "ok", word: "Succeeded" },
   SKIPPED: { tone: "idle", shape: "out", word: "Skipped" },
-  NO_RUN: { tone: "idle", shape: "idle", word: "No run" },
+  NO_RUN: { tone: "idle", shape: "clock", word: "No run" },
 };
 
 /** @param {Work} work */
@@ -80,7 +80,8 @@ export function instantChooser({ answer = {}, question, choose }) {
   const value = wall(answer.time ?? question.time);
   return h("div.instant", {},
     step("Earlier instant", "left", answer.previous_time),
-    h("input", { type: "datetime-local", name: "at", step: 1, "aria-label": "Instant", "data-bound": true, value, onchange }),
+    h("input", { type: "datetime-local", name: "at", "aria-label": "Instant", "data-bound": true, value, onchange,
+      step: !value.endsWith(":00") && 1 }),
     step("Later instant", "right", answer.next_time),
     question.time && h("button.quiet", { onclick: () => choose({ time: "" }) }, "Newest"));
 }

@@ -22,7 +22,7 @@ export const rowsOfRuns = (runs) => runs.slice(0, LISTED).map((run) => ({
   href: link(run.name),
   time: run.nominal_time,
   state: stateBadge(run.state),
-  note: [run.item, why(run)].filter(Boolean).join(": "),
+  note: [run.item, why(run) || (run.executor_name && `on ${run.executor_name}`)].filter(Boolean).join(": "),
   // The end of an UNKNOWN run is the end of its lease, and not of its work.
   took: run.state === "UNKNOWN" || run.resolution ? 0 : length(run),
 }));

@@ -21,7 +21,7 @@ import { settingsPanel } from "./settings.js";
 import { instants, largeStrip, legend } from "./strip.js";
 import { fireLine, preview as previewOf } from "./timing.js";
 import { away, capital, link, now, short, textIn, timingInWords, why } from "./words.js";
-import { when } from "./zone.js";
+import { when, zoneName } from "./zone.js";
 
 /** @import { Attention, Backfill, Coverage, Fire, Page, Preview, Run, Schedule, Shell } from "./types" */
 
@@ -32,8 +32,6 @@ const LISTED = 5;
 const LINES = 6;
 /** Milliseconds for which changed rows are gathered. A backfill changes dozens in a second. */
 const GATHERED = 200;
-/** Schedules of a chain that stands above the columns. A longer one would push the runs and the settings out of sight. */
-const SHORT_CHAIN = 12;
 
 /** @param {Shell} shell @returns {Page} */
 export function schedulePage(shell) {
@@ -106,7 +104,9 @@ export function schedulePage(shell) {
   /** The runs and the coverage of a schedule with items are those of its items. @param {Schedule} schedule @param {boolean} hasChain */
   const work = (schedule, hasChain) => {
     if (!schedule.status?.items) {
-      return [history(firesOf(schedule, preview)), account(name, coverage, runs, preview.fires ?? [])];
+      const fires = firesOf(schedule, preview);
+      const [recent, chart] = history(fires);
+      return [recent, h("div.stack.charts", { "data-key": "charts" }, chart, account(name, coverage, runs, preview.fires ?? fires))];
     }
     const recent = overview.answer?.recent;
     const rows = recent ? rowsOfInstants(recent) : rowsOfRuns(runs);
@@ -145,17 +145,16 @@ export function schedulePage(shell) {
       }
       const members = membersOf(schedule, overview);
       const hasChain = members.length > 1;
-      const isLong = members.length > SHORT_CHAIN;
       return [
         head(schedule),
         h("div.stack.opening", { "data-key": "opening" },
           figures(schedule, overview.answer),
           notices(schedule, backfills),
           doubts(attention),
-          attention.concerns?.map((concern) => card(concern, { here: name }))),
-        hasChain && !isLong && chain(members),
+          attention.concerns?.map((concern) => card(concern, { here: name, deadline: overview.answer?.next_deadline }))),
+        hasChain && chain(members),
         h("div.split", { "data-key": "columns" },
-          h("div.stack", {}, work(schedule, hasChain), failure && lastFailure(failure, attention), isLong && chain(members), edits),
+          h("div.stack", {}, work(schedule, hasChain), failure && lastFailure(failure, attention), edits),
           h("div.stack", {}, settings(schedule, overview.answer), upcoming(schedule, preview))),
       ];
     },
@@ -174,8 +173,15 @@ const head = (schedule) => h("div.head", {},
   h("div.title", {},
     h("div.row", {}, title(schedule.name), badges(schedule)),
     schedule.description && h("p.sentence", { dir: "auto" }, withLinks(schedule.description)),
-    h("p.sentence", {}, capital(timingInWords(schedule)))),
+    h("p.sentence", {}, timingSentence(schedule))),
   may("RUN", schedule.name) && buttons(schedule));
+
+/** Upholds DISPLAY-1: a time of another zone names that zone. @param {Schedule} schedule */
+function timingSentence(schedule) {
+  const words = capital(timingInWords(schedule));
+  const zone = schedule.timing.time_zone || "UTC";
+  return /\d:\d/.test(words) && zone !== zoneName() ? `${words} (${zone}).` : `${words}.`;
+}
 
 /** @param {Schedule} schedule */
 function badges({ state, status: { items, running_count: running, consecutive_failures: failures } = {} }) {
@@ -184,7 +190,7 @@ function badges({ state, status: { items, running_count: running, consecutive_fa
     owed && badge("bad", `${owed} of ${all} owed`),
     !items && failures && badge("bad", "Failing"),
     running && badge("run", "Running"),
-    state === "PAUSED" && badge("wait", "Paused"),
+    state === "PAUSED" && badge("idle", "Paused"),
   ];
 }
 

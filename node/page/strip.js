@@ -141,7 +141,9 @@ const isBad = ({ run, isMissing }) => isMissing || ["bad", "unknown"].includes(r
  * @param {(id: string) => void} choose
  */
 export function largeStrip(all, chosen, choose) {
-  const [pitch, height, below] = [9, 36, 9];
+  // A hundred runs must fit beside the settings.
+  const pitch = all.length > 70 ? 6 : 9;
+  const [height, below] = [36, 9];
   const coming = all.findIndex(({ fire, isMissing }) => fire && !isMissing);
   const come = coming < 0 ? all.length : coming;
   const found = all.findIndex(({ id }) => id === chosen);
