@@ -70,7 +70,7 @@ function actBy({ schedules = [] }, { blockers = [], due_time: due } = {}) {
 }
 
 /** @param {Card} parts */
-const quote = ({ quote: text, quote_label: label }) =>
+export const quote = ({ quote: text, quote_label: label }) =>
   text && h("pre.error", {}, label && [h("b", {}, label), " "], h("samp", {}, text));
 
 /** The lower half of a card. @param {Concern} concern @param {Card} parts @param {string} here */
@@ -137,7 +137,7 @@ function actions(steps, primary, beside) {
 }
 
 /** @param {Card} parts */
-function heldUp({ schedule, held_up: names = [], held_up_count: many = 0, held_up_partial: isPartial }) {
+export function heldUp({ schedule, held_up: names = [], held_up_count: many = 0, held_up_partial: isPartial }) {
   if (names.length === 0) return null;
   // A chain stays within the namespace that the title shows.
   const label = (/** @type {string} */ name) => (schedule ? name.split("/")[3] : short(name));

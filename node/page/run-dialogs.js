@@ -139,7 +139,7 @@ const whoRan = ({ name, actor, create_time: time, state }) =>
   [`${actor || "Belfry"} started `, h("a", { href: link(name) }, "a run"), time && ` ${away(time)}`, ` (${plain(state)}).`];
 
 /** The node's words name the run that served a period, or holds it. @param {Period} period @returns {Child[]} */
-export const periodInWords = ({ text, run, run_time: time }) =>
+const periodInWords = ({ text, run, run_time: time }) =>
   ["Its period: ", run ? h("a", { href: link(run) }, text) : text, time && ` (${away(time)})`];
 
 /** ACT-4. @param {Run} run */

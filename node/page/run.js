@@ -1,18 +1,19 @@
 // A run: why it is in its state, or why it waits, and the end of its output.
 
 import { may, readLatest } from "./api.js";
-import { doubts } from "./concerns.js";
+import { aside } from "./chart.js";
+import { doubts, heldUp, quote } from "./concerns.js";
 import { about } from "./dialogs.js";
 import { h, patch } from "./dom.js";
 import { afterGap, outputBox } from "./output.js";
 import { TONES, pageHead, panel, scheduleLink, stateBadge } from "./parts.js";
-import { cancel, periodInWords, repeat, resolve } from "./run-dialogs.js";
+import { cancel, repeat, resolve } from "./run-dialogs.js";
+import { button, isAtHand, isButton, sentence } from "./steps.js";
 import { LATE, lateness, length } from "./strip.js";
-import { advice, isAtHand } from "./steps.js";
-import { away, link, millis, now, plain, scheduleOf, short, span, textIn } from "./words.js";
-import { alsoIn, clock, dateInWords, retimed, when } from "./zone.js";
+import { away, capital, link, millis, now, plain, scheduleOf, short, span, textIn } from "./words.js";
+import { alsoIn, casual, clock, dateInWords, inZone, retimed, when } from "./zone.js";
 
-/** @import { Child, Explanation, Fact, Page, Run, Shell } from "./types" */
+/** @import { Child, Concern, Explanation, Fact, NextDeadline, Page, Period, Run, Shell, Step } from "./types" */
 
 /** @param {Shell} shell @returns {Page} */
 export function runPage({ path: name, redraw, reload }) {
@@ -21,6 +22,9 @@ export function runPage({ path: name, redraw, reload }) {
   let run;
   /** @type {Explanation} */
   let why;
+  // An explanation has no cards, and no expected end for work that needs a person. The page does not wait for these.
+  const attention = aside(() => readLatest(`v1/${schedule}:attention`), 0, redraw);
+  const overview = aside(() => readLatest(`v1/${schedule}:overview`), 0, redraw);
   const output = outputBox();
   /** The node outlasts each drawing, so that the output in it keeps its scroll position. */
   const outputPanel = h("section.card.panel.run-output", { "data-key": "output" });
@@ -61,11 +65,15 @@ export function runPage({ path: name, redraw, reload }) {
       const text = run.state === "RUNNING" ? "" : textIn(run, "output_tail");
       if (text && text !== stored) output.show(isCut(run) ? afterGap(text) : text);
       stored = text;
+      if (why.concerns) attention.poll();
+      if (timeOf("DEADLINE", why) && !timeOf("EXPECTED_END", why)) overview.poll();
     },
     stream: () => (run.state === "RUNNING" ? { path: `v1/${name}:tail`, receive: tail } : undefined),
     // One node above the output, so that the output is never moved.
     draw: () => [
-      h("div.stack", {}, head(run), doubts(why), figures(run, why), outcome(run, why)),
+      h("div.stack", {}, head(run), doubts(why),
+        figures(run, why, overview.answer?.next_deadline),
+        outcome(run, why, attention.answer?.concerns ?? [])),
       drawOutput(),
       h("div.split.story", {},
         panel("What happened", {}, history(why.facts ?? [], name)),
@@ -97,52 +105,88 @@ const figure = (label, value, note) => h("div", {}, h("dt", {}, label), h("dd.fi
 /** @param {string} time */
 const distance = (time) => h("time", { datetime: time }, away(time));
 
-/** @param {Run} run @param {Explanation} why */
-function figures(run, { facts = [], time_zone: zone }) {
+/** @param {Run} run @param {Explanation} why @param {NextDeadline} [forecast] */
+function figures(run, why, forecast) {
   const { nominal_time: due, begin_time: begun, executor_name: executor, attempt = 0 } = run;
   const delay = lateness(run) >= LATE && `${span(lateness(run))} late`;
   const hasLength = begun && !["DUE", "UNKNOWN"].includes(run.state);
   return h("dl.card.figures.run-figures", {},
-    figure("Due", when(due), alsoIn(due, zone) || distance(due)),
+    figure("Due", when(due), alsoIn(due, why.time_zone) || distance(due)),
     begun
       ? figure("Began", when(begun), attempt > 1 ? `Attempt ${attempt}` : delay || distance(begun))
       : figure("Began", isOpen(run) ? "Not yet" : "Never"),
     hasLength && figure(isOpen(run) ? "Running for" : "Took", span(length(run)), executor && `On ${executor}`),
-    deadlineFigures(run, facts));
+    deadlineFigures(run, why, forecast));
 }
 
-/** @param {Run} run @param {Fact[]} facts @returns {Child} */
-function deadlineFigures({ missed_deadline: missed }, facts) {
+/** The time of a fact about this run. Once it is over, such facts are about the next. @param {string} kind @param {Explanation} why */
+const timeOf = (kind, { facts = [] }) => facts.find((fact) => fact.kind === kind && fact.text === "this run")?.time;
+
+/** @param {Run} run @param {Explanation} why @param {NextDeadline} [forecast] @returns {Child} */
+function deadlineFigures({ name, missed_deadline: missed }, why, forecast = {}) {
   if (missed?.due_time) {
     return figure("Deadline", when(missed.due_time), h("span.bad", {}, `Missed by ${span(millis(missed.lateness))}`));
   }
-  // Once the run is over, these facts are about the next run.
-  const timeOf = (/** @type {string} */ kind) => facts.find((fact) => fact.kind === kind && fact.text === "this run")?.time;
-  const due = timeOf("DEADLINE");
+  const due = timeOf("DEADLINE", why);
   if (!due) return undefined;
-  const end = timeOf("EXPECTED_END");
-  const isLate = end && Date.parse(end) > Date.parse(due);
-  const note = isLate ? h("span.bad", {}, "After the deadline") : "By the usual durations";
-  return [end && figure("Expected end", when(end), note), figure("Deadline", when(due), distance(due))];
+  const deadline = figure("Deadline", when(due), distance(due));
+  const end = timeOf("EXPECTED_END", why);
+  if (end) return [endFigure(end, due, "By the usual durations"), deadline];
+  const isOfThisRun = forecast.schedule === scheduleOf(name) && forecast.due_time === due;
+  if (!isOfThisRun || !forecast.expected_end_time || !forecast.blockers) return deadline;
+  return [endFigure(forecast.expected_end_time, due, "If the blocked work begins now"), deadline];
 }
 
-/** The run's own message, the state of its work, and the next steps. @param {Run} run @param {Explanation} why */
-function outcome(run, { concerns = [], steps = [] }) {
-  const { name, state, period } = run;
-  const toDo = steps.filter((step) => !isAtHand(step, name));
+/** @param {string} end @param {string} due @param {string} note */
+function endFigure(end, due, note) {
+  const isLate = Date.parse(end) > Date.parse(due);
+  return figure("Expected end", when(end), [isLate && h("span.bad", {}, "Too late. "), note]);
+}
+
+/**
+ * The state of the run's work, its own message, and the next steps.
+ *
+ * @param {Run} run @param {Explanation} why @param {Concern[]} withCards - The concerns of its schedule.
+ */
+function outcome(run, why, withCards) {
+  const { name, state, period, message } = run;
+  const concerns = (why.concerns ?? []).map((one) =>
+    withCards.find(({ cause, subject }) => cause === one.cause && subject === one.subject) ?? one);
+  const steps = (why.steps ?? []).filter((step) => !isAtHand(step, name));
   const isEvident = period?.run === name && period.cause !== "STALE" && (isOpen(run) || state === "SUCCEEDED");
+  const isQuoted = concerns.some(({ card }) => card?.quote === message || card?.quote_label === message);
+  const footer = [heldUp(concerns.find(({ card }) => card?.held_up)?.card ?? {}), actions(steps, scheduleOf(name))];
   const parts = [
-    ...concerns.map(({ text = "" }) => h("p", {}, retimed(text))),
-    period && !isEvident && h("p", {}, periodInWords(period)),
-    toDo.length > 0 && advice(toDo),
-    run.message && quote("message", run.message),
-    run.progress && quote("progress", run.progress),
+    period && !isEvident && periodTitle(period, name),
+    ...concerns.map(concernInWords),
+    !isQuoted && quote({ quote_label: "message", quote: message }),
+    quote({ quote_label: "progress", quote: run.progress }),
+    ...steps.filter((step) => !isButton(step)).map(sentence),
+    footer.some(Boolean) && h("footer", {}, footer),
   ];
-  return parts.some(Boolean) && h(`div.card.run-outcome.${TONES[state]}`, {}, parts);
+  return parts.some(Boolean) && h(`div.card.concern.run-outcome.${TONES[state]}`, {}, parts);
 }
 
-/** @param {string} label @param {string} text */
-const quote = (label, text) => h("pre.error", {}, h("b", {}, label), " ", h("samp", { dir: "auto" }, text));
+/** @param {Period} period @param {string} name */
+const periodTitle = ({ text = "", run, run_time: time }, name) => h("div.row", {},
+  h("h2", {}, capital(text)),
+  run && run !== name && h("a.link", { href: link(run) }, "Open that run"),
+  time && h("small.end", {}, distance(time)));
+
+/** @param {Concern} concern @returns {Child} */
+function concernInWords({ card, text = "" }) {
+  if (!card) return h("p", {}, retimed(text));
+  return [h("p", {}, h("b", {}, `${card.title}: ${card.state}.`), " ", inZone(card.text ?? "", casual)), quote(card)];
+}
+
+/** Quiet buttons, and then the repairs. @param {Step[]} steps @param {string} schedule */
+function actions(steps, schedule) {
+  const all = steps.filter(isButton);
+  const repairs = all.filter(({ action }) => action === "REPAIR" || action === "REPAIR_STALE");
+  const others = all.filter((step) => !repairs.includes(step));
+  return all.length > 0 && h("div.actions", {}, [...others, ...repairs].map((step) =>
+    button(step, { look: step === repairs[0] ? "primary" : "quiet", isApart: step.subject !== schedule })));
+}
 
 /** @param {[string, Child][]} all */
 const pairs = (all) =>
@@ -205,9 +249,9 @@ function line(fact, name, isToCome) {
 }
 
 /** The sentence of a fact, with a link where it names another run. @param {Fact} fact @param {string} name @returns {Child[]} */
-function linked({ kind, sentence = plain(kind), run = "" }, name) {
-  const named = run && run !== name && [short(run), run.split("/runs/")[1]].find((one) => sentence.includes(one));
-  if (!named) return [retimed(sentence)];
-  const at = sentence.indexOf(named);
-  return [sentence.slice(0, at), h("a", { href: link(run) }, named), sentence.slice(at + named.length)];
+function linked({ kind, sentence: text = plain(kind), run = "" }, name) {
+  const named = run && run !== name && [short(run), run.split("/runs/")[1]].find((one) => text.includes(one));
+  if (!named) return [retimed(text)];
+  const at = text.indexOf(named);
+  return [text.slice(0, at), h("a", { href: link(run) }, named), text.slice(at + named.length)];
 }

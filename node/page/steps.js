@@ -12,7 +12,7 @@ import { cancel, dismiss, makeUp, repeat, resolve, trigger } from "./run-dialogs
 import { link, scheduleOf, short } from "./words.js";
 import { casual } from "./zone.js";
 
-/** @import { Child, Step } from "./types" */
+/** @import { Step } from "./types" */
 
 /** The label and the dialog of each action. @type {Record<string, (step: Required<Step>) => [string, () => void]>} */
 const ACTIONS = {
@@ -27,9 +27,6 @@ const ACTIONS = {
   TRIGGER: ({ subject }) => ["Run now…", () => about(subject, trigger)],
   RESUME_POOL: ({ subject }) => [`Resume pool ${subject}…`, () => aboutPool(subject, resumePool)],
 };
-
-/** The steps of a run's page. They may be about an upstream schedule. @param {Step[]} steps @returns {Child[]} */
-export const advice = (steps) => [steps.filter((step) => !isButton(step)).map(sentence), buttons(steps, true)];
 
 /** @param {Step[]} steps @param {boolean} [isApart] - They stand beside no name. */
 export const buttons = (steps, isApart) =>
