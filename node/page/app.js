@@ -243,6 +243,7 @@ async function start() {
   loadView();
   await identify().catch((error) => error.code === 401 && Promise.reject(error));
   showWho();
+  outdateCount();
   await Promise.all([open(), pulse()]);
   // The other pages follow at once: later the node may be away, or run another release.
   await Promise.allSettled(ROUTES.map(([, load]) => load()));
@@ -254,6 +255,7 @@ document.addEventListener("visibilitychange", pulse);
 addEventListener(CHANGED, outdateCount);
 addEventListener("hashchange", open);
 setInterval(pulse, PULSE);
+setInterval(recount, PULSE);
 setInterval(() => {
   if (document.hidden) return;
   age();

@@ -6,7 +6,7 @@ import { h, withLinks } from "./dom.js";
 import { TYPES } from "./fields.js";
 import { formPage, nameField, split } from "./form.js";
 import { badge, empty, icon, pageHead, scheduleName } from "./parts.js";
-import { away, count, exact, link } from "./words.js";
+import { away, capital, count, exact, link } from "./words.js";
 
 /** @import { Field } from "./fields.js" */
 /** @import { Channel, Page, Shell } from "./types" */
@@ -95,15 +95,12 @@ function noChannel(hasOtherPages) {
 
 /** @param {Channel} channel */
 function card(channel) {
-  const { name, description, selector, urgent_only: isUrgent, remind, every_run: runs = [], cluster, status = {} } = channel;
+  const { name, description, status = {} } = channel;
   const { last_delivery_time: delivered, last_error: error, last_error_time: failed, incidents = [], pending_count: pending } = status;
   const kind = Object.keys(RECEIVERS).find((key) => key in channel) ?? "";
   const receiver = /** @type {Record<string, any>} */ (channel)[kind] ?? {};
   const isFailing = failed && !(Date.parse(delivered ?? "") >= Date.parse(failed));
   const ago = (/** @type {string} */ time) => h("time", { datetime: time }, away(time));
-  const told = [isUrgent ? "urgent problems" : "all problems", selector && `of schedules with ${selector}`, channel.all_namespaces && "in all namespaces",
-    (cluster || channel.all_namespaces) && "and of the cluster"].filter(Boolean).join(" ");
-  const tolerance = (channel.after_failures ?? 0) > 1 && `after ${channel.after_failures} failures in a row`;
   const working = delivered ? badge("ok", "Delivers") : badge("idle", "Nothing sent yet", "out");
   const addresses = receiver.to ?? [receiver.url, ...receiver.peers ?? []];
   return h("article.card.panel.channel", { "data-key": name },
@@ -116,12 +113,21 @@ function card(channel) {
     h("dl", {},
       description && [h("dt", {}, "About"), h("dd", { dir: "auto" }, withLinks(description))],
       h("dt", {}, "Receiver"), h("dd", {}, RECEIVERS[kind]?.[0], " ", h("code.soft", {}, addresses.join(", "))),
-      h("dt", {}, "Sends"), h("dd", {}, [told, tolerance, ...runs.map((one) => EVERY_RUN[one] ?? one), remind && `a reminder after ${exact(remind)}`].filter(Boolean).join(", ")),
+      h("dt", {}, "Sends"), h("dd", {}, sends(channel)),
       h("dt", {}, "Last delivery"), h("dd", {}, delivered ? ago(delivered) : "none yet", pending && ` · ${count(pending, "message waits", "messages wait")}`),
       failed && [h("dt", {}, "Last error"),
         h("dd", {}, h(isFailing ? "pre.error.bad" : "pre.error.idle", {}, h("b", {}, ago(failed)), " ", h("samp", {}, error)))],
       incidents.length > 0 && [h("dt", {}, "Open"), h("dd", {}, incidents.slice(0, 5).map(({ text, delivery_time: sent }) => h("p", {}, text, !sent && h("span.soft", {}, " · not sent yet"))),
         incidents.length > 5 && h("p.soft", {}, `and ${incidents.length - 5} more`))]));
+}
+
+/** The occasions for a message, in words. @param {Channel} channel */
+function sends(channel) {
+  const { selector, urgent_only: isUrgent, remind, every_run: runs = [], cluster } = channel;
+  const told = [isUrgent ? "urgent problems" : "all problems", selector && `of schedules with ${selector}`, channel.all_namespaces && "in all namespaces",
+    (cluster || channel.all_namespaces) && "and of the cluster"].filter(Boolean).join(" ");
+  const tolerance = (channel.after_failures ?? 0) > 1 && `after ${channel.after_failures} failures in a row`;
+  return capital([told, tolerance, ...runs.map((one) => EVERY_RUN[one] ?? one), remind && `a reminder after ${exact(remind)}`].filter(Boolean).join(", "));
 }
 
 /** @param {string} name */
@@ -176,6 +182,7 @@ export function channelPage(shell) {
       }
       return change("PUT", withQuery(path, query), { ...draft, name: undefined });
     },
+    meaning: async (draft) => [h("h2", {}, "It sends"), h("p", {}, `${sends(draft)}.`)],
     done: (saved) => [shortName(saved.name), "#/channels"],
   });
 }

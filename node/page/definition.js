@@ -89,7 +89,7 @@ export const SCHEDULE = [
     { at: "end_time", label: "Only before", type: time, hint: "In your zone" },
     { at: "spread", label: "Spread", type: duration, hint: "Runs begin up to this much later" },
   ] },
-  { label: "After other schedules", hint: "without a rule of its own, it has the instants of the first", when: (schedule) => schedule.after, fold: [
+  { label: "After other schedules", hint: "wait for their runs", when: (schedule) => schedule.after, fold: [
     { at: "after", label: "Runs after", item: [[
       { at: "schedule", label: "Schedule", attributes: required("extract"), hint: "In the same namespace" },
       { at: "when", label: "Once it has", choices: { SUCCEEDED: "succeeded", ENDED: "ended with any result", FAILED: "failed" } },

@@ -143,7 +143,7 @@ export function formPage({ redraw }, { title, back, isNew, isAllowed, fields, re
         pageHead(title),
         h("form.editor", { onsubmit, autocomplete: "off" },
           h("div.stack", {}, inputs),
-          h("section.card.outlook", { "aria-label": "Preview" },
+          h("section.card.preview", { "aria-label": "Preview" },
             h("div", { role: "alert" }, conflict.length > 0 && h("div.note.wait", {}, conflict)),
             h("div", {}, !isNew && [h("h2", {}, "Your changes"), difference(fields, stored, draft) ?? h("p.soft", {}, "None so far.")]),
             h("div", {}, means),

@@ -36,6 +36,14 @@ async fn a_downstream_page_warns_of_a_dismissal_and_records_work_done_by_hand() 
     let range = ["--from", "2024-01-01T00:00:00Z", "--to", "2024-01-02T00:00:00Z"];
     let backfill = ["backfill", "create", "extract", "--downstream", "--reason", "test"];
     site.cli(&[&backfill[..], &range].concat()).await.ok().unwrap();
+    // An edit that releases the waiting run says so.
+    site.run_in("extract", "failed").await;
+    site.open(1, "#/namespaces/default/schedules/load/edit").await;
+    site.see("Your changes").await;
+    site.choose("after[0].when", "ENDED").await;
+    site.see_in(".editor button.solid", "Save: 1 run").await;
+    site.see_in(".editor .effects", "load").await;
+
     site.open(1, "#/namespaces/default/schedules/load").await;
     site.hurry().await;
     site.see_in(".chain a[data-key=load]", "For extract").await;

@@ -8,7 +8,7 @@ impl Site {
         self.browser.enter(&format!("main [name='{path}']"), text).await.unwrap();
     }
 
-    async fn choose(&self, path: &str, value: &str) {
+    pub(super) async fn choose(&self, path: &str, value: &str) {
         let field = format!("document.querySelector(\"main [name='{path}']\")");
         self.run(&format!("{field}.value = '{value}'; {field}.dispatchEvent(new Event('change'))")).await;
     }
