@@ -55,7 +55,7 @@ export async function foresee(...calls) {
     const all = (await Promise.all(asked)).map(toldIn);
     if (calls.length > FORESEEN_MAX) all.unshift(unforeseen(`This forecast covers only the first ${FORESEEN_MAX} schedules.`));
     const sight = sightOf(all);
-    return sight.text.length ? sight : { ...sight, text: [h("p.soft", {}, "This starts no run and drops no work.")] };
+    return sight.text.length ? sight : { ...sight, text: [h("p.soft", {}, "No run starts or ends because of this.")] };
   } catch (error) {
     return { text: [h("p.wrong", {}, errorInWords(error))], isGrave: true };
   }
@@ -113,7 +113,9 @@ export function tally(all) {
   const cancelled = total(all, "SKIPS");
   const waiting = total(all, "WAITS");
   const parts = [];
-  if (runs > redone) parts.push(count(runs, "run"));
+  // "Dismiss: 2 runs" would read as if those were dropped.
+  if (runs > 0 && runs === total(all, "RELEASES")) parts.push(`${count(runs, "run")} released`);
+  else if (runs > redone) parts.push(`${count(runs, "run")}${dropped || cancelled ? " started" : ""}`);
   if (redone) parts.push(`${runs > redone ? redone.toLocaleString("en") : count(redone, "run")} redone`);
   // A skipped run and its dropped period are one piece of work.
   if (dropped) parts.push(`${count(dropped, "period")} dropped`);

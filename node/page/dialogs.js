@@ -244,7 +244,7 @@ const actorField = () =>
   ({ name: "actor", label: "Your name", hint: "optional", value: localStorage.getItem("actor") ?? "", attributes: { required: false } });
 
 /** @param {string} hint @returns {Field} */
-export const reason = (hint) => ({ name: "reason", label: "Reason", hint });
+export const reason = (hint) => ({ name: "reason", label: "Reason", hint: `e.g. ${hint}` });
 
 let saidUntil = 0;
 /** Shows a short text at the edge of the page. @param {Child[]} text */

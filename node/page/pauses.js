@@ -64,6 +64,7 @@ const foreseeEach = (verb, schedules, bodyOf) => foresee(...schedules.map((sched
 /** @param {Schedule} schedule @returns {void} */
 export const pause = (schedule) => ask({
   title: `Pause ${short(schedule.name)}`,
+  lead: "Instants during a pause are skipped.",
   button: "Pause",
   fields: [reason("storage is being moved"), HOW_LONG],
   about: () => [staying([schedule])],

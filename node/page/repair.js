@@ -9,7 +9,7 @@ import { h } from "./dom.js";
 import { stateBadge } from "./parts.js";
 import { sightOfPlans } from "./plan.js";
 import { showProgress } from "./progress.js";
-import { link, scheduleOf, short } from "./words.js";
+import { link, now, scheduleOf, short } from "./words.js";
 import { when } from "./zone.js";
 
 /** @import { Sight } from "./consequences.js" */
@@ -93,12 +93,24 @@ function open(title, selection, mode) {
       const plans = await plansFor(selection, values.mode, verdicts);
       hasMore = await addUnknown(unknown, plans);
       const sight = sightOfPlans(plans, values.mode);
+      if (isUnderWay(plans)) return { ...sight, summary: followButton(title, plans) };
       const runsAgain = values.mode !== "DONE" && verdicts.some(({ outcome }) => outcome !== "SUCCEEDED");
       return runsAgain ? withRisk(sight) : sight;
     },
     again: async () => open(title, selection, mode),
     send: (values, _, report, plans) => start(title, plans, values, report),
   });
+}
+
+/** True if an earlier repair has all the work of a plan. @param {Plan[]} plans */
+const isUnderWay = (plans) =>
+  !plans.some((plan) => plan.has_work) && plans.some(({ entries = [] }) => entries.some((entry) => entry.stage));
+
+/** Follows an earlier repair from now on. @param {string} title @param {Plan[]} plans */
+function followButton(title, plans) {
+  const start_time = new Date(now()).toISOString();
+  const onclick = () => showProgress(title, plans.map((plan) => ({ ...plan, start_time })));
+  return h("button.primary", { type: "button", onclick }, "Show its progress");
 }
 
 /** @param {Selection} selection @param {string} mode @returns {Field} */

@@ -64,3 +64,25 @@ async fn a_downstream_page_warns_of_a_dismissal_and_records_work_done_by_hand() 
     site.see_in(".chain a[data-key=load]", "No run").await;
     site.has_no_complaints().await;
 }
+
+/// A channel links to a schedule or to Now, and a configured webhook to a run.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_page_of_an_alert_is_one_tap_from_the_plan_on_a_phone() {
+    let Some(site) = Site::start("the way from an alert to a plan", 1).await else { return };
+    let run = site.daily("post", &["--command", "exit 1"], "failed").await;
+    let phone = json!({ "width": 390, "height": 844, "deviceScaleFactor": 1, "mobile": true });
+    site.browser.command("Emulation.setDeviceMetricsOverride", phone).await.unwrap();
+    let schedule = "#/namespaces/default/schedules/post";
+    let run = format!("{schedule}/runs/{}", run.rsplit('/').next().unwrap());
+    let button = "[...document.querySelectorAll('main button')]
+        .find(one => one.innerText.startsWith('Repair') && one.getBoundingClientRect().bottom < innerHeight)";
+    for address in ["#/", schedule, &run] {
+        site.open(1, address).await;
+        site.browser
+            .wait(&format!("(button => (button?.click(), Boolean(button)))({button})"))
+            .await
+            .unwrap();
+        site.see_in("dialog[open] button.solid", "Repair with 1 run").await;
+    }
+    site.has_no_complaints().await;
+}
