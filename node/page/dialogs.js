@@ -269,3 +269,14 @@ export const NAMED = 10;
 /** @param {Child[]} lines */
 export const listed = (lines, most = NAMED) => [h("ul.names", {}, lines.slice(0, most).map((line) => h("li", {}, line))),
   lines.length > most && h("p", {}, `and ${lines.length - most} more`)];
+
+/**
+ * Stands in for a function that opens a dialog, so that the first drawing of a page does not wait for its module.
+ *
+ * @template {any[]} Given
+ * @param {() => Promise<(...given: Given) => unknown>} load
+ * @returns {(...given: Given) => void}
+ */
+export const deferred = (load) => (...given) => {
+  load().then((open) => open(...given), () => say(["A part of the dashboard did not load. Reload the page."]));
+};

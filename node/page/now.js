@@ -6,13 +6,15 @@
 import { may, read, readLatest, readSchedules, viewable } from "./api.js";
 import { aside } from "./chart.js";
 import { card, doubts } from "./concerns.js";
+import { deferred } from "./dialogs.js";
 import { h } from "./dom.js";
 import { deadlinePanel, lastHours, upNextPanel } from "./outlook.js";
 import { empty, icon, pageHead, panel } from "./parts.js";
-import { repairAll } from "./repair.js";
 import { FAILED, count } from "./words.js";
 
 /** @import { Attention, Cluster, Concern, Page, ScheduleTime, Shell } from "./types" */
+
+const repairAll = deferred(async () => (await import("./repair.js")).repairAll);
 
 /** @param {Shell} shell @returns {Page} */
 export function nowPage(shell) {

@@ -6,7 +6,7 @@ import { chainPanel, membersOf } from "./chain.js";
 import { changesOf } from "./changes.js";
 import { card, doubts } from "./concerns.js";
 import { account } from "./coverage.js";
-import { about } from "./dialogs.js";
+import { about, deferred } from "./dialogs.js";
 import { h, withLinks } from "./dom.js";
 import { durations } from "./durations.js";
 import { figures } from "./figures.js";
@@ -16,7 +16,6 @@ import { overviewOf } from "./overview.js";
 import { badge, panel, stateBadge } from "./parts.js";
 import { pause, resume, stops } from "./pauses.js";
 import { FAILURES, recentPanel, rowsOfInstants, rowsOfRuns } from "./recent.js";
-import { trigger } from "./run-dialogs.js";
 import { settingsPanel } from "./settings.js";
 import { instants, largeStrip, legend } from "./strip.js";
 import { fireLine, preview as previewOf } from "./timing.js";
@@ -24,6 +23,8 @@ import { away, capital, link, now, short, textIn, timingInWords, why } from "./w
 import { when, zoneName } from "./zone.js";
 
 /** @import { Attention, Backfill, Coverage, Fire, Page, Preview, Run, Schedule, Shell } from "./types" */
+
+const trigger = deferred(async () => (await import("./run-dialogs.js")).trigger);
 
 const RUNS = 100;
 /** Instants to come that the list has. */

@@ -1,18 +1,26 @@
 // The node's next steps: as buttons where the page can do them, and else as sentences with their commands.
 
 import { isAdmin, may } from "./api.js";
-import { backfill } from "./backfills.js";
-import { testChannel } from "./channels.js";
-import { about } from "./dialogs.js";
+import { about, deferred } from "./dialogs.js";
 import { h } from "./dom.js";
-import { resume } from "./pauses.js";
-import { aboutPool, limitPool, resumePool } from "./pools.js";
-import { repairOne } from "./repair.js";
-import { cancel, dismiss, makeUp, repeat, resolve, trigger } from "./run-dialogs.js";
 import { link, scheduleOf, short } from "./words.js";
 import { casual } from "./zone.js";
 
 /** @import { Step } from "./types" */
+
+const backfill = deferred(async () => (await import("./backfills.js")).backfill);
+const testChannel = deferred(async () => (await import("./channels.js")).testChannel);
+const resume = deferred(async () => (await import("./pauses.js")).resume);
+const aboutPool = deferred(async () => (await import("./pools.js")).aboutPool);
+const limitPool = deferred(async () => (await import("./pools.js")).limitPool);
+const resumePool = deferred(async () => (await import("./pools.js")).resumePool);
+const repairOne = deferred(async () => (await import("./repair.js")).repairOne);
+const cancel = deferred(async () => (await import("./run-dialogs.js")).cancel);
+const dismiss = deferred(async () => (await import("./run-dialogs.js")).dismiss);
+const makeUp = deferred(async () => (await import("./run-dialogs.js")).makeUp);
+const repeat = deferred(async () => (await import("./run-dialogs.js")).repeat);
+const resolve = deferred(async () => (await import("./run-dialogs.js")).resolve);
+const trigger = deferred(async () => (await import("./run-dialogs.js")).trigger);
 
 /** The label and the dialog of each action. @type {Record<string, (step: Required<Step>) => [string, () => void]>} */
 const ACTIONS = {

@@ -23,12 +23,27 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut text = format!("const FOLDER: &str = {folder:?};\nconst FILES: &[(&str, &[u8], &[u8])] = &[\n");
     for path in &files {
         let name = path.file_name().expect("files have names");
-        let compressed = out.join(name).with_added_extension("gz");
+        let content = with_imports(path)?;
+        let plain = out.join(name);
+        std::fs::write(&plain, &content)?;
+        let compressed = plain.with_added_extension("gz");
         let mut encoder = GzEncoder::new(std::fs::File::create(&compressed)?, Compression::best());
-        encoder.write_all(&std::fs::read(path)?)?;
+        encoder.write_all(content.as_bytes())?;
         encoder.finish()?;
-        writeln!(text, "    ({name:?}, include_bytes!({path:?}), include_bytes!({compressed:?})),")?;
+        writeln!(text, "    ({name:?}, include_bytes!({plain:?}), include_bytes!({compressed:?})),")?;
     }
     text.push_str("];\n");
     Ok(std::fs::write(out.join("page.rs"), text)?)
+}
+
+/// The text of a file, with each style sheet that it imports in place of the line `@import "name";`.
+fn with_imports(path: &Path) -> std::io::Result<String> {
+    let mut text = String::new();
+    for line in std::fs::read_to_string(path)?.split_inclusive('\n') {
+        match line.trim_end().strip_prefix("@import \"").and_then(|rest| rest.strip_suffix("\";")) {
+            Some(name) => text.push_str(&std::fs::read_to_string(path.with_file_name(name))?),
+            None => text.push_str(line),
+        }
+    }
+    Ok(text)
 }

@@ -84,4 +84,11 @@ mod tests {
         let sent: usize = FILES.iter().map(|(.., compressed)| compressed.len()).sum();
         assert!(sent < SENT_MAX, "{sent} bytes");
     }
+
+    #[test]
+    fn the_styles_take_one_request() {
+        let (_, content, _) = FILES.iter().find(|(name, ..)| *name == "style.css").unwrap();
+        let text = std::str::from_utf8(content).unwrap();
+        assert!(text.contains(":root {") && !text.contains("@import"));
+    }
 }
