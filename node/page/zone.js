@@ -118,7 +118,7 @@ export const alsoIn = (at, zone = "UTC") => (formatOf(zone) && wall(at, zone) !=
 const IN_UTC = new RegExp(String.raw`(?<=^|[ (])(?:(?:${DAYS.join("|")}) )?(\d{4}-\d\d-\d\d)[T ]([\d:.]+)(?:Z| UTC)`, "g");
 
 /** Puts all times of a text into the reader's zone. Only for texts of the node that quote nothing. @param {string} text */
-export const inZone = (text, inWords = moment) => text.replace(IN_UTC, (written, date, time) => {
+export const inZone = (text, inWords = brief) => text.replace(IN_UTC, (written, date, time) => {
   const at = Date.parse(`${date}T${time}Z`);
   return Number.isNaN(at) ? written : inWords(at);
 });
