@@ -4,7 +4,7 @@
 // - PAGE-2: a hidden page asks for nothing.
 
 import { Refused, Unanswered, follow, identify, read, requestId } from "./api.js";
-import { CHANGED } from "./dialogs.js";
+import { CHANGED, show } from "./dialogs.js";
 import { byId, h, patch } from "./dom.js";
 import { askForLogin, endSignOn, showWho } from "./login.js";
 import { deadEnd } from "./parts.js";
@@ -79,11 +79,11 @@ async function loadView() {
 async function open() {
   const wanted = location.hash;
   const view = await loadView();
-  if (location.hash === wanted) await show(view);
+  if (location.hash === wanted) await enter(view);
 }
 
 /** @param {View} view */
-function show(view) {
+function enter(view) {
   leave();
   /** @type {HTMLDialogElement} */ (byId("dialog")).close();
   if (!history.state) history.replaceState(requestId(), "");
@@ -249,7 +249,7 @@ async function start() {
   await Promise.allSettled(ROUTES.map(([, load]) => load()));
 }
 
-offerZones(byId("clock"), /** @type {HTMLDialogElement} */ (byId("dialog")), () => dispatchEvent(new Event(CHANGED)));
+offerZones(byId("clock"), show, () => dispatchEvent(new Event(CHANGED)));
 byId("skip").onclick = () => main.focus();
 document.addEventListener("visibilitychange", pulse);
 addEventListener(CHANGED, outdateCount);

@@ -3,7 +3,7 @@
 // - DISPLAY-1: every time on every page is in the one zone that the reader chose. A time of another zone names that zone.
 // - DISPLAY-2: a time that is not today has its date.
 
-import { h, patch } from "./dom.js";
+import { h } from "./dom.js";
 import { now } from "./words.js";
 
 /** @typedef {string | number} At - RFC 3339, or milliseconds since 1970. */
@@ -138,10 +138,10 @@ export function retimed(sentence) {
  * Takes up the stored choice, and lets a button change it.
  *
  * @param {HTMLElement} button
- * @param {HTMLDialogElement} dialog
+ * @param {typeof import("./dialogs.js").show} showDialog
  * @param {() => void} changed - Called after each choice, also one in another tab.
  */
-export function offerZones(button, dialog, changed) {
+export function offerZones(button, showDialog, changed) {
   setZone(localStorage.getItem(KEY));
   addEventListener("storage", ({ key, newValue }) => {
     if (key !== KEY) return;
@@ -155,11 +155,9 @@ export function offerZones(button, dialog, changed) {
   };
   button.onclick = () => {
     const option = (/** @type {string} */ value) => h("option", { value, selected: value === chosen }, (value || `This browser's (${OF_BROWSER})`).replaceAll("_", " "));
-    patch(dialog, []);
-    dialog.append(h("form", { method: "dialog" }, h("h2", {}, "Time zone"),
+    showDialog({ title: "Time zone" }, [
       h("label", {}, "Show all times in", h("select", { name: "zone", onchange }, [...new Set(["", "UTC", ...Intl.supportedValuesOf("timeZone"), chosen])].map(option))),
       h("p.soft", {}, "This browser remembers your choice. Schedules keep firing in their own zones."),
-      h("div.do", {}, h("button.main", {}, "Done"))));
-    dialog.showModal();
+    ], h("div.row", {}, h("button.solid.end", {}, "Done")));
   };
 }
