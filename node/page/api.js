@@ -115,7 +115,8 @@ export async function readSchedules(names, more) {
  */
 export async function change(method, path, body) {
   try {
-    return await call(method, path, body);
+    // The node does not know the mark that `readLatest` may have put on a resource.
+    return await call(method, path, body && { ...body, is_stale: undefined });
   } finally {
     // After a conflict its author needs the change of the other person.
     changedAt = performance.now();
