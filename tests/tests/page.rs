@@ -278,7 +278,7 @@ async fn every_page_tells_its_story_and_keeps_markup_as_text() {
     site.see(&format!("{MARKUP}\nred")).await;
 
     site.open(1, "#/cluster").await;
-    site.see("leads").await;
+    site.see("Leader").await;
     site.has_no_complaints().await;
 }
 
@@ -698,7 +698,7 @@ async fn people_log_in_and_see_what_they_may_do() {
     site.log_in(&reader).await;
     site.see_in("#who", "ben").await;
     site.see("03:00:00").await;
-    assert_eq!(site.buttons().await, json!([]));
+    assert_eq!(site.buttons().await, json!(["Show defaults"]));
     site.run("location.hash += '/edit'").await;
     site.see("Your account may not do this").await;
     site.press("Go back").await;
@@ -707,7 +707,7 @@ async fn people_log_in_and_see_what_they_may_do() {
     site.log_in(&operator).await;
     site.see_in("#who", "anna").await;
     site.see("03:00:00").await;
-    assert_eq!(site.buttons().await, json!(["Run now…", "Backfill…", "Pause…"]));
+    assert_eq!(site.buttons().await, json!(["Run now…", "Backfill…", "Pause…", "Show defaults"]));
 
     // A token that has expired is refused like one that was revoked.
     let account = site.cli(&["account", "get", "anna", "-o", "json"]).await.ok().unwrap();

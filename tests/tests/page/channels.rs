@@ -52,7 +52,7 @@ async fn a_channel_is_made_changed_tested_and_deleted_and_keeps_its_secret() {
     site.press("Test…").await;
     site.submit().await;
     site.see_in("dialog[open] [role=alert]", "503").await;
-    site.press("Leave it as it is").await;
+    site.press("Cancel").await;
     assert_eq!(site.breaches().await, [""; 0], "PAGE-6");
 
     site.press("Delete…").await;
