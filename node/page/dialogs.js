@@ -114,6 +114,8 @@ class Asking {
   looks = 0;
   isLooking = false;
   isSending = false;
+  /** A try got no clear answer. A new forecast might count that try's own work. */
+  mayHaveArrived = false;
 
   facts = h("div.about");
   forecast = h("div.about", { role: "status" });
@@ -146,13 +148,17 @@ class Asking {
     return /** @type {Values} */ (Object.fromEntries(new FormData(this.form)));
   }
 
+  isGrave() {
+    return Boolean(this.question.isGrave || this.sight.isGrave);
+  }
+
   draw() {
-    const { about, button, isGrave } = this.question;
+    const { about, button } = this.question;
     const { sight, go } = this;
     patch(this.facts, about?.(this.values()) ?? []);
     patch(this.summary, [this.isLooking ? "Checking…" : sight.summary]);
     go.textContent = typeof button === "string" ? counted(button, sight) : button(sight);
-    go.classList.toggle("danger", Boolean(isGrave || sight.isGrave));
+    go.classList.toggle("danger", this.isGrave());
     go.disabled = Boolean(this.isLooking || this.isSending || sight.isBarred);
     for (const part of this.form.querySelectorAll(".stack, .signature")) part.toggleAttribute("inert", this.isSending);
   }
@@ -184,6 +190,17 @@ class Asking {
     if (isTransient(answer)) beforeNextTry().then(() => this.look(number));
   }
 
+  /**
+   * Upholds ACT-4 for a change that the node cannot refuse as a conflict. "Run now" opens at 08:00 and is blue, since the
+   * night's run failed. A colleague repairs that at 08:02. The click at 08:05 starts nothing, and turns the button red.
+   */
+  async checkForecast() {
+    const { look, again } = this.question;
+    if (!look || again || this.isGrave() || this.mayHaveArrived) return;
+    await this.look(++this.looks);
+    if (this.isGrave() || this.sight.isBarred) throw new Error("Nothing was done: the forecast has changed. Decide again.");
+  }
+
   async send() {
     const given = this.values();
     if (given.actor !== undefined) localStorage.setItem("actor", given.actor);
@@ -192,10 +209,12 @@ class Asking {
     this.draw();
     report("");
     try {
+      await this.checkForecast();
       const done = await this.question.send({ ...given, actor: given.actor || "dashboard" }, this.id, report, this.sight.kept);
       if (isShown(this.form)) dialog().close();
       say(done);
     } catch (error) {
+      this.mayHaveArrived ||= isTransient(error);
       await this.fail(error, given);
     }
     dispatchEvent(new Event(CHANGED));

@@ -255,3 +255,19 @@ async fn cut_output_says_so_and_back_keeps_the_place() {
     assert_eq!(site.run(flood).await, json!([true, true, true]));
     site.has_no_complaints().await;
 }
+
+/// Checks ACT-4.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_blue_button_does_not_redo_a_repair_that_came_in_between() {
+    let Some(site) = Site::start("the dashboard's outdated forecast", 1).await else { return };
+    site.daily("payout", &["--command", &site.witnessed("paid")], "failed").await;
+    site.open(1, "#/namespaces/default/schedules/payout").await;
+    site.press("Run now…").await;
+    assert!(!site.is_dialog_red().await);
+    site.mend();
+    site.cli(&["repair", "payout", "--yes", "--reason", "the bank is back"]).await.ok().unwrap();
+    site.run_in("payout", "succeeded").await;
+    site.submit().await;
+    site.see_in("dialog [role=alert]", "Nothing was done").await;
+    assert!(site.is_dialog_red().await);
+}
