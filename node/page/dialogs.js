@@ -32,7 +32,7 @@ import { now } from "./words.js";
  * @property {string} title
  * @property {string} [lead] - A sentence below the title.
  * @property {boolean} [isWide]
- * @property {string | ((sight: Sight) => string)} button - A verb, not "OK". A plain text gets the node's counts.
+ * @property {string | ((sight: Sight, values: Values) => string)} button - A verb, not "OK". A plain text gets the node's counts.
  * @property {boolean} [isGrave] - It passes a pause, or ends something for good. The forecast may add other reasons.
  * @property {boolean} [isBarred] - It cannot be done now, and `about` says why.
  * @property {boolean} [isUnsigned] - The call takes no name of its author.
@@ -157,7 +157,7 @@ class Asking {
     const { sight, go } = this;
     patch(this.facts, about?.(this.values()) ?? []);
     patch(this.summary, [this.isLooking ? "Checking…" : sight.summary]);
-    go.textContent = typeof button === "string" ? counted(button, sight) : button(sight);
+    go.textContent = typeof button === "string" ? counted(button, sight) : button(sight, this.values());
     go.classList.toggle("danger", this.isGrave());
     go.disabled = Boolean(this.isLooking || this.isSending || sight.isBarred);
     for (const part of this.form.querySelectorAll(".stack, .signature")) part.toggleAttribute("inert", this.isSending);

@@ -1,6 +1,6 @@
 // Draws the plan of a repair. The node gives each entry its stage and its words.
 
-import { sightOf, total } from "./consequences.js";
+import { counted, sightOf, total } from "./consequences.js";
 import { h } from "./dom.js";
 import { icon, scheduleName } from "./parts.js";
 import { capital, count, link } from "./words.js";
@@ -32,10 +32,18 @@ export function sightOfPlans(plans, mode) {
       stages(entries, mode),
       leftOut(entries.filter((entry) => !entry.stage)),
     ],
-    summary: hasWork && summary(told),
+    summary: hasWork && (mode === "DONE" ? "Belfry will not run the recorded work." : summary(told)),
+    // The forecast believes that the work was done, but a person can be wrong.
+    isGrave: sight.isGrave || mode === "DONE",
     isBarred: !hasWork,
     kept: plans,
   };
+}
+
+/** The label of the button that starts a plan. @param {Sight} sight @param {string} mode */
+export function repairInWords(sight, mode) {
+  if (mode === "DONE") return counted("Record as done", sight);
+  return sight.tally ? `Repair with ${sight.tally}` : "Repair";
 }
 
 /** @param {Consequences[]} told */

@@ -7,7 +7,7 @@ import { Unanswered, change, hasLevel, isTransient, readLatest, requestId } from
 import { ask, beforeNextTry, choice, isShown, reason, shownForm } from "./dialogs.js";
 import { h } from "./dom.js";
 import { stateBadge } from "./parts.js";
-import { sightOfPlans } from "./plan.js";
+import { repairInWords, sightOfPlans } from "./plan.js";
 import { showProgress } from "./progress.js";
 import { link, now, scheduleOf, short } from "./words.js";
 import { when } from "./zone.js";
@@ -82,7 +82,7 @@ function open(title, selection, mode) {
     title,
     lead: "The plan assumes that every run succeeds. A schedule stops at its first failure.",
     isWide: true,
-    button: ({ tally }) => (tally ? `Repair with ${tally}` : "Repair"),
+    button: (sight, values) => repairInWords(sight, values.mode),
     about: (values) => [
       [...unknown].map(([name, run]) => question(name, run, values[name])),
       hasMore && h("p.note.wait", {}, "More runs are unknown. The next repair asks about them."),
