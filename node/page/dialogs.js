@@ -294,8 +294,7 @@ export const listed = (lines, most = NAMED) => [h("ul.names", {}, lines.slice(0,
  *
  * @template {any[]} Given
  * @param {() => Promise<(...given: Given) => unknown>} load
- * @returns {(...given: Given) => void}
+ * @returns {(...given: Given) => Promise<unknown>}
  */
-export const deferred = (load) => (...given) => {
+export const deferred = (load) => (...given) =>
   load().then((open) => open(...given), () => say(["A part of the dashboard did not load. Reload the page."]));
-};
