@@ -20,7 +20,7 @@ import { settingsPanel } from "./settings.js";
 import { instants, largeStrip, legend } from "./strip.js";
 import { fireLine, preview as previewOf } from "./timing.js";
 import { away, capital, link, now, short, textIn, timingInWords, why } from "./words.js";
-import { when, zoneName } from "./zone.js";
+import { otherZoneOf, when } from "./zone.js";
 
 /** @import { Attention, Backfill, Coverage, Fire, Page, Preview, Run, Schedule, Shell } from "./types" */
 
@@ -177,11 +177,11 @@ const head = (schedule) => h("div.head", {},
     h("p.sentence", {}, timingSentence(schedule))),
   may("RUN", schedule.name) && buttons(schedule));
 
-/** Upholds DISPLAY-1: a time of another zone names that zone. @param {Schedule} schedule */
+/** @param {Schedule} schedule */
 function timingSentence(schedule) {
   const words = capital(timingInWords(schedule));
-  const zone = schedule.timing.time_zone || "UTC";
-  return /\d:\d/.test(words) && zone !== zoneName() ? `${words} (${zone}).` : `${words}.`;
+  const zone = otherZoneOf(schedule);
+  return zone ? `${words} (${zone}).` : `${words}.`;
 }
 
 /** @param {Schedule} schedule */

@@ -8,7 +8,7 @@ import { empty, icon, pageHead, scheduleLink } from "./parts.js";
 import { holdsOf, pauseMany, resume } from "./pauses.js";
 import { legend, strip } from "./strip.js";
 import { away, capital, coming, count, link, now, short, timingInWords } from "./words.js";
-import { HOUR, zoneName } from "./zone.js";
+import { HOUR, otherZoneOf } from "./zone.js";
 
 /** @import { Child, Page, Schedule, Shell } from "./types" */
 
@@ -166,11 +166,10 @@ function cells(schedule) {
   ];
 }
 
-/** Upholds DISPLAY-1: rules that follow the clocks of another zone name it. @param {Schedule} schedule */
-function zoneOf({ timing, status }) {
-  const zone = timing.time_zone || "UTC";
-  const followsClocks = timing.include?.some((rule) => rule.cron || rule.quartz || rule.calendar || rule.at_local_time);
-  if (!followsClocks || status?.by_hand || zone === zoneName()) return undefined;
+/** @param {Schedule} schedule */
+function zoneOf(schedule) {
+  const zone = otherZoneOf(schedule);
+  if (!zone) return undefined;
   return [" ", h("small", {}, `(${zone.split("/").at(-1)?.replaceAll("_", " ")})`)];
 }
 

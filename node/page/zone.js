@@ -161,3 +161,15 @@ export function offerZones(button, showDialog, changed) {
     ], h("div.row", {}, h("button.solid.end", {}, "Done")));
   };
 }
+
+/**
+ * Upholds DISPLAY-1: the zone that must stand beside a timing, because its rules follow other clocks than the reader's.
+ *
+ * @param {import("./types").Schedule} schedule
+ */
+export function otherZoneOf({ timing, status }) {
+  const own = timing.time_zone || "UTC";
+  const followsClocks = timing.include?.some((rule) => rule.cron || rule.quartz || rule.calendar || rule.at_local_time);
+  if (!followsClocks || status?.by_hand || own === zoneName()) return undefined;
+  return own;
+}

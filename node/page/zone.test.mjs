@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { now } from "./words.js";
-import { alsoIn, brief, clock, day, fromWall, inZone, lastNight, moment, retimed, setZone, when, zoneName } from "./zone.js";
+import { alsoIn, brief, clock, day, fromWall, inZone, lastNight, moment, otherZoneOf, retimed, setZone, when, zoneName } from "./zone.js";
 
 test("all times are in the chosen zone", () => {
   setZone("Europe/Berlin");
@@ -51,4 +51,10 @@ test("a date in words has its year unless that is this one", () => {
   setZone("Asia/Tokyo");
   assert.equal(when("2020-11-30T18:00:00Z"), "1 Dec 2020, 03:00");
   assert.equal(when("2020-11-30T09:00:05Z"), "30 Nov 2020, 18:00:05");
+});
+
+test("a cron rule of another zone names it, and an interval does not", () => {
+  const zoneOf = (rule) => otherZoneOf({ timing: { time_zone: "Pacific/Marquesas", include: [rule] } });
+  assert.equal(zoneOf({ cron: { expression: "0 * * * 1" } }), "Pacific/Marquesas");
+  assert.equal(zoneOf({ interval: { every: "60s" } }), undefined);
 });
