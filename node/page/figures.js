@@ -2,17 +2,15 @@
 
 import { h } from "./dom.js";
 import { own } from "./overview.js";
+import { figure } from "./parts.js";
 import { away, coming, count, exact, link, millis, now, span } from "./words.js";
 import { day, timeOfDay, when } from "./zone.js";
 
-/** @import { Child, NextDeadline, Overview, Schedule } from "./types" */
+/** @import { NextDeadline, Overview, Schedule } from "./types" */
 
 /** @param {Schedule} schedule @param {Overview | undefined} overview */
 export const figures = (schedule, overview) => h("dl.card.figures", { "data-key": "figures" },
   lastSuccess(schedule), nextRun(schedule), usualDuration(schedule, overview), deadline(schedule, overview));
-
-/** @param {Child} label @param {Child} value @param {...Child} note */
-const figure = (label, value, ...note) => h("div", {}, h("dt", {}, label), h("dd.figure", {}, value), h("dd", {}, note));
 
 const absent = (/** @type {string} */ word) => h("span.soft", {}, word);
 const minuteOf = (/** @type {string} */ time) => new Date(time).setUTCSeconds(0);

@@ -67,3 +67,7 @@ export const empty = (shape, title, sentence, ...actions) =>
 /** Stands in for a whole page. @param {string} shape @param {string} title @param {Child} sentence @param {...Child} actions */
 export const deadEnd = (shape, title, sentence, ...actions) =>
   h("div.empty.whole", {}, icon(shape, "idle"), h("h1", {}, title), h("p", {}, sentence), h("div.row", {}, actions));
+
+/** An entry of a `dl.figures`. @param {Child} label @param {Child} value @param {...Child} note */
+export const figure = (label, value, ...note) =>
+  h("div", {}, h("dt", {}, label), h("dd.figure", {}, value), note.some(Boolean) && h("dd", {}, note));

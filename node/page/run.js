@@ -6,7 +6,7 @@ import { doubts, heldUp, quote } from "./concerns.js";
 import { about } from "./dialogs.js";
 import { h, patch } from "./dom.js";
 import { afterGap, outputBox } from "./output.js";
-import { TONES, pageHead, panel, scheduleLink, stateBadge } from "./parts.js";
+import { TONES, figure, pageHead, panel, scheduleLink, stateBadge } from "./parts.js";
 import { cancel, repeat, resolve } from "./run-dialogs.js";
 import { button, isAtHand, isButton, sentence } from "./steps.js";
 import { LATE, lateness, length } from "./strip.js";
@@ -98,9 +98,6 @@ function head(run) {
     state === "UNKNOWN" && h("button.solid", { onclick: () => resolve(run) }, "Settle it…"),
   ]);
 }
-
-/** @param {string} label @param {Child} value @param {Child} [note] */
-const figure = (label, value, note) => h("div", {}, h("dt", {}, label), h("dd.figure", {}, value), note && h("dd", {}, note));
 
 /** @param {string} time */
 const distance = (time) => h("time", { datetime: time }, away(time));
