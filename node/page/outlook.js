@@ -5,8 +5,8 @@ import { place } from "./chart.js";
 import { h } from "./dom.js";
 import { panel, scheduleLink } from "./parts.js";
 import { OUTCOMES, cell } from "./timeline.js";
-import { capital, coming, count, link, millis, now, short, span, timingInWords } from "./words.js";
-import { MINUTE, casual, dateInWords, timeOfDay } from "./zone.js";
+import { capital, coming, count, link, millis, now, short, span } from "./words.js";
+import { MINUTE, casual, dateInWords, timeOfDay, timingWithZone } from "./zone.js";
 
 /** @import { Lane, NextDeadline, NextDeadline_Stage as Stage, Schedule, ScheduleTime, Timeline } from "./types" */
 
@@ -85,7 +85,7 @@ export function lastHours({ from_time: start, to_time: end, step, lanes = [], fu
 export function upNextPanel(upcoming, known = []) {
   const row = (/** @type {ScheduleTime} */ { schedule = "", time = "" }) => {
     const found = known.find(({ name }) => name === schedule);
-    const timing = found && timingInWords(found);
+    const timing = found && timingWithZone(found);
     return h("li", { "data-key": schedule },
       h("span.soft", {}, timeOfDay(time)), scheduleLink(schedule),
       h("small", {}, !isToday(time) && dateInWords(time)), h("small", { title: timing }, timing));

@@ -19,8 +19,8 @@ import { FAILURES, recentPanel, rowsOfInstants, rowsOfRuns } from "./recent.js";
 import { settingsPanel } from "./settings.js";
 import { instants, largeStrip, legend } from "./strip.js";
 import { fireLine, preview as previewOf } from "./timing.js";
-import { away, capital, link, now, short, textIn, timingInWords, why } from "./words.js";
-import { otherZoneOf, when } from "./zone.js";
+import { away, capital, link, now, short, textIn, why } from "./words.js";
+import { timingWithZone, when } from "./zone.js";
 
 /** @import { Attention, Backfill, Coverage, Fire, Page, Preview, Run, Schedule, Shell } from "./types" */
 
@@ -174,15 +174,8 @@ const head = (schedule) => h("div.head", {},
   h("div.title", {},
     h("div.row", {}, title(schedule.name), badges(schedule)),
     schedule.description && h("p.sentence", { dir: "auto" }, withLinks(schedule.description)),
-    h("p.sentence", {}, timingSentence(schedule))),
+    h("p.sentence", {}, `${capital(timingWithZone(schedule))}.`)),
   may("RUN", schedule.name) && buttons(schedule));
-
-/** @param {Schedule} schedule */
-function timingSentence(schedule) {
-  const words = capital(timingInWords(schedule));
-  const zone = otherZoneOf(schedule);
-  return zone ? `${words} (${zone}).` : `${words}.`;
-}
 
 /** @param {Schedule} schedule */
 function badges({ state, status: { items, running_count: running, consecutive_failures: failures } = {} }) {

@@ -4,7 +4,9 @@
 // - DISPLAY-2: a time that is not today has its date.
 
 import { h } from "./dom.js";
-import { now } from "./words.js";
+import { now, timingInWords } from "./words.js";
+
+/** @import { Schedule } from "./types" */
 
 /** @typedef {string | number} At - RFC 3339, or milliseconds since 1970. */
 
@@ -165,11 +167,17 @@ export function offerZones(button, showDialog, changed) {
 /**
  * Upholds DISPLAY-1: the zone that must stand beside a timing, because its rules follow other clocks than the reader's.
  *
- * @param {import("./types").Schedule} schedule
+ * @param {Schedule} schedule
  */
 export function otherZoneOf({ timing, status }) {
   const own = timing.time_zone || "UTC";
   const followsClocks = timing.include?.some((rule) => rule.cron || rule.quartz || rule.calendar || rule.at_local_time);
   if (!followsClocks || status?.by_hand || own === zoneName()) return undefined;
   return own;
+}
+
+/** @param {Schedule} schedule @returns {string} As in `every day at 03:00 (UTC)`. */
+export function timingWithZone(schedule) {
+  const other = otherZoneOf(schedule);
+  return other ? `${timingInWords(schedule)} (${other})` : timingInWords(schedule);
 }
