@@ -6,7 +6,7 @@ import { h } from "./dom.js";
 import { panel, scheduleLink } from "./parts.js";
 import { OUTCOMES, cell } from "./timeline.js";
 import { capital, coming, count, link, millis, now, short, span } from "./words.js";
-import { MINUTE, casual, dateInWords, timeOfDay, timingWithZone } from "./zone.js";
+import { MINUTE, casual, dateInWords, nextMinute, timeOfDay, timingWithZone } from "./zone.js";
 
 /** @import { Lane, NextDeadline, NextDeadline_Stage as Stage, Schedule, ScheduleTime, Timeline } from "./types" */
 
@@ -110,6 +110,3 @@ const ownName = ({ schedule = "" }) => schedule.split("/")[3];
 
 /** @param {string} at */
 const isToday = (at) => dateInWords(at) === dateInWords(now());
-
-/** An expectation is not exact to the second. @param {string | number} at */
-const nextMinute = (at) => Math.ceil(new Date(at).getTime() / MINUTE) * MINUTE;

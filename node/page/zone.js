@@ -181,3 +181,6 @@ export function timingWithZone(schedule) {
   const other = otherZoneOf(schedule);
   return other ? `${timingInWords(schedule)} (${other})` : timingInWords(schedule);
 }
+
+/** An expectation is not exact to the second. @param {string | number} at */
+export const nextMinute = (at) => Math.ceil(new Date(at).getTime() / MINUTE) * MINUTE;
