@@ -39,6 +39,12 @@ export function card(concern, { here = "", deadline, isRow } = {}) {
     remedies(concern, parts, here));
 }
 
+/** A card as one line, without its quote. @param {Concern} concern */
+export function concernInWords({ card: parts, text = "" }) {
+  if (!parts) return retimed(text);
+  return [h("b", {}, `${parts.title}: ${parts.state}.`), " ", inZone(parts.text ?? "", casual)];
+}
+
 /** Says what an answer could not judge. @param {{ unjudged?: string[], is_stale?: boolean }} answer */
 export function doubts({ unjudged = [], is_stale: isStale }) {
   if (!isStale && unjudged.length === 0) return null;
@@ -130,10 +136,11 @@ function actions(steps, primary, beside) {
   const isLast = (/** @type {Step} */ step) => Number(step.action === primary?.action);
   const sorted = [...steps].sort((one, other) => isLast(one) - isLast(other));
   const [{ action, subject = "" }] = steps;
+  const isAlone = steps.length === 1;
   return h("div.actions", { "data-key": scheduleOf(subject) },
-    steps.length === 1 && action === "SETTLE" && h("a.button.quiet", { href: link(subject) }, "See the run"),
+    isAlone && action === "SETTLE" && h("a.button.quiet", { href: link(subject) }, "See the run"),
     sorted.map((step) =>
-      button(step, { look: step === primary ? "primary" : "quiet", isApart: ownerOf(step) !== beside })));
+      button(step, { look: step === primary ? "primary" : "quiet", isApart: ownerOf(step) !== beside, isAlone })));
 }
 
 /** @param {Card} parts */

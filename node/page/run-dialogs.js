@@ -1,6 +1,7 @@
 // The dialogs that start, end and settle runs, and the one that gives up owed work.
 
 import { change, dryRun, isTransient, readLatest, readSchedules } from "./api.js";
+import { concernInWords } from "./concerns.js";
 import { foresee, sightOf, toldIn } from "./consequences.js";
 import { NAMED, about, ask, reason } from "./dialogs.js";
 import { h } from "./dom.js";
@@ -8,7 +9,7 @@ import { isStopped, stops } from "./pauses.js";
 import { times } from "./plan.js";
 import { OUTCOMES, clues, planRerun, rangeOf, repairOne, start } from "./repair.js";
 import { away, count, link, plain, scheduleOf, short } from "./words.js";
-import { retimed, when } from "./zone.js";
+import { when } from "./zone.js";
 
 /** @import { Field, Values } from "./dialogs.js" */
 /** @import { Attention, Child, Executor, Period, Run, Schedule, Step } from "./types" */
@@ -20,6 +21,8 @@ export async function trigger(schedule) {
   const [{ concerns = [] }, { executors = [] }, { runs = [] }] =
     await Promise.all([readLatest(`v1/${name}:attention`), readLatest("v1/executors"), readLatest(`v1/${name}/runs?page_size=${NAMED}`)]);
   const has = (/** @type {string} */ cause) => concerns.some((concern) => concern.cause === cause);
+  const hasExecutor = executors.some((one) => one.pool === pool && !one.draining);
+  const urgent = concerns.filter(({ can_wait, cause }) => !can_wait && (hasExecutor || cause !== "NO_EXECUTOR"));
   const repair = concerns.flatMap(({ steps = [] }) => steps).find(({ action }) => action === "REPAIR");
   const before = runs.find((run) => run.trigger === "MANUAL");
   /** @type {Field[]} */
@@ -42,8 +45,8 @@ export async function trigger(schedule) {
       Boolean(status.running_count) && h("p", {}, "It is running at the moment."),
       before && h("p", {}, "It was run by hand before: ", whoRan(before)),
       stops(schedule),
-      concerns.filter(({ can_wait }) => !can_wait).map(({ text }) => h("p.note.wait", {}, retimed(text ?? ""))),
-      !has("NO_EXECUTOR") && !executors.some((one) => one.pool === pool && !one.draining) && h("p.note.wait", {}, `Pool ${pool} has no executor.`),
+      urgent.map((concern) => h("p.note.wait", {}, concernInWords(concern))),
+      !hasExecutor && h("p.note.wait", {}, `Pool ${pool} has no executor.`),
     ],
     look: (values) => foresee([`${name}:trigger`, bodyOf(values)]),
     async send(values, request_id) {

@@ -2,7 +2,7 @@
 
 import { may, readLatest } from "./api.js";
 import { aside } from "./chart.js";
-import { doubts, heldUp, quote } from "./concerns.js";
+import { concernInWords, doubts, heldUp, quote } from "./concerns.js";
 import { about } from "./dialogs.js";
 import { h, patch } from "./dom.js";
 import { afterGap, outputBox } from "./output.js";
@@ -11,7 +11,7 @@ import { cancel, repeat, resolve } from "./run-dialogs.js";
 import { button, isAtHand, isButton, sentence } from "./steps.js";
 import { LATE, lateness, length } from "./strip.js";
 import { away, capital, link, millis, now, plain, scheduleOf, short, span, textIn } from "./words.js";
-import { alsoIn, casual, clock, dateInWords, inZone, nextMinute, retimed, when } from "./zone.js";
+import { alsoIn, clock, dateInWords, nextMinute, retimed, when } from "./zone.js";
 
 /** @import { Child, Concern, Explanation, Fact, NextDeadline, Page, Period, Run, Shell, Step } from "./types" */
 
@@ -155,7 +155,7 @@ function outcome(run, why, withCards) {
   const footer = [heldUp(concerns.find(({ card }) => card?.held_up)?.card ?? {}), actions(steps, scheduleOf(name))];
   const parts = [
     period && !isEvident && periodTitle(period, name),
-    ...concerns.map(concernInWords),
+    ...concerns.map((concern) => [h("p", {}, concernInWords(concern)), quote(concern.card ?? {})]),
     !isQuoted && quote({ quote_label: "message", quote: message }),
     quote({ quote_label: "progress", quote: run.progress }),
     ...steps.filter((step) => !isButton(step)).map(sentence),
@@ -169,12 +169,6 @@ const periodTitle = ({ text = "", run, run_time: time }, name) => h("div.row", {
   h("h2", {}, capital(text)),
   run && run !== name && h("a.link", { href: link(run) }, "Open that run"),
   time && h("small.end", {}, distance(time)));
-
-/** @param {Concern} concern @returns {Child} */
-function concernInWords({ card, text = "" }) {
-  if (!card) return h("p", {}, retimed(text));
-  return [h("p", {}, h("b", {}, `${card.title}: ${card.state}.`), " ", inZone(card.text ?? "", casual)), quote(card)];
-}
 
 /** Quiet buttons, and then the repairs. @param {Step[]} steps @param {string} schedule */
 function actions(steps, schedule) {

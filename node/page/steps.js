@@ -22,14 +22,14 @@ const repeat = deferred(async () => (await import("./run-dialogs.js")).repeat);
 const resolve = deferred(async () => (await import("./run-dialogs.js")).resolve);
 const trigger = deferred(async () => (await import("./run-dialogs.js")).trigger);
 
-/** The label and the dialog of each action. @type {Record<string, (step: Required<Step>) => [string, () => void]>} */
+/** The label and the dialog of each action. @type {Record<string, (step: Required<Step>, isAlone?: boolean) => [string, () => void]>} */
 const ACTIONS = {
   REPAIR: (step) => ["Repair…", () => repairOne(step)],
   REPAIR_STALE: (step) => ["Repair stale work…", () => repairOne(step)],
   REPEAT_RUN: ({ subject, time }) => [`Run ${casual(time)} again…`, () => about(subject, repeat)],
   MAKE_UP: ({ subject, time }) => [`Run ${casual(time)} again…`, () => about(subject, (schedule) => makeUp(schedule, time))],
   DISMISS: ({ subject, first_time: first, time }) => ["Dismiss…", () => dismiss(subject, first, time)],
-  SETTLE: ({ subject, time }) => [`Settle ${casual(time)}…`, () => about(subject, resolve)],
+  SETTLE: ({ subject, time }, isAlone) => [isAlone ? "Settle…" : `Settle ${casual(time)}…`, () => about(subject, resolve)],
   CANCEL_RUN: ({ subject, time }) => [`End ${casual(time)}…`, () => about(subject, cancel)],
   RESUME: ({ subject }) => ["Resume…", () => about(subject, (schedule) => resume([schedule]))],
   TRIGGER: ({ subject }) => ["Run now…", () => about(subject, trigger)],
@@ -40,14 +40,14 @@ const ACTIONS = {
 export const buttons = (steps, isApart) =>
   steps.some(isButton) && h("div.row.remedies", {}, steps.filter(isButton).map((step) => button(step, { isApart })));
 
-/** @param {Step} step @param {{ look?: "primary" | "quiet", isApart?: boolean }} options */
-export function button(step, { look, isApart }) {
+/** @param {Step} step @param {{ look?: "primary" | "quiet", isApart?: boolean, isAlone?: boolean }} options */
+export function button(step, { look, isApart, isAlone }) {
   const { action = "", subject = "", text } = step;
   const classes = look ? `.${look}` : "";
   if (action === "INSPECT") {
     return h(`a.button${classes}`, { href: link(subject), title: text }, h("span", {}, look ? target(step) : text));
   }
-  const [label, onclick] = ACTIONS[action](/** @type {Required<Step>} */ (step));
+  const [label, onclick] = ACTIONS[action](/** @type {Required<Step>} */ (step), isAlone);
   const needsName = isApart && ["REPAIR", "DISMISS", "RESUME"].includes(action);
   const words = needsName ? label.replace("…", ` ${short(subject)}…`) : label;
   return h(`button${classes}`, { onclick, title: text }, h("span", {}, words));
