@@ -4,7 +4,7 @@ import { h } from "./dom.js";
 import { own } from "./overview.js";
 import { figure } from "./parts.js";
 import { away, coming, count, exact, link, millis, now, span } from "./words.js";
-import { day, nextMinute, timeOfDay, when } from "./zone.js";
+import { day, roundedEnd, timeOfDay, when } from "./zone.js";
 
 /** @import { NextDeadline, Overview, Schedule } from "./types" */
 
@@ -58,7 +58,7 @@ function deadline({ name, status, liveness }, overview) {
 /** @param {NextDeadline} deadline @param {string} due */
 function expectedEnd({ expected_end_time: end, blockers }, due) {
   if (!end) return "No expected end yet";
-  const minute = nextMinute(end);
+  const minute = roundedEnd(end, due);
   const time = day(minute) === day(due) ? timeOfDay(minute) : when(minute);
   const isLate = Date.parse(end) > Date.parse(due);
   return [h(isLate ? "b.is-late" : "b", {}, `Expected end ${time}`), blockers && " if repaired now"];

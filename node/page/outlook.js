@@ -6,7 +6,7 @@ import { h } from "./dom.js";
 import { panel, scheduleLink } from "./parts.js";
 import { OUTCOMES, cell } from "./timeline.js";
 import { capital, coming, count, link, millis, now, short, span } from "./words.js";
-import { MINUTE, casual, dateInWords, nextMinute, timeOfDay, timingWithZone } from "./zone.js";
+import { MINUTE, casual, dateInWords, nextMinute, roundedEnd, timeOfDay, timingWithZone } from "./zone.js";
 
 /** @import { Lane, NextDeadline, NextDeadline_Stage as Stage, Schedule, ScheduleTime, Timeline } from "./types" */
 
@@ -54,7 +54,7 @@ function expectation({ due_time: due = "", expected_end_time: end, blockers = []
   if (!end) return note("idle", "No expected end yet", "Too few runs have succeeded to tell.");
 
   const spare = Date.parse(due) - Date.parse(end);
-  const rounded = spare < 0 ? nextMinute(end) : Math.min(nextMinute(end), Date.parse(due));
+  const rounded = roundedEnd(end, due);
   const title = `Expected end ${casual(rounded)}`;
   const condition = blocked && `if ${blocked} can run now`;
   if (spare < 0) return note("bad", title, `${span(spare)} late${condition ? `, even ${condition}` : ""}`);

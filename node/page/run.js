@@ -11,7 +11,7 @@ import { cancel, repeat, resolve } from "./run-dialogs.js";
 import { button, isAtHand, isButton, sentence } from "./steps.js";
 import { LATE, lateness, length } from "./strip.js";
 import { away, capital, link, millis, now, plain, scheduleOf, short, span, textIn } from "./words.js";
-import { alsoIn, clock, dateInWords, nextMinute, retimed, when } from "./zone.js";
+import { alsoIn, clock, dateInWords, retimed, roundedEnd, when } from "./zone.js";
 
 /** @import { Child, Concern, Explanation, Fact, NextDeadline, Page, Period, Run, Shell, Step } from "./types" */
 
@@ -137,7 +137,7 @@ function deadlineFigures({ name, missed_deadline: missed }, why, forecast = {}) 
 /** @param {string} end @param {string} due @param {string} note */
 function endFigure(end, due, note) {
   const isLate = Date.parse(end) > Date.parse(due);
-  return figure("Expected end", when(nextMinute(end)), [isLate && h("span.bad", {}, "Too late. "), note]);
+  return figure("Expected end", when(roundedEnd(end, due)), [isLate && h("span.bad", {}, "Too late. "), note]);
 }
 
 /**

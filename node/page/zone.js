@@ -184,3 +184,9 @@ export function timingWithZone(schedule) {
 
 /** An expectation is not exact to the second. @param {string | number} at */
 export const nextMinute = (at) => Math.ceil(new Date(at).getTime() / MINUTE) * MINUTE;
+
+/** An expected end, rounded up, but not past a deadline that it meets. @param {string} end @param {string} due */
+export function roundedEnd(end, due) {
+  if (Date.parse(end) > Date.parse(due)) return nextMinute(end);
+  return Math.min(nextMinute(end), Date.parse(due));
+}

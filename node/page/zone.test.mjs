@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { now } from "./words.js";
-import { alsoIn, brief, clock, day, fromWall, inZone, lastNight, moment, otherZoneOf, retimed, setZone, when, zoneName } from "./zone.js";
+import { alsoIn, brief, clock, day, fromWall, inZone, lastNight, moment, otherZoneOf, retimed, roundedEnd, setZone, when, zoneName } from "./zone.js";
 
 test("all times are in the chosen zone", () => {
   setZone("Europe/Berlin");
@@ -57,4 +57,11 @@ test("a cron rule of another zone names it, and an interval does not", () => {
   const zoneOf = (rule) => otherZoneOf({ timing: { time_zone: "Pacific/Marquesas", include: [rule] } });
   assert.equal(zoneOf({ cron: { expression: "0 * * * 1" } }), "Pacific/Marquesas");
   assert.equal(zoneOf({ interval: { every: "60s" } }), undefined);
+});
+
+test("rounding makes no expected end late", () => {
+  const at = (time) => `2027-01-31T${time}Z`;
+  assert.equal(roundedEnd(at("05:30:10"), at("06:00:30")), Date.parse(at("05:31:00")));
+  assert.equal(roundedEnd(at("06:00:10"), at("06:00:30")), Date.parse(at("06:00:30")));
+  assert.equal(roundedEnd(at("06:00:40"), at("06:00:30")), Date.parse(at("06:01:00")));
 });
