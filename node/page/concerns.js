@@ -136,7 +136,7 @@ function actions(steps, primary, beside) {
   const isLast = (/** @type {Step} */ step) => Number(step.action === primary?.action);
   const sorted = [...steps].sort((one, other) => isLast(one) - isLast(other));
   const [{ action, subject = "" }] = steps;
-  const isAlone = steps.length === 1;
+  const isAlone = steps.filter((step) => step.action === "SETTLE").length === 1;
   return h("div.actions", { "data-key": scheduleOf(subject) },
     isAlone && action === "SETTLE" && h("a.button.quiet", { href: link(subject) }, "See the run"),
     sorted.map((step) =>

@@ -204,6 +204,9 @@ async fn a_run_that_did_nothing_is_run_with_its_verdict() {
     site.open(1, "#/namespaces/default/schedules/payout").await;
     site.hurry().await;
     site.browser.wait("Boolean(document.querySelector('.month a.UNKNOWN'))").await.unwrap();
+    site.press_on_card("payout", "Repair…").await;
+    site.see_in("dialog .question", "Decide later").await;
+    site.press("Cancel").await;
     site.press_on_card("payout", "Settle…").await;
     site.see("It used this key").await;
     site.run("document.querySelector('dialog [value=RUN_IT]').click()").await;

@@ -37,6 +37,13 @@ pub(super) fn of(why: &Why, affected: &Affected<'_>, steps: &[pb::Step], facts: 
         if let Some(summary) = facts.groups.get(group) {
             card.text += &format!(" Items: {summary}.");
         }
+        // A repair asks for the verdict, and then runs the work that is missing.
+        if let Some(step) = &mut card.primary_step
+            && step.action() == Action::Settle
+            && step.subject.starts_with(&format!("{first}/runs/"))
+        {
+            *step = steps::repair(name, "Check whether the work was done. The repair asks for the result");
+        }
         // One repair of the group takes all its items, also those that the concern does not name.
         if let Some(step) = &mut card.primary_step
             && name != first
