@@ -131,7 +131,7 @@ fn choice(rule: &DynamicMessage, field: &str) -> String {
     value.map_or_else(String::new, |value| value.name().to_owned())
 }
 
-const FILES: [&str; 11] = [
+const FILES: [&str; 12] = [
     "belfry/v1/schedules.proto",
     "belfry/v1/runs.proto",
     "belfry/v1/coverage.proto",
@@ -143,4 +143,5 @@ const FILES: [&str; 11] = [
     "belfry/v1/audit.proto",
     "belfry/v1/channels.proto",
     "belfry/v1/repair.proto",
+    "belfry/v1/overview.proto",
 ];

@@ -470,10 +470,6 @@ impl RunService for Node {
         Err(Status::unimplemented("attention is tested with real nodes"))
     }
 
-    async fn get_overview(&self, _request: Request<pb::GetOverviewRequest>) -> Answer<pb::Overview> {
-        Err(Status::unimplemented("the command line does not ask for it"))
-    }
-
     async fn get_timeline(&self, _request: Request<pb::GetTimelineRequest>) -> Answer<pb::Timeline> {
         Err(Status::unimplemented("the command line does not ask for it"))
     }

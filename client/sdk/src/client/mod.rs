@@ -278,8 +278,6 @@ calls! {
         mutation repeat_run(RepeatRunRequest) -> pb::Run;
         /// Reads the causes for which a person is needed now, the most urgent first.
         read get_attention(GetAttentionRequest) -> pb::Attention;
-        /// Reads a schedule at one instant, with its chain and its items.
-        read get_overview(GetOverviewRequest) -> pb::Overview;
         /// Reads a range of time by namespace, with edits, pauses and changes of leader.
         read get_timeline(GetTimelineRequest) -> pb::Timeline;
         /// Reads the fires of the next hour or day, by time and pool.
@@ -344,6 +342,10 @@ calls! {
         mutation resume_backfill(ControlBackfillRequest) -> pb::Backfill;
         /// Ends a backfill.
         mutation cancel_backfill(ControlBackfillRequest) -> pb::Backfill;
+    }
+    OverviewService {
+        /// Reads a schedule at one instant, with its chain and its items.
+        read get_overview(GetOverviewRequest) -> pb::Overview;
     }
     RepairService {
         /// Plans or starts one page of a repair. [`Client::repair_all`] takes all pages.

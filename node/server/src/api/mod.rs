@@ -75,6 +75,7 @@ use belfry_proto::v1::channel_service_server::ChannelServiceServer;
 use belfry_proto::v1::cluster_service_server::ClusterServiceServer;
 use belfry_proto::v1::executor_service_server::{ExecutorService, ExecutorServiceServer};
 use belfry_proto::v1::namespace_service_server::NamespaceServiceServer;
+use belfry_proto::v1::overview_service_server::OverviewServiceServer;
 use belfry_proto::v1::pool_service_server::PoolServiceServer;
 use belfry_proto::v1::repair_service_server::RepairServiceServer;
 use belfry_proto::v1::run_service_server::RunServiceServer;
@@ -219,6 +220,7 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> Rou
     let namespaces = NamespaceServiceServer::new(api.clone());
     let backfills = BackfillServiceServer::new(api.clone());
     let repairs = RepairServiceServer::new(api.clone());
+    let overviews = OverviewServiceServer::new(api.clone());
     let accounts = AccountServiceServer::new(api.clone());
     let changes = AuditServiceServer::new(api.clone());
     let cluster = ClusterServiceServer::new(api);
@@ -231,6 +233,7 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> Rou
         .add_service(namespaces.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(backfills.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(repairs.max_decoding_message_size(max).max_encoding_message_size(max))
+        .add_service(overviews.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(accounts.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(changes.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(cluster.max_decoding_message_size(max).max_encoding_message_size(max))

@@ -8,8 +8,10 @@ use belfry_core::account::Right;
 use belfry_core::{Rejection, Schedule, ScheduleId, State, UnixMillis};
 use belfry_diagnosis::overview::{self, Instant, Instants, Side, Tally};
 use belfry_proto::v1 as pb;
+use belfry_proto::v1::overview_service_server::OverviewService;
 use belfry_schedule::{Violations, words};
 
+use super::delegate::delegate;
 use super::encode::timestamp;
 use super::{Api, Freshness};
 use crate::access::Caller;
@@ -34,8 +36,14 @@ const END_OF_TIME: UnixMillis = UnixMillis(i64::MAX);
 /// The state of each item of a schedule, in order of name.
 type ItemStates = Vec<(pb::overview::State, ScheduleId)>;
 
+impl OverviewService for Api {
+    delegate! {
+        read get_overview(GetOverviewRequest) -> pb::Overview = overview;
+    }
+}
+
 impl Api {
-    pub(super) async fn overview(
+    async fn overview(
         &self,
         caller: &Caller,
         request: pb::GetOverviewRequest,

@@ -37,7 +37,6 @@ impl RunService for Api {
         read explain_run(ExplainRunRequest) -> pb::RunExplanation = explain;
         call tail_run(TailRunRequest) -> Self::TailRunStream = tail;
         read get_attention(GetAttentionRequest) -> pb::Attention = attention;
-        read get_overview(GetOverviewRequest) -> pb::Overview = overview;
         read get_timeline(GetTimelineRequest) -> pb::Timeline = timeline;
         read forecast_fires(ForecastFiresRequest) -> pb::FireForecast = forecast;
         call watch_runs(WatchRunsRequest) -> Self::WatchRunsStream = watch_runs_from;

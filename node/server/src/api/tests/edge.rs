@@ -104,13 +104,6 @@ impl RunService for StandIn {
         Err(Status::unimplemented("not needed"))
     }
 
-    async fn get_overview(
-        &self,
-        _: Request<pb::GetOverviewRequest>,
-    ) -> Result<Response<pb::Overview>, Status> {
-        Err(Status::unimplemented("not needed"))
-    }
-
     async fn get_timeline(
         &self,
         _: Request<pb::GetTimelineRequest>,

@@ -13,7 +13,8 @@ fn hour(count: u64) -> Option<prost_types::Timestamp> {
 
 async fn read(site: &Site, id: &str, request: pb::GetOverviewRequest) -> pb::Overview {
     let request = pb::GetOverviewRequest { name: format!("namespaces/team/schedules/{id}"), ..request };
-    site.alone.runs().get_overview(request).await.unwrap().into_inner()
+    let mut client = pb::overview_service_client::OverviewServiceClient::new(site.alone.channel.clone());
+    client.get_overview(request).await.unwrap().into_inner()
 }
 
 fn work_line(work: &pb::overview::Work) -> String {
