@@ -5,7 +5,7 @@ import { link, plain, short } from "./words.js";
 
 /** @import { Child, State } from "./types" */
 
-/** A colour with a shape of its own: no fact is told by colour alone. @typedef {"ok" | "bad" | "wait" | "unknown" | "run" | "idle"} Tone */
+/** A colour with its own icon, so that no state depends on colour alone. @typedef {"ok" | "bad" | "wait" | "unknown" | "run" | "idle"} Tone */
 
 /** @type {Record<State, Tone>} */
 export const TONES = {

@@ -154,7 +154,7 @@ impl Tally {
         Some(found)
     }
 
-    /// The sum. Its state is unspecified if nothing was added.
+    /// The sum. The state of an empty tally is unspecified.
     pub fn work(&self, state: &State, schedule: &Schedule) -> pb::overview::Work {
         let mut work = pb::overview::Work {
             schedule: names::schedule_name(&schedule.key),
