@@ -4,7 +4,7 @@
 
 use std::path::PathBuf;
 use std::process::Stdio;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, ensure};
 use belfry_sdk::executor::{ExecutorError, Probe, Summary};
@@ -19,6 +19,8 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+
+const POLL: Duration = Duration::from_millis(50);
 
 #[derive(Serialize, Deserialize)]
 struct Order {
@@ -239,13 +241,15 @@ fn example(cluster: &Cluster, name: &str) -> anyhow::Result<Command> {
 
 /// Waits until an executor is connected that offers this handler.
 async fn offered(client: &Client, handler: &str) {
+    let start = Instant::now();
     loop {
         let listed = client.list_executors(pb::ListExecutorsRequest::default()).await.unwrap();
         if listed.executors.iter().any(|executor| executor.handlers.iter().any(|offered| offered == handler))
         {
             return;
         }
-        tokio::task::yield_now().await;
+        assert!(start.elapsed() < PATIENCE, "no executor offers {handler}");
+        tokio::time::sleep(POLL).await;
     }
 }
 
@@ -308,7 +312,11 @@ async fn the_examples_of_feature_level_6_run_as_they_did() {
     client.ensure(Schedule::by_hand().handler("copy", &())).await.unwrap();
     let name = client.trigger("copy").await.unwrap().name().to_owned();
     let get = pb::GetRunRequest { name: name.clone() };
-    while client.get_run(get.clone()).await.unwrap().state() != RunState::Running {}
+    let start = Instant::now();
+    while client.get_run(get.clone()).await.unwrap().state() != RunState::Running {
+        assert!(start.elapsed() < PATIENCE, "{name} does not begin");
+        tokio::time::sleep(POLL).await;
+    }
     let cancel =
         pb::CancelRunRequest { name: name.clone(), reason: "enough".to_owned(), ..Default::default() };
     client.cancel_run(cancel).await.unwrap();
