@@ -82,11 +82,12 @@ async fn nodes_are_added_removed_and_replaced_while_schedules_fire() {
     cluster.forget_node(gone);
 
     // If a node dies for good, no other one may be removed until it is replaced.
-    let dead = left[2];
+    // A follower dies, so the leader has heard it a moment before the request.
+    let leader = cluster.wait_for_leader().await.unwrap();
+    let dead = *left.iter().rfind(|id| **id != leader).unwrap();
     cluster.kill_node(dead).await.unwrap();
-    let living = &left[..2];
-    cluster.wait_for_leader().await.unwrap();
-    let other = left[1].to_string();
+    let living: &[u64] = &left.iter().copied().filter(|id| *id != dead).collect::<Vec<_>>();
+    let other = living.iter().find(|id| **id != leader).unwrap().to_string();
     refused(
         &cluster.cli(living, &["cluster", "remove", &other]).await.unwrap(),
         "are needed: start the others",

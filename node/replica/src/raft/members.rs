@@ -497,11 +497,13 @@ impl Replica {
     /// first: the error then names the next leader, and nothing was removed yet.
     pub async fn remove_member(&self, node: NodeId, intent: Intent) -> Result<bool, MembershipError> {
         self.must_lead()?;
-        let silence = failure_detector::bound(&self.inner.config);
-        let give_up = Instant::now() + silence;
+        let asked_at = Instant::now();
+        let give_up = asked_at + failure_detector::bound(&self.inner.config);
         let step = loop {
+            // MEMBER-1: only answers since this request count. A node that died a moment ago has a recent one, too.
+            let silence = asked_at.elapsed();
             match (View { status: &self.status(), silence }).to_remove(node) {
-                // A leader that was just elected has not heard all members yet.
+                // The next heartbeat brings the answers.
                 Err(MembershipError::QuorumAtRisk { .. }) if Instant::now() < give_up => {
                     sleep(self.inner.config.heartbeat_interval).await;
                     self.must_lead()?;
