@@ -142,12 +142,25 @@ fn origin(schedule: &Schedule, run: &Run) -> Vec<pb::Fact> {
     if matches!(run.trigger, Trigger::Timer | Trigger::CatchUp) {
         let late = run.created_at.since(run.scheduled_at);
         let late = (late > Duration::from_millis(LATE_AFTER_MS.unsigned_abs())).then(|| wire::duration(late));
-        facts.push(pb::Fact { duration: late, ..at(Kind::Recorded, run.created_at) });
+        let mut recorded = pb::Fact { duration: late, ..at(Kind::Recorded, run.created_at) };
+        if late.is_some() && was_asked_for_late(schedule, run) {
+            recorded.text = "its instant had passed when the schedule was stored".into();
+        }
+        facts.push(recorded);
     }
     if run.merged_count > 0 {
         facts.push(pb::Fact { count: run.merged_count, ..at(Kind::StandsFor, run.window_start_at) });
     }
     facts
+}
+
+/// Reports whether a schedule got an instant that had passed.
+///
+/// A reminder for 09:00 is created at 09:30. Or it is moved to 09:00 at 09:30, and gets its last row at once.
+fn was_asked_for_late(schedule: &Schedule, run: &Run) -> bool {
+    let is_last = schedule.next_fire_at.is_none() && schedule.watermark == run.nominal_at;
+    let follows_edit = (run.nominal_at..=run.created_at).contains(&schedule.updated_at);
+    run.nominal_at <= schedule.created_at || (is_last && follows_edit)
 }
 
 /// Lists the reasons why a run did not begin at once, or what it still waits for.

@@ -41,6 +41,7 @@ pub(crate) fn sentence(fact: &pb::Fact) -> String {
         Kind::Backfilled => format!("Backfill {} created the run.", fact.text),
         Kind::Spread => format!("Its spread moves its start to {late} after its nominal time."),
         Kind::Recorded => match duration {
+            Some(late) if !fact.text.is_empty() => format!("It was recorded {late} late{says}."),
             Some(late) => {
                 format!(
                     "It was recorded {late} late: the cluster had no leader, or the leader could not write."

@@ -59,7 +59,7 @@ pub fn reason_in_words(reason: i32) -> Option<&'static str> {
         Reason::Unspecified => return None,
         Reason::Overlap => "the previous run was still running",
         Reason::Paused => "the schedule was paused",
-        Reason::CatchUp => "Belfry was down at its instant and caught up afterwards",
+        Reason::CatchUp => "its instant had passed when Belfry recorded it",
         Reason::NoExecutor => "no executor took it or could start it in time",
         Reason::CannotStart => "an executor took it and could not start its work",
         Reason::LeaseLost => "its executor was silent for longer than the lease, so its result is unknown",
