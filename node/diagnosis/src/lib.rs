@@ -26,6 +26,7 @@ pub mod output;
 pub mod overview;
 pub mod periods;
 pub mod range;
+pub mod reminder;
 pub mod repair;
 pub mod repairable;
 pub mod report;

@@ -44,6 +44,7 @@ mod pages;
 mod preview;
 mod propose;
 mod recent_clients;
+mod reminders;
 mod repair;
 mod repeats;
 mod report;

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use belfry_core::account::Right;
 use belfry_core::command::{Command, Fire, FireGroup, Outcome, RequestKey, Retime};
 use belfry_core::definition::Definition;
-use belfry_core::{Action, Rejection, Revision, Schedule, ScheduleKey, UnixMillis};
+use belfry_core::{Action, Feature, Rejection, Revision, Schedule, ScheduleKey, UnixMillis};
 use belfry_diagnosis::dropped::Dropped;
+use belfry_diagnosis::reminder::Work;
 use belfry_proto::v1 as pb;
 use belfry_schedule::names::check_segment;
 use belfry_schedule::{CRON_JOB, Mask, Violations};
@@ -45,6 +46,7 @@ pub(super) struct Update {
     assumed: Assumed,
     assumed_schedules: Vec<String>,
     past: Past,
+    again: bool,
     from_cron_job: bool,
     /// Number of next times in the answer. An answer to `validate_only` always has [`NEXT_TIMES`].
     next_times: usize,
@@ -127,6 +129,10 @@ impl Single for Update {
         if retime != Retime::Keep && is_due {
             return None;
         }
+        // A one-off whose instant has come may need a warning or a repair.
+        if self.again || (self.past == Past::RunsAtOnce && (is_due || current.next_fire_at.is_none())) {
+            return None;
+        }
         if self.explain && !api.edit_notes(&self.key, &definition, retime, &self.assumed, now).is_empty() {
             return None;
         }
@@ -179,6 +185,9 @@ impl Api {
         let mut found = Violations::default();
         let sender = Sender::of_update(caller.level(), &request);
         let past = Past::take(&mut request.allow_past);
+        if request.again && past == Past::Refused {
+            found.add("again", "needs allow_past");
+        }
         let from_cron_job = request.from_cron_job;
         let explain = std::mem::take(&mut request.explain);
         let request_key = request_key(&mut request, caller, &mut found);
@@ -209,6 +218,7 @@ impl Api {
             assumed,
             assumed_schedules,
             past,
+            again: request.again,
             from_cron_job,
             next_times,
         })
@@ -230,6 +240,9 @@ impl Api {
         let Update { permit, key, etag, request, allow_missing, validate_only, assumed, next_times, .. } =
             update;
         self.barrier(permit, Freshness::Linearizable).await?;
+        if update.again {
+            self.needs(Feature::Repairs, "again")?;
+        }
         let current = match self.view(key) {
             Ok(current) => current,
             // With an etag, the caller means a schedule that existed. It was deleted, and is not created
@@ -239,9 +252,10 @@ impl Api {
             {
                 let creation = self.creation(update)?;
                 let notes = if update.explain { self.creation_notes(&creation) } else { Vec::new() };
+                let definition = creation.definition.clone();
                 return match Box::pin(self.make(creation, *next_times)).await {
-                    Err(ApiError::Rejected(fired @ Rejection::AlreadyFired { .. })) => {
-                        self.had_it(update, fired)
+                    Err(ApiError::Rejected(Rejection::AlreadyFired { at, .. })) => {
+                        self.had_it(update, &definition, at)
                     }
                     made => Ok(with_notes(made?, update.explain.then(Box::default), notes)),
                 };
@@ -283,13 +297,43 @@ impl Api {
             self.fire_unreadable(permit, &current.schedule, next, now).await?;
         }
         let outcome = self.propose(&self.dropping(permit, &dropped), now, request.clone(), action).await?;
-        Ok(with_notes(warned(self.encode_outcome(outcome, *next_times)?, &dropped, now), consequences, notes))
+        let mut changed = warned(self.encode_outcome(outcome, *next_times)?, &dropped, now);
+        if update.past == Past::RunsAtOnce
+            && !matches!(retime, Retime::From(Some(_)))
+            && let Some((at, work)) = self.passed_one_off(key, &definition)
+        {
+            if update.again && work == Work::Owed {
+                Box::pin(self.repair_instant(permit, key, at)).await?;
+            } else {
+                let has_new_target = definition.target != current.schedule.definition.target;
+                changed.status.get_or_insert_default().warnings.extend(work.warning(has_new_target));
+            }
+        }
+        Ok(with_notes(changed, consequences, notes))
     }
 
-    /// Answers a repeated declaration of a one-off that has run and is deleted: it is done, and that is no error.
-    fn had_it(&self, update: &Update, rejection: Rejection) -> Result<pb::Schedule, ApiError> {
-        let last = self.0.replica.read(|state| state.deleted_named(&update.key).next().cloned());
-        self.encode_outcome(Outcome::Schedule(Box::new(last.ok_or(rejection)?)), update.next_times)
+    /// Answers a repeated declaration of a one-off that has run and is deleted. That is an error only if `again` asks
+    /// for work that is not done.
+    fn had_it(
+        &self,
+        update: &Update,
+        definition: &Definition,
+        at: UnixMillis,
+    ) -> Result<pb::Schedule, ApiError> {
+        let key = &update.key;
+        let fired = || Rejection::AlreadyFired { key: key.clone(), at };
+        let found = self.0.replica.read(|state| {
+            let last = state.deleted_named(key).next()?.clone();
+            let had = state.namesake_that_had(key, at)?;
+            Some((last, Work::of(state, had, at), had.definition.target != definition.target))
+        });
+        let (last, work, has_new_target) = found.ok_or_else(fired)?;
+        if update.again && work == Work::Deleted {
+            return Err(fired().into());
+        }
+        let mut answer = self.encode_outcome(Outcome::Schedule(Box::new(last)), update.next_times)?;
+        answer.status.get_or_insert_default().warnings.extend(work.warning(has_new_target));
+        Ok(answer)
     }
 
     /// The effect of an update on the next instant, with the revision of the calendars that it was computed with.
@@ -458,6 +502,7 @@ mod tests {
             assumed: Assumed::new(),
             assumed_schedules: Vec::new(),
             past: Past::Refused,
+            again: false,
             from_cron_job: false,
             next_times: NEXT_TIMES,
         };

@@ -382,15 +382,20 @@ impl State {
 
     /// Refuses an instant that the schedule of a name has had, or a deleted one that is still kept.
     pub fn has_not_fired(&self, key: &ScheduleKey, at: UnixMillis) -> Result<(), Rejection> {
-        let has_had = |schedule: &Schedule| match self.run_at(schedule.id, at, Series::Timing) {
+        match self.namesake_that_had(key, at) {
+            Some(_) => Err(Rejection::AlreadyFired { key: key.clone(), at }),
+            None => Ok(()),
+        }
+    }
+
+    /// The newest schedule of a name that has had an instant. It may be deleted.
+    pub fn namesake_that_had(&self, key: &ScheduleKey, at: UnixMillis) -> Option<&Schedule> {
+        let has_had = |schedule: &&Schedule| match self.run_at(schedule.id, at, Series::Timing) {
             Some(run) => !was_taken_back(run),
             None => schedule.handed_until == at && schedule.counters.ended() > 0,
         };
         let namesakes = self.schedule_named(key).into_iter().chain(self.deleted_named(key));
-        match namesakes.take(NAMESAKES_MAX).any(has_had) {
-            true => Err(Rejection::AlreadyFired { key: key.clone(), at }),
-            false => Ok(()),
-        }
+        namesakes.take(NAMESAKES_MAX).find(has_had)
     }
 
     /// The newest instant that a deleted schedule of a name has had, as far as the ledger keeps it.

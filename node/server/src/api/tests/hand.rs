@@ -176,6 +176,19 @@ impl Hand {
         assert!(matches!(self.hear_answer().await, Reply::CompletionAcks(_)));
     }
 
+    /// Reports that the result of a run is unknown, and waits until that is in the ledger.
+    pub(super) async fn report_unknown(&mut self, lease: &Lease) {
+        let completion = pb::Completion {
+            run_id: lease.run_id,
+            fencing_token: lease.fencing_token,
+            result: pb::completion::Result::Failed.into(),
+            detail: pb::completion::Detail::Unknown.into(),
+            ..Default::default()
+        };
+        self.say(Message::Completions(pb::Completions { completions: vec![completion] })).await;
+        assert!(matches!(self.hear_answer().await, Reply::CompletionAcks(_)));
+    }
+
     /// Says what the work of a running attempt waits for, or with `blocked` false how far it is.
     pub(super) async fn note(&self, lease: &Lease, text: &str, blocked: bool) {
         let Lease { run_id, fencing_token } = *lease;

@@ -32,6 +32,7 @@ mod outage;
 mod overview;
 mod params;
 mod previews;
+mod reminders;
 mod repeats;
 mod report;
 mod resources;
