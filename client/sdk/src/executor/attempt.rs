@@ -112,6 +112,8 @@ async fn within_its_time(lease: Lease, told: &Told, output: OutputTail, abort_af
         Poll::Ready(outcome) => Some(outcome),
         Poll::Pending => Box::pin(until_told(&mut user_code, told, abort_after)).await,
     };
+    // A guard in the handler may still choose the detail.
+    drop(user_code);
     let cancellation = told.stop.cancellation();
     if matches!(ended, Some(Outcome::NotStarted { .. })) {
         told.choose(obstacle(cancellation.as_ref(), told.detail()));
@@ -172,7 +174,11 @@ async fn until_told(user_code: &mut Boxed<'_>, told: &Told, abort_after: Duratio
 /// The outcome to report, given the reason for which the run was told to end. `ended` is `None` if the
 /// handler did not end by itself and was dropped. `chosen` is the detail that it has set.
 fn reported(cancellation: Option<&Cancellation>, ended: Option<Outcome>, chosen: Detail) -> Outcome {
-    let ended = ended.unwrap_or_else(|| Outcome::cancelled("it did not stop when cancelled and was dropped"));
+    let ended = match ended {
+        Some(ended) => ended,
+        None if chosen == Detail::Unknown => Outcome::failed("it was dropped, and its work may go on"),
+        None => Outcome::cancelled("it did not stop when cancelled and was dropped"),
+    };
     let Some(cancellation) = cancellation else { return unasked(ended) };
     let (exit_code, last_words) = last_words(&ended);
     let separator = if last_words.is_empty() { "" } else { ": " };
@@ -324,6 +330,12 @@ mod tests {
             panic!("it was cancelled")
         };
         assert_eq!(kept, exit_code);
+    }
+
+    #[test]
+    fn a_dropped_handler_that_chose_unknown_is_not_cancelled() {
+        let outcome = super::reported(Some(&requested()), None, Detail::Unknown);
+        assert!(matches!(outcome, Outcome::Failed { .. }), "{outcome:?}");
     }
 
     #[test]
