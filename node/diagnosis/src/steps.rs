@@ -136,6 +136,7 @@ pub(crate) fn start_executor(
     let flags = match handler {
         "command" | "http" => "",
         "command+secrets" | "http+secrets" => " --secrets DIR",
+        belfry_schedule::SIGNED_HTTP => " --offer http --signing-keys DIR",
         "container" | "container+options" => " --container docker",
         own => {
             let of = namespace.map(|namespace| format!(" for namespace {namespace}")).unwrap_or_default();

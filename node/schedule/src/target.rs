@@ -8,7 +8,7 @@ use pb::target::Target as Kind;
 use prost::Message as _;
 
 use crate::violations::PAYLOAD_TOO_LARGE;
-use crate::{Reader, Violations, names};
+use crate::{Reader, SignedTarget, Violations, names};
 
 /// Handlers that stand for targets of their own in the contract.
 pub const COMMAND: &str = "command";
@@ -23,7 +23,7 @@ pub const CRON_JOB: &str = "kubernetes.cronjob";
 /// execve(2), which counts the NUL at the end) with pages of 4 KiB.
 const ARGUMENT_BYTES_MAX: usize = 128 * 1024 - 1;
 /// Limit on the names of secrets, which are files.
-const SECRET_NAME_BYTES_MAX: usize = 128;
+pub(crate) const SECRET_NAME_BYTES_MAX: usize = 128;
 
 impl Reader<'_> {
     /// Reads `target`. One that is stored already may have longer arguments than [`ARGUMENT_BYTES_MAX`],
@@ -54,7 +54,7 @@ impl Reader<'_> {
         }
         match kind {
             Kind::Command(command) => check_command(command, found),
-            Kind::Http(http) => check_http(http, found),
+            Kind::Http(http) => check_http("schedule.target.http.", http, found),
             Kind::Container(container) => check_container(container, found),
             Kind::Handler(handler) => self.check_handler(&handler.handler, found),
         }
@@ -85,6 +85,9 @@ const TELLING: [&str; 6] = ["PASSWORD", "PASSWD", "SECRET", "TOKEN", "API_KEY", 
 
 /// A warning for each variable and header that seems to have a secret in plain.
 pub fn plain_secrets(target: &Kind) -> Vec<String> {
+    if let Some(Ok(signed)) = SignedTarget::of(target) {
+        return plain_secrets(&Kind::Http(signed.to_plain()));
+    }
     let is_telling = |name: &str| {
         let name = name.to_ascii_uppercase().replace('-', "_");
         let is_place = ["_FILE", "_PATH", "_URL"].iter().any(|end| name.ends_with(end));
@@ -196,8 +199,9 @@ fn check_words(of: &str, command: &pb::CommandTarget, found: &mut Violations) {
     }
 }
 
-fn check_http(target: &pb::HttpTarget, found: &mut Violations) {
-    let field = |name: &str| format!("schedule.target.http.{name}");
+/// Checks a request. `prefix` stands before the names of its fields.
+pub(crate) fn check_http(prefix: &str, target: &pb::HttpTarget, found: &mut Violations) {
+    let field = |name: &str| format!("{prefix}{name}");
     let url = target.url.parse::<http::Uri>().ok();
     let scheme = url.as_ref().and_then(http::Uri::scheme_str);
     if !matches!(scheme, Some("http" | "https")) {

@@ -5,8 +5,13 @@ use std::collections::BTreeMap;
 use belfry_proto::v1 as pb;
 use pb::target::Target;
 
+use crate::SignedTarget;
+
 /// The work of a schedule in one line.
 pub fn short(target: Option<&pb::Target>) -> String {
+    if let Some(signed) = signed(target) {
+        return format!("signed http {}", signed.url);
+    }
     match target.and_then(|target| target.target.as_ref()) {
         Some(Target::Command(command)) => command_in_short(command),
         Some(Target::Container(pb::ContainerTarget { image, command, .. })) => {
@@ -31,6 +36,11 @@ fn command_in_short(command: &pb::CommandTarget) -> String {
 /// The folder, user and variables of a command and the options of a container, where they are not the default, and
 /// the secrets of a target.
 pub fn circumstances(target: Option<&pb::Target>) -> Vec<String> {
+    if let Some(signed) = signed(target) {
+        let mut parts = vec![format!("key {}", signed.key)];
+        parts.extend(secrets(&signed.secret_headers));
+        return parts;
+    }
     match target.and_then(|target| target.target.as_ref()) {
         Some(Target::Command(command)) => of_command(command),
         Some(Target::Container(container)) => {
@@ -45,6 +55,10 @@ pub fn circumstances(target: Option<&pb::Target>) -> Vec<String> {
         Some(Target::Http(http)) => secrets(&http.secret_headers).collect(),
         Some(Target::Handler(_)) | None => Vec::new(),
     }
+}
+
+fn signed(target: Option<&pb::Target>) -> Option<SignedTarget> {
+    SignedTarget::of(target?.target.as_ref()?)?.ok()
 }
 
 fn of_command(command: &pb::CommandTarget) -> Vec<String> {

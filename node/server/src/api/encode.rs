@@ -217,6 +217,9 @@ pub(super) fn schedule(view: &ScheduleView, now: UnixMillis, next_times: usize) 
     let mut status = status(view, now, next_times);
     status.warnings.extend(target.into_iter().flat_map(belfry_schedule::plain_secrets));
     status.warnings.extend(target.and_then(no_job));
+    if let Some(Err(error)) = target.and_then(belfry_schedule::SignedTarget::of) {
+        status.warnings.push(error.to_string());
+    }
     status.warnings.extend(view.dropped.iter().filter(|it| it.is_recent(now)).map(|it| it.warning()));
     status.warnings.extend(view.contradiction.clone());
     // SENDER-2.
