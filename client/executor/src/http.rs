@@ -23,12 +23,13 @@ use belfry_sdk::pb;
 use bytes::Bytes;
 use prost::Message as _;
 use reqwest::header::{CONTENT_LENGTH, HeaderMap, HeaderName, HeaderValue, LOCATION, TRANSFER_ENCODING};
-use reqwest::{Client, ClientBuilder, Method, NoProxy, Proxy, Response, StatusCode, Url};
+use reqwest::{Client, ClientBuilder, Method, NoProxy, Proxy, RequestBuilder, Response, StatusCode, Url};
 use tokio::time::{sleep, timeout};
 use tower::util::MapFutureLayer;
 
 use crate::innermost;
 use crate::secrets::{self, SecretError, Secrets};
+use crate::signed::KeyError;
 
 /// Limit of connecting. The attempt timeout limits the rest.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,11 +38,11 @@ const CONNECT_IS_SLOW: Duration = Duration::from_secs(1);
 const STANDARD_METHODS: [Method; 7] =
     [Method::GET, Method::HEAD, Method::POST, Method::PUT, Method::PATCH, Method::DELETE, Method::OPTIONS];
 /// The wait for the body ends this long before the attempt timeout, so that the status is reported in time.
-const BODY_MARGIN: Duration = Duration::from_millis(100);
+pub(crate) const BODY_MARGIN: Duration = Duration::from_millis(100);
 /// Destinations without a proxy. A proxy would look for them on its own machine.
 const THIS_MACHINE: &str = "localhost,127.0.0.0/8,::1";
 /// The parent of the spans that the server makes, as the W3C defines it. A header of that name in the target wins.
-const TRACE_PARENT: &str = "traceparent";
+pub(crate) const TRACE_PARENT: &str = "traceparent";
 /// The header by which payment APIs and others recognise a repeated request.
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 
@@ -79,21 +80,24 @@ impl HttpHandler {
         Self { secrets: Some(secrets), ..self }
     }
 
+    pub(crate) fn client(&self) -> Result<&Client, HttpError> {
+        self.client.as_ref().map_err(|cause| HttpError::NoClient { cause: cause.clone() })
+    }
+
     async fn try_run(&self, run: &RunContext) -> Result<Outcome, HttpError> {
-        let client = self.client.as_ref().map_err(|cause| HttpError::NoClient { cause: cause.clone() })?;
+        let client = self.client()?;
         let call = Call::read(run, self.secrets.as_ref())?;
         let only_reads = [Method::GET, Method::HEAD].contains(&call.method);
-        let host = call.url.authority().rsplit('@').next().unwrap_or_default().to_owned();
+        let dial = Dial::new(run, &call.url);
         let request = client.request(call.method, call.url).headers(call.headers).body(call.body);
-        let dial = Arc::new(Dial { run: run.clone(), host, is_under_way: AtomicBool::new(false) });
         let (is_unsent, cause) = tokio::select! {
             biased;
-            response = DIAL.scope(Arc::clone(&dial), request.send()) => match response {
+            response = dial.send(request) => match response {
                 Ok(response) => return Ok(judge(response, &call.success_codes, run).await),
                 Err(error) => (error.is_connect(), innermost(&error)),
             },
             () = run.cancelled.cancelled() => {
-                let is_unsent = dial.is_under_way.load(Ordering::Acquire);
+                let is_unsent = dial.is_unsent();
                 if !is_unsent && run.cancellation() != Some(Cancellation::Draining) {
                     return Ok(Outcome::cancelled("no answer yet, the request may have been carried out"));
                 }
@@ -103,7 +107,7 @@ impl HttpHandler {
         // STOCK-4
         let host = &dial.host;
         Ok(if is_unsent {
-            Outcome::NotStarted { message: format!("could not connect to {host}, nothing was sent: {cause}") }
+            dial.not_started(&cause)
         } else if only_reads {
             Outcome::failed(format!("no answer from {host}: {cause}"))
         } else {
@@ -118,11 +122,32 @@ tokio::task_local! {
 }
 
 /// The making of a request's connection, TLS included.
-struct Dial {
+pub(crate) struct Dial {
     run: RunContext,
-    host: String,
+    pub(crate) host: String,
     /// True proves that nothing was sent yet.
     is_under_way: AtomicBool,
+}
+
+impl Dial {
+    pub(crate) fn new(run: &RunContext, url: &Url) -> Arc<Self> {
+        let host = url.authority().rsplit('@').next().unwrap_or_default().to_owned();
+        Arc::new(Self { run: run.clone(), host, is_under_way: AtomicBool::new(false) })
+    }
+
+    pub(crate) async fn send(self: &Arc<Self>, request: RequestBuilder) -> reqwest::Result<Response> {
+        DIAL.scope(Arc::clone(self), request.send()).await
+    }
+
+    pub(crate) fn is_unsent(&self) -> bool {
+        self.is_under_way.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn not_started(&self, cause: &str) -> Outcome {
+        Outcome::NotStarted {
+            message: format!("could not connect to {}, nothing was sent: {cause}", self.host),
+        }
+    }
 }
 
 /// Makes a connection, and keeps the [`Dial`] of the request up to date.
@@ -192,7 +217,7 @@ fn client_settings(proxies: &[Proxy]) -> ClientBuilder {
 
 /// The reason why a request cannot be made.
 #[derive(Debug, thiserror::Error)]
-enum HttpError {
+pub(crate) enum HttpError {
     #[error("the payload is not an HTTP request: {0}")]
     Payload(#[from] prost::DecodeError),
     #[error("{url:?} is not an http or https URL: {cause}")]
@@ -209,22 +234,27 @@ enum HttpError {
     SuccessCode { code: u32 },
     #[error(transparent)]
     Secret(#[from] SecretError),
+    #[error(transparent)]
+    SignedTarget(#[from] belfry_schedule::SignedTargetError),
+    #[error(transparent)]
+    Key(#[from] KeyError),
     #[error("this executor cannot make HTTP requests: {cause}")]
     NoClient { cause: String },
 }
 
 impl HttpError {
     /// A wrong target fails for good. A failure that depends on this executor may be tried again.
-    fn outcome(&self) -> Outcome {
+    pub(crate) fn outcome(&self) -> Outcome {
         let failed = Outcome::failed(self.to_string());
         match self {
             Self::Payload(_)
+            | Self::SignedTarget(_)
             | Self::Url { .. }
             | Self::Method { .. }
             | Self::Header { .. }
             | Self::Framing { .. }
             | Self::SuccessCode { .. } => failed.non_retryable(),
-            Self::Secret(_) | Self::NoClient { .. } => failed,
+            Self::Secret(_) | Self::Key(_) | Self::NoClient { .. } => failed,
         }
     }
 }
@@ -267,7 +297,7 @@ fn read_method(text: &str) -> Result<Method, HttpError> {
     Ok(if STANDARD_METHODS.contains(&large) { large } else { method })
 }
 
-fn read_url(text: &str) -> Result<Url, HttpError> {
+pub(crate) fn read_url(text: &str) -> Result<Url, HttpError> {
     let bad = |cause: String| HttpError::Url { url: text.to_owned(), cause };
     let url = Url::parse(text).map_err(|error| bad(error.to_string()))?;
     match url.scheme() {
@@ -327,7 +357,7 @@ fn refuse_framing(name: &str, value: &str, body_bytes: usize) -> Result<(), Http
     Ok(())
 }
 
-fn set(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), HttpError> {
+pub(crate) fn set(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), HttpError> {
     let bad = || HttpError::Header { name: name.to_owned() };
     let mut value = HeaderValue::from_str(value).map_err(|_| bad())?;
     // The value may be a secret, and libraries log headers at the level `trace`.
@@ -337,7 +367,7 @@ fn set(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), HttpError
 }
 
 /// Judges a response by its status. The start of the body becomes the output, as far as it arrives in time.
-async fn judge(mut response: Response, success_codes: &[StatusCode], run: &RunContext) -> Outcome {
+pub(crate) async fn judge(mut response: Response, success_codes: &[StatusCode], run: &RunContext) -> Outcome {
     let status = response.status();
     let mut message = format!("status {status}");
     if status.is_redirection()
@@ -352,7 +382,7 @@ async fn judge(mut response: Response, success_codes: &[StatusCode], run: &RunCo
     let in_time = run.time_left().saturating_sub(BODY_MARGIN);
     let is_cut = tokio::select! {
         biased;
-        ended = read_start(&mut response, &mut body) => {
+        ended = read_start(&mut response, &mut body, OUTPUT_TAIL_BYTES) => {
             if let Err(error) = &ended {
                 message.push_str(&format!(", its body was cut off: {}", innermost(error)));
             }
@@ -382,12 +412,16 @@ async fn judge(mut response: Response, success_codes: &[StatusCode], run: &RunCo
     }
 }
 
-/// Reads as much of the body as the output takes. A body may have no end.
-async fn read_start(response: &mut Response, body: &mut Vec<u8>) -> Result<(), reqwest::Error> {
-    while body.len() < OUTPUT_TAIL_BYTES
+/// Reads the body up to a limit. A body may have no end.
+pub(crate) async fn read_start(
+    response: &mut Response,
+    body: &mut Vec<u8>,
+    bytes_max: usize,
+) -> Result<(), reqwest::Error> {
+    while body.len() < bytes_max
         && let Some(piece) = response.chunk().await?
     {
-        body.extend_from_slice(&piece[..piece.len().min(OUTPUT_TAIL_BYTES - body.len())]);
+        body.extend_from_slice(&piece[..piece.len().min(bytes_max - body.len())]);
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 //!
 //! - [`CommandHandler`], offered as `command`, runs programs.
 //! - [`HttpHandler`], offered as `http`, makes HTTP requests.
+//! - [`SignedHandler`], offered as `belfry.http`, makes signed HTTP requests and polls for their results.
 //! - [`JobHandler`], offered as `job`, runs Jobs of Kubernetes.
 //! - [`CronJobHandler`], offered as `kubernetes.cronjob`, adopts CronJobs and runs their Jobs.
 //! - [`ContainerHandler`], offered as `container`, runs commands in containers of docker or podman.
@@ -35,6 +36,7 @@ mod offer;
 mod outputs;
 mod program;
 mod secrets;
+mod signed;
 
 use belfry_kube::innermost;
 use belfry_sdk::executor::ExecutorBuilder;
@@ -48,6 +50,7 @@ pub use offer::Offer;
 pub use outputs::{OutputFolder, OutputLimits};
 pub use program::ProgramHandler;
 pub use secrets::Secrets;
+pub use signed::SignedHandler;
 
 /// The name of the handler for schedules whose target is a command.
 pub const COMMAND: &str = "command";

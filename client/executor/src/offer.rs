@@ -1,12 +1,12 @@
 //! The handlers that an executor offers, with the guards of its host. They hold whatever the cluster says.
 
-use belfry_schedule::CRON_JOB;
+use belfry_schedule::{CRON_JOB, SIGNED_HTTP};
 use belfry_sdk::executor::{ExecutorBuilder, Handler, Outcome, RunContext};
 
 use crate::command::{HostCommandHandler, OfHost, Users};
 use crate::{
     COMMAND, CONTAINER, CommandHandler, ContainerHandler, CronJobHandler, HTTP, HttpHandler, JOB, JobHandler,
-    OutputFolder, ProgramHandler, Secrets,
+    OutputFolder, ProgramHandler, Secrets, SignedHandler,
 };
 
 /// Handlers, and what they may do.
@@ -16,6 +16,8 @@ pub struct Offer {
     pub commands: Option<CommandHandler>,
     /// Makes HTTP requests.
     pub http: Option<HttpHandler>,
+    /// Makes signed HTTP requests.
+    pub signed: Option<SignedHandler>,
     /// Runs containers.
     pub containers: Option<ContainerHandler>,
     /// Runs Jobs of Kubernetes.
@@ -37,10 +39,11 @@ pub struct Offer {
 impl Offer {
     /// The names of the handlers.
     pub fn handlers(&self) -> Vec<String> {
-        let Self { commands, http, containers, jobs, cron_jobs, programs, .. } = self;
+        let Self { commands, http, signed, containers, jobs, cron_jobs, programs, .. } = self;
         let stock = [
             (commands.is_some(), COMMAND),
             (http.is_some(), HTTP),
+            (signed.is_some(), SIGNED_HTTP),
             (containers.is_some(), CONTAINER),
             (jobs.is_some(), JOB),
             (cron_jobs.is_some(), CRON_JOB),
@@ -54,6 +57,18 @@ impl Offer {
         if !Users::new(self.users.clone()).allow_root() {
             return Vec::new();
         }
+        self.work_on_the_host()
+    }
+
+    /// The kinds of work that could read the signing keys of another namespace than their own.
+    pub fn work_near_foreign_keys(&self) -> Vec<&'static str> {
+        if self.signed.is_none() || self.namespaces.len() == 1 {
+            return Vec::new();
+        }
+        self.work_on_the_host()
+    }
+
+    fn work_on_the_host(&self) -> Vec<&'static str> {
         let kinds = [
             (self.commands.is_some(), "commands"),
             (!self.programs.is_empty(), "programs"),
@@ -68,6 +83,7 @@ impl Offer {
         let Self {
             commands,
             http,
+            signed,
             containers,
             jobs,
             cron_jobs,
@@ -94,6 +110,12 @@ impl Offer {
                 offering.add(&with_secrets(HTTP), http.clone().secrets(secrets.clone()));
             }
             offering.add(HTTP, http);
+        }
+        if let Some(mut signed) = signed {
+            if let Some(secrets) = secrets {
+                signed = signed.secrets(secrets);
+            }
+            offering.add(SIGNED_HTTP, signed);
         }
         if let Some(containers) = containers {
             let containers = containers.of(users.clone());
@@ -178,6 +200,20 @@ mod tests {
         }
         assert!(offer(&["nobody"]).work_as_root().is_empty());
         assert!(Offer::default().work_as_root().is_empty());
+    }
+
+    #[test]
+    fn signing_keys_share_a_host_with_the_work_of_one_namespace_at_most() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut offer =
+            Offer { signed: Some(SignedHandler::new(folder.path()).unwrap()), ..Offer::default() };
+        assert!(offer.work_near_foreign_keys().is_empty());
+        offer.commands = Some(CommandHandler::new());
+        assert_eq!(offer.work_near_foreign_keys(), ["commands"]);
+        offer.namespaces.push("shop".to_owned());
+        assert!(offer.work_near_foreign_keys().is_empty());
+        offer.namespaces.push("billing".to_owned());
+        assert_eq!(offer.work_near_foreign_keys(), ["commands"]);
     }
 
     #[tokio::test]

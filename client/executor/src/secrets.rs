@@ -39,18 +39,20 @@ impl Secrets {
     }
 
     fn read(&self, namespace: &str, name: &str) -> Result<String, SecretError> {
-        // The names come from the cluster, and lead to no other folder.
-        let is_plain = |text: &str| {
-            let fits = |sign: char| sign.is_ascii_alphanumeric() || "-_.".contains(sign);
-            !text.is_empty() && !text.starts_with('.') && text.chars().all(fits)
-        };
-        if !is_plain(namespace) || !is_plain(name) {
-            return Err(SecretError::Name { name: name.to_owned() });
-        }
-        let path = self.0.join(namespace).join(name);
+        let path =
+            file(&self.0, namespace, name).ok_or_else(|| SecretError::Name { name: name.to_owned() })?;
         let value = read_text(&path);
         value.map_err(|cause| SecretError::File { name: name.to_owned(), path, cause })
     }
+}
+
+/// The file `namespace/name` in a folder. The names come from the cluster: `None` if they could lead elsewhere.
+pub(crate) fn file(folder: &Path, namespace: &str, name: &str) -> Option<PathBuf> {
+    let is_plain = |text: &str| {
+        let fits = |sign: char| sign.is_ascii_alphanumeric() || "-_.".contains(sign);
+        !text.is_empty() && !text.starts_with('.') && text.chars().all(fits)
+    };
+    (is_plain(namespace) && is_plain(name)).then(|| folder.join(namespace).join(name))
 }
 
 /// Reads a text without the line break at its end, which editors add.

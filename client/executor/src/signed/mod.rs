@@ -1,0 +1,154 @@
+//! The handler `belfry.http`: starts work by a signed request, and follows it to its result.
+//!
+//! ```text
+//! run.start  ──► the target's URL    202, Location
+//! run.status ──► the location        202, until 200 {"state": …}
+//! run.cancel ──► the location        after a cancel, or shortly before the attempt timeout
+//! ```
+//!
+//! - SIGNED-1: accepted work has the result that the receiver states, or an unknown one. A payment accepted at 9:00 whose
+//!   poll meets a proxy's 502 at 9:01 has not failed, and a retry could pay twice.
+//! - SIGNED-2: polls go to the origin of the start, because they carry its secret headers. They go to another path, because
+//!   a receiver that ignores `type` would start the work at each poll.
+//!
+//! Upholds STOCK-3: the start is sent once, by the client of the plain handler.
+
+mod follow;
+mod keys;
+mod request;
+mod verdict;
+
+use std::io;
+use std::path::PathBuf;
+use std::pin::pin;
+use std::time::{Duration, SystemTime};
+
+use belfry_sdk::executor::{Cancellation, Handler, Outcome, RunContext};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
+
+use self::follow::{Stop, follow};
+pub(crate) use self::keys::KeyError;
+use self::request::{Kind, Requests};
+use self::verdict::{Cause, Start};
+use crate::http::{BODY_MARGIN, Dial, HttpError, judge};
+use crate::{HttpHandler, Secrets, innermost};
+
+/// The longest time that a receiver gets to stop before the attempt timeout: the default grace of a cancel.
+const TIMEOUT_GRACE_MAX: Duration = Duration::from_secs(10);
+/// Even a cancel without grace is sent. The runtime drops a handler 2 seconds after the grace.
+const CANCEL_GRACE_MIN: Duration = Duration::from_secs(1);
+
+/// Makes HTTP requests that are signed by Standard Webhooks, and polls for their results.
+#[derive(Clone, Debug)]
+pub struct SignedHandler {
+    http: HttpHandler,
+    key_folder: PathBuf,
+    secrets: Option<Secrets>,
+}
+
+impl SignedHandler {
+    /// A handler whose keys are the files `NAMESPACE/KEY` in a folder. Fails if the folder cannot be read.
+    pub fn new(key_folder: impl Into<PathBuf>) -> io::Result<Self> {
+        let key_folder = key_folder.into();
+        std::fs::read_dir(&key_folder)?;
+        Ok(Self { http: HttpHandler::new(), key_folder, secrets: None })
+    }
+
+    /// Gives requests the secrets that they name.
+    #[must_use]
+    pub fn secrets(self, secrets: Secrets) -> Self {
+        Self { secrets: Some(secrets), ..self }
+    }
+
+    async fn try_run(&self, run: &RunContext) -> Result<Outcome, HttpError> {
+        let mut requests = Requests::new(self, run)?;
+        let dial = Dial::new(run, &requests.url);
+        let host = &dial.host;
+        let (stop, stopping) = watch::channel(None);
+        let mut out_of_time = pin!(until_out_of_time(run, &dial, &stop));
+
+        let answer = tokio::select! {
+            biased;
+            answer = dial.send(requests.sign(Kind::Start)) => answer.map_err(|error| (error.is_connect(), innermost(&error))),
+            () = &mut out_of_time => Err((dial.is_unsent(), "the executor stopped waiting".to_owned())),
+        };
+        let response = match answer {
+            Ok(response) => response,
+            Err((is_unsent, cause)) if is_unsent => return Ok(dial.not_started(&cause)),
+            Err((_, cause)) => {
+                return Ok(run.unknown(format!("no answer from {host}, the work may have begun: {cause}")));
+            }
+        };
+        let status = response.status();
+        requests.url = match verdict::of_start(&requests.url, status, response.headers()) {
+            Start::Accepted(location) => location,
+            Start::Ended => return Ok(judge(response, &[], run).await),
+            Start::Deferred => {
+                return Ok(Outcome::NotStarted {
+                    message: format!("{host} asks to try later: status {status}"),
+                });
+            }
+            Start::Unknown(cause) => {
+                return Ok(run.unknown(format!("status {status}, the work may have begun: {cause}")));
+            }
+        };
+        let pause = verdict::pause(response.headers(), SystemTime::now());
+        drop(response);
+
+        run.progress("the receiver has accepted the run");
+        Ok(tokio::select! {
+            biased;
+            outcome = follow(run, requests, pause, stopping) => outcome,
+            () = out_of_time => {
+                let latest = run.latest_progress().unwrap_or_default();
+                run.unknown(format!("no result from {host} in time, the work may go on: {latest}"))
+            }
+        })
+    }
+}
+
+impl Handler for SignedHandler {
+    async fn run(&self, run: RunContext) -> Outcome {
+        let guard = UnknownIfDropped(&run);
+        let outcome = self.try_run(&run).await.unwrap_or_else(|error| error.outcome());
+        std::mem::forget(guard);
+        outcome
+    }
+}
+
+/// Keeps a dropped attempt from counting as cancelled (SIGNED-1). A second cancel or a shutdown shortens the grace of a
+/// cancel without notice.
+struct UnknownIfDropped<'a>(&'a RunContext);
+
+impl Drop for UnknownIfDropped<'_> {
+    fn drop(&mut self) {
+        let _ = self.0.unknown("");
+    }
+}
+
+/// Announces when the receiver is to stop, and completes when the attempt can wait no longer.
+///
+/// The runtime discards a success after the attempt timeout. So an attempt that times out at 10:00:00 cancels at 9:59:50,
+/// and work that ends at 9:59:55 still succeeds. A shutdown cancels nothing: the work does not need this executor.
+async fn until_out_of_time(run: &RunContext, dial: &Dial, stop: &watch::Sender<Option<Stop>>) {
+    let time_left = run.time_left().saturating_sub(BODY_MARGIN);
+    let deadline = Instant::now() + time_left;
+    let timeout = async {
+        sleep_until(deadline - TIMEOUT_GRACE_MAX.min(time_left / 5)).await;
+        stop.send_replace(Some(Stop { cause: Cause::Timeout, give_up_at: deadline }));
+        sleep_until(deadline).await;
+    };
+    tokio::select! {
+        () = timeout => return,
+        () = run.cancelled.cancelled() => {}
+    }
+    if let Some(Cancellation::Requested { grace, .. }) = run.cancellation()
+        && !dial.is_unsent()
+    {
+        let now = Instant::now();
+        let give_up_at = now + grace.max(CANCEL_GRACE_MIN).min(deadline.saturating_duration_since(now));
+        stop.send_replace(Some(Stop { cause: Cause::Cancel, give_up_at }));
+        sleep_until(give_up_at).await;
+    }
+}

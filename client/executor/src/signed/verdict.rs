@@ -1,0 +1,243 @@
+//! The meaning of a receiver's answers, as pure functions. docs/http.md has them as a table.
+
+use std::time::{Duration, SystemTime};
+
+use belfry_sdk::executor::Outcome;
+use reqwest::header::{HeaderMap, LOCATION, RETRY_AFTER};
+use reqwest::{StatusCode, Url};
+use serde_json::Value;
+
+/// The wait between two polls without `Retry-After`, and its bounds with one.
+pub(super) const PAUSE: Duration = Duration::from_secs(5);
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// The time for which a receiver may deny knowing a run. An ingress answers 404 while a deploy replaces its routes.
+const MISSING_FOR_MAX: Duration = Duration::from_secs(60);
+
+/// The meaning of the answer to a start.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Start {
+    /// The receiver has done nothing, and wants the request later.
+    Deferred,
+    /// The work goes on, and this address has its result.
+    Accepted(Url),
+    /// The work may have begun, and cannot be followed for this reason.
+    Unknown(&'static str),
+    /// The status is the result, as for a plain request.
+    Ended,
+}
+
+/// The meaning of the answer to a poll or a cancel.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Poll {
+    /// The work goes on.
+    Running,
+    /// The answer says nothing about the work.
+    Unclear,
+    /// The receiver has lost the run.
+    Lost,
+    /// The receiver says that it does not know the result.
+    Unknown { message: String, output: String },
+    /// The receiver gives the result.
+    Ended { outcome: Outcome, output: String },
+}
+
+/// The reason why the receiver is asked to stop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    Cancel,
+    Timeout,
+}
+
+/// Judges the answer to a start that was sent to `url`.
+pub(super) fn of_start(url: &Url, status: StatusCode, headers: &HeaderMap) -> Start {
+    match status.as_u16() {
+        429 | 503 if headers.contains_key(RETRY_AFTER) => Start::Deferred,
+        202 => location(url, headers).map_or_else(Start::Unknown, Start::Accepted),
+        502..=504 => Start::Unknown("a proxy may have passed the request on"),
+        _ => Start::Ended,
+    }
+}
+
+/// The address to poll (SIGNED-2).
+fn location(url: &Url, headers: &HeaderMap) -> Result<Url, &'static str> {
+    let given = headers.get(LOCATION).ok_or("it has no Location to poll")?;
+    let given = String::from_utf8_lossy(given.as_bytes());
+    let mut location = url.join(&given).map_err(|_| "its Location is not a URL")?;
+    if location.origin() != url.origin() {
+        return Err("its Location has another scheme, host or port; answer with a path alone");
+    }
+    // Many routers ignore a slash at the end.
+    if location.path().trim_end_matches('/') == url.path().trim_end_matches('/') {
+        return Err("its Location must have another path than the start");
+    }
+    // These calls fail only for a URL without a host.
+    let _ = location.set_username(url.username());
+    let _ = location.set_password(url.password());
+    Ok(location)
+}
+
+/// Returns true if a status denies that the run exists.
+pub(super) fn is_missing(status: StatusCode) -> bool {
+    matches!(status.as_u16(), 404 | 410)
+}
+
+/// Judges the answer to a poll or a cancel (SIGNED-1). `missing_for` is the time for which all answers have denied the run.
+pub(super) fn of_poll(status: StatusCode, body: &[u8], missing_for: Duration, asked: Option<Cause>) -> Poll {
+    match status.as_u16() {
+        200 => of_report(body, asked),
+        202 => Poll::Running,
+        _ if is_missing(status) && missing_for >= MISSING_FOR_MAX => Poll::Lost,
+        _ => Poll::Unclear,
+    }
+}
+
+/// Only `state` must be right. A malformed message is no reason to lose a result.
+fn of_report(body: &[u8], asked: Option<Cause>) -> Poll {
+    let body = String::from_utf8_lossy(body);
+    // PHP sends the byte-order mark of its source file.
+    let report: Value = serde_json::from_str(body.trim_start_matches('\u{feff}')).unwrap_or_default();
+    let state = report["state"].as_str().unwrap_or_default().to_ascii_lowercase();
+    let output = text(&report["output"]);
+    let mut message = text(&report["message"]);
+    if message.is_empty() {
+        message = format!("the receiver reports: {state}");
+    }
+    let mut outcome = match (state.as_str(), asked) {
+        ("running", _) => return Poll::Running,
+        ("unknown", _) => return Poll::Unknown { message, output },
+        ("succeeded", _) => Outcome::SucceededWith { exit_code: 200, message },
+        ("failed", _) | ("cancelled" | "canceled", None) => Outcome::failed(message),
+        ("cancelled" | "canceled", Some(Cause::Cancel)) => Outcome::cancelled(message),
+        ("cancelled" | "canceled", Some(Cause::Timeout)) => {
+            Outcome::TimedOut { message: format!("stopped for the attempt timeout: {message}") }
+        }
+        _ => return Poll::Unclear,
+    };
+    if report["retry"].as_bool() == Some(false) {
+        outcome = outcome.non_retryable();
+    }
+    Poll::Ended { outcome, output }
+}
+
+fn text(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    }
+}
+
+/// The wait before the next poll.
+pub(super) fn pause(headers: &HeaderMap, now: SystemTime) -> Duration {
+    let given = headers.get(RETRY_AFTER).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let wanted = if let Ok(seconds) = given.parse() {
+        Duration::from_secs(seconds)
+    } else if let Ok(date) = httpdate::parse_http_date(given) {
+        date.duration_since(now).unwrap_or_default()
+    } else {
+        PAUSE
+    };
+    wanted.clamp(PAUSE_MIN, PAUSE_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn headers(line: &str) -> HeaderMap {
+        let mut headers = HeaderMap::new();
+        if let Some((name, value)) = line.split_once(": ") {
+            crate::http::set(&mut headers, name, value).unwrap();
+        }
+        headers
+    }
+
+    #[test]
+    fn the_table_of_starts() {
+        let url = Url::parse("https://ann:pw@shop.example/jobs").unwrap();
+        for (status, header, expected) in [
+            (200, "", "ended"),
+            (201, "location: /jobs/1", "ended"),
+            (307, "location: /jobs/1", "ended"),
+            (429, "", "ended"),
+            (500, "retry-after: 1", "ended"),
+            (429, "retry-after: 1", "deferred"),
+            (503, "retry-after: 1", "deferred"),
+            (502, "retry-after: 1", "unknown"),
+            (503, "", "unknown"),
+            (504, "", "unknown"),
+            (202, "location: /jobs/1?a=b", "https://ann:pw@shop.example/jobs/1?a=b"),
+            (202, "location: https://SHOP.example:443/status", "https://ann:pw@shop.example/status"),
+            (202, "", "unknown"),
+            (202, "location: ?id=1", "unknown"),
+            (202, "location: /jobs/", "unknown"),
+            (202, "location: https://", "unknown"),
+            (202, "location: http://shop.example/status", "unknown"),
+            (202, "location: https://shop.example:8443/status", "unknown"),
+            (202, "location: //other.example/status", "unknown"),
+        ] {
+            let start = of_start(&url, StatusCode::from_u16(status).unwrap(), &headers(header));
+            let found = match &start {
+                Start::Deferred => "deferred",
+                Start::Accepted(location) => location.as_str(),
+                Start::Unknown(_) => "unknown",
+                Start::Ended => "ended",
+            };
+            assert_eq!(found, expected, "{status} {header}");
+        }
+    }
+
+    #[test]
+    fn the_table_of_states() {
+        let ended = |outcome| Poll::Ended { outcome, output: "[1]".to_owned() };
+        let succeeded = || ended(Outcome::SucceededWith { exit_code: 200, message: "m".to_owned() });
+        let timed_out = Outcome::TimedOut { message: "stopped for the attempt timeout: m".to_owned() };
+        for (state, retry, asked, expected) in [
+            ("succeeded", true, None, succeeded()),
+            ("SUCCEEDED", false, Some(Cause::Cancel), succeeded()),
+            ("succeeded", true, Some(Cause::Timeout), succeeded()),
+            ("failed", true, Some(Cause::Cancel), ended(Outcome::failed("m"))),
+            ("failed", false, None, ended(Outcome::failed("m").non_retryable())),
+            ("cancelled", true, None, ended(Outcome::failed("m"))),
+            ("canceled", true, Some(Cause::Cancel), ended(Outcome::cancelled("m"))),
+            ("cancelled", true, Some(Cause::Timeout), ended(timed_out)),
+            ("unknown", true, None, Poll::Unknown { message: "m".to_owned(), output: "[1]".to_owned() }),
+            ("running", true, None, Poll::Running),
+            ("done", true, None, Poll::Unclear),
+        ] {
+            let report = serde_json::json!({ "state": state, "retry": retry, "message": "m", "output": [1] });
+            let body = format!("\u{feff}{report}");
+            assert_eq!(of_poll(StatusCode::OK, body.as_bytes(), Duration::ZERO, asked), expected, "{report}");
+        }
+    }
+
+    #[test]
+    fn no_other_answer_is_a_result() {
+        for (status, body, missing_seconds, expected) in [
+            (200, "<h1>Back soon</h1>", 0, Poll::Unclear),
+            (200, "[]", 0, Poll::Unclear),
+            (202, r#"{"state": "succeeded"}"#, 0, Poll::Running),
+            (500, r#"{"state": "failed"}"#, 0, Poll::Unclear),
+            (401, "", 0, Poll::Unclear),
+            (502, "", 60, Poll::Unclear),
+            (404, "", 59, Poll::Unclear),
+            (404, "", 60, Poll::Lost),
+            (410, "", 60, Poll::Lost),
+        ] {
+            let status = StatusCode::from_u16(status).unwrap();
+            let found = of_poll(status, body.as_bytes(), Duration::from_secs(missing_seconds), None);
+            assert_eq!(found, expected, "{status} {body}");
+        }
+    }
+
+    #[test]
+    fn the_receiver_sets_the_pace_within_bounds() {
+        for (value, seconds) in
+            [("0", 1), ("7", 7), ("3600", 60), ("soon", 5), ("Thu, 01 Jan 1970 00:00:20 GMT", 20)]
+        {
+            let found = pause(&headers(&format!("retry-after: {value}")), SystemTime::UNIX_EPOCH);
+            assert_eq!(found, Duration::from_secs(seconds), "{value}");
+        }
+    }
+}
