@@ -6,6 +6,7 @@ mod command;
 mod container;
 mod http;
 mod job;
+mod signed;
 
 use belfry_sdk::executor::{RunContext, RunName};
 use belfry_sdk::pb;
