@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use belfry_executor::{
     COMMAND, CONTAINER, ClusterAccess, CommandHandler, ContainerHandler, CronJobHandler, HTTP, HttpHandler,
-    JobHandler, Offer, OutputFolder, ProgramHandler, Secrets,
+    JobHandler, Offer, OutputFolder, ProgramHandler, Secrets, SignedHandler,
 };
 use belfry_schedule::container::WITH_OPTIONS;
 use belfry_sdk::executor::{Executor, ExecutorBuilder, ExecutorError, Summary};
@@ -52,8 +52,8 @@ pub(super) struct ServeArgs {
     /// continue without the executor.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     grace: Option<Duration>,
-    /// Run Kubernetes Jobs, and nothing else: the runs of schedules with the handler `job`, and of the CronJobs
-    /// that it adopts.
+    /// Run Kubernetes Jobs instead of commands and plain HTTP requests: the runs of schedules with the handler `job`,
+    /// and of the CronJobs that it adopts.
     #[arg(long)]
     jobs: bool,
     /// Take the runs of this namespace, and create their Jobs only in the Kubernetes namespace with the same name,
@@ -92,6 +92,9 @@ pub(super) struct ServeArgs {
     /// Folder with the secrets that schedules name: the file NAMESPACE/SECRET has the value.
     #[arg(long, value_name = "DIR", conflicts_with = "jobs")]
     secrets: Option<PathBuf>,
+    /// Offer signed HTTP requests, with the keys in this folder: the file NAMESPACE/KEY has one whsec_ key per line.
+    #[arg(long, value_name = "DIR")]
+    signing_keys: Option<PathBuf>,
     #[command(flatten)]
     containers: ContainerArgs,
     #[command(flatten)]
@@ -253,9 +256,10 @@ fn offer(
             |cause| Failure::usage(format!("--secrets {} cannot be read: {cause}", folder.display()));
         Secrets::new(folder).map_err(refuse)
     });
-    Ok(Offer {
+    let offer = Offer {
         commands: has(Stock::Command).then(CommandHandler::new),
         http: has(Stock::Http).then(HttpHandler::new),
+        signed: signed_handler(args)?,
         containers,
         jobs,
         cron_jobs: None,
@@ -264,7 +268,32 @@ fn offer(
         secrets: secrets.transpose()?,
         namespaces: served(args),
         outputs,
-    })
+    };
+    let readers = offer.work_near_foreign_keys().join(" and ");
+    if !readers.is_empty() {
+        return Err(Failure::usage(format!(
+            "{readers} could read the signing keys of other namespaces: offer only requests (--offer http), or give exactly one --allow-namespace"
+        )));
+    }
+    Ok(offer)
+}
+
+fn signed_handler(args: &ServeArgs) -> Result<Option<SignedHandler>, Failure> {
+    let Some(folder) = &args.signing_keys else { return Ok(None) };
+    let handler = SignedHandler::new(folder).map_err(|cause| {
+        Failure::usage(format!(
+            "--signing-keys {} must be a folder with files NAMESPACE/KEY: {cause}",
+            folder.display()
+        ))
+    })?;
+    if let Some(secrets) = &args.secrets
+        && secrets.canonicalize().ok() == folder.canonicalize().ok()
+    {
+        return Err(Failure::usage(
+            "--signing-keys and --secrets need different folders: a schedule can send a secret to any address",
+        ));
+    }
+    Ok(Some(handler))
 }
 
 /// The namespaces whose runs the executor takes. Empty: all of them.

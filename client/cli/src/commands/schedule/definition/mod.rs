@@ -463,6 +463,31 @@ mod tests {
     }
 
     #[test]
+    fn a_signed_request_stays_signed_until_a_flag_says_otherwise() {
+        let plain =
+            args(&["--every", "1h", "--url", "http://b.example", "--body", "x"]).new_schedule().unwrap();
+        let mut schedule = nightly();
+        args(&["--url", "http://a.example", "--sign", "jobs"]).apply(&mut schedule).unwrap();
+        args(&["--body", "x"]).apply(&mut schedule).unwrap();
+        args(&["--url", "http://b.example"]).apply(&mut schedule).unwrap();
+        let mut signed_later = plain.clone();
+        args(&["--sign", "jobs"]).apply(&mut signed_later).unwrap();
+        assert_eq!(schedule.target, signed_later.target);
+        assert_ne!(schedule.target, plain.target);
+        for refused in [
+            ["--http-method", "GET"],
+            ["--success-code", "202"],
+            ["--header", "webhook-id:1"],
+            ["--sign", ""],
+        ] {
+            assert!(args(&refused).apply(&mut schedule.clone()).is_err(), "{refused:?}");
+        }
+        assert!(args(&["--sign", "jobs"]).apply(&mut nightly()).is_err());
+        args(&["--sign", "none"]).apply(&mut schedule).unwrap();
+        assert_eq!(schedule.target, plain.target);
+    }
+
+    #[test]
     fn another_kind_of_target_starts_from_nothing() {
         let mut schedule = nightly();
         args(&["--handler", "h", "--payload", "p"]).apply(&mut schedule).unwrap();

@@ -1,5 +1,6 @@
 //! Flags for the target of a schedule: a command, a container, an HTTP request or a handler.
 
+use belfry_schedule::{SIGNED_HTTP, SignedTarget};
 use belfry_sdk::pb;
 use clap::Args;
 use prost::Message as _;
@@ -31,6 +32,10 @@ pub(super) struct TargetArgs {
     /// HTTP request to this URL, by --http-method.
     #[arg(long, value_name = "URL", group = "what")]
     url: Option<String>,
+    /// Sign the request with the key of this name (`belfry executor --signing-keys`), and follow a 202 to its result;
+    /// or `none`. A signed request is always a POST, and has no success codes.
+    #[arg(long, value_name = "KEY")]
+    sign: Option<String>,
     /// Method of the HTTP request.
     #[arg(long, value_name = "METHOD", conflicts_with = "http_post")]
     http_method: Option<String>,
@@ -112,13 +117,21 @@ impl TargetArgs {
         if self.kind() == Some(Kind::Command) || self.has_command_details() {
             current = current.map(container_of_an_older_node);
         }
+        let is_about_http = self.kind() == Some(Kind::Http) || self.has_http_details();
         let (changed, is_changed) = match (self.kind(), current) {
+            (Some(Kind::Http) | None, Some(Target::Handler(current)))
+                if current.handler == SIGNED_HTTP && is_about_http =>
+            {
+                let signed = SignedTarget::read(&current.payload)
+                    .map_err(|error| Failure::usage(format!("{error}; replace it with --payload")))?;
+                (Some(self.http(signed.to_plain(), Some(signed.key))?), true)
+            }
             (Some(Kind::Command), Some(current @ (Target::Command(_) | Target::Container(_)))) => {
                 (Some(self.command(current)?), true)
             }
             (Some(Kind::Command), _) => (Some(self.command(Target::Command(Default::default()))?), true),
-            (Some(Kind::Http), Some(Target::Http(current))) => (Some(self.http(current)?), true),
-            (Some(Kind::Http), _) => (Some(self.http(pb::HttpTarget::default())?), true),
+            (Some(Kind::Http), Some(Target::Http(current))) => (Some(self.http(current, None)?), true),
+            (Some(Kind::Http), _) => (Some(self.http(pb::HttpTarget::default(), None)?), true),
             (Some(Kind::Handler), Some(Target::Handler(current))) => (Some(self.handler(current)?), true),
             (Some(Kind::Handler), _) => (Some(self.handler(pb::HandlerTarget::default())?), true),
             (None, current) => match (self.has_details(), current) {
@@ -126,7 +139,7 @@ impl TargetArgs {
                 (true, Some(current @ (Target::Command(_) | Target::Container(_)))) => {
                     (Some(self.command(current)?), true)
                 }
-                (true, Some(Target::Http(current))) => (Some(self.http(current)?), true),
+                (true, Some(Target::Http(current))) => (Some(self.http(current, None)?), true),
                 (true, Some(Target::Handler(current))) => (Some(self.handler(current)?), true),
                 // Leave the target empty: `create` then reports that it is missing.
                 (true, None) => (None, false),
@@ -166,6 +179,7 @@ impl TargetArgs {
             || self.body.is_some()
             || !self.success_codes.is_empty()
             || self.http_method.is_some()
+            || self.sign.is_some()
     }
 
     /// Changes a command, on the host or in a container.
@@ -180,7 +194,7 @@ impl TargetArgs {
             Target::Http(_) | Target::Handler(_) => Default::default(),
         };
         if self.has_http_details() || self.payload.is_some() {
-            let message = "--header, --secret-header, --body, --success-code, --http-method and --payload do not apply to a command";
+            let message = "--sign, --header, --secret-header, --body, --success-code, --http-method and --payload do not apply to a command";
             return Err(Failure::usage(message));
         }
         if let Some(shell) = &self.command {
@@ -211,7 +225,8 @@ impl TargetArgs {
         }
     }
 
-    fn http(&self, mut target: pb::HttpTarget) -> Result<pb::target::Target, Failure> {
+    /// Changes a request. One that is signed with `key` stays signed, unless `--sign none` is given.
+    fn http(&self, mut target: pb::HttpTarget, key: Option<String>) -> Result<pb::target::Target, Failure> {
         if self.has_command_details() || self.payload.is_some() {
             let message = "--env, --secret, --workdir, --user, --stdin, --payload and container flags do not apply to an HTTP request";
             return Err(Failure::usage(message));
@@ -233,7 +248,19 @@ impl TargetArgs {
         if let Some(body) = &self.body {
             target.body = content(body)?.into();
         }
-        Ok(pb::target::Target::Http(target))
+        match self.sign.clone().or(key) {
+            Some(key) if key != "none" => self.signed(target, key),
+            _ => Ok(pb::target::Target::Http(target)),
+        }
+    }
+
+    fn signed(&self, plain: pb::HttpTarget, key: String) -> Result<pb::target::Target, Failure> {
+        if self.http_method.is_some() || !self.success_codes.is_empty() {
+            return Err(Failure::usage("--http-method and --success-code do not apply to a signed request"));
+        }
+        let signed =
+            SignedTarget::from_plain(plain, key).map_err(|error| Failure::usage(error.to_string()))?;
+        Ok(pb::target::Target::Handler(signed.to_handler()))
     }
 
     fn handler(&self, mut target: pb::HandlerTarget) -> Result<pb::target::Target, Failure> {
