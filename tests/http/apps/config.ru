@@ -1,0 +1,31 @@
+require "rails"
+require "action_controller/railtie"
+require "active_job/railtie"
+require "active_record/railtie"
+
+module Work
+  def self.pay(data, cancelled)
+    witness = "#{data["body"]}/witness"
+    order = "#{data["body"]}/#{data["attempt"]}"
+    File.write(witness, "began\n", mode: "a")
+    until File.exist?("#{order}.pay")
+      raise "no funds" if File.exist?("#{order}.fail")
+      return false if cancelled.call
+
+      sleep 0.2
+    end
+    File.write(witness, "paid\n", mode: "a")
+    true
+  end
+end
+
+class Billing < Rails::Application
+  config.root = Dir.pwd
+  config.eager_load = false
+  config.secret_key_base = "test"
+  config.logger = Logger.new($stderr)
+end
+Billing.initialize!
+require "jobs_controller"
+Billing.routes.draw { post "/jobs(/status)" => "jobs#receive" }
+run Billing
