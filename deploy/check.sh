@@ -55,7 +55,7 @@ chart() { helm template belfry "$out/chart" --namespace belfry --kube-version 1.
 
 find . -name '*.sh' -exec shellcheck {} +
 actionlint ../.github/workflows/*.yml
-shellcheck ../client/cli/src/commands/dev/company.sh ../docs/pictures/make.sh ../tests/clients/run
+shellcheck ../client/cli/src/commands/dev/company.sh ../docs/pictures/make.sh ../tests/{clients,http}/run
 shellcheck package/debian/p* ../.ci/* ../client/typescript/check.sh ../tests/{guest/check,provider/install,receivers/install,releases/record}.sh ../tests/kubernetes/{run,cluster/*.sh}
 image/check.sh
 
@@ -136,6 +136,7 @@ jq -es '[.[] | select(.kind == "PrometheusRule").spec.groups[].rules[] | select(
 
 # A misspelt value is an error. So is one that the chart writes itself, that lacks another one, or that exposes the key.
 for wrong in replicas=3 replicaCount=none persistence.size=big config='[cluster]' dashboard.hosts='{without.a.key}' \
+    executor.signingKeys.shop=keys executor.signingKeys.shop=keys,executor.namespaces='{billing}',secure=true \
     dashboard.ingress.enabled=true backup.restore=newest secure=true executor.namespaces='{shop,belfry}',secure=true; do
     if chart --set "$wrong" >/dev/null 2>"$out/refused"; then fail "the chart takes --set $wrong"; fi
     grep -q "${wrong%%[.=]*}" "$out/refused" || fail "--set $wrong:" "$(cat "$out/refused")"

@@ -82,6 +82,7 @@ executor:
   namespaces: []               # where it may create Jobs: [shop, billing]. Without any, and without `secure`: in its own
   serviceAccountName: ""       # one that has the rights already; then the chart makes no roles
   admissionPolicy: false       # refuses a CronJob that has belfry/adopt: "true" and is not suspended. Needs Kubernetes 1.30
+  signingKeys: {}              # for signed HTTP requests, a Secret of keys for each namespace: {billing: billing-keys}. See docs/http.md
   extraArgs: []                # ["--label=zone=eu-1"]
   resources:
     requests: {cpu: 50m, memory: 64Mi}

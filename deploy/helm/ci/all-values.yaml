@@ -53,6 +53,7 @@ extraVolumes: [{name: hook, secret: {secretName: hook}}]
 extraVolumeMounts: [{name: hook, mountPath: /etc/hook}]
 executor:
   namespaces: [shop, billing]
+  signingKeys: {shop: shop-keys, billing: billing-keys}
   extraArgs: ["--label=zone=eu-1"]
   podAnnotations: {example/note: text}
   podLabels: {team: platform}

@@ -1,4 +1,4 @@
 # The documented installation, while it is being restored.
 secure: true
-executor: {namespaces: [shop, billing]}
+executor: {namespaces: [shop, billing], signingKeys: {billing: billing-keys}}
 backup: {claim: belfry-backup, restore: newest}

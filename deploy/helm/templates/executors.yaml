@@ -10,6 +10,14 @@
 {{- if and $.Values.secure (has $.Release.Namespace .namespaces) }}
 {{- fail (printf "executor.namespaces has %s, the namespace of this release, where a Job could read the cluster key: install Belfry into a namespace of its own" $.Release.Namespace) }}
 {{- end }}
+{{- if and .signingKeys (or (not .namespaces) (has $.Release.Namespace .namespaces)) }}
+{{- fail (printf "executor.signingKeys needs executor.namespaces without %s, the namespace of this release, where a Job could read the keys" $.Release.Namespace) }}
+{{- end }}
+{{- range $namespace, $_ := .signingKeys }}
+{{- if and $.Values.secure (not (has $namespace $.Values.executor.namespaces)) }}
+{{- fail (printf "executor.signingKeys has %s, whose runs the executors do not take: add it to executor.namespaces" $namespace) }}
+{{- end }}
+{{- end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -59,6 +67,9 @@ spec:
             {{- range .namespaces }}
             - --{{ if $.Values.secure }}pair{{ else }}kube{{ end }}-namespace={{ . }}
             {{- end }}
+            {{- if .signingKeys }}
+            - --signing-keys=/etc/belfry-signing-keys
+            {{- end }}
             {{- with .extraArgs }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -83,12 +94,22 @@ spec:
             timeoutSeconds: 5
           resources: {{- toYaml .resources | nindent 12 }}
           securityContext: {{- include "belfry.containerSecurity" $ | nindent 12 }}
-      {{- if $token }}
+      {{- if or $token .signingKeys }}
           volumeMounts:
+            {{- if $token }}
             - {name: token, mountPath: /etc/belfry-token}
-      # The pods wait for this Secret at the first installation. A new token reaches them without a restart.
+            {{- end }}
+            {{- range $namespace, $_ := .signingKeys }}
+            - {name: keys-{{ sha256sum $namespace | trunc 8 }}, mountPath: "/etc/belfry-signing-keys/{{ $namespace }}"}
+            {{- end }}
+      # The pods wait for these Secrets at the first installation. A new token or key reaches them without a restart.
       volumes:
+        {{- if $token }}
         - {name: token, secret: {secretName: {{ $token }}}}
+        {{- end }}
+        {{- range $namespace, $secret := .signingKeys }}
+        - {name: keys-{{ sha256sum $namespace | trunc 8 }}, secret: {secretName: {{ quote $secret }}}}
+        {{- end }}
       {{- end }}
 {{- if not .serviceAccountName }}
 ---
