@@ -125,7 +125,7 @@ impl Context {
 
 /// An executor that dials these nodes.
 pub(crate) fn executor_of(endpoints: &[String], credentials: Option<Credentials>) -> ExecutorBuilder {
-    let builder = Executor::builder().endpoints(endpoints.iter().cloned());
+    let builder = Executor::builder().endpoints(endpoints.iter().cloned()).expected_namespace(None);
     match credentials {
         Some(credentials) => builder.credentials(credentials),
         None => builder,

@@ -52,6 +52,7 @@ pub struct ExecutorBuilder<Results = OutcomeOnly> {
     handler_slots: Vec<(String, u32)>,
     labels: Vec<(String, String)>,
     namespaces: BTreeSet<String>,
+    expected_namespace: Option<String>,
     grace: Option<Duration>,
     abort_after: Option<Duration>,
     connect_timeout: Option<Duration>,
@@ -173,6 +174,7 @@ impl<Results> ExecutorBuilder<Results> {
             handler_slots: Vec::new(),
             labels: Vec::new(),
             namespaces: BTreeSet::new(),
+            expected_namespace: Some(crate::client::namespace_from_env()),
             grace: None,
             abort_after: None,
             connect_timeout: None,
@@ -213,7 +215,7 @@ impl<Results> ExecutorBuilder<Results> {
 
     /// Takes only the runs of the namespace in `BELFRY_NAMESPACE`, or else of `default`: the namespace of
     /// [`Client::from_env`](crate::Client::from_env). Without this the executor takes the runs of every namespace that
-    /// uses its pool and the name of one of its handlers.
+    /// uses its pool and the name of one of its handlers, and warns at the first run of another namespace.
     #[must_use]
     pub fn own_namespace(self) -> Self {
         self.namespace(crate::client::namespace_from_env())
@@ -223,6 +225,14 @@ impl<Results> ExecutorBuilder<Results> {
     #[must_use]
     pub fn namespace(mut self, namespace: impl Into<String>) -> Self {
         self.namespaces.insert(namespace.into());
+        self
+    }
+
+    /// An executor that takes the runs of all namespaces warns at its first run outside this one. `None` turns the
+    /// warning off. Default: the namespace of [`ExecutorBuilder::own_namespace`].
+    #[must_use]
+    pub fn expected_namespace(mut self, namespace: Option<&str>) -> Self {
+        self.expected_namespace = namespace.map(str::to_owned);
         self
     }
 
@@ -362,6 +372,7 @@ impl<Results> ExecutorBuilder<Results> {
             handlers,
             handler_slots,
             labels: check_labels(self.labels)?,
+            expected_namespace: if self.namespaces.is_empty() { self.expected_namespace } else { None },
             namespaces: self.namespaces,
             grace: self.grace.unwrap_or(GRACE),
             abort_after: self.abort_after.unwrap_or(attempt::ABORT_AFTER),

@@ -313,6 +313,14 @@ impl Runtime {
     fn start(&mut self, lease: Lease) {
         self.summary.started += 1;
         let run = &lease.offer.run;
+        if let Some(own_namespace) = self.config.expected_namespace.take_if(|own| *own != run.namespace()) {
+            tracing::warn!(
+                %run,
+                own_namespace,
+                "this executor runs the work of another namespace: limit it with own_namespace in an SDK, or with \
+                 --allow-namespace"
+            );
+        }
         let span = tracing::info_span!(
             "run",
             %run,

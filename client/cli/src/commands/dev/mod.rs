@@ -118,7 +118,8 @@ async fn serve(context: &Context, args: &DevArgs, out: &Outlet) -> Result<(), Fa
 
     let shutdown = CancellationToken::new();
     let builder = Executor::builder().endpoints(cluster.endpoints.clone()).display_name("dev").slots(SLOTS);
-    let executor = belfry_executor::stock(builder).build().map_err(|e| failed(&e))?;
+    let executor =
+        belfry_executor::stock(builder.expected_namespace(None)).build().map_err(|e| failed(&e))?;
     let mut executing = tokio::spawn(executor.run(shutdown.clone().cancelled_owned()));
 
     let client = Client::connect(ClientOptions::new(cluster.endpoints.clone()))?;
