@@ -151,9 +151,10 @@ def _rank(error: BaseException) -> int:
     return next((kinds.index(kind) for kind in type(error).__mro__ if kind in kinds), len(kinds))
 
 
-def verdict(run: Run, end: End) -> tuple[int, str]:
+def verdict(run: Run, end: End, accept_late_success: bool) -> tuple[int, str]:
     """The level and the verb of the log line for an end."""
-    if run._attempt.timed_out and end.result != "unknown":
+    is_accepted = accept_late_success and end.result == "succeeded" and not run._attempt.given_up
+    if run._attempt.timed_out and end.result != "unknown" and not is_accepted:
         return logging.ERROR, "timed out"
     if end.result == "succeeded":
         return logging.INFO, "succeeded"

@@ -57,7 +57,11 @@ class Executor:
     time in seconds that runs have when the executor stops.
 
     With ``own_namespace`` it takes only the runs of the namespace in BELFRY_NAMESPACE, or else of ``default``, and with
-    ``namespaces`` those of the named ones. Without either it takes the runs of every namespace that uses its pool.
+    ``namespaces`` those of the named ones. Without either it takes the runs of every namespace that uses its pool,
+    and warns at the first run outside its own.
+
+    With ``accept_late_success`` a handler that returns after its attempt timeout has succeeded. Without it the attempt
+    is TIMED_OUT and retries apply, because the handler may have returned half done.
 
     ``around`` is called with each run, and gives a context manager that goes around its attempt. For coroutines it may
     be an asynchronous one.
@@ -74,6 +78,7 @@ class Executor:
         name: str | None = None,
         labels: Mapping[str, str] | None = None,
         grace: float = 30.0,
+        accept_late_success: bool = False,
         token: str | None = None,
         token_file: str | None = None,
         ca: str | None = None,
@@ -86,6 +91,7 @@ class Executor:
             "ca": ca,
         }
         self._slots, self._pool, self._name, self._grace = slots, pool, name, grace
+        self._accept_late_success = accept_late_success
         self._own_namespace = own_namespace
         self._namespaces = [namespaces] if isinstance(namespaces, str) else list(namespaces or ())
         if namespaces is not None and not self._namespaces:
@@ -235,8 +241,9 @@ class Executor:
             grace=self._grace,
             own_namespace=self._own_namespace,
             namespaces=self._namespaces,
+            accept_late_success=self._accept_late_success,
         )
-        self._serving = Serving(engine, list(self._handlers), self._around)
+        self._serving = Serving(engine, list(self._handlers), self._around, self._accept_late_success)
         # A stop may come before the first start, from another thread. A later start is a new life.
         if self._is_stopped and before is None:
             engine.stop()

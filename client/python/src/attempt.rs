@@ -290,6 +290,12 @@ impl Attempt {
         self.run().map(|run| matches!(run.cancellation(), Some(Cancellation::AttemptTimeout { .. })))
     }
 
+    /// True if the executor no longer waits for the outcome of the code.
+    #[getter]
+    fn given_up(&self) -> PyResult<bool> {
+        self.begun().map(|begun| begun.stage.stage.load(Ordering::Acquire) == GIVEN_UP)
+    }
+
     fn progress(&self, note: &str) -> PyResult<()> {
         self.run()?.progress(note);
         Ok(())

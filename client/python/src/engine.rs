@@ -52,7 +52,7 @@ pub(crate) struct Engine {
 impl Engine {
     /// `handlers` are a name, a limit of its own, and whether it is a coroutine function.
     #[new]
-    #[pyo3(signature = (connection, handlers, *, slots, pool, name, labels, grace, own_namespace, namespaces))]
+    #[pyo3(signature = (connection, handlers, *, slots, pool, name, labels, grace, own_namespace, namespaces, accept_late_success))]
     #[expect(clippy::too_many_arguments, reason = "they are Python's keywords")]
     fn new(
         connection: Connection,
@@ -64,6 +64,7 @@ impl Engine {
         grace: f64,
         own_namespace: bool,
         namespaces: Vec<String>,
+        accept_late_success: bool,
     ) -> PyResult<Self> {
         let mailbox = |error: std::io::Error| PyOSError::new_err(format!("no socket can be opened: {error}"));
         let events = Arc::new(Mailbox::new().map_err(mailbox)?);
@@ -86,6 +87,9 @@ impl Engine {
         }
         if own_namespace {
             builder = builder.own_namespace();
+        }
+        if accept_late_success {
+            builder = builder.accept_late_success();
         }
         for namespace in namespaces {
             builder = builder.namespace(namespace);

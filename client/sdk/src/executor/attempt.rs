@@ -118,6 +118,17 @@ async fn within_its_time(lease: Lease, told: &Told, output: OutputTail, abort_af
     if matches!(ended, Some(Outcome::NotStarted { .. })) {
         told.choose(obstacle(cancellation.as_ref(), told.detail()));
     }
+    if matches!(cancellation, Some(Cancellation::AttemptTimeout { .. }))
+        && let Some(success @ (Outcome::Succeeded | Outcome::SucceededWith { .. })) = &ended
+    {
+        if told.shared.accepts_late_success.load(Ordering::Relaxed) {
+            return success.clone();
+        }
+        tracing::warn!(
+            "the handler succeeded after its timeout, so a retry may repeat its work: raise the attempt timeout, or \
+             set accept_late_success in an SDK"
+        );
+    }
     reported(cancellation.as_ref(), ended, told.detail())
 }
 

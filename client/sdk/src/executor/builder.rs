@@ -53,6 +53,7 @@ pub struct ExecutorBuilder<Results = OutcomeOnly> {
     labels: Vec<(String, String)>,
     namespaces: BTreeSet<String>,
     expected_namespace: Option<String>,
+    accepts_late_success: bool,
     grace: Option<Duration>,
     abort_after: Option<Duration>,
     connect_timeout: Option<Duration>,
@@ -175,6 +176,7 @@ impl<Results> ExecutorBuilder<Results> {
             labels: Vec::new(),
             namespaces: BTreeSet::new(),
             expected_namespace: Some(crate::client::namespace_from_env()),
+            accepts_late_success: false,
             grace: None,
             abort_after: None,
             connect_timeout: None,
@@ -278,6 +280,17 @@ impl<Results> ExecutorBuilder<Results> {
         self
     }
 
+    /// Counts a success after the attempt timeout as a success. Use it if all handlers return an error when they stop early.
+    ///
+    /// Take a timeout of 60 s and a handler that returns `Ok` after 62 s. By default the attempt is TIMED_OUT and is
+    /// retried, because the handler may have returned half done. With this option the run has SUCCEEDED. The handler is
+    /// still dropped [`ExecutorBuilder::abort_after`] past the timeout.
+    #[must_use]
+    pub fn accept_late_success(mut self) -> Self {
+        self.accepts_late_success = true;
+        self
+    }
+
     /// The time that a handler has after its attempt timeout, or after the grace period, before its future is
     /// dropped. Default: 10 s, which leaves the stock command handler room for SIGTERM and SIGKILL.
     #[must_use]
@@ -374,6 +387,7 @@ impl<Results> ExecutorBuilder<Results> {
             labels: check_labels(self.labels)?,
             expected_namespace: if self.namespaces.is_empty() { self.expected_namespace } else { None },
             namespaces: self.namespaces,
+            accepts_late_success: self.accepts_late_success,
             grace: self.grace.unwrap_or(GRACE),
             abort_after: self.abort_after.unwrap_or(attempt::ABORT_AFTER),
             connect_timeout: self.connect_timeout.unwrap_or(CONNECT_TIMEOUT),

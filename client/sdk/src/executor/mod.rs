@@ -104,6 +104,7 @@ pub(crate) struct Config {
     namespaces: BTreeSet<String>,
     /// A run outside this namespace gets a warning. The first such run clears it.
     expected_namespace: Option<String>,
+    accepts_late_success: bool,
     grace: Duration,
     abort_after: Duration,
     connect_timeout: Duration,

@@ -94,6 +94,7 @@ impl Runtime {
         let is_successor = !taken_up.is_empty();
         let link = Link::new(&config, directory, &leases);
         let shared = leases.shared();
+        shared.accepts_late_success.store(config.accepts_late_success, Ordering::Relaxed);
         // This is the only place that sets it.
         let _ = shared.executor_id.set(config.executor_id.clone());
         if let Some(observer) = config.observer.clone() {

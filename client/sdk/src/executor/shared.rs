@@ -37,6 +37,8 @@ pub(super) struct Shared {
     pub(super) attempt_max: AttemptMax,
     /// The present leader follows the details of completions.
     pub(super) knows_details: AtomicBool,
+    /// A success counts even after the attempt timeout.
+    pub(super) accepts_late_success: AtomicBool,
     /// Ended attempts that the runtime has not taken: at most one for each slot.
     ended: Watched<Vec<Ended>>,
     /// The instant until which the executor declines offers, if a run asked for that.
