@@ -7,6 +7,7 @@ import contextlib
 import inspect
 import logging
 import traceback
+from collections import deque
 from collections.abc import Callable
 from contextvars import Context, copy_context
 from dataclasses import dataclass
@@ -21,13 +22,6 @@ Result = Literal["succeeded", "failed", "failed for good", "cancelled", "not sta
 
 Around = Callable[[Run], contextlib.AbstractContextManager[object] | contextlib.AbstractAsyncContextManager[object]]
 """A hook that gives the context manager around an attempt."""
-
-# The exceptions that choose a result, from the most cautious one on.
-_FINAL: list[tuple[type, Result]] = [
-    (ResultUnknown, "unknown"),
-    (Unanswered, "unanswered"),
-    (NoRetry, "failed for good"),
-]
 
 # The frames of these files are left out at the top of a traceback.
 _OWN_FILES = (__file__, _handlers.__file__, contextlib.__file__)
@@ -105,6 +99,8 @@ def _check_returned(handler: Handler, value: object) -> None:
         raise NoRetry(f"the handler {handler.name!r} returned a coroutine: {fix}")
     if inspect.isgenerator(value) or inspect.isasyncgen(value):
         raise NoRetry(handler.is_a_generator)
+    if isinstance(value, (map, filter)) or (_is_a(value, "Observable") and hasattr(value, "pipe")):
+        raise NoRetry(f"the handler {handler.name!r} returned a lazy {type(value).__name__}: run it to its end")
 
 
 def end_of(
@@ -119,12 +115,9 @@ def end_of(
     while error.__traceback__ is not None and error.__traceback__.tb_frame.f_code.co_filename in _OWN_FILES:
         error.__traceback__ = error.__traceback__.tb_next
     end = End("failed", _text(error), None, error, context)
-    causes = [*_leaves(error), *_leaves(own)]
-    # An exception that forbids a retry counts also in a group, or behind a failure of the hook.
-    final = min(causes, key=_rank)
-    if _rank(final) < len(_FINAL):
+    if marked := _marked(_related(error, own)):
         run._attempt.write(_traceback(error))
-        end.result, end.message = _FINAL[_rank(final)][1], _text(final)
+        end.result, end.message = marked
     elif isinstance(error, (Cancelled, asyncio.CancelledError)):
         # The cluster knows the reason. Only other words add something.
         end.result, end.message = "cancelled", "" if end.message == run.cancellation else end.message
@@ -138,17 +131,40 @@ def end_of(
     return end
 
 
-def _leaves(error: BaseException | None) -> list[BaseException]:
-    """The exception, or the members of a group such as ``asyncio.TaskGroup`` raises."""
-    if any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__):
-        return [leaf for member in error.exceptions for leaf in _leaves(member)]  # type: ignore[union-attr]
-    return [] if error is None else [error]
+def _related(*errors: BaseException | None) -> list[BaseException]:
+    """The exceptions with all their causes, contexts and members of groups, each once, from the outside in."""
+    found: dict[int, BaseException] = {}
+    waiting = deque(errors)
+    while waiting:
+        error = waiting.popleft()
+        if error is None or id(error) in found:
+            continue
+        found[id(error)] = error
+        # A context counts even behind `from None`, which libraries write to shorten a traceback.
+        waiting += (error.__cause__, error.__context__)
+        if _is_a(error, "BaseExceptionGroup"):
+            waiting += error.exceptions  # type: ignore[attr-defined]
+    return list(found.values())
 
 
-def _rank(error: BaseException) -> int:
-    """The place in ``_FINAL`` of the nearest class, or the place behind all."""
-    kinds = [kind for kind, _ in _FINAL]
-    return next((kinds.index(kind) for kind in type(error).__mro__ if kind in kinds), len(kinds))
+def _marked(errors: list[BaseException]) -> tuple[Result, str] | None:
+    """The most cautious result that these exceptions ask for, with its message."""
+    unsure = [error for error in errors if isinstance(error, ResultUnknown)]
+    final = [error for error in errors if isinstance(error, NoRetry)]
+    for error in unsure:
+        # An unanswered request that must not be sent again stays unknown.
+        if final or not isinstance(error, Unanswered):
+            return "unknown", _text(error)
+    if unsure:
+        return "unanswered", _text(unsure[0])
+    if final:
+        return "failed for good", _text(final[0])
+    return None
+
+
+def _is_a(value: object, name: str) -> bool:
+    """``isinstance`` for a class that may not be installed."""
+    return any(kind.__name__ == name for kind in type(value).__mro__)
 
 
 def verdict(run: Run, end: End, accept_late_success: bool) -> tuple[int, str]:

@@ -47,7 +47,7 @@ pub(super) async fn carry_out(lease: Lease, abort_after: Duration, span: Span) {
     let output = told.output.clone();
     let observer = told.shared.observer.get();
     let observed = observer.map(|observer| Observed::begin(observer, &lease.offer.grant.handler));
-    let outcome = match told.stop.cancellation() {
+    let mut outcome = match told.stop.cancellation() {
         // EXEC-6: the cancel arrived together with the lease.
         Some(cancellation @ Cancellation::Requested { .. }) => {
             Outcome::cancelled(format!("{cancellation}, before it began"))
@@ -67,6 +67,12 @@ pub(super) async fn carry_out(lease: Lease, abort_after: Duration, span: Span) {
             () = at_work.wait() => {}
             // The end of the process ends that code, too.
             () = told.stop.executor_ends() => {}
+        }
+        // RESULT-8. A handler is dropped at 9:01, and at 9:02 its thread finds that the bank never answered.
+        if told.detail() == Detail::Unknown
+            && let Outcome::TimedOut { message } | Outcome::Cancelled { message, .. } = &outcome
+        {
+            outcome = Outcome::failed(message);
         }
     }
     let ended_at = Instant::now();
@@ -198,7 +204,9 @@ fn reported(cancellation: Option<&Cancellation>, ended: Option<Outcome>, chosen:
         // No work was cut short.
         (Cancellation::AttemptTimeout { .. }, Outcome::NotStarted { .. }) => Outcome::failed(message),
         // RESULT-8: a timeout is retried, and this work may be done.
-        (Cancellation::AttemptTimeout { .. }, Outcome::Failed { .. }) if chosen == Detail::Unknown => {
+        (Cancellation::AttemptTimeout { .. }, Outcome::Failed { .. } | Outcome::FailedForGood { .. })
+            if chosen == Detail::Unknown =>
+        {
             Outcome::Failed { exit_code, message }
         }
         (Cancellation::AttemptTimeout { .. }, _) => Outcome::TimedOut { message },
@@ -410,6 +418,11 @@ mod tests {
             (blocked, Some(requested()), (RunResult::Cancelled, Detail::Unspecified)),
             (|run| Some(run.unknown("lost")), None, (RunResult::Failed, Detail::Unknown)),
             (|run| Some(run.unknown("lost")), Some(timeout.clone()), (RunResult::Failed, Detail::Unknown)),
+            (
+                |run| Some(run.unknown("lost").non_retryable()),
+                Some(timeout.clone()),
+                (RunResult::Failed, Detail::Unknown),
+            ),
             (unanswered, None, (RunResult::Failed, Detail::Unanswered)),
             (unanswered, Some(Cancellation::Draining), (RunResult::Failed, Detail::Unanswered)),
             (unanswered, Some(timeout), (RunResult::TimedOut, Detail::Unspecified)),
@@ -618,6 +631,22 @@ mod tests {
             assert_eq!(began_at.elapsed().as_secs(), ends_after);
             said(&told);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_thread_that_outlives_its_handler_can_still_say_unknown() {
+        let (lease, told) = lease(|run: RunContext| async move {
+            let at_work = run.at_work();
+            tokio::spawn(async move {
+                tokio::time::sleep(run.time_left() + 2 * ABORT_AFTER).await;
+                let _ = run.unknown("no answer from the bank");
+                drop(at_work);
+            });
+            std::future::pending::<Outcome>().await
+        });
+        carry_out(lease, ABORT_AFTER, Span::none()).await;
+        let completion = said(&told);
+        assert_eq!((completion.result(), completion.detail()), (RunResult::Failed, Detail::Unknown));
     }
 
     #[tokio::test]

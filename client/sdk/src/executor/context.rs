@@ -363,7 +363,10 @@ impl RunContext {
     /// because the receiver can recognise a repetition. After the last attempt it is as [`RunContext::unknown`].
     #[must_use = "the handler must return this outcome"]
     pub fn unanswered(&self, message: impl Into<String>) -> Outcome {
-        self.told.choose(Detail::Unanswered);
+        // A retry would also repeat another part of the work, whose result is unknown.
+        if self.told.detail() != Detail::Unknown {
+            self.told.choose(Detail::Unanswered);
+        }
         Outcome::failed(message)
     }
 
