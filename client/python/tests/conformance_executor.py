@@ -8,10 +8,16 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
 import belfry
 
-executor = belfry.Executor(slots=8, grace=10, namespaces="conformance")
+if sys.version_info < (3, 11):
+    from exceptiongroup import ExceptionGroup
+
+executor = belfry.Executor(
+    slots=8, grace=10, namespaces="conformance", accept_late_success="BELFRY_CONFORMANCE_LATE_SUCCESS" in os.environ
+)
 
 
 @contextmanager
@@ -95,6 +101,55 @@ def unknown(run: belfry.Run, payload: bytes) -> None:
 async def unanswered(run: belfry.Run, payload: bytes) -> None:
     with told(run, payload):
         raise belfry.Unanswered(payload.decode())
+
+
+ERRORS: dict[str, type[Exception]] = {
+    "error": RuntimeError,
+    "no-retry": belfry.NoRetry,
+    "not-started": belfry.NotStarted,
+    "unknown": belfry.ResultUnknown,
+    "unanswered": belfry.Unanswered,
+}
+
+
+@executor.handler("table")
+def table(run: belfry.Run, payload: bytes) -> None:
+    """Acts out a case of the table in docs/executors.md."""
+    with told(run, payload):
+        told_by, _, case = payload.decode().rpartition(":")
+        while told_by and not run.cancelled:
+            time.sleep(0.01)
+        mark, _, wrapping = case.rpartition("-")
+        if case == "stop":
+            run.check()
+        elif case == "item":
+            assert run.item != "b"
+        elif wrapping == "cause":
+            raise RuntimeError("payout 7 failed") from ERRORS[mark]()
+        elif wrapping == "context":
+            try:
+                raise ERRORS[mark]()
+            finally:
+                raise ConnectionError("the clean-up failed") from None
+        elif wrapping == "group":
+            raise RuntimeError("payouts failed") from ExceptionGroup("payouts", [KeyError(), ERRORS[mark]()])
+        elif "+" in case:
+            inner, outer = case.split("+")
+            raise ERRORS[outer]() from ERRORS[inner]()
+        elif case != "return":
+            raise ERRORS[case]()
+
+
+class Observable:
+    """The shape of the class in the package reactivex."""
+
+    def pipe(self) -> None: ...
+
+
+@executor.handler("lazy")
+def lazy(run: belfry.Run, payload: bytes) -> Any:
+    with told(run, payload):
+        return (page for page in range(3)) if payload == b"lazy:generator" else Observable()
 
 
 def end_with_the_judge() -> None:

@@ -15,3 +15,4 @@ def test_the_executor_keeps_all_rules() -> None:
     executor = Path(__file__).with_name("conformance_executor.py")
     done = subprocess.run([str(JUDGE), sys.executable, str(executor)], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
+    assert done.stdout.endswith(", 0 skipped\n"), done.stdout

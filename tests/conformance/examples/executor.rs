@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use belfry_sdk::executor::{Executor, ExecutorError, Outcome, RunContext};
+use anyhow::{Context as _, bail};
+use belfry_sdk::executor::{Executor, ExecutorError, IntoOutcome as _, NonRetryable, Outcome, RunContext};
 
 /// Runs the code of a handler between the two lines that the judge reads.
 async fn told(run: RunContext, code: impl AsyncFnOnce(&RunContext, &str) -> Outcome) -> Outcome {
@@ -31,6 +32,45 @@ fn compute(millis: &str) -> Outcome {
     Outcome::Succeeded
 }
 
+/// Acts out a case of the table in `docs/executors.md`.
+async fn act(run: &RunContext, mut case: &str) -> anyhow::Result<Outcome> {
+    if let Some((_, then)) = case.split_once(':') {
+        run.cancelled.cancelled().await;
+        case = then;
+    }
+    let declined = || NonRetryable::new("the card was declined");
+    match case {
+        "item" if run.item.as_deref() == Some("b") => bail!("the disk is full"),
+        "return" | "item" => Ok(Outcome::Succeeded),
+        // An outcome is not an error, so wrapping one keeps only its text.
+        "error" | "not-started-cause" => bail!("the bank is away"),
+        "stop" => Ok(Outcome::cancelled("told to end")),
+        "not-started" => Ok(Outcome::NotStarted { message: "the bank is away".to_owned() }),
+        "no-retry" => Err(declined().into()),
+        "no-retry-cause" => Err(std::io::Error::other(declined()).into()),
+        "no-retry-context" => Err(declined()).context("the clean-up failed, too"),
+        "no-retry-group" => [Ok(()), Err(declined().into())]
+            .into_iter()
+            .collect::<anyhow::Result<()>>()
+            .map(|()| Outcome::Succeeded),
+        "unanswered" => Ok(run.unanswered("no answer")),
+        "unanswered+no-retry" => Ok(run.unanswered("no answer").non_retryable()),
+        "unknown" => Ok(run.unknown("the line broke")),
+        // The mark stays with the run, whichever error the handler returns.
+        "unknown-cause" | "unknown-context" | "unknown-group" => {
+            bail!("payout 7 failed: {:?}", run.unknown("the line broke"))
+        }
+        "unknown+unanswered" => {
+            let _first = run.unknown("the line broke");
+            Ok(run.unanswered("no answer"))
+        }
+        _ => {
+            eprintln!("unknown case {case}");
+            std::process::exit(1)
+        }
+    }
+}
+
 /// Ends the process when the judge is gone: stdin ends then.
 fn end_with_the_judge() {
     std::thread::spawn(|| {
@@ -42,7 +82,10 @@ fn end_with_the_judge() {
 #[tokio::main]
 async fn main() -> Result<(), ExecutorError> {
     end_with_the_judge();
-    let executor = Executor::from_env().namespace("conformance").slots(8).grace(Duration::from_secs(10));
+    let mut executor = Executor::from_env().namespace("conformance").slots(8).grace(Duration::from_secs(10));
+    if std::env::var_os("BELFRY_CONFORMANCE_LATE_SUCCESS").is_some() {
+        executor = executor.accept_late_success();
+    }
     let executor = executor
         .handler("succeed", |run| told(run, async |_, _| Outcome::Succeeded))
         .handler("fail", |run| {
@@ -77,6 +120,7 @@ async fn main() -> Result<(), ExecutorError> {
         })
         .handler("unknown", |run| told(run, async |run, payload| run.unknown(payload)))
         .handler("unanswered", |run| told(run, async |run, payload| run.unanswered(payload)))
+        .handler("table", |run| told(run, async |run, case| act(run, case).await.into_outcome()))
         .handler("compute", |run| {
             told(run, async |_, millis| {
                 let millis = millis.to_owned();

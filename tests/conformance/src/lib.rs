@@ -57,7 +57,7 @@ pub enum CannotJudge {
 /// Plays a scenario with an executor that `program` starts.
 pub async fn judge(scenario: &Scenario, program: &Program) -> Result<Verdict, CannotJudge> {
     let has_key = scenario.need == Some(Need::Tls);
-    let mut stage = Stage::start(scenario.name, program, has_key)?;
+    let mut stage = Stage::start(scenario.name, program, scenario.need)?;
     let mut skipped = None;
     let breach = match stage.open().await {
         Ok(()) => {

@@ -12,6 +12,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader, Split};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
 use crate::lock::Lock;
+use crate::scenarios::Need;
 
 /// The program and its arguments.
 pub type Program = [String];
@@ -38,6 +39,7 @@ impl Subject {
         nodes: &[SocketAddr; 2],
         folder: &Path,
         lock: Option<&Lock>,
+        need: Option<Need>,
     ) -> io::Result<Self> {
         let Some((name, arguments)) = program.split_first() else {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "no program given"));
@@ -48,6 +50,9 @@ impl Subject {
             std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"BELFRY_"))
         {
             command.env_remove(variable);
+        }
+        if need == Some(Need::LateSuccess) {
+            command.env("BELFRY_CONFORMANCE_LATE_SUCCESS", "1");
         }
         let mut child = command
             .args(arguments)

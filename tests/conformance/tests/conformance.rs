@@ -84,17 +84,23 @@ async fn passes(program: &str) -> Vec<&'static str> {
     let broken: Vec<_> = broken.map(|(_, verdict)| verdict.to_string()).collect();
     assert!(broken.is_empty(), "{}", broken.join("\n"));
     let skipped = verdicts.iter().filter(|(_, verdict)| verdict.skipped.is_some());
-    skipped.map(|(_, verdict)| verdict.scenario).collect()
+    let mut skipped: Vec<_> = skipped.map(|(_, verdict)| verdict.scenario).collect();
+    skipped.sort_unstable();
+    skipped
 }
 
 #[tokio::test]
 async fn the_sdk_keeps_all_rules() {
-    assert_eq!(passes(SDK).await, [""; 0]);
+    // A handler that returns an iterator or a stream does not compile.
+    assert_eq!(passes(SDK).await, ["lazy_results"]);
 }
 
 #[tokio::test]
 async fn an_executor_that_was_written_from_the_page_keeps_all_rules() {
-    assert_eq!(passes(BARE).await, ["output_on_request"]);
+    assert_eq!(
+        passes(BARE).await,
+        ["accepted_results", "lazy_results", "output_on_request", "table_of_results"]
+    );
 }
 
 #[tokio::test]
@@ -103,6 +109,14 @@ async fn an_executor_without_tls_is_skipped() {
     let program = ["env", "-u", "BELFRY_TOKEN_FILE", BARE].map(str::to_owned);
     let line = judge(scenario, &program).await.unwrap().to_string();
     assert!(line.starts_with("skipped ") && line.ends_with("ignores BELFRY_TOKEN_FILE"), "{line}");
+}
+
+#[tokio::test]
+async fn a_result_that_differs_from_the_table_is_noticed() {
+    let scenario = ALL.iter().find(|scenario| scenario.name == "accepted_results").unwrap();
+    let program = ["env", "-u", "BELFRY_CONFORMANCE_LATE_SUCCESS", SDK].map(str::to_owned);
+    let breach = judge(scenario, &program).await.unwrap().breach.unwrap();
+    assert_eq!(breach.expected, "the case `accepted:return` of docs/executors.md is SUCCEEDED");
 }
 
 #[tokio::test]

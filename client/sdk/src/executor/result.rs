@@ -9,6 +9,12 @@ use super::handler::Outcome;
 ///
 /// Any error is a failure, also `anyhow::Error`. Its message has the causes, too. [`NonRetryable`] says that a retry is
 /// useless.
+///
+/// A value whose code has not run yet is no result:
+///
+/// ```compile_fail,E0277
+/// belfry_sdk::executor::IntoOutcome::into_outcome((1..10).map(|page| println!("{page}")));
+/// ```
 #[diagnostic::on_unimplemented(
     message = "`{Self}` does not say how a run ended",
     note = "a handler returns an `Outcome`, `()`, or a `Result` of one of them"

@@ -22,6 +22,7 @@ use crate::book::{AttemptId, Book, words};
 use crate::breach::{Breach, check};
 use crate::lock::Lock;
 use crate::node::{self, Door, Node, Stream};
+use crate::scenarios::Need;
 use crate::subject::{Event, Program, Subject};
 
 /// Longest wait for anything that an executor does at once. Loaded machines and interpreters need some of it.
@@ -104,7 +105,8 @@ enum Happened {
 
 impl Stage {
     /// Starts the nodes and the executor.
-    pub(crate) fn start(scenario: &'static str, program: &Program, has_key: bool) -> io::Result<Self> {
+    pub(crate) fn start(scenario: &'static str, program: &Program, need: Option<Need>) -> io::Result<Self> {
+        let has_key = need == Some(Need::Tls);
         let folder = tempfile::tempdir()?;
         let door = Arc::new(Door::default());
         let lock = has_key.then(|| Lock::new(folder.path())).transpose()?.map(Arc::new);
@@ -116,7 +118,7 @@ impl Stage {
             book: Book::default(),
             manners: POLITE,
             door,
-            subject: Subject::start(program, &addresses, folder.path(), lock.as_deref())?,
+            subject: Subject::start(program, &addresses, folder.path(), lock.as_deref(), need)?,
             lock,
             exit: None,
             scenario,
