@@ -293,17 +293,27 @@ async fn programs_for_the_first_release_run_as_they_did() {
     assert!(executor.wait().await.unwrap().success() && long.wait().await.unwrap().success());
 }
 
-/// The programs are the examples of the release with feature level 6. All Rust of its manual is cut from them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_examples_of_feature_level_6_run_as_they_did() {
+    check_examples("level_6").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_examples_of_feature_level_7_run_as_they_did() {
+    check_examples("level_7").await;
+}
+
+/// Runs the examples of a release. All Rust of its manual is cut from them.
+async fn check_examples(release: &str) {
     let cluster = Cluster::start(1, "").await.unwrap();
     let client = cluster.client().unwrap();
-    let programs = ["level_6_service", "level_6_orders", "level_6_long_executor"]
-        .map(|name| example(&cluster, name).unwrap().stdout(Stdio::null()).spawn().unwrap());
+    let program = |name: &str| example(&cluster, &format!("{release}_{name}")).unwrap();
+    let programs = ["service", "orders", "long_executor"]
+        .map(|name| program(name).stdout(Stdio::null()).spawn().unwrap());
     for handler in ["report", "charge", "copy"] {
         offered(&client, handler).await;
     }
-    let now = example(&cluster, "level_6_service").unwrap().arg("now").output().await.unwrap();
+    let now = program("service").arg("now").output().await.unwrap();
     let printed = String::from_utf8(now.stdout).unwrap();
     assert!(now.status.success() && printed.starts_with("the report of team sales for 20"), "{printed}");
     let run = client.trigger("order-2000").wait(PATIENCE).await.unwrap();

@@ -1,4 +1,4 @@
-"""Programs that were written against the release 6776d48 run unchanged: its examples, and the recipes of its manual."""
+"""Programs that were written against a release run unchanged: its examples, and the recipes of its manual."""
 
 from __future__ import annotations
 
@@ -19,8 +19,9 @@ def client(node: Node, monkeypatch: pytest.MonkeyPatch) -> belfry.Client:
     return belfry.Client()
 
 
-def test_the_service_and_its_trigger(client: belfry.Client, program: Start) -> None:
-    folder = Path(shop.__file__).parent
+@pytest.mark.parametrize("release", [".", "level_7"])
+def test_the_service_and_its_trigger(client: belfry.Client, program: Start, release: str) -> None:
+    folder = Path(shop.__file__).parent / release
     service = program((folder / "shop.py").read_text())
     service.until(lambda: client.find_schedule("report") is not None)
     trigger = program((folder / "trigger.py").read_text())

@@ -34,6 +34,7 @@ from surroundings import PATIENCE, Cluster, Postgres, until
 import belfry
 
 EXAMPLES = Path(__file__).parents[1] / "examples"
+RELEASED = Path(__file__).parent / "released/level_7"
 NOW = datetime.now(timezone.utc).isoformat()
 REQUESTS_MAX = 30
 ENDS = ("SUCCEEDED", "FAILED")
@@ -60,6 +61,7 @@ class Service:
 
     name: ClassVar[str]
     table: ClassVar[str]
+    source: ClassVar[Path]
     # The target of the steady schedule.
     handler: ClassVar[str]
     payload: ClassVar[object]
@@ -107,7 +109,7 @@ class Service:
         with self.log.open("a") as log:
             process = subprocess.Popen(
                 [sys.executable, *arguments],
-                cwd=EXAMPLES / f"{self.name}_service",
+                cwd=self.source,
                 env=self._variables,
                 stdout=log,
                 stderr=log,
@@ -205,12 +207,14 @@ class Service:
 
 class Django(Service):
     name, table = "django", "clinic_message"
+    source = EXAMPLES / "django_service"
+    declaring = "ensure_schedules"
     handler, payload = "remind-patient", {"patient": "steady", "time": NOW}
     reloadable: ClassVar[list[str]] = ["--preload"]
     limited: ClassVar[list[str]] = ["--workers=1", f"--max-requests={REQUESTS_MAX}"]
 
     def deploy(self) -> None:
-        for command in (["migrate", "--run-syncdb"], ["ensure_schedules"]):
+        for command in (["migrate", "--run-syncdb"], [self.declaring]):
             assert self.spawn("manage.py", *command).wait(PATIENCE) == 0, self.log.read_text()
 
     def server(self) -> list[str]:
@@ -225,13 +229,14 @@ class Django(Service):
 
 class FastAPI(Service):
     name, table = "fastapi", "invoices"
+    source = EXAMPLES / "fastapi_service"
     handler, payload = "invoice", {"customer": "steady", "amount": "1", "due": NOW}
     # On a busy machine uvicorn would take a worker that starts slowly for one that hangs.
     reloadable: ClassVar[list[str]] = ["--workers=2", f"--timeout-worker-healthcheck={PATIENCE}"]
     limited: ClassVar[list[str]] = [f"--limit-max-requests={REQUESTS_MAX}"]
 
     def deploy(self) -> None:
-        self.sql((EXAMPLES / "fastapi_service/schema.sql").read_text())
+        self.sql((self.source / "schema.sql").read_text())
 
     def server(self) -> list[str]:
         return ["-m", "uvicorn", "billing:app", f"--uds={self.socket}"]
@@ -240,6 +245,17 @@ class FastAPI(Service):
         order = json.dumps({"customer": "Ada", "amount": "19.90", "due": NOW})
         assert self.request("PUT", f"/orders/{number}", order, "application/json")[0] == 204
         return [f"order-{number}"]
+
+
+class ReleasedDjango(Django):
+    name = "released_django"
+    source = RELEASED / "django_service"
+    declaring = "ensure_schedules"
+
+
+class ReleasedFastAPI(FastAPI):
+    name = "released_fastapi"
+    source = RELEASED / "fastapi_service"
 
 
 @pytest.fixture(scope="module")
@@ -372,3 +388,10 @@ def test_the_probe_follows_the_executor(service: Service) -> None:
     for executor in service.cluster.ready_executors():
         service.cluster("executor", "drain", executor)
     until("the probe fails", lambda: service.request("GET", "/ready")[0] == 503)
+
+
+@pytest.mark.parametrize("service", [ReleasedDjango, ReleasedFastAPI], indirect=True)
+def test_a_released_example_runs_unchanged(service: Service) -> None:
+    service.start("--workers=1")
+    service.works()
+    until("the steady schedule has run", lambda: service.client.runs("steady", states=["SUCCEEDED"]))

@@ -1,0 +1,13 @@
+from django.conf import settings
+from django.core.management.base import BaseCommand
+
+import belfry
+
+
+class Command(BaseCommand):
+    help = "Creates or updates the schedules. Run it at each deploy, after migrate."
+
+    def handle(self, **options: object) -> None:
+        belfry.Client().ensure(
+            "agenda", cron="0 7 * * 1-5", tz=settings.TIME_ZONE, handler="agenda", retries=8, retry_backoff=1
+        )
