@@ -109,9 +109,14 @@ class Client(_Base):
         run = _wait(self._client.trigger(name, _request_id(request_id), dict(params or {}), downstream))
         return result_of(Triggered, run | {"client": self, "has_items": "@" in run["name"] and "@" not in name})
 
-    def wait(self, run: str, timeout: float | None = None) -> RunInfo:
-        """Waits until a run has ended, by its name. After ``timeout`` seconds it raises :class:`belfry.NotEnded`."""
-        return run_of(_wait(self._client.wait(run, timeout)))
+    def wait(self, run: str, timeout: float | None = None, *, all_items: bool = True) -> RunInfo:
+        """Waits until a run has ended, by its name. After ``timeout`` seconds it raises :class:`belfry.NotEnded`.
+
+        The run that a trigger returns stands for all items of its schedule, unless ``all_items`` is false. The answer
+        is the first of their runs that did not succeed, or else the last one.
+        """
+        wait = self._client.wait if all_items else self._client.wait_for_run
+        return run_of(_wait(wait(run, timeout)))
 
     def find_schedule(self, name: str) -> ScheduleInfo | None:
         found = _wait(self._client.find_schedule(name))
@@ -211,8 +216,6 @@ class Triggered(RunInfo):
         waits for all, and gives the first run that did not succeed, or else the last one.
         """
         try:
-            if self.has_items:
-                return run_of(_wait(self.client._client.wait_for_items(self.name, timeout)))
             return self.client.wait(self.name, timeout)
         except NotEnded:
             raise
@@ -263,9 +266,10 @@ class AsyncClient(_Base):
             await _answer(self._client.trigger(name, _request_id(request_id), dict(params or {}), downstream))
         )
 
-    async def wait(self, run: str, timeout: float | None = None) -> RunInfo:
-        """Waits until a run has ended, by its name. After ``timeout`` seconds it raises :class:`belfry.NotEnded`."""
-        return run_of(await _answer(self._client.wait(run, timeout)))
+    async def wait(self, run: str, timeout: float | None = None, *, all_items: bool = True) -> RunInfo:
+        """Waits until a run has ended, or the runs of all items of a trigger: see :meth:`Client.wait`."""
+        wait = self._client.wait if all_items else self._client.wait_for_run
+        return run_of(await _answer(wait(run, timeout)))
 
     async def find_schedule(self, name: str) -> ScheduleInfo | None:
         found = await _answer(self._client.find_schedule(name))

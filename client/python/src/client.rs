@@ -235,18 +235,18 @@ impl Client {
         }))
     }
 
-    /// Waits for the end of a run.
+    /// Waits for the end of a run, and of the other items if it is the answer of a trigger.
     fn wait(&self, py: Python<'_>, run: String, limit: Option<f64>) -> PyResult<Call> {
         let client = self.client(py)?;
         let limit = limit.map(|limit| duration("timeout", limit)).transpose()?.unwrap_or(Duration::MAX);
         Ok(Call::new(async move { client.wait(run, limit).await.map(of_run) }))
     }
 
-    /// Waits for the ends of the runs of all items that were triggered together with a run.
-    fn wait_for_items(&self, py: Python<'_>, run: String, limit: Option<f64>) -> PyResult<Call> {
+    /// Waits for the end of one run, whatever becomes of other items.
+    fn wait_for_run(&self, py: Python<'_>, run: String, limit: Option<f64>) -> PyResult<Call> {
         let client = self.client(py)?;
         let limit = limit.map(|limit| duration("timeout", limit)).transpose()?.unwrap_or(Duration::MAX);
-        Ok(Call::new(async move { client.wait_for_items(run, limit).await.map(of_run) }))
+        Ok(Call::new(async move { client.wait_for_run(run, limit).await.map(of_run) }))
     }
 
     /// Ends a run.

@@ -64,7 +64,7 @@ impl<'a> Trigger<'a> {
             let run = self.await?;
             let ended = match run.item() {
                 Some(_) if !is_item => client.wait_for_items(run.name(), limit),
-                Some(_) | None => client.wait(run.name(), limit),
+                Some(_) | None => client.wait_for_run(run.name(), limit),
             };
             ended.await.map_err(|error| match error {
                 ClientError::NotEnded { .. } => error,
@@ -106,9 +106,32 @@ impl Client {
 
     /// Waits until a run has ended, and reads it with its output. The run may have ended before.
     ///
+    /// A trigger of a schedule with items returns the run of the first item, which stands for all of them here: see
+    /// [`Client::wait_for_items`]. [`Client::wait_for_run`] waits for it alone.
+    ///
     /// # Errors
     /// [`ClientError::NotEnded`] after `limit`. The run goes on.
     pub fn wait(&self, run: impl AsRef<str>, limit: Duration) -> Call<'_, Run> {
+        let ended = self.wait_for_run(run, limit);
+        Box::pin(async move {
+            let began_at = Instant::now();
+            let run = ended.await?;
+            if run.item().is_none() || !run.name().ends_with("-manual") {
+                return Ok(run);
+            }
+            let all = self.triggered_with(&run.clone().into()).await?;
+            if all.iter().any(|other| schedule_of(other) < schedule_of(run.name())) {
+                return Ok(run);
+            }
+            self.wait_for_all(run, all, limit.saturating_sub(began_at.elapsed())).await
+        })
+    }
+
+    /// Waits until one run has ended, even if its trigger has made runs for other items.
+    ///
+    /// # Errors
+    /// [`ClientError::NotEnded`] after `limit`. The run goes on.
+    pub fn wait_for_run(&self, run: impl AsRef<str>, limit: Duration) -> Call<'_, Run> {
         let name = names::run(&self.namespace, run.as_ref());
         Box::pin(async move {
             let name = name?;
@@ -133,14 +156,32 @@ impl Client {
     pub fn wait_for_items(&self, run: impl AsRef<str>, limit: Duration) -> Call<'_, Run> {
         let name = names::run(&self.namespace, run.as_ref());
         Box::pin(async move {
-            let (began_at, first) = (Instant::now(), self.read_run(name?).await?);
-            let mut shown = None::<Run>;
-            for name in self.triggered_with(&first.clone().into()).await? {
-                let ended = self.wait(name, limit.saturating_sub(began_at.elapsed())).await?;
-                shown = shown.filter(|run| !run.has_succeeded()).or(Some(ended));
-            }
-            Ok(shown.unwrap_or(first))
+            let first = self.read_run(name?).await?;
+            let all = self.triggered_with(&first.clone().into()).await?;
+            self.wait_for_all(first, all, limit).await
         })
+    }
+
+    async fn wait_for_all(&self, first: Run, all: Vec<String>, limit: Duration) -> Result<Run, ClientError> {
+        let began_at = Instant::now();
+        let mut shown = None::<Run>;
+        for name in all {
+            let ended = match self.wait_for_run(&name, limit.saturating_sub(began_at.elapsed())).await {
+                // The caller waits again for the run in the error, and only the first one stands for all items.
+                Err(cause @ ClientError::NotEnded { .. }) if name != first.name() => {
+                    return Err(ClientError::NotEnded {
+                        run: Box::new(first),
+                        limit,
+                        cause: Some(Box::new(cause)),
+                    });
+                }
+                ended => ended?,
+            };
+            if shown.as_ref().is_none_or(Run::has_succeeded) {
+                shown = Some(ended);
+            }
+        }
+        Ok(shown.unwrap_or(first))
     }
 
     /// The names of the runs of all items that a trigger has made together with its answer, in order of name.
@@ -209,8 +250,7 @@ impl Client {
         if run.has_ended() {
             return Ok(run);
         }
-        let schedule = name.rsplit_once("/runs/").map_or(name, |(schedule, _)| schedule);
-        let request = pb::WatchRunsRequest { parent: schedule.to_owned(), ..Default::default() };
+        let request = pb::WatchRunsRequest { parent: schedule_of(name).to_owned(), ..Default::default() };
         let mut changes = self.watch_runs(request);
         let mut is_news = true;
         loop {
@@ -225,6 +265,10 @@ impl Client {
             }
         }
     }
+}
+
+fn schedule_of(run: &str) -> &str {
+    run.rsplit_once("/runs/").map_or(run, |(schedule, _)| schedule)
 }
 
 fn found<T>(read: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
