@@ -35,6 +35,21 @@ def name_of(function: Callable[..., Any]) -> str | None:
     return None
 
 
+def misfit(function: Callable[..., Any], payload: bytes) -> Exception | None:
+    """The error that a handler would get from reading this payload, if there is one."""
+    given = _positional("", function)
+    if not given or not payload:
+        return None
+    kind = _annotation(function, given[-1])
+    if kind is bytes or (len(given) == 1 and not _payload.is_input(kind)):
+        return None
+    try:
+        _payload.reader(kind)(payload)
+    except Exception as error:
+        return error
+    return None
+
+
 class Handler:
     """A function with what is known of its parameters."""
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import logging
 import select
 import selectors
 import weakref
@@ -14,6 +15,7 @@ from types import BuiltinFunctionType
 from typing import TYPE_CHECKING, Any, cast
 
 from belfry import _belfry
+from belfry._handlers import misfit
 from belfry.errors import BelfryError, NotEnded
 from belfry.results import (
     Repair,
@@ -33,6 +35,8 @@ from belfry.settings import ReminderSettings, Settings, for_rust
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
+
+_log = logging.getLogger("belfry")
 
 
 class _Base:
@@ -68,7 +72,7 @@ class Client(_Base):
 
     def ensure(self, name: str, **settings: Unpack[Settings]) -> ScheduleInfo:
         """Creates a schedule, or changes it to these settings. It keeps pauses and what is not named."""
-        return schedule_of(_wait(self._client.ensure(name, for_rust(settings))))
+        return _ensured(_wait(self._client.ensure(name, _to_ensure(name, settings))))
 
     def ensure_all(self, schedules: Iterable[tuple[str, Settings]]) -> list[ScheduleInfo | BelfryError]:
         """Ensures many schedules, in batches. Gives back a result or an error for each, in their order."""
@@ -146,8 +150,9 @@ class Client(_Base):
     def pause(self, name: str, reason: str) -> ScheduleInfo:
         return schedule_of(_wait(self._client.pause(name, reason)))
 
-    def resume(self, name: str) -> ScheduleInfo:
-        return schedule_of(_wait(self._client.resume(name)))
+    def resume(self, name: str, reason: str | None = None) -> ScheduleInfo:
+        """Lifts the pauses with this reason. Without one it lifts all, also those of operators."""
+        return schedule_of(_wait(self._client.resume(name, _reason(reason))))
 
     def cancel(self, run: str, reason: str) -> RunInfo:
         """Ends a run, by its resource name or as SCHEDULE/RUN."""
@@ -228,7 +233,7 @@ class AsyncClient(_Base):
 
     async def ensure(self, name: str, **settings: Unpack[Settings]) -> ScheduleInfo:
         """Creates a schedule, or changes it to these settings. It keeps pauses and what is not named."""
-        return schedule_of(await _answer(self._client.ensure(name, for_rust(settings))))
+        return _ensured(await _answer(self._client.ensure(name, _to_ensure(name, settings))))
 
     async def ensure_all(self, schedules: Iterable[tuple[str, Settings]]) -> list[ScheduleInfo | BelfryError]:
         """Ensures many schedules, in batches. Gives back a result or an error for each, in their order."""
@@ -301,8 +306,9 @@ class AsyncClient(_Base):
     async def pause(self, name: str, reason: str) -> ScheduleInfo:
         return schedule_of(await _answer(self._client.pause(name, reason)))
 
-    async def resume(self, name: str) -> ScheduleInfo:
-        return schedule_of(await _answer(self._client.resume(name)))
+    async def resume(self, name: str, reason: str | None = None) -> ScheduleInfo:
+        """Lifts the pauses with this reason. Without one it lifts all, also those of operators."""
+        return schedule_of(await _answer(self._client.resume(name, _reason(reason))))
 
     async def cancel(self, run: str, reason: str) -> RunInfo:
         """Ends a run, by its resource name or as SCHEDULE/RUN."""
@@ -418,6 +424,12 @@ def _request_id(given: str | None) -> str:
     return "" if given is None else given
 
 
+def _reason(given: str | None) -> str:
+    if given == "":
+        raise ValueError("reason is empty: give that of the pause, or None to lift all pauses")
+    return "" if given is None else given
+
+
 def _names(schedules: str | Iterable[str] | None) -> list[str]:
     if schedules is None:
         return []
@@ -438,9 +450,28 @@ def _reminder(at: datetime, handler: object, payload: object, settings: Reminder
     return cast(Settings, reminder)
 
 
+def _to_ensure(name: str, settings: Settings) -> dict[str, Any]:
+    given = for_rust(settings)
+    if given.get("each") in ([], ()) and not given.get("each_executor"):
+        _log.warning("%s: `each` is empty, so the schedule runs without items; with `declare` it runs nothing", name)
+    handler = settings.get("handler")
+    # Only a warning: a validator may accept later what it refuses now, such as a date that must have passed.
+    if callable(handler) and (error := misfit(handler, given.get("payload", b""))) is not None:
+        _log.warning("%s: the handler %r cannot read this payload: %s", name, given["handler"], error)
+    return given
+
+
+def _ensured(values: dict[str, Any]) -> ScheduleInfo:
+    stored = schedule_of(values)
+    for warning in stored.warnings:
+        if warning.startswith("this call runs nothing: "):
+            _log.warning("%s: %s", stored.name, warning)
+    return stored
+
+
 def _all(schedules: Iterable[tuple[str, Settings]]) -> list[tuple[str, dict[str, Any]]]:
-    return [(name, for_rust(settings)) for name, settings in schedules]
+    return [(name, _to_ensure(name, settings)) for name, settings in schedules]
 
 
 def _items(answers: list[Any]) -> list[ScheduleInfo | BelfryError]:
-    return [answer if isinstance(answer, BelfryError) else schedule_of(answer) for answer in answers]
+    return [answer if isinstance(answer, BelfryError) else _ensured(answer) for answer in answers]

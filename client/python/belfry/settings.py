@@ -80,6 +80,8 @@ class ReminderSettings(TypedDict, total=False):
     """Deletes the schedule when its timing has no instant left and its last run has succeeded."""
     allow_past: bool
     """Accepts one ``at`` or ``at_local`` that has passed: it runs at once."""
+    again: bool
+    """Runs a corrected reminder once more if its run failed, timed out or was missed. Never after a success."""
     reset: str | list[str]
     """Fields of the API that take their defaults again, such as ``policies.start_deadline``. Without it a setting that
     is deleted from the program stays."""
@@ -168,9 +170,13 @@ class Settings(ReminderSettings, total=False):
     """Status codes that count as success, unless it is 200 to 299."""
 
 
+# These keywords reach Rust even if they are None: an empty timing differs from one that is left out.
+_TIMING = ("cron", "quartz", "every", "at", "at_local", "calendar_rule", "delay", "after")
+
+
 def for_rust(settings: Mapping[str, Any]) -> dict[str, Any]:
     """The settings without those that are None, with mappings as dicts, and what is sent to the target as bytes."""
-    given = {key: value for key, value in settings.items() if value is not None}
+    given = {key: value for key, value in settings.items() if value is not None or key in _TIMING}
     for key in ("env", "secrets", "headers", "secret_headers", "labels", "executor_labels", "params", "param_choices"):
         if isinstance(given.get(key), Mapping):
             given[key] = dict(given[key])

@@ -20,7 +20,7 @@ use crate::errors;
 use crate::options::Connection;
 use crate::process::Generation;
 use crate::repair::{self, Repair};
-use crate::schedule::{instant, schedule};
+use crate::schedule::{Ensured, instant};
 
 /// A client. A forked process connects anew (FORK-1).
 #[pyclass(frozen)]
@@ -90,16 +90,35 @@ impl Client {
     }
 
     fn ensure(&self, py: Python<'_>, name: &str, settings: &Bound<'_, PyDict>) -> PyResult<Call> {
-        let (client, schedule) = (self.client(py)?, schedule(name, settings)?);
-        Ok(Call::new(async move { client.ensure(schedule).await.map(of_schedule) }))
+        let client = self.client(py)?;
+        let ensured = Ensured::read(name, settings)?;
+        Ok(Call::new(async move {
+            let stored = ensured.stored(&client).await?;
+            client.ensure(ensured.checked(stored.as_ref())?).await.map(of_schedule)
+        }))
     }
 
     fn ensure_all(&self, py: Python<'_>, schedules: Vec<(String, Bound<'_, PyDict>)>) -> PyResult<Call> {
         let client = self.client(py)?;
         let schedules: PyResult<Vec<_>> =
-            schedules.iter().map(|(name, settings)| schedule(name, settings)).collect();
+            schedules.iter().map(|(name, settings)| Ensured::read(name, settings)).collect();
         let schedules = schedules?;
-        Ok(Call::new(async move { client.ensure_all(schedules).await.map(|all| items(all, of_schedule)) }))
+        Ok(Call::new(async move {
+            let mut valid = Vec::new();
+            let mut refusals = Vec::new();
+            for (place, ensured) in schedules.into_iter().enumerate() {
+                let stored = ensured.stored(&client).await?;
+                match ensured.checked(stored.as_ref()) {
+                    Ok(schedule) => valid.push(schedule),
+                    Err(refusal) => refusals.push((place, refusal)),
+                }
+            }
+            let mut all = client.ensure_all(valid).await?;
+            for (place, refusal) in refusals {
+                all.insert(place, Err(refusal));
+            }
+            Ok(items(all, of_schedule))
+        }))
     }
 
     fn forget_all(&self, py: Python<'_>, names: Vec<String>) -> PyResult<Call> {
@@ -132,9 +151,9 @@ impl Client {
         Ok(Call::new(async move { client.pause_schedule(request).await.map(of_schedule) }))
     }
 
-    fn resume(&self, py: Python<'_>, schedule: &str) -> PyResult<Call> {
+    fn resume(&self, py: Python<'_>, schedule: &str, reason: String) -> PyResult<Call> {
         let (client, name) = (self.client(py)?, self.schedule_name(schedule));
-        let request = pb::ResumeScheduleRequest { name, ..Default::default() };
+        let request = pb::ResumeScheduleRequest { name, reason, ..Default::default() };
         Ok(Call::new(async move { client.resume_schedule(request).await.map(of_schedule) }))
     }
 

@@ -89,9 +89,11 @@ pub(crate) fn listen(log: &Arc<Log>, level: u8) {
             .with_target(false)
             .without_time()
             .with_writer(Lines);
-        // Python logs the ends of attempts itself, with their exceptions.
-        let targets =
-            Targets::new().with_default(filter).with_target("belfry_sdk::executor::ends", LevelFilter::OFF);
+        // Python logs the ends of attempts itself, with their exceptions. It logs the warnings of calls without an executor, too.
+        let targets = Targets::new()
+            .with_default(filter)
+            .with_target("belfry_sdk::executor::ends", LevelFilter::OFF)
+            .with_target("belfry_sdk::client::ensure", LevelFilter::OFF);
         // Other code of this module would have to install another one, and none does.
         let _ = format.finish().with(targets).try_init();
     });

@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use belfry_schedule::filter::{Filter, Subject};
 use belfry_schedule::names::last;
 use belfry_schedule::{INVALID_FIELD, Limits, Mask, Reader, Violations, compile, span, timestamp};
-use belfry_sdk::{ClientError, Refusal, RunState, Schedule, ScheduleState, UnixMillis, names, pb};
+use belfry_sdk::{ClientError, Refusal, RunState, ScheduleState, UnixMillis, names, pb};
 use belfry_timing::HashSeed;
 use pyo3::exceptions::PyNotImplementedError;
 use pyo3::types::{PyAnyMethods as _, PyDict};
@@ -18,7 +18,7 @@ use pyo3::{Bound, PyResult, Python, pyclass, pymethods};
 use crate::answer::Answer;
 use crate::call::{Answered, Call};
 use crate::client::{Pages, namespace_or_default, of_run, of_schedule, states_of};
-use crate::schedule::{instant, schedule};
+use crate::schedule::{Ensured, instant};
 
 /// Stands in for [`Client`](crate::client::Client), with the same signatures.
 #[pyclass(frozen)]
@@ -46,13 +46,13 @@ impl Memory {
     }
 
     fn ensure(&self, py: Python<'_>, name: &str, settings: &Bound<'_, PyDict>) -> PyResult<Call> {
-        let (schedule, now) = (schedule(name, settings)?, now(py)?);
+        let (schedule, now) = (Ensured::read(name, settings)?, now(py)?);
         Ok(self.answer(|kept| kept.ensure(schedule, now)))
     }
 
     fn ensure_all(&self, py: Python<'_>, schedules: Vec<(String, Bound<'_, PyDict>)>) -> PyResult<Call> {
         let all: PyResult<Vec<_>> =
-            schedules.iter().map(|(name, settings)| schedule(name, settings)).collect();
+            schedules.iter().map(|(name, settings)| Ensured::read(name, settings)).collect();
         let (all, now) = (all?, now(py)?);
         Ok(self.answer(|kept| Ok(Answer::Items(all.into_iter().map(|one| kept.ensure(one, now)).collect()))))
     }
@@ -81,12 +81,13 @@ impl Memory {
             let mut found = Violations::default();
             belfry_schedule::read_pause("", ("", &reason), &Limits::DEFAULT, &mut found);
             found.check().map_err(ClientError::invalid)?;
-            kept.hold(schedule, Some(pb::Pause { reason, ..Default::default() }))
+            kept.hold(schedule, |reasons| reasons.push(reason))
         })
     }
 
-    fn resume(&self, schedule: &str) -> Call {
-        self.answer(|kept| kept.hold(schedule, None))
+    fn resume(&self, schedule: &str, reason: &str) -> Call {
+        let stays = |other: &String| !reason.is_empty() && other != reason;
+        self.answer(|kept| kept.hold(schedule, |reasons| reasons.retain(stays)))
     }
 
     fn trigger(
@@ -144,6 +145,8 @@ struct Kept {
     namespace: String,
     /// By resource name.
     schedules: BTreeMap<String, pb::Schedule>,
+    /// The reasons of each schedule's pauses, by resource name.
+    holds: BTreeMap<String, Vec<String>>,
     /// The oldest first.
     runs: Vec<pb::Run>,
     /// The place in `runs` for each request id, and the values that the request gave.
@@ -151,8 +154,9 @@ struct Kept {
 }
 
 impl Kept {
-    fn ensure(&mut self, schedule: Schedule, now: i64) -> Answered {
-        let request = schedule.into_request(&self.namespace)?;
+    fn ensure(&mut self, ensured: Ensured, now: i64) -> Answered {
+        let name = names::schedule(&self.namespace, &ensured.name).unwrap_or_default();
+        let request = ensured.checked(self.schedules.get(&name))?.into_request(&self.namespace)?;
         let (given, mut found) = (request.schedule.unwrap_or_default(), Violations::default());
         let (name, limits) = (given.name.clone(), Limits::DEFAULT);
         found.take(
@@ -181,10 +185,15 @@ impl Kept {
             .collect();
         let status = Some(pb::ScheduleStatus { next_times, ..Default::default() });
         self.schedules.insert(name.clone(), pb::Schedule { name: name.clone(), status, ..read });
-        self.hold(&name, stored.pause)
+        self.hold(&name, |_| ())
     }
 
-    fn hold(&mut self, name: &str, pause: Option<pb::Pause>) -> Answered {
+    /// Changes the reasons for which a schedule is paused.
+    fn hold(&mut self, name: &str, change: impl FnOnce(&mut Vec<String>)) -> Answered {
+        let whole = self.existing(name)?.name.clone();
+        let reasons = self.holds.entry(whole).or_default();
+        change(reasons);
+        let pause = reasons.last().map(|reason| pb::Pause { reason: reason.clone(), ..Default::default() });
         let schedule = self.existing(name)?;
         schedule.set_state(if pause.is_some() { ScheduleState::Paused } else { ScheduleState::Active });
         schedule.pause = pause;
@@ -194,6 +203,7 @@ impl Kept {
     fn forget(&mut self, name: &str) -> Answered {
         let name = names::schedule(&self.namespace, name)?;
         self.schedules.remove(&name);
+        self.holds.remove(&name);
         for run in self.runs.iter_mut().filter(|run| is_of(run, &name)) {
             run.set_state(RunState::Cancelled);
             run.set_reason(pb::run::Reason::ScheduleDeleted);

@@ -100,6 +100,41 @@ def test_an_update_keeps_the_pause_and_what_it_does_not_name(client: belfry.Clie
         client.ensure("kept", handler="h", window="since-success")
 
 
+@pytest.mark.parametrize("empty", [{"cron": None}, {"cron": []}, {"every": None}, {"after": None}])
+def test_an_empty_setting_ends_no_timing(client: belfry.Client, empty: Any) -> None:
+    for _ in ("new", "by hand"):
+        client.ensure("bill", handler="h", **empty)
+    client.ensure("bill", at=EIGHT, handler="h", **empty)
+    with pytest.raises(belfry.InvalidArgument, match="would end the timing of bill"):
+        client.ensure("bill", handler="h", **empty)
+    answers = client.ensure_all((name, empty | {"handler": "h"}) for name in ("a", "bill", "b"))
+    assert [isinstance(answer, belfry.InvalidArgument) for answer in answers] == [False, True, False]
+    assert found(client, "bill").next_time == EIGHT
+    assert client.ensure("bill", handler="h").next_time is None
+
+
+def test_no_items_and_a_wrong_payload_are_logged(client: belfry.Client, caplog: pytest.LogCaptureFixture) -> None:
+    @belfry.Executor().handler("dun")
+    def dun(_: belfry.Run, due: datetime) -> None: ...
+
+    client.remind("right", EIGHT, dun, EIGHT)
+    assert caplog.messages == []
+    client.remind("wrong", EIGHT, dun, "soon")
+    assert "wrong: the handler 'dun' cannot read this payload" in caplog.text
+    client.ensure("tenants", handler="h", each=[])
+    assert "tenants: `each` is empty" in caplog.text
+
+
+def test_resume_with_a_reason_spares_other_pauses(client: belfry.Client) -> None:
+    client.ensure("pay", at=EIGHT, handler="h")
+    client.pause("pay", "audit")
+    client.pause("pay", "deploy")
+    assert client.resume("pay", reason="deploy").pause_reason == "audit"
+    with pytest.raises(ValueError, match="reason is empty"):
+        client.resume("pay", reason="")
+    assert client.resume("pay").state == "ACTIVE"
+
+
 def test_lists_of_rules_are_read_back(client: belfry.Client) -> None:
     hour, day = timedelta(hours=1), timedelta(days=1)
     rules = belfry.Settings(every=[hour, day], phase=[timedelta(0), hour / 2], at=[EIGHT, EIGHT + day, EIGHT + 2 * day])

@@ -1,5 +1,6 @@
 //! Schedules from the keywords of `Client.ensure`, and back.
 
+mod ensured;
 mod plain;
 mod stored;
 mod target;
@@ -12,6 +13,7 @@ use pyo3::exceptions::{PyTypeError, PyValueError};
 use pyo3::types::{PyAnyMethods as _, PyDict, PyDictMethods as _};
 use pyo3::{Bound, FromPyObject, PyAny, PyErr, PyResult};
 
+pub(crate) use self::ensured::Ensured;
 pub(crate) use self::stored::keywords;
 
 /// Keywords that name instants. Several add up. With [`EXCLUDE`] before them they leave instants out.
@@ -20,12 +22,13 @@ const EXCLUDE: &str = "exclude_";
 const CHOICES: &str = "param_choices";
 
 /// Reads a schedule. Its payload, body and standard input are bytes already.
-pub(crate) fn schedule(name: &str, settings: &Bound<'_, PyDict>) -> PyResult<Schedule> {
+fn schedule(name: &str, settings: &Bound<'_, PyDict>) -> PyResult<Schedule> {
     let allow_never =
         settings.get_item("allow_never")?.map_or(Ok(false), |value| read("allow_never", &value))?;
     let mut included =
         rules(settings, "")?.into_iter().map(|rule| if allow_never { rule.allow_never() } else { rule });
-    let after = settings.get_item("after")?.map(|value| texts("after", &value)).transpose()?;
+    let after = settings.get_item("after")?.filter(|value| !value.is_none());
+    let after = after.map(|value| texts("after", &value)).transpose()?;
     let mut others = after.iter().flatten();
     let first = match (included.next(), &after) {
         (Some(rule), Some(_)) => Schedule::on(rule).reset("after"),
@@ -62,6 +65,11 @@ pub(crate) fn schedule(name: &str, settings: &Bound<'_, PyDict>) -> PyResult<Sch
             .fold(schedule, |schedule, (name, choices)| schedule.param_choices(&name, choices));
     }
     Ok(schedule)
+}
+
+/// Returns true if the schedule has instants: its own, or those of an upstream schedule.
+fn has_timing(settings: &Bound<'_, PyDict>) -> PyResult<bool> {
+    Ok(!rules(settings, "")?.is_empty() || !several(settings, "after")?.is_empty())
 }
 
 /// Reads the rules whose keywords have this prefix.
@@ -154,7 +162,8 @@ fn set(schedule: Schedule, key: &str, value: &Bound<'_, PyAny>) -> PyResult<Sche
         "then_delete" if read::<bool>(key, value)? => schedule.then_delete(),
         "then_delete" => schedule.then_keep(),
         "allow_past" if read::<bool>(key, value)? => schedule.allow_past(),
-        "allow_past" => schedule,
+        "again" if read::<bool>(key, value)? => schedule.again(),
+        "allow_past" | "again" => schedule,
         stored::UNKNOWN_RULE => {
             let why = "the schedule has a kind of rule that this SDK does not know: upgrade the SDK";
             return Err(PyValueError::new_err(format!("{key}: {why}")));
@@ -165,7 +174,7 @@ fn set(schedule: Schedule, key: &str, value: &Bound<'_, PyAny>) -> PyResult<Sche
 
 /// The values of a setting that may be one or a list.
 fn several<'py>(settings: &Bound<'py, PyDict>, key: &str) -> PyResult<Vec<Bound<'py, PyAny>>> {
-    let Some(value) = settings.get_item(key)? else { return Ok(Vec::new()) };
+    let Some(value) = settings.get_item(key)?.filter(|value| !value.is_none()) else { return Ok(Vec::new()) };
     // A text is not extracted as a list.
     Ok(value.extract().unwrap_or_else(|_| vec![value]))
 }

@@ -39,7 +39,10 @@ impl Client {
     pub fn ensure(&self, schedule: Schedule) -> Call<'_, StoredSchedule> {
         Box::pin(async {
             let request = schedule.into_request(&self.namespace)?;
-            Ok(self.update_schedule(request).await?.into())
+            warn_about_items(&request);
+            let stored = self.update_schedule(request).await?.into();
+            warn_if_nothing_runs(&stored);
+            Ok(stored)
         })
     }
 
@@ -66,7 +69,7 @@ impl Client {
     ) -> Call<'_, Vec<ItemResult<StoredSchedule>>> {
         let requests: Vec<_> = schedules
             .into_iter()
-            .map(|schedule| schedule.into_request(&self.namespace))
+            .map(|schedule| schedule.into_request(&self.namespace).inspect(warn_about_items))
             .enumerate()
             .collect();
         Box::pin(async move {
@@ -78,7 +81,9 @@ impl Client {
             let mut answers = Vec::new();
             for round in rounds {
                 let (places, requests): (Vec<_>, Vec<_>) = round.into_iter().unzip();
-                let stored = in_batches(requests, name, |batch| self.batch_update_schedules(batch)).await?;
+                let stored: Vec<ItemResult<StoredSchedule>> =
+                    in_batches(requests, name, |batch| self.batch_update_schedules(batch)).await?;
+                stored.iter().flatten().for_each(warn_if_nothing_runs);
                 answers.extend(places.into_iter().zip(stored));
             }
             answers.sort_by_key(|(place, _)| *place);
@@ -97,7 +102,7 @@ impl Client {
     /// ([`Client::in_namespace`]).
     ///
     /// An instant that has passed runs at once. A call with the same key and instant runs nothing again, for as long as the
-    /// ledger keeps the run.
+    /// ledger keeps the run. If that run failed, the call logs a warning, and [`Schedule::again`] sends the correction.
     ///
     /// ```no_run
     /// # use std::time::{Duration, SystemTime};
@@ -159,6 +164,25 @@ impl Client {
     fn deletion(&self, key: &str) -> Result<pb::DeleteScheduleRequest, ClientError> {
         let name = names::schedule(&self.namespace, key)?;
         Ok(pb::DeleteScheduleRequest { name, allow_missing: true, ..Default::default() })
+    }
+}
+
+fn warn_about_items(request: &pb::UpdateScheduleRequest) {
+    if let Some(schedule) = &request.schedule
+        && schedule.each.as_deref() == Some(&pb::Each::default())
+    {
+        let name = &schedule.name;
+        tracing::warn!(
+            "{name}: `each` is empty, so the schedule runs without items; with `declare` it runs nothing"
+        );
+    }
+}
+
+fn warn_if_nothing_runs(stored: &StoredSchedule) {
+    for warning in stored.warnings() {
+        if warning.starts_with("this call runs nothing: ") {
+            tracing::warn!("{}: {warning}", stored.name());
+        }
     }
 }
 

@@ -59,6 +59,7 @@ pub struct Schedule {
     /// Mistakes that the message does not show.
     found: Violations,
     allow_past: bool,
+    again: bool,
     details: target::Details,
 }
 
@@ -72,6 +73,7 @@ impl Schedule {
             paths: BTreeSet::new(),
             found: Violations::default(),
             allow_past: false,
+            again: false,
             details: target::Details::default(),
         };
         empty.and(rule)
@@ -118,6 +120,13 @@ impl Schedule {
     /// Accepts a one-off whose instant has passed. It runs at once, within its [`Schedule::start_deadline`].
     pub fn allow_past(mut self) -> Self {
         self.allow_past = true;
+        self
+    }
+
+    /// Runs a corrected reminder once more if its run failed, timed out or was missed. Nothing runs after a success, or
+    /// beside a run that waits, is running or is UNKNOWN. Needs feature level 8.
+    pub fn again(mut self) -> Self {
+        self.again = true;
         self
     }
 
@@ -169,7 +178,7 @@ impl Schedule {
     /// # Errors
     /// [`ClientError::InvalidArgument`] names all mistakes that can be found without a cluster.
     pub fn into_request(self, namespace: &str) -> Result<pb::UpdateScheduleRequest, ClientError> {
-        let Self { mut message, namespace: own, id, paths, mut found, allow_past, details } = self;
+        let Self { mut message, namespace: own, id, paths, mut found, allow_past, again, details } = self;
         details.add_to(&mut message.target, &mut found);
         let namespace = own.as_deref().unwrap_or(namespace);
         let id = id.or_else(|| handler_of(&message)).unwrap_or_else(|| {
@@ -199,6 +208,7 @@ impl Schedule {
             update_mask: Some(mask),
             allow_missing: true,
             allow_past,
+            again,
             ..Default::default()
         })
     }
