@@ -11,7 +11,7 @@ import { clusterOf, CONNECTION, type Connection } from "./nodes.js";
 import { invalid, refuseUnknown } from "./refusal.js";
 import { Attempt, type Code, type Facts, factsOf, type Run, type Schema } from "./run.js";
 import { bytesOf, type Handler } from "./settings.js";
-import { Cell, type Ending, type LinkData, now, type Report, type ToLink, type ToMain } from "./threads.js";
+import { Cell, type Ending, hasTimedOut, type LinkData, now, type Report, type ToLink, type ToMain } from "./threads.js";
 
 export type Logger = Record<"info" | "warn" | "error", (message: string, error?: unknown) => void>;
 
@@ -29,6 +29,11 @@ export interface ExecutorOptions extends Connection {
   labels?: Record<string, string> | undefined;
   /** The time that runs have when the executor stops. Default: 30 seconds. */
   grace?: Span | undefined;
+  /**
+   * A handler that returns after its attempt timeout has succeeded. By default the attempt is TIMED_OUT and retries
+   * apply, because the handler may have returned half done.
+   */
+  acceptLateSuccess?: boolean | undefined;
   /** Default: warnings and errors go to the console. */
   logger?: Logger | undefined;
 }
@@ -61,7 +66,9 @@ export class Executor {
   #isConnected = false;
 
   constructor(options: ExecutorOptions = {}) {
-    refuseUnknown(options, [...CONNECTION, "slots", "pool", "ownNamespace", "namespaces", "name", "labels", "grace", "logger"]);
+    refuseUnknown(options, [
+      ...CONNECTION, "slots", "pool", "ownNamespace", "namespaces", "name", "labels", "grace", "acceptLateSuccess", "logger",
+    ]);
     this.#options = options;
     this.#logger = options.logger ?? CONSOLE;
   }
@@ -200,12 +207,17 @@ export class Executor {
     report({ kind: "started" });
     const { error, ...ending } = await attempt.carryOut(code);
     this.#attempts.delete(runId);
-    report({ kind: "ended", ending });
+    const { acceptLateSuccess = false } = this.#options;
+    report({ kind: "ended", ending, acceptLateSuccess });
     const cause = Atomics.load(cell, 0);
-    const result = cause === Cell.TIMED_OUT && ending.result !== "unknown" ? "timed out" : ending.result;
+    const result = hasTimedOut(cause, ending.result, acceptLateSuccess) ? "timed out" : ending.result;
     const text = `run ${grant.run}, attempt ${grant.attempt}: ${result}`;
     if (result === "succeeded" || (result === "cancelled" && cause === Cell.CANCELLED)) this.#logger.info(text);
     else if (result === "not started") this.#logger.warn(`${text}: ${ending.message}`);
     else this.#logger.error(text, error);
+    if (result === "timed out" && ending.result === "succeeded") {
+      const advice = "raise the attempt timeout, or set acceptLateSuccess";
+      this.#logger.warn(`run ${grant.run}: the handler succeeded after its timeout, so a retry may repeat its work: ${advice}`);
+    }
   }
 }

@@ -5,7 +5,7 @@
 // An entry keeps its slot until it is removed. So the slots also limit the completions that wait for a leader.
 import type { Given } from "./codec.js";
 import type * as api from "./contract.js";
-import { Cell, type Ending, type LinkData, now, TOLD, type ToLink, type ToMain } from "./threads.js";
+import { Cell, type Ending, hasTimedOut, type LinkData, now, TOLD, type ToLink, type ToMain } from "./threads.js";
 
 /** Limits of the contract. */
 const MESSAGE_BYTES_MAX = 1024;
@@ -162,7 +162,7 @@ export class Leases {
     } else if (report.kind === "too late") {
       this.#withdraw(entry, { result: "NOT_STARTED", message: "the lease may have been lost before the code could start" });
     } else if (report.kind === "ended") {
-      this.#ended(entry, report.ending);
+      this.#ended(entry, report.ending, report.acceptLateSuccess);
     } else if (report.kind === "output") {
       entry.outputBytes += report.data.length;
       if (entry.output.push(report.data) > BATCH_MAX) tailOf(entry);
@@ -273,12 +273,12 @@ export class Leases {
     return true;
   }
 
-  #ended(entry: Running, { result, message }: Ending): void {
+  #ended(entry: Running, { result, message }: Ending, acceptLateSuccess: boolean): void {
     clearTimeout(entry.timer);
     const cause = Atomics.load(entry.cell, 0);
     let completion = COMPLETIONS[result];
-    // Code that came to a result of its own has that result, unless its time was up. Work that may be done is not retried.
-    if (cause === Cell.TIMED_OUT && result !== "unknown") {
+    // Code that came to a result of its own has that result, unless its time was up.
+    if (hasTimedOut(cause, result, acceptLateSuccess)) {
       completion = result === "not started" ? { result: "FAILED", detail: "BLOCKED" } : { result: "TIMED_OUT" };
     }
     if (cause === Cell.CANCELLED && (result === "cancelled" || result === "not started")) completion = { result: "CANCELLED" };

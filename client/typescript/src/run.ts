@@ -73,10 +73,8 @@ export interface Code {
   work: (run: Run, input: never) => unknown;
 }
 
-/** The errors that say how an attempt has ended. A subclass stands before its parent. */
-const MARKS = [[Unanswered, "unanswered"], [ResultUnknown, "unknown"], [NoRetry, "failed for good"]] as const;
-/** Errors may be their own causes. */
-const CAUSES_MAX = 10;
+/** Most errors whose texts go into a message. */
+const SHOWN_MAX = 10;
 
 const current = new AsyncLocalStorage<Run>();
 let isCapturing = false;
@@ -136,7 +134,7 @@ export class Attempt {
     try {
       await current.run(this.run, async () => {
         const input = code.input && (await inputOf(code.input, this.run.payload));
-        await code.work(this.run, input as never);
+        refuseLazy(await code.work(this.run, input as never));
       });
       return { result: "succeeded", message: "" };
     } catch (error) {
@@ -172,29 +170,56 @@ function wordsOf(value: unknown): string {
   return typeof words === "string" ? words : inspect(words, { depth: 0 });
 }
 
-function chainOf(error: Error): Error[] {
-  const chain = [error];
-  for (let cause = error.cause; cause instanceof Error && chain.length < CAUSES_MAX; cause = cause.cause) chain.push(cause);
-  return chain;
+/** Refuses a returned value that holds code which has not run. */
+function refuseLazy(value: unknown): void {
+  const has = (method: PropertyKey) => typeof (value as Record<PropertyKey, unknown> | null | undefined)?.[method] === "function";
+  if (has("next") && has("throw")) throw new NoRetry("the handler returned a generator, whose code has not run: loop over it");
+  // RxJS marks its Observables with this symbol if a polyfill has defined it. A `subscribe` alone may be a Redis client's.
+  const { observable } = Symbol as { observable?: symbol };
+  if (has("@@observable") || (observable && has(observable))) {
+    throw new NoRetry("the handler returned an Observable, whose code has not run: await lastValueFrom(it)");
+  }
+}
+
+/** The errors among a thrown value, its causes and its members, each once, from the outside in. */
+function errorsIn(thrown: unknown): Error[] {
+  const found = new Set([thrown]);
+  for (const one of found) {
+    if (typeof one !== "object" || one === null) continue;
+    const { cause, errors, error, suppressed, reason } = one as Record<string, unknown>;
+    // `error` and `suppressed` belong to a SuppressedError, and `reason` to a result of Promise.allSettled.
+    const members: unknown[] = Array.isArray(errors) ? errors : [];
+    for (const inner of [cause, error, suppressed, reason, ...members]) found.add(inner);
+  }
+  return [...found].filter((one) => one instanceof Error);
 }
 
 /** Leaves out the properties of the errors, which may hold credentials. */
 function stacksOf(error: unknown): string {
-  const chain = error instanceof Error ? chainOf(error) : [error];
-  const all = chain.flatMap((one) => (one instanceof AggregateError ? [one, ...(one.errors as unknown[])] : [one]));
+  const members: unknown[] = error instanceof AggregateError ? error.errors : [];
+  const all = [...new Set([error, ...members, ...errorsIn(error)])];
   return all.map((one) => wordsOf((one instanceof Error ? one.stack : undefined) ?? one)).join("\ncaused by ");
 }
 
+/** The most cautious result that an error, or one inside it, asks for. */
+function markOf(error: unknown): Ending["result"] | undefined {
+  const errors = errorsIn(error);
+  const unsure = errors.filter((one) => one instanceof ResultUnknown);
+  const isFinal = errors.some((one) => one instanceof NoRetry);
+  // An unanswered request that must not be sent again stays unknown.
+  if (unsure.length > 0) return !isFinal && unsure.every((one) => one instanceof Unanswered) ? "unanswered" : "unknown";
+  if (isFinal) return "failed for good";
+  // A caller may have had effects of its own, so NotStarted does not count inside another error.
+  return error instanceof NotStarted ? "not started" : undefined;
+}
+
 function endingOf(error: unknown, signal: AbortSignal): Ending {
-  if (!(error instanceof Error)) return { result: "failed", message: wordsOf(error) };
-  const chain = chainOf(error);
-  // A caller may have had effects of its own, so NotStarted does not count as a cause.
-  const inherited = MARKS.find(([kind]) => chain.some((one) => one instanceof kind))?.[1];
-  const mark = error instanceof NotStarted ? "not started" : inherited;
-  const isAborted = signal.aborted && chain.some((one) => one === signal.reason || one.name === "AbortError");
+  const errors = errorsIn(error);
+  const mark = markOf(error);
+  const isAborted = signal.aborted && errors.some((one) => one === signal.reason || one.name === "AbortError");
   // Errors such as that of `fetch` say little without their causes. Others repeat them.
   const join = (text: string, { message }: Error) => (text.includes(wordsOf(message)) ? text : `${text}: ${wordsOf(message)}`);
-  const message = chain.reduce(join, mark ? wordsOf(error.message) : String(error));
+  const message = errors.slice(0, SHOWN_MAX).reduce(join, error instanceof Error && !mark ? String(error) : wordsOf(error));
   return { result: mark ?? (isAborted ? "cancelled" : "failed"), message };
 }
 

@@ -28,6 +28,11 @@ export interface Ending {
   message: string;
 }
 
+/** TIMEOUT-1. Work that may be done is not retried. `cause` is the value of the attempt's cell. */
+export function hasTimedOut(cause: number, result: Ending["result"], acceptLateSuccess: boolean): boolean {
+  return cause === Cell.TIMED_OUT && result !== "unknown" && !(result === "succeeded" && acceptLateSuccess);
+}
+
 export interface LinkData {
   cluster: Cluster;
   hello: Partial<api.Hello> & Pick<api.Hello, "handlers" | "slots" | "handlerSlots" | "namespaces">;
@@ -40,7 +45,7 @@ export type Report =
   | { kind: "output"; data: Uint8Array }
   | { kind: "progress"; text: string }
   | { kind: "extend" }
-  | { kind: "ended"; ending: Ending };
+  | { kind: "ended"; ending: Ending; acceptLateSuccess: boolean };
 
 export type ToLink = { kind: "stop" } | (Report & { runId: string; token: string });
 
