@@ -9,7 +9,7 @@ import { VERSION } from "./contract.js";
 import * as errors from "./errors.js";
 import { clusterOf, CONNECTION, type Connection } from "./nodes.js";
 import { invalid, refuseUnknown } from "./refusal.js";
-import { Attempt, type Code, type Facts, factsOf, type Run, type Schema } from "./run.js";
+import { type Around, Attempt, type Code, type Facts, factsOf, type Run, type Schema } from "./run.js";
 import { bytesOf, type Handler } from "./settings.js";
 import { Cell, type Ending, hasTimedOut, type LinkData, now, type Report, type ToLink, type ToMain } from "./threads.js";
 
@@ -34,6 +34,8 @@ export interface ExecutorOptions extends Connection {
    * apply, because the handler may have returned half done.
    */
   acceptLateSuccess?: boolean | undefined;
+  /** Wraps each attempt, for a span or a database session: `(run, work) => storage.run(session, work)`. */
+  around?: Around | undefined;
   /** Default: warnings and errors go to the console. */
   logger?: Logger | undefined;
 }
@@ -67,7 +69,8 @@ export class Executor {
 
   constructor(options: ExecutorOptions = {}) {
     refuseUnknown(options, [
-      ...CONNECTION, "slots", "pool", "ownNamespace", "namespaces", "name", "labels", "grace", "acceptLateSuccess", "logger",
+      ...CONNECTION, "slots", "pool", "ownNamespace", "namespaces", "name", "labels", "grace",
+      "acceptLateSuccess", "around", "logger",
     ]);
     this.#options = options;
     this.#logger = options.logger ?? CONSOLE;
@@ -144,7 +147,7 @@ export class Executor {
     const { result, message } = await new Attempt({ ...usual, ...facts }, Int32Array.of(Cell.STARTED), (report) => {
       if (report.kind === "output") output.push(report.data);
       if (report.kind === "progress") notes.progress = report.text;
-    }).carryOut(code);
+    }).carryOut(code, this.#options.around);
     return { result, message, output: Buffer.concat(output).toString(), ...notes };
   }
 
@@ -205,7 +208,7 @@ export class Executor {
     const attempt = new Attempt(factsOf(grant, token), cell, report);
     this.#attempts.set(runId, attempt);
     report({ kind: "started" });
-    const { error, ...ending } = await attempt.carryOut(code);
+    const { error, ...ending } = await attempt.carryOut(code, this.#options.around);
     this.#attempts.delete(runId);
     const { acceptLateSuccess = false } = this.#options;
     report({ kind: "ended", ending, acceptLateSuccess });

@@ -6,5 +6,5 @@ export type * as api from "./contract.js";
 export * from "./errors.js";
 export { Executor, type ExecutorOptions, type HandlerOptions, type Logger, type Trial } from "./executor.js";
 export type { Connection } from "./nodes.js";
-export type { Facts, Run, Schema } from "./run.js";
+export type { Around, Facts, Run, Schema } from "./run.js";
 export type { Handler, ReminderSettings, Settings } from "./settings.js";

@@ -3,6 +3,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { inspect } from "node:util";
 import type * as api from "./contract.js";
 import { Cancelled, NoRetry, NotStarted, ResultUnknown, Unanswered } from "./errors.js";
+import { Mask } from "./mask.js";
 import { type Ending, type Report, TOLD } from "./threads.js";
 
 /** Facts about one attempt of a run. */
@@ -52,7 +53,12 @@ export interface Run extends Readonly<Facts> {
   readonly extend: () => void;
   /** Adds to the output of the run, and prints nothing. */
   readonly write: (output: string | Uint8Array) => void;
+  /** Shows `[secret NAME]` instead of a value of 8 bytes or more in the output, notes and message of the run. */
+  readonly hide: (name: string, value: string) => void;
 }
+
+/** A hook around each attempt. It must call `work`, which runs the handler once however often it is called. */
+export type Around = (run: Run, work: () => Promise<void>) => unknown;
 
 /** The part of https://standardschema.dev that is used here. Schemas of zod, valibot and ArkType have it. */
 export interface Schema<Payload = unknown, Input = Payload> {
@@ -96,8 +102,9 @@ export function factsOf(grant: api.Grant, token: string): Facts {
 export class Attempt {
   readonly run: Run;
   readonly #control = new AbortController();
+  readonly #mask = new Mask();
 
-  constructor(facts: Facts, private readonly cell: Int32Array, report: (report: Report) => void) {
+  constructor(facts: Facts, private readonly cell: Int32Array, private readonly report: (report: Report) => void) {
     const { signal } = this.#control;
     const check = () => {
       this.notice();
@@ -108,12 +115,12 @@ export class Attempt {
       signal,
       check,
       // JavaScript may pass any value. An error in the link thread would lose the leases of all runs.
-      progress: (note: unknown) => { check(); report({ kind: "progress", text: String(note) }); },
+      progress: (note: unknown) => { check(); report({ kind: "progress", text: this.#mask.text(String(note)) }); },
       extend: () => { check(); report({ kind: "extend" }); },
       write: (output: unknown) => {
-        const data = output instanceof Uint8Array ? new Uint8Array(output) : new TextEncoder().encode(String(output));
-        report({ kind: "output", data });
+        this.#show(this.#mask.take(output instanceof Uint8Array ? output : Buffer.from(String(output))));
       },
+      hide: (name, value) => { this.#mask.add(name, value); },
     };
   }
 
@@ -128,21 +135,55 @@ export class Attempt {
     this.#control.abort(new Cancelled("the executor has ended"));
   }
 
-  /** Never throws. The stacks of an error and its causes are added to the output. */
-  async carryOut(code: Code): Promise<Ending & { error?: unknown }> {
+  /** Never throws. The stacks of an error and its causes are added to the output. `error` is for the log. */
+  async carryOut(code: Code, around?: Around): Promise<Ending & { error?: unknown }> {
     capturePrints();
+    const work = async () => {
+      const input = code.input && (await inputOf(code.input, this.run.payload));
+      refuseLazy(await code.work(this.run, input as never));
+    };
     try {
-      await current.run(this.run, async () => {
-        const input = code.input && (await inputOf(code.input, this.run.payload));
-        refuseLazy(await code.work(this.run, input as never));
-      });
+      await current.run(this.run, () => (around ? within(around, this.run, work) : work()));
       return { result: "succeeded", message: "" };
     } catch (error) {
-      const ending = endingOf(error, this.run.signal);
-      if (ending.result !== "cancelled") this.run.write(`${stacksOf(error)}\n`);
-      return { ...ending, error };
+      const { result, message } = endingOf(error, this.run.signal);
+      const stacks = stacksOf(error);
+      if (result !== "cancelled") this.run.write(`${stacks}\n`);
+      // Loggers and error trackers read all properties of an error, so with secrets they get only its text.
+      return { result, message: this.#mask.text(message), error: this.#mask.isEmpty ? error : this.#mask.text(stacks) };
+    } finally {
+      this.#show(this.#mask.rest());
     }
   }
+
+  #show(output: Uint8Array): void {
+    // Copy the bytes. A slice would take its whole buffer to the link thread.
+    if (output.length > 0) this.report({ kind: "output", data: new Uint8Array(output) });
+  }
+}
+
+/** Runs the work inside the hook, and ends when both have. The hook can neither repeat the work nor hide its error. */
+async function within(around: Around, run: Run, work: () => Promise<void>): Promise<void> {
+  const errors = new Set<unknown>();
+  const note = (error: unknown) => { errors.add(error); };
+  let working: Promise<void> | undefined;
+  const once = () => {
+    working ??= work();
+    // Without this, a failure that the hook does not await would end the process.
+    working.catch(note);
+    return working;
+  };
+  try {
+    await around(run, once);
+  } catch (error) {
+    note(error);
+  }
+  if (!working && errors.size === 0) note(new NoRetry("`around` ended without calling `work`: await it in the hook"));
+  // A later call must not start the handler of a run that has ended.
+  working ??= Promise.resolve();
+  await working.catch(note);
+  if (errors.size > 1) throw new AggregateError(errors, "the handler and `around` failed");
+  if (errors.size === 1) throw [...errors][0];
 }
 
 async function inputOf(schema: Schema, payload: Uint8Array): Promise<unknown> {
