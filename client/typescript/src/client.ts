@@ -4,7 +4,8 @@ import { Caller } from "./calls.js";
 import { type Given, millis, type Span } from "./codec.js";
 import type * as api from "./contract.js";
 import { NoLeader, NotEnded, NotFound, Unreachable } from "./errors.js";
-import { clusterOf, CONNECTION, type Connection, variable } from "./nodes.js";
+import { noteClient, ownNamespace } from "./namespaces.js";
+import { clusterOf, CONNECTION, type Connection } from "./nodes.js";
 import { invalid, refuseUnknown } from "./refusal.js";
 import { type Handler, type ReminderSettings, requestOf, type Settings } from "./settings.js";
 
@@ -52,8 +53,6 @@ export interface Repair extends Pick<api.RepairResponse, "entries" | "unknownRun
 const LOOK_FIRST_MS = 20;
 const LOOK_MAX_MS = 1000;
 
-export const ownNamespace = () => variable("BELFRY_NAMESPACE") ?? "default";
-
 /** A client of a cluster. It keeps no process alive between its calls. */
 export class Client {
   readonly namespace: string;
@@ -62,6 +61,7 @@ export class Client {
   constructor(options: ClientOptions = {}) {
     refuseUnknown(options, [...CONNECTION, "namespace", "timeout"]);
     this.namespace = options.namespace ?? ownNamespace();
+    noteClient(this.namespace);
     this.#caller = new Caller(clusterOf(options), millis(options.timeout ?? "10s", "timeout"));
   }
 

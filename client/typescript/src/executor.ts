@@ -3,10 +3,10 @@ import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { Worker } from "node:worker_threads";
-import { ownNamespace } from "./client.js";
 import { contract, encode, millis, type Span } from "./codec.js";
 import { VERSION } from "./contract.js";
 import * as errors from "./errors.js";
+import { ownNamespace, warningAbout } from "./namespaces.js";
 import { clusterOf, CONNECTION, type Connection } from "./nodes.js";
 import { invalid, refuseUnknown } from "./refusal.js";
 import { type Around, Attempt, type Code, type Facts, factsOf, type Run, type Schema } from "./run.js";
@@ -66,6 +66,7 @@ export class Executor {
   readonly #stopped = new AbortController();
   #serving: Promise<void> | undefined;
   #isConnected = false;
+  #hasWarnedOfNamespace = false;
 
   constructor(options: ExecutorOptions = {}) {
     refuseUnknown(options, [
@@ -108,6 +109,7 @@ export class Executor {
   async run(options: { signals?: boolean | undefined } = {}): Promise<void> {
     refuseUnknown(options, ["signals"]);
     if (this.#serving) throw new Error("an executor runs only once: make a new one");
+    if (this.#options.ownNamespace) this.#checkNamespace(ownNamespace());
     this.#serving = this.#serve(this.#linkData());
     const stop = () => {
       for (const signal of SIGNALS) process.off(signal, stop);
@@ -149,6 +151,15 @@ export class Executor {
       if (report.kind === "progress") notes.progress = report.text;
     }).carryOut(code, this.#options.around);
     return { result, message, output: Buffer.concat(output).toString(), ...notes };
+  }
+
+  /** Warns once if the executor takes runs that its program probably does not expect. */
+  #checkNamespace(namespace: string): void {
+    if (this.#hasWarnedOfNamespace || this.#options.namespaces) return;
+    const warning = warningAbout(namespace);
+    if (!warning) return;
+    this.#hasWarnedOfNamespace = true;
+    this.#logger.warn(warning);
   }
 
   #linkData(): LinkData {
@@ -208,6 +219,7 @@ export class Executor {
     const attempt = new Attempt(factsOf(grant, token), cell, report);
     this.#attempts.set(runId, attempt);
     report({ kind: "started" });
+    this.#checkNamespace(attempt.run.namespace);
     const { error, ...ending } = await attempt.carryOut(code, this.#options.around);
     this.#attempts.delete(runId);
     const { acceptLateSuccess = false } = this.#options;

@@ -1,0 +1,110 @@
+// Warnings, secrets and the hook. The conformance suite has the table of results.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { test, type TestContext } from "node:test";
+import { setImmediate as later } from "node:timers/promises";
+import { type Around, Client, Executor, type ExecutorOptions, ResultUnknown, type Run } from "belfry-sdk";
+import { Cluster, QUIET, serve } from "./surroundings.mjs";
+
+const { endpoints } = await Cluster.start(1);
+const SECRET = 'horse/"bättery" staple';
+
+/** Serves one handler, and gives the lines of its executor's log. */
+function logOf(t: TestContext, name: string, work: (run: Run) => unknown, options: ExecutorOptions = {}): string[] {
+  const lines: string[] = [];
+  const log = (...parts: unknown[]) => lines.push(parts.map(String).join(" "));
+  const executor = new Executor({ endpoints, logger: { ...QUIET, warn: log, error: log }, ...options });
+  executor.handler(name, work);
+  serve(t, executor);
+  return lines;
+}
+
+function trial(work: (run: Run) => unknown, around?: Around) {
+  const executor = new Executor({ around });
+  return executor.trial(executor.handler("work", work));
+}
+
+// It comes first: the process must not have a client of its own namespace yet.
+test("an executor warns once about the work of another namespace", async (t) => {
+  const prod = new Client({ endpoints, namespace: "prod" });
+  assert.match(logOf(t, "beside", () => undefined, { ownNamespace: true }).join(), /"default".*namespaces: \["prod"\]/);
+  const own = new Client({ endpoints });
+  const all = logOf(t, "all", () => undefined);
+  const named = logOf(t, "named", () => undefined, { namespaces: ["prod"] });
+  for (const [client, name] of [[own, "all"], [prod, "all"], [prod, "all"], [prod, "named"]] as const) {
+    await client.ensure(name, { handler: name });
+    assert.equal((await client.trigger(name).wait()).state, "SUCCEEDED");
+  }
+  const warnings = [...all, ...named].filter((line) => line.includes("another namespace"));
+  assert.equal(warnings.length, 1);
+  assert.match(warnings.join(), /"prod": set ownNamespace/);
+});
+
+test("a discarded success is logged with its remedy", async (t) => {
+  const client = new Client({ endpoints });
+  const lines = logOf(t, "late", ({ signal }) => once(signal, "abort"));
+  await client.ensure("late", { handler: "late", policies: { attemptTimeout: "1s" } });
+  assert.equal((await client.trigger("late").wait()).state, "TIMED_OUT");
+  assert.match(lines.join(), /succeeded after its timeout.*acceptLateSuccess/);
+});
+
+test("a secret stays out of the output, the message and the log", async (t) => {
+  const client = new Client({ endpoints });
+  const around: Around = (run, work) => {
+    run.hide("db", `Bearer ${SECRET}\n`);
+    return work();
+  };
+  const lines = logOf(t, "secret", (run) => {
+    run.write(`${JSON.stringify(SECRET)} ${encodeURIComponent(SECRET)}\n`);
+    throw new Error(`no login by ${SECRET}`);
+  }, { around });
+  await client.ensure("secret", { handler: "secret" });
+  const { output, message } = await client.trigger("secret").wait();
+  for (const text of [output, message, lines.join()]) {
+    assert.match(text, /no login by \[secret db\]/);
+    assert.doesNotMatch(text, /horse/);
+  }
+});
+
+test("a secret is found across writes, in a line without an end, and in a note", async () => {
+  for (const before of ["", "x".repeat(64 * 1024 - 5)]) {
+    const { output, progress } = await trial((run) => {
+      run.hide("db", SECRET);
+      run.hide("pin", "1234");
+      run.progress(`1234 ${SECRET}`);
+      run.write(before);
+      for (const byte of Buffer.from(SECRET.repeat(4))) run.write(Uint8Array.of(byte));
+    });
+    assert.deepEqual([output, progress], [before + "[secret db]".repeat(4), "1234 [secret db]"]);
+  }
+});
+
+test("a hook cannot hide a failure, repeat the work or skip it unnoticed", async () => {
+  const broken = () => Promise.reject(new Error("the clean-up failed"));
+  const hooks: [Around, string, number][] = [
+    [(_, work) => work().catch(() => undefined), "unknown", 1],
+    [(_, work) => work().catch(work), "unknown", 1],
+    [(_, work) => work().finally(broken), "unknown", 1],
+    [(_, work) => { void work(); }, "unknown", 1],
+    [(_, work) => { void later().then(work); }, "failed for good", 0],
+    [broken, "failed", 0],
+  ];
+  for (const [around, ...expected] of hooks) {
+    let calls = 0;
+    const { result } = await trial(async () => {
+      calls++;
+      await later();
+      throw new ResultUnknown("paid?");
+    }, around);
+    await later();
+    assert.deepEqual([result, calls], expected, String(around));
+  }
+  assert.equal((await trial(() => undefined, (_, work) => work())).result, "succeeded");
+  assert.equal((await trial(() => undefined, (_, work) => work().then(broken))).result, "failed");
+});
+
+test("a mark is found at the end of a large group that contains itself", async () => {
+  const group = new AggregateError(Array.from({ length: 100 }, () => new Error("no account")));
+  group.errors.push(group, ...(await Promise.allSettled([Promise.reject(new ResultUnknown("paid?"))])));
+  assert.equal((await trial(() => Promise.reject(group))).result, "unknown");
+});
