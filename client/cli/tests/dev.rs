@@ -368,6 +368,39 @@ fn a_drained_executor_ends_and_the_cluster_goes_on() {
 }
 
 #[test]
+fn an_executor_warns_once_about_the_work_of_another_namespace() {
+    let folder = tempfile::tempdir().unwrap();
+    let dev = Dev::start(folder.path());
+    let log = folder.path().join("executor.log");
+    let executor = Command::new(env!("CARGO_BIN_EXE_belfry"))
+        .env_clear()
+        .args(["executor", "-N", "staging", "--name", "all", "--pool", "all", "--endpoint", &dev.endpoint])
+        .stdin(Stdio::null())
+        .stderr(std::fs::File::create(&log).unwrap())
+        .spawn();
+    let mut executor = KilledAtTheEnd(executor.expect("the command can be started"));
+    for name in ["staging/invoice", "prod/invoice", "prod/report"] {
+        dev.json(&[
+            "schedule",
+            "create",
+            name,
+            "--at",
+            "2100-01-01T00:00:00Z",
+            "--pool",
+            "all",
+            "--command",
+            "true",
+        ]);
+        assert_eq!(dev.json(&["schedule", "trigger", name, "--wait"])["state"], "SUCCEEDED");
+    }
+    assert_eq!(dev.run(&["executor", "drain", "all"]).code, Some(0));
+    executor.0.wait().unwrap();
+    let log = std::fs::read_to_string(log).unwrap();
+    let warnings: Vec<_> = log.lines().filter(|line| line.contains("another namespace")).collect();
+    assert!(warnings.len() == 1 && warnings[0].contains("prod/schedules/invoice"), "{log}");
+}
+
+#[test]
 fn the_cluster_goes_on_when_its_output_is_closed_and_its_log_is_full() {
     let folder = tempfile::tempdir().unwrap();
     // `head` passes the first line on and ends. Then the shell says so.
