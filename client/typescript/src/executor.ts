@@ -6,6 +6,7 @@ import { Worker } from "node:worker_threads";
 import { contract, encode, millis, type Span } from "./codec.js";
 import { VERSION } from "./contract.js";
 import * as errors from "./errors.js";
+import { atExit, atSignal } from "./exit.js";
 import { ownNamespace, warningAbout } from "./namespaces.js";
 import { clusterOf, CONNECTION, type Connection } from "./nodes.js";
 import { invalid, refuseUnknown } from "./refusal.js";
@@ -55,12 +56,16 @@ const CONSOLE: Logger = {
   warn: (message) => { console.warn(`belfry: ${message}`); },
   error: (message, ...error) => { console.error(`belfry: ${message}`, ...error.filter(Boolean)); },
 };
-const SIGNALS = ["SIGTERM", "SIGINT"] as const;
+const BUNDLED = "the executor cannot load its file link.js, probably because belfry-sdk is bundled. Install the package beside "
+  + "the bundle, and mark it as external: `--external:belfry-sdk` in esbuild, `externals` in webpack, or "
+  + "`serverExternalPackages` in Next.js";
 
 /** Takes runs for its handlers. */
 export class Executor {
   readonly #handlers = new Map<string, Code>();
   readonly #attempts = new Map<string, Attempt>();
+  /** The names of the runs whose end the cluster has not acknowledged, by id. */
+  readonly #unreported = new Map<string, string>();
   readonly #options: ExecutorOptions;
   readonly #logger: Logger;
   readonly #stopped = new AbortController();
@@ -111,12 +116,15 @@ export class Executor {
     if (this.#serving) throw new Error("an executor runs only once: make a new one");
     if (this.#options.ownNamespace) this.#checkNamespace(ownNamespace());
     this.#serving = this.#serve(this.#linkData());
-    const stop = () => {
-      for (const signal of SIGNALS) process.off(signal, stop);
+    const undos = [atExit(() => { this.#logAbandoned(); })];
+    if (options.signals ?? true) undos.push(atSignal(() => { this.#stopped.abort(); }));
+    try {
+      await this.#serving;
+    } finally {
+      for (const undo of undos) undo();
+      this.#logAbandoned();
       this.#stopped.abort();
-    };
-    if (options.signals ?? true) for (const signal of SIGNALS) process.on(signal, stop);
-    await this.#serving.finally(stop);
+    }
   }
 
   /** Takes no further runs, and waits for the end of `run`. Running code has the grace period. */
@@ -183,15 +191,24 @@ export class Executor {
   async #serve(workerData: LinkData): Promise<void> {
     const { signal } = this.#stopped;
     if (signal.aborted) return;
+    if (typeof __dirname === "undefined") throw new Error(BUNDLED);
     // Flags of the program, such as a loader or `--input-type`, are not meant for this thread.
     const link = new Worker(join(__dirname, "link.js"), { workerData, execArgv: [] });
     const post = (message: ToLink) => { link.postMessage(message); };
-    signal.addEventListener("abort", () => { post({ kind: "stop" }); });
+    signal.addEventListener("abort", () => {
+      post({ kind: "stop" });
+      // SIGKILL leaves no time to log, so the runs at risk are named now.
+      for (const name of this.#unreported.values()) this.#logger.warn(`stopping: waiting for run ${name}`);
+    });
     try {
       await new Promise<void>((resolve, reject) => {
-        link.on("error", reject).on("message", (message: ToMain) => {
+        link.on("error", (cause: NodeJS.ErrnoException) => {
+          reject(cause.code === "MODULE_NOT_FOUND" ? new Error(BUNDLED, { cause }) : cause);
+        });
+        link.on("message", (message: ToMain) => {
           if (message.kind === "start") void this.#carryOut(message, post);
           else if (message.kind === "abort") this.#attempts.get(message.runId)?.notice();
+          else if (message.kind === "acknowledged") this.#unreported.delete(message.runId);
           else if (message.kind === "connected") this.#isConnected = message.is;
           else if (message.kind === "log") this.#logger[message.level](message.text);
           else if (!message.error) resolve();
@@ -206,8 +223,17 @@ export class Executor {
     }
   }
 
+  #logAbandoned(): void {
+    for (const name of this.#unreported.values()) {
+      const advice = "Wait for `executor.stop()` before the process exits, and give it a `grace` that fits the runs";
+      this.#logger.error(`run ${name} is abandoned before its result was reported, and may become UNKNOWN. ${advice}`);
+    }
+    this.#unreported.clear();
+  }
+
   async #carryOut({ grant, token, cell, startBy }: ToMain & { kind: "start" }, post: (message: ToLink) => void): Promise<void> {
     const { runId } = grant;
+    this.#unreported.set(runId, grant.run);
     const report = (report: Report) => { post({ ...report, runId, token }); };
     // BEGIN-4. The link thread cannot decide this: after a freeze of the process, this thread may wake first.
     if (now() >= Atomics.load(startBy, 0)) {

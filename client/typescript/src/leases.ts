@@ -128,7 +128,9 @@ export class Leases {
     for (const answer of reply.beginReplies?.replies ?? []) this.#answered(answer);
     for (const { runId, fencingToken } of reply.completionAcks?.acks ?? []) {
       const entry = this.table.get(runId);
-      if (entry?.state === "ended" && entry.token === fencingToken) this.table.delete(runId);
+      if (entry?.state !== "ended" || entry.token !== fencingToken) continue;
+      this.table.delete(runId);
+      this.tellMain({ kind: "acknowledged", runId });
     }
     for (const cancel of reply.cancels?.cancels ?? []) {
       const entry = this.table.get(cancel.runId);

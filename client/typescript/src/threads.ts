@@ -53,6 +53,7 @@ export type ToMain =
   /** `startBy` is shared memory too: the time by `now` up to which the lease is certain. Renewals move it. */
   | { kind: "start"; grant: api.Grant; token: string; cell: Int32Array; startBy: BigInt64Array }
   | { kind: "abort"; runId: string }
+  | { kind: "acknowledged"; runId: string }
   | { kind: "connected"; is: boolean }
   | { kind: "log"; level: "info" | "warn" | "error"; text: string }
   | { kind: "done"; error?: Pick<Error, "name" | "message"> };
