@@ -1,0 +1,10 @@
+// The executor of the web services beside this file. MAILER is the address of a service that sends mail.
+import { Executor } from "belfry-sdk";
+
+export const executor = new Executor({ slots: 4, ownNamespace: true, acceptLateSuccess: true });
+
+executor.handler("digest", async ({ idempotencyKey, signal }) => {
+  const headers = { "Idempotency-Key": idempotencyKey };
+  const response = await fetch(new URL("/digest", process.env.MAILER), { method: "POST", headers, signal });
+  if (!response.ok) throw new Error(`the mailer answered ${response.status}`);
+});
