@@ -1,0 +1,3 @@
+module.exports = {
+  apps: [{ name: "shop", script: "express.mjs", exec_mode: "cluster", instances: 2, kill_timeout: 50_000 }],
+};

@@ -1,0 +1,3 @@
+export function GET() {
+  return new Response(null, { status: globalThis.executor?.isConnected() ? 204 : 503 });
+}
