@@ -25,6 +25,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".belfry.v1.Schedule.each") // most have none
         .boxed(".belfry.v1.ScheduleStatus.items")
         .boxed(".belfry.v1.ScheduleStatus.deadline")
+        .boxed(".belfry.v1.ScheduleStatus.ownership")
         .boxed(".belfry.v1.Concern.card")
         .boxed(".belfry.v1.Run.missed_deadline")
         .boxed(".belfry.v1.ScheduleStatus.consequences")
@@ -131,7 +132,7 @@ fn choice(rule: &DynamicMessage, field: &str) -> String {
     value.map_or_else(String::new, |value| value.name().to_owned())
 }
 
-const FILES: [&str; 12] = [
+const FILES: [&str; 13] = [
     "belfry/v1/schedules.proto",
     "belfry/v1/runs.proto",
     "belfry/v1/coverage.proto",
@@ -144,4 +145,5 @@ const FILES: [&str; 12] = [
     "belfry/v1/channels.proto",
     "belfry/v1/repair.proto",
     "belfry/v1/overview.proto",
+    "belfry/v1/owners.proto",
 ];

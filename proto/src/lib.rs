@@ -51,6 +51,7 @@ pub mod v1 {
         executor_service_client::ExecutorServiceClient<tonic::transport::Channel>,
         namespace_service_client::NamespaceServiceClient<tonic::transport::Channel>,
         overview_service_client::OverviewServiceClient<tonic::transport::Channel>,
+        owner_service_client::OwnerServiceClient<tonic::transport::Channel>,
         pool_service_client::PoolServiceClient<tonic::transport::Channel>,
         run_service_client::RunServiceClient<tonic::transport::Channel>,
         schedule_service_client::ScheduleServiceClient<tonic::transport::Channel>,

@@ -34,7 +34,7 @@ const SHAPES: [(&str, &str); 32] = [
         "ScheduleStatus",
         "next_times ledger_complete_time due_count running_count succeeded_count unsuccessful_count \
          not_started_count begun_count consecutive_failures last_success_time last_failure_time warnings \
-         freeze words? dependents? leader_time_zone? by_hand? failing?",
+         freeze words? dependents? leader_time_zone? by_hand? failing? ownership?",
     ),
     ("ScheduleWords", "timing timing_phrase?"),
     ("Timing", "include time_zone exclude? calendars? workweek? on_holiday?"),
@@ -119,7 +119,7 @@ macro_rules! documented {
 
 documented!(Account Backfill Calendar Change ClusterStatus Concern Discrepancy ExecutorStatus Member Namespace);
 documented!(Coverage DismissDebtResponse NodeStatus Period Pool Run Schedule ScheduleReport Step Timing);
-documented!(Channel RepairResponse Session);
+documented!(Channel Declaration Owner RepairResponse Session);
 
 /// The fields of a message, in the order of its documents.
 #[derive(Debug)]

@@ -347,6 +347,16 @@ calls! {
         /// Reads a schedule at one instant, with its chain and its items.
         read get_overview(GetOverviewRequest) -> pb::Overview;
     }
+    OwnerService {
+        /// Makes the schedules of an owner equal to a set, if its version is the highest so far.
+        mutation declare_schedules(DeclareSchedulesRequest) -> pb::Declaration;
+        /// Puts a kept version of an owner in force.
+        mutation use_owner_version(UseOwnerVersionRequest) -> pb::Declaration;
+        /// Reads one owner, with its schedules and their edits.
+        read get_owner(GetOwnerRequest) -> pb::Owner;
+        /// Reads one page of owners, in order of name.
+        read list_owners(ListOwnersRequest) -> pb::ListOwnersResponse;
+    }
     RepairService {
         /// Plans or starts one page of a repair. [`Client::repair_all`] takes all pages.
         mutation repair(RepairRequest) -> pb::RepairResponse;

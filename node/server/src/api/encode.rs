@@ -344,6 +344,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         begun_count: counters.begun,
         dependents: dependents.clone(),
         by_hand: *by_hand,
+        ownership: None,
         leader_time_zone: leader_zone.clone(),
         freeze: freeze.and_then(|(timing, next)| Freeze::around(timing, next)).map(Freeze::encoded),
         items: items.clone(),
