@@ -78,7 +78,8 @@ pub use prost_types;
 
 pub use address::LOCAL_NODE;
 pub use client::{
-    Call, Client, ClientOptions, ItemResult, Resolution, SchedulePages, SnapshotParts, Trigger, Watch,
+    Call, Client, ClientOptions, Declare, ItemResult, Resolution, SchedulePages, SnapshotParts, Trigger,
+    Watch,
 };
 pub use credentials::{Credentials, CredentialsError};
 pub use error::{ClientError, FieldViolation, Refusal};

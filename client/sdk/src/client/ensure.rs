@@ -19,7 +19,7 @@ const ITEMS_MAX: usize = 1000;
 const BYTES_MAX: usize = 2 * 1024 * 1024;
 
 impl Client {
-    /// Creates a schedule, or changes it to what the program declares. Call it at each start of the service.
+    /// Creates a schedule, or changes it to these settings. For the fixed schedules of a service, use [`Client::declare`].
     ///
     /// The target and the rules of the timing become those of the program, so a rule that is deleted there ends. The other
     /// fields stay as they are unless the program names them: a pause, or a freeze calendar that people added by hand.

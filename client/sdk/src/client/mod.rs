@@ -4,6 +4,7 @@
 
 mod batch;
 mod call;
+mod declare;
 mod ensure;
 mod level;
 mod remedy;
@@ -23,6 +24,7 @@ use tokio::time::timeout;
 use tonic::{Code, Status};
 
 pub use self::batch::{ItemResult, SchedulePages};
+pub use self::declare::Declare;
 pub use self::remedy::Resolution;
 pub use self::snapshot::SnapshotParts;
 pub use self::trigger::Trigger;

@@ -6,6 +6,7 @@
 
 mod after;
 mod changed;
+mod declared;
 mod each;
 mod params;
 mod policies;
@@ -33,7 +34,7 @@ use crate::stored::StoredSchedule;
 
 /// A schedule as a program declares it: when, what, and the rules that differ from the defaults.
 ///
-/// Methods have the names of the flags of `belfry schedule create`. [`Client::ensure`](crate::Client::ensure) stores it.
+/// Methods have the names of the flags of `belfry schedule create`. [`Client::declare`](crate::Client::declare) stores it.
 ///
 /// ```
 /// use std::time::Duration;
@@ -49,11 +50,12 @@ use crate::stored::StoredSchedule;
 /// # schedule.into_request("default").unwrap();
 /// ```
 #[derive(Clone, Debug)]
-#[must_use = "a schedule does nothing until `Client::ensure` stores it"]
+#[must_use = "a schedule does nothing until `Client::declare` or `Client::ensure` stores it"]
 pub struct Schedule {
     message: pb::Schedule,
     namespace: Option<String>,
     id: Option<String>,
+    formerly: Option<String>,
     /// The named fields, as paths of the update mask.
     paths: BTreeSet<String>,
     /// Mistakes that the message does not show.
@@ -70,6 +72,7 @@ impl Schedule {
             message: pb::Schedule::default(),
             namespace: None,
             id: None,
+            formerly: None,
             paths: BTreeSet::new(),
             found: Violations::default(),
             allow_past: false,
@@ -178,7 +181,11 @@ impl Schedule {
     /// # Errors
     /// [`ClientError::InvalidArgument`] names all mistakes that can be found without a cluster.
     pub fn into_request(self, namespace: &str) -> Result<pb::UpdateScheduleRequest, ClientError> {
-        let Self { mut message, namespace: own, id, paths, mut found, allow_past, again, details } = self;
+        let Self { mut message, namespace: own, id, formerly, paths, mut found, allow_past, again, details } =
+            self;
+        if formerly.is_some() {
+            found.add("formerly", "only `Client::declare` renames a schedule");
+        }
         details.add_to(&mut message.target, &mut found);
         let namespace = own.as_deref().unwrap_or(namespace);
         let id = id.or_else(|| handler_of(&message)).unwrap_or_else(|| {
