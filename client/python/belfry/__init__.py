@@ -2,6 +2,8 @@
 
 from belfry._command import CommandFailed
 from belfry.client import AsyncClient, Client, Triggered
+from belfry.declaration import Declaration, DeclarationEntry, Schedule
+from belfry.declaration import schedule as schedule
 from belfry.errors import (
     AlreadyExists,
     BelfryError,
@@ -47,6 +49,8 @@ __all__ = [
     "Client",
     "CommandFailed",
     "Conflict",
+    "Declaration",
+    "DeclarationEntry",
     "Executor",
     "FailedPrecondition",
     "InvalidArgument",
@@ -69,6 +73,7 @@ __all__ = [
     "Run",
     "RunInfo",
     "RunState",
+    "Schedule",
     "ScheduleInfo",
     "ScheduleState",
     "Settings",

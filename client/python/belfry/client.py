@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from belfry import _belfry
 from belfry._handlers import misfit
+from belfry.declaration import Declaration, DeclarationEntry, Schedule
 from belfry.errors import BelfryError, NotEnded
 from belfry.results import (
     Repair,
@@ -69,6 +70,27 @@ class Client(_Base):
     token in BELFRY_TOKEN_FILE or BELFRY_TOKEN. ``namespace`` is for names that do not include one: BELFRY_NAMESPACE, or
     ``default``. ``timeout`` limits a call, in seconds. Calls raise the exceptions of :mod:`belfry.errors`.
     """
+
+    def declare(
+        self,
+        owner: str,
+        schedules: Iterable[Schedule],
+        *,
+        version: int,
+        remove: str | Iterable[str] = (),
+        dry_run: bool = False,
+    ) -> Declaration:
+        """Makes these the schedules of an owner, all or nothing. Its other schedules are retired.
+
+        ``version`` is a number from 1 that rises with each release of the service. A repeated or lower one changes
+        nothing, so every process may call this when it starts. Settings that are not named return to their defaults.
+        A pause stays, and an operator's edit stays until the code changes that field.
+
+        ``remove`` confirms that schedules go: it is needed if the set is empty, or if a new schedule has the target of
+        one that goes. ``dry_run`` only returns the changes. The warnings of the answer are logged.
+        """
+        call = self._client.declare(owner, version, [_to_declare(one) for one in schedules], _list(remove), dry_run)
+        return _declared(_wait(call))
 
     def ensure(self, name: str, **settings: Unpack[Settings]) -> ScheduleInfo:
         """Creates a schedule, or changes it to these settings. It keeps pauses and what is not named."""
@@ -230,6 +252,19 @@ class Triggered(RunInfo):
 
 class AsyncClient(_Base):
     """The calls of :class:`Client` as coroutines."""
+
+    async def declare(
+        self,
+        owner: str,
+        schedules: Iterable[Schedule],
+        *,
+        version: int,
+        remove: str | Iterable[str] = (),
+        dry_run: bool = False,
+    ) -> Declaration:
+        """Makes these the schedules of an owner, all or nothing: see :meth:`Client.declare`."""
+        call = self._client.declare(owner, version, [_to_declare(one) for one in schedules], _list(remove), dry_run)
+        return _declared(await _answer(call))
 
     async def ensure(self, name: str, **settings: Unpack[Settings]) -> ScheduleInfo:
         """Creates a schedule, or changes it to these settings. It keeps pauses and what is not named."""
@@ -433,10 +468,14 @@ def _reason(given: str | None) -> str:
 def _names(schedules: str | Iterable[str] | None) -> list[str]:
     if schedules is None:
         return []
-    names = [schedules] if isinstance(schedules, str) else list(schedules)
+    names = _list(schedules)
     if not names:
         raise ValueError("schedules is empty: name one, or give None to repair the whole namespace")
     return names
+
+
+def _list(names: str | Iterable[str]) -> list[str]:
+    return [names] if isinstance(names, str) else list(names)
 
 
 def _begun(repair: Repair) -> _belfry.Repair:
@@ -450,10 +489,27 @@ def _reminder(at: datetime, handler: object, payload: object, settings: Reminder
     return cast(Settings, reminder)
 
 
+def _to_declare(one: Schedule) -> dict[str, Any]:
+    settings = _prepared(one.name, one.settings)
+    return {"name": one.name, "settings": settings, "formerly": one.formerly, "by_hand": one.by_hand}
+
+
+def _declared(values: dict[str, Any]) -> Declaration:
+    for warning in values["warnings"]:
+        _log.warning("%s", warning)
+    entries = [DeclarationEntry(*entry) for entry in values["schedules"]]
+    return Declaration(values["applied"], values["version"], entries, values["warnings"])
+
+
 def _to_ensure(name: str, settings: Settings) -> dict[str, Any]:
-    given = for_rust(settings)
+    given = _prepared(name, settings)
     if given.get("each") in ([], ()) and not given.get("each_executor"):
         _log.warning("%s: `each` is empty, so the schedule runs without items; with `declare` it runs nothing", name)
+    return given
+
+
+def _prepared(name: str, settings: Settings) -> dict[str, Any]:
+    given = for_rust(settings)
     handler = settings.get("handler")
     # Only a warning: a validator may accept later what it refuses now, such as a date that must have passed.
     if callable(handler) and (error := misfit(handler, given.get("payload", b""))) is not None:

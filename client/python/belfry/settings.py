@@ -88,9 +88,9 @@ class ReminderSettings(TypedDict, total=False):
 
 
 class Settings(ReminderSettings, total=False):
-    """Keywords of :meth:`belfry.Client.ensure`, with the names of the flags of ``belfry schedule create``.
+    """Keywords of :func:`belfry.schedule` and :meth:`belfry.Client.ensure`: the flags of ``belfry schedule create``.
 
-    A schedule without a rule or ``after`` runs only when it is triggered. Of several rules all instants count.
+    With ``ensure``, a schedule without a rule or ``after`` runs only when it is triggered. Several rules add up.
     """
 
     cron: str | list[str]

@@ -1,11 +1,12 @@
-"""Stand-ins for the clients, for unit tests of code that ensures, reminds or triggers.
+"""Stand-ins for the clients, for unit tests of code that declares, ensures, reminds or triggers.
 
 They need no node and never wait. Settings and names are checked by the code of a node, with its default limits. Each
 stand-in has its own schedules and runs, which ``find_schedule``, ``schedules``, ``runs`` and ``find_run`` read back.
 
 Nothing runs: a triggered run stays DUE, and an instant makes no run. Chains, calendars, pools and rights do not exist,
-and a schedule is ACTIVE or PAUSED and has no warnings. ``wait``, ``watch``, ``cancel``, ``resolve``, ``repeat``,
-``repair``, ``dismiss`` and a trigger with ``downstream`` raise :class:`NotImplementedError`.
+and there are no warnings. Only a retired schedule is COMPLETED. ``declare`` keeps no edits and no former names, and
+lists no changed fields. ``wait``, ``watch``, ``cancel``, ``resolve``, ``repeat``, ``repair``, ``dismiss`` and a trigger
+with ``downstream`` raise :class:`NotImplementedError`.
 """
 
 from __future__ import annotations

@@ -15,6 +15,7 @@ pub(crate) enum Answer {
     Schedule(Box<StoredSchedule>),
     Runs(Vec<Run>),
     Schedules(Vec<StoredSchedule>),
+    Declaration(pb::Declaration),
     Repair(Vec<pb::RepairResponse>),
     /// The end of each page of a repair.
     Repaired(Vec<pb::RepairProgress>),
@@ -40,6 +41,7 @@ impl Answer {
                     schedules.iter().map(|schedule| schedule_fields(py, schedule)).collect();
                 schedules?.into_py_any(py)
             }
+            Self::Declaration(declaration) => declaration_fields(py, declaration)?.into_py_any(py),
             Self::Repair(pages) => Repair { pages: pages.clone() }.into_py_any(py),
             Self::Repaired(ends) => repaired_fields(py, ends)?.into_py_any(py),
             Self::Items(items) => {
@@ -86,6 +88,18 @@ fn schedule_fields<'py>(py: Python<'py>, schedule: &StoredSchedule) -> PyResult<
     fields.set("last_failure_time", millis(schedule.last_failure_time()))?;
     fields.set("warnings", schedule.warnings())?;
     fields.set("settings", crate::schedule::keywords(py, schedule.clone().into())?)?;
+    Ok(fields.0)
+}
+
+fn declaration_fields<'py>(py: Python<'py>, declaration: &pb::Declaration) -> PyResult<Bound<'py, PyDict>> {
+    let entries = declaration.schedules.iter().map(|entry| {
+        (&entry.schedule_id, entry.action().as_str_name(), &entry.changed_fields, &entry.edited_fields)
+    });
+    let fields = Fields::new(py);
+    fields.set("applied", declaration.applied)?;
+    fields.set("version", declaration.version)?;
+    fields.set("schedules", entries.collect::<Vec<_>>())?;
+    fields.set("warnings", &declaration.warnings)?;
     Ok(fields.0)
 }
 

@@ -6,7 +6,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use belfry_sdk::{
-    Client as SdkClient, ClientError, ClientOptions, Resolution, Run, StoredSchedule, UnixMillis, Watch, pb,
+    Client as SdkClient, ClientError, ClientOptions, Declare, Resolution, Run, StoredSchedule, UnixMillis,
+    Watch, pb,
 };
 use pb::repair_request::{Mode, Verdict};
 use pyo3::exceptions::PyValueError;
@@ -20,7 +21,7 @@ use crate::errors;
 use crate::options::Connection;
 use crate::process::Generation;
 use crate::repair::{self, Repair};
-use crate::schedule::{Ensured, instant};
+use crate::schedule::{Declared, Ensured, instant};
 
 /// A client. A forked process connects anew (FORK-1).
 #[pyclass(frozen)]
@@ -87,6 +88,23 @@ impl Client {
     fn is_connected(&self, py: Python<'_>) -> PyResult<Call> {
         let client = self.client(py)?;
         Ok(Call::new(async move { Ok(Answer::Flag(client.is_connected().await)) }))
+    }
+
+    fn declare(
+        &self,
+        py: Python<'_>,
+        owner: String,
+        version: u64,
+        schedules: Vec<Declared<'_>>,
+        remove: Vec<String>,
+        dry_run: bool,
+    ) -> PyResult<Call> {
+        let schedules = schedules.into_iter().map(Declared::read).collect::<PyResult<Vec<_>>>()?;
+        let client = self.client(py)?;
+        Ok(Call::new(async move {
+            let declare = remove.into_iter().fold(client.declare(owner, version, schedules), Declare::remove);
+            if dry_run { declare.dry_run() } else { declare }.await.map(Answer::Declaration)
+        }))
     }
 
     fn ensure(&self, py: Python<'_>, name: &str, settings: &Bound<'_, PyDict>) -> PyResult<Call> {

@@ -93,7 +93,8 @@ pub(crate) fn listen(log: &Arc<Log>, level: u8) {
         let targets = Targets::new()
             .with_default(filter)
             .with_target("belfry_sdk::executor::ends", LevelFilter::OFF)
-            .with_target("belfry_sdk::client::ensure", LevelFilter::OFF);
+            .with_target("belfry_sdk::client::ensure", LevelFilter::OFF)
+            .with_target("belfry_sdk::client::declare", LevelFilter::OFF);
         // Other code of this module would have to install another one, and none does.
         let _ = format.finish().with(targets).try_init();
     });

@@ -2,6 +2,8 @@
 //!
 //! Requests are made by the code of the real client, and merged and checked by the code of a node. Nothing runs.
 
+mod owners;
+
 use std::collections::BTreeMap;
 use std::future::ready;
 use std::sync::{Mutex, PoisonError};
@@ -18,7 +20,7 @@ use pyo3::{Bound, PyResult, Python, pyclass, pymethods};
 use crate::answer::Answer;
 use crate::call::{Answered, Call};
 use crate::client::{Pages, namespace_or_default, of_run, of_schedule, states_of};
-use crate::schedule::{Ensured, instant};
+use crate::schedule::{Declared, Ensured, instant};
 
 /// Stands in for [`Client`](crate::client::Client), with the same signatures.
 #[pyclass(frozen)]
@@ -43,6 +45,27 @@ impl Memory {
 
     fn is_connected(&self) -> Call {
         self.answer(|_| Ok(Answer::Flag(true)))
+    }
+
+    fn declare(
+        &self,
+        py: Python<'_>,
+        owner: String,
+        version: u64,
+        schedules: Vec<Declared<'_>>,
+        remove: Vec<String>,
+        dry_run: bool,
+    ) -> PyResult<Call> {
+        let schedules = schedules.into_iter().map(Declared::read).collect::<PyResult<Vec<_>>>()?;
+        let now = now(py)?;
+        Ok(self.answer(move |kept| {
+            let mut after = kept.clone();
+            let declaration = after.declare(&owner, version, schedules, &remove, now)?;
+            if !dry_run {
+                *kept = after;
+            }
+            Ok(Answer::Declaration(declaration))
+        }))
     }
 
     fn ensure(&self, py: Python<'_>, name: &str, settings: &Bound<'_, PyDict>) -> PyResult<Call> {
@@ -140,13 +163,15 @@ fn now(py: Python<'_>) -> PyResult<i64> {
     Ok(UnixMillis::from(instant("now", &now)?).0)
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Kept {
     namespace: String,
     /// By resource name.
     schedules: BTreeMap<String, pb::Schedule>,
     /// The reasons of each schedule's pauses, by resource name.
     holds: BTreeMap<String, Vec<String>>,
+    /// The highest version of each owner.
+    versions: BTreeMap<String, u64>,
     /// The oldest first.
     runs: Vec<pb::Run>,
     /// The place in `runs` for each request id, and the values that the request gave.
@@ -157,6 +182,11 @@ impl Kept {
     fn ensure(&mut self, ensured: Ensured, now: i64) -> Answered {
         let name = names::schedule(&self.namespace, &ensured.name).unwrap_or_default();
         let request = ensured.checked(self.schedules.get(&name))?.into_request(&self.namespace)?;
+        self.store(request, now)
+    }
+
+    /// Checks and stores a schedule. A request without a mask replaces all settings.
+    fn store(&mut self, request: pb::UpdateScheduleRequest, now: i64) -> Answered {
         let (given, mut found) = (request.schedule.unwrap_or_default(), Violations::default());
         let (name, limits) = (given.name.clone(), Limits::DEFAULT);
         found.take(
@@ -164,7 +194,10 @@ impl Kept {
             belfry_schedule::names::check_segment("schedule", last(&name), limits.name_bytes_max),
         );
         let stored = self.schedules.get(&name).cloned().unwrap_or_default();
-        let merged = Mask::read(request.update_mask.as_ref(), &mut found).merged(&stored, &given);
+        let merged = match &request.update_mask {
+            Some(mask) => Mask::read(Some(mask), &mut found).merged(&stored, &given),
+            None => given,
+        };
         let reader = Reader {
             limits,
             seed: HashSeed::new(&self.namespace, last(&name)),
@@ -183,7 +216,8 @@ impl Kept {
             .map(timestamp)
             .into_iter()
             .collect();
-        let status = Some(pb::ScheduleStatus { next_times, ..Default::default() });
+        let ownership = ownership(&stored).cloned().map(Box::new);
+        let status = Some(pb::ScheduleStatus { next_times, ownership, ..Default::default() });
         self.schedules.insert(name.clone(), pb::Schedule { name: name.clone(), status, ..read });
         self.hold(&name, |_| ())
     }
@@ -195,7 +229,12 @@ impl Kept {
         change(reasons);
         let pause = reasons.last().map(|reason| pb::Pause { reason: reason.clone(), ..Default::default() });
         let schedule = self.existing(name)?;
-        schedule.set_state(if pause.is_some() { ScheduleState::Paused } else { ScheduleState::Active });
+        let is_retired = ownership(schedule).is_some_and(|tie| tie.retire_time.is_some());
+        schedule.set_state(match pause {
+            Some(_) => ScheduleState::Paused,
+            None if is_retired => ScheduleState::Completed,
+            None => ScheduleState::Active,
+        });
         schedule.pause = pause;
         Ok(of_schedule(schedule.clone()))
     }
@@ -297,6 +336,10 @@ fn values(
         belfry_schedule::params::words(declared)
     );
     Err(ClientError::InvalidArgument(refusal("INVALID_PARAMS", why)))
+}
+
+fn ownership(schedule: &pb::Schedule) -> Option<&pb::Ownership> {
+    schedule.status.as_ref()?.ownership.as_deref()
 }
 
 fn is_of(run: &pb::Run, schedule: &str) -> bool {
