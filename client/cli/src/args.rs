@@ -12,8 +12,8 @@ use clap::{Arg, ArgAction, ArgMatches, Args, CommandFactory as _, FromArgMatches
 
 use crate::commands::{
     account, apply, audit, backfill, bench, calendar, channel, cluster, completion, dev, executor, import,
-    key, kubernetes, login, manual, namespace, node, pool, repair, report, run, schedule, session, simulate,
-    why,
+    key, kubernetes, login, manual, namespace, node, owner, pool, repair, report, run, schedule, session,
+    simulate, why,
 };
 use crate::exit::{EXIT_CODES, Failure};
 use crate::login::Login;
@@ -85,6 +85,9 @@ pub(crate) enum Command {
     Diff(apply::DiffArgs),
     /// Write schedules as documents for `belfry apply`.
     Export(apply::ExportArgs),
+    /// Inspect the services that declare schedules, and roll their schedules back.
+    #[command(subcommand)]
+    Owner(owner::OwnerCommand),
     /// Run a schedule for past instants.
     #[command(subcommand)]
     Backfill(backfill::BackfillCommand),

@@ -86,6 +86,7 @@ pub enum Noun {
     Account,
     Calendar,
     Channel,
+    Owner,
     Schedule,
     Run,
     Backfill,
@@ -100,6 +101,7 @@ impl Noun {
             Self::Account => &["accounts"],
             Self::Calendar => &["namespaces", "calendars"],
             Self::Channel => &["namespaces", "channels"],
+            Self::Owner => &["namespaces", "owners"],
             Self::Schedule => &["namespaces", "schedules"],
             Self::Run => &["namespaces", "schedules", "runs"],
             Self::Backfill => &["namespaces", "schedules", "backfills"],
@@ -114,6 +116,7 @@ impl Noun {
             Self::Account => "an account: write NAME or accounts/NAME",
             Self::Calendar => "a calendar: write NAME, NAMESPACE/NAME or namespaces/NAMESPACE/calendars/NAME",
             Self::Channel => "a channel: write NAME, NAMESPACE/NAME or namespaces/NAMESPACE/channels/NAME",
+            Self::Owner => "an owner: write NAME, NAMESPACE/NAME or namespaces/NAMESPACE/owners/NAME",
             Self::Schedule => "a schedule: write NAME, NAMESPACE/NAME or namespaces/NAMESPACE/schedules/NAME",
             Self::Run => {
                 "a run: write SCHEDULE/RUN or NAMESPACE/SCHEDULE/RUN as `belfry run list` shows it, or its resource name"
@@ -138,9 +141,13 @@ impl Noun {
             // SCHEDULE/RUN looks like NAMESPACE/SCHEDULE.
             Self::Schedule => usual.is_none() && is_run_id(last),
             Self::Backfill => last.parse::<u64>().is_err(),
-            Self::Account | Self::Calendar | Self::Channel | Self::Namespace | Self::Pool | Self::Run => {
-                false
-            }
+            Self::Account
+            | Self::Calendar
+            | Self::Channel
+            | Self::Namespace
+            | Self::Owner
+            | Self::Pool
+            | Self::Run => false,
         };
         if ids.len() != collections.len() || ids.contains(&"") || is_other {
             return Err(format!("{typed:?} is not the name of {}", self.forms()));

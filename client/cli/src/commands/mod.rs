@@ -22,6 +22,7 @@ pub(crate) mod login;
 pub(crate) mod manual;
 pub(crate) mod namespace;
 pub(crate) mod node;
+pub(crate) mod owner;
 pub(crate) mod pool;
 pub(crate) mod repair;
 pub(crate) mod report;
@@ -142,6 +143,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
         Command::Apply(args) => apply::run(&context, &args),
         Command::Diff(args) => apply::run_diff(&context, &args),
         Command::Export(args) => apply::run_export(&context, &args),
+        Command::Owner(command) => owner::run(&context, command),
         Command::Simulate(args) => simulate::run(&context, &args),
         Command::Calendar(command) => calendar::run(&context, command),
         Command::Channel(command) => channel::run(&context, command),

@@ -17,7 +17,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::files::{Accepted, Origins};
-use super::{CONCURRENT, FilesArgs, files, made, surplus};
+use super::{CONCURRENT, FilesArgs, files, made, owned, surplus};
 use crate::commands::common::{Failures, Selector, schedules};
 use crate::commands::consequences::say;
 use crate::commands::{Context, converse};
@@ -40,6 +40,8 @@ pub(crate) struct DiffArgs {
     /// Labels of the schedules that --prune may delete: `managed-by=git`.
     #[arg(short = 'l', long, value_parser = Selector::parse, requires = "prune")]
     selector: Option<Selector>,
+    #[command(flatten)]
+    owned: owned::OwnerArgs,
 }
 
 #[derive(Debug, Serialize)]
@@ -64,6 +66,9 @@ struct Difference {
 }
 
 pub(crate) fn run(context: &Context, args: &DiffArgs) -> Result<(), Failure> {
+    if let Some(request) = args.owned.request(context, &args.files)? {
+        return converse(owned::diff(context, request));
+    }
     let documents = files::documents(&args.files.files, &context.global.namespace, Accepted::All)?;
     converse(diff(context, documents, args.selector.as_ref().filter(|_| args.prune)))
 }
@@ -105,16 +110,20 @@ async fn diff(
     if !names.is_empty() || context.printer.is_document() {
         context.printer.one(&differences, &names.join("\n"), shown)?;
     }
-    failures.end().map_err(|failure| match failure.exit() {
-        // Exit code 1 means that there are differences.
-        Exit::Failed => failure.with_exit(Exit::Usage),
-        _other => failure,
-    })?;
+    failures.end().map_err(as_error)?;
     if names.is_empty() {
         prose("no differences");
         return Ok(());
     }
     Err(Failure::silent(Exit::Failed))
+}
+
+/// Keeps a failure from exit code 1, which means that there are differences.
+pub(super) fn as_error(failure: Failure) -> Failure {
+    match failure.exit() {
+        Exit::Failed => failure.with_exit(Exit::Usage),
+        _other => failure,
+    }
 }
 
 /// A comparison under way.

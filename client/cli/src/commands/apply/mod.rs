@@ -22,6 +22,7 @@ mod diff;
 mod export;
 mod files;
 mod over;
+mod owned;
 
 use std::borrow::Borrow;
 use std::collections::BTreeSet;
@@ -66,6 +67,8 @@ pub(crate) struct ApplyArgs {
     /// Labels of the schedules that --prune may delete: `managed-by=git`.
     #[arg(short = 'l', long, value_parser = Selector::parse, requires = "prune")]
     selector: Option<Selector>,
+    #[command(flatten)]
+    owned: owned::OwnerArgs,
     /// Do not ask for confirmation.
     #[arg(short, long)]
     yes: bool,
@@ -140,6 +143,9 @@ impl Row for Applied {
 }
 
 pub(crate) fn run(context: &Context, args: &ApplyArgs) -> Result<(), Failure> {
+    if let Some(request) = args.owned.request(context, &args.files)? {
+        return converse(owned::apply(context, request, args.check));
+    }
     let (documents, origins) = files::documents(&args.files.files, &context.global.namespace, Accepted::All)?;
     converse(async {
         let client = context.client()?;

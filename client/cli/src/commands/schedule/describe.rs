@@ -163,6 +163,9 @@ impl Description {
             facts.extend(deadline_facts(deadline, now));
         }
         facts.splice(2..2, status.items.as_ref().map(|items| fact("Items", items.summary.as_str())));
+        if let Some(ownership) = &status.ownership {
+            facts.splice(2..2, owner_facts(ownership, now));
+        }
         if !schedule.description.is_empty() {
             facts.insert(1, fact("For", text::shortened(&schedule.description, 200)));
         }
@@ -229,6 +232,18 @@ impl Description {
         };
         fires.map(fire).collect()
     }
+}
+
+fn owner_facts(ownership: &pb::Ownership, now: i64) -> Vec<Vec<Cell>> {
+    let mut facts = vec![fact("Owner", ownership.owner.as_str())];
+    if ownership.retire_time.is_some() {
+        let since = moment(&ownership.retire_time, now);
+        facts.push(fact("Retired", format!("{since}: its owner no longer declares it")));
+    }
+    if !ownership.former_names.is_empty() {
+        facts.push(fact("Formerly", ownership.former_names.join(", ")));
+    }
+    facts
 }
 
 /// A row whose text marks default values.

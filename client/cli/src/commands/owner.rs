@@ -1,0 +1,100 @@
+//! `belfry owner`: the services that declare schedules, and their versions.
+
+use belfry_sdk::pb;
+use clap::{Args, Subcommand};
+
+use super::common::{CheckArgs, RequestArgs};
+use super::documents::{self, PAGE_SIZE};
+use super::{Context, converse};
+use crate::exit::Failure;
+use crate::names::{self, Noun};
+use crate::output::view::{DeclarationView, OwnerView};
+use crate::output::{prose, warning};
+use crate::text;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum OwnerCommand {
+    /// List the owners, with the versions in force.
+    List,
+    /// Show an owner: its versions, its schedules, and the edits that were made to them.
+    Get {
+        /// The owner.
+        name: String,
+    },
+    /// Put a kept version in force, as after a roll-back.
+    Use(UseArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct UseArgs {
+    /// The owner.
+    name: String,
+    /// One of the versions that `belfry owner get` lists.
+    #[arg(value_name = "VERSION")]
+    number: u64,
+    /// Also undo the edits that were made to its schedules. Pauses stay.
+    #[arg(long)]
+    reset: bool,
+    #[command(flatten)]
+    check: CheckArgs,
+    #[command(flatten)]
+    request: RequestArgs,
+}
+
+pub(crate) fn run(context: &Context, command: OwnerCommand) -> Result<(), Failure> {
+    converse(async {
+        match command {
+            OwnerCommand::List => list(context).await,
+            OwnerCommand::Get { name } => get(context, &name).await,
+            OwnerCommand::Use(args) => use_version(context, &args).await,
+        }
+    })
+}
+
+async fn list(context: &Context) -> Result<(), Failure> {
+    let client = context.client()?;
+    let mut listing = context.printer.listing::<OwnerView>("owners", text::now_millis());
+    let fetch = async |page_token| {
+        let request = pb::ListOwnersRequest { parent: context.parent(), page_size: PAGE_SIZE, page_token };
+        let page = client.list_owners(request).await?;
+        Ok((page.owners, page.next_page_token))
+    };
+    let show =
+        |owners: Vec<pb::Owner>| listing.page(&owners.into_iter().map(OwnerView::from).collect::<Vec<_>>());
+    documents::pages(fetch, show).await?;
+    if listing.end()? == 0 {
+        prose("no owners: `declare` in an SDK creates one, and so does `belfry apply --owner`");
+    }
+    Ok(())
+}
+
+async fn get(context: &Context, typed: &str) -> Result<(), Failure> {
+    let name = context.named(Noun::Owner, typed)?;
+    let owner = OwnerView::from(context.client()?.get_owner(pb::GetOwnerRequest { name }).await?);
+    context.printer.one(&owner, &owner.name, |printer| owner.screen(printer, text::now_millis()))
+}
+
+async fn use_version(context: &Context, args: &UseArgs) -> Result<(), Failure> {
+    let name = context.named(Noun::Owner, &args.name)?;
+    let request = pb::UseOwnerVersionRequest {
+        name: name.clone(),
+        version: args.number,
+        reset: args.reset,
+        request_id: args.request.id(),
+        validate_only: args.check.dry_run,
+    };
+    show(context, &name, context.client()?.use_owner_version(request).await?)?;
+    args.check.remark("changed");
+    Ok(())
+}
+
+/// Prints the result of a declaration, or its plan.
+pub(super) fn show(context: &Context, owner: &str, declaration: pb::Declaration) -> Result<(), Failure> {
+    let view = DeclarationView::from(declaration);
+    context.printer.one(&view, owner, |printer| view.table(printer))?;
+    view.warnings.iter().for_each(|sentence| warning(sentence));
+    if !view.applied {
+        prose(&format!("this version is not new: {} stays at version {}", names::shown(owner), view.version));
+    }
+    Ok(())
+}
