@@ -256,6 +256,7 @@ async fn offered(client: &Client, handler: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_example_runs_and_stops_as_the_manual_says() {
     let cluster = Cluster::start(1, "").await.unwrap();
+    cluster.wait_for_level().await.unwrap();
     let mut service = example(&cluster, "service").unwrap().stdout(Stdio::null()).spawn().unwrap();
     offered(&cluster.client().unwrap(), "report").await;
     let now = example(&cluster, "service").unwrap().arg("now").output().await.unwrap();

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import belfry
 
-executor = belfry.Executor(slots=8, own_namespace=True)
+executor = belfry.Executor(slots=8, own_namespace=True, accept_late_success=True)
 
 
 @executor.handler("invoice")
@@ -22,7 +22,7 @@ async def report(run: belfry.Run) -> None:
 
 
 if __name__ == "__main__":
-    client = belfry.Client()
-    client.ensure("invoice", cron="0 9 * * 1-5", tz="Europe/Berlin", handler="invoice", payload={"customer": 7})
-    client.ensure("report", every=timedelta(hours=1), handler="report")
+    daily = belfry.schedule("invoice", cron="0 9 * * 1-5", tz="Europe/Berlin", handler=invoice, payload={"customer": 7})
+    hourly = belfry.schedule("report", every=timedelta(hours=1), handler=report)
+    belfry.Client().declare("shop", [daily, hourly], version=1)
     executor.run()

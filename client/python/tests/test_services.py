@@ -84,6 +84,7 @@ class Service:
             "BELFRY_ENDPOINT": cluster.endpoints,
             "BELFRY_NAMESPACE": self.name,
             "BELFRY_TOKEN_FILE": str(token),
+            "BUILD_NUMBER": "1",
             "SECRET_KEY": "for tests",
             # The control socket of gunicorn.
             "XDG_RUNTIME_DIR": str(folder),
@@ -208,7 +209,7 @@ class Service:
 class Django(Service):
     name, table = "django", "clinic_message"
     source = EXAMPLES / "django_service"
-    declaring = "ensure_schedules"
+    declaring = "declare_schedules"
     handler, payload = "remind-patient", {"patient": "steady", "time": NOW}
     reloadable: ClassVar[list[str]] = ["--preload"]
     limited: ClassVar[list[str]] = ["--workers=1", f"--max-requests={REQUESTS_MAX}"]

@@ -44,7 +44,8 @@ async fn main() -> anyhow::Result<()> {
             eprintln!("order {} has no reminder: {error}", order.id);
         }
     }
-    Executor::from_env().own_namespace().handler("charge", charge).build()?.run_until_signal().await?;
+    let executor = Executor::from_env().own_namespace().accept_late_success();
+    executor.handler("charge", charge).build()?.run_until_signal().await?;
     Ok(())
 }
 

@@ -33,14 +33,10 @@ async fn main() -> anyhow::Result<()> {
         return Ok(());
     }
     let sales = Report { team: "sales".to_owned() };
-    client.ensure(Schedule::cron("0 9 * * 1-5").tz("Europe/Berlin").handler("report", &sales)).await?;
-    client.ensure(Schedule::every(Duration::from_secs(3600)).handler("scan", &())).await?;
-    Executor::from_env()
-        .own_namespace()
-        .handler("report", report)
-        .handler("scan", scan)
-        .build()?
-        .run_until_signal()
-        .await?;
+    let daily = Schedule::cron("0 9 * * 1-5").tz("Europe/Berlin").handler("report", &sales);
+    let hourly = Schedule::every(Duration::from_secs(3600)).handler("scan", &());
+    client.declare("office", 1, [daily, hourly]).await?;
+    let executor = Executor::from_env().own_namespace().accept_late_success();
+    executor.handler("report", report).handler("scan", scan).build()?.run_until_signal().await?;
     Ok(())
 }

@@ -10,14 +10,14 @@
 //!
 //! #[tokio::main]
 //! async fn main() -> anyhow::Result<()> {
-//!     let client = Client::from_env()?;
-//!     client.ensure(Schedule::cron("0 9 * * 1-5").tz("Europe/Berlin").handler("invoice", &4711)).await?;
+//!     let daily = Schedule::cron("0 9 * * 1-5").tz("Europe/Berlin").handler("invoice", &4711);
+//!     Client::from_env()?.declare("shop", 1, [daily]).await?; // Raise the version with each change.
 //!     Executor::from_env().own_namespace().handler("invoice", invoice).build()?.run_until_signal().await?;
 //!     Ok(())
 //! }
 //! ```
 //!
-//! - [`Schedule`] declares when something runs, and by which rules. [`Client::ensure`] stores it.
+//! - [`Schedule`] declares when something runs, and by which rules. [`Client::declare`] stores all those of a service.
 //! - [`Executor`] takes runs for its handlers and reports how they ended. The code of a run starts at most once,
 //!   whatever happens to the network or to the leader meanwhile.
 //! - [`Client`] also triggers runs, waits for them, and makes every other call of the contract. It speaks to any node,

@@ -1,3 +1,5 @@
+import os
+
 from django.conf import settings
 from django.core.management.base import BaseCommand
 
@@ -5,9 +7,10 @@ import belfry
 
 
 class Command(BaseCommand):
-    help = "Creates or updates the schedules. Run it at each deploy, after migrate."
+    help = "Declares the schedules. Run it at each deploy, after migrate."
 
     def handle(self, **options: object) -> None:
-        belfry.Client().ensure(
+        agenda = belfry.schedule(
             "agenda", cron="0 7 * * 1-5", tz=settings.TIME_ZONE, handler="agenda", retries=8, retry_backoff=1
         )
+        belfry.Client().declare("clinic", [agenda], version=int(os.environ["BUILD_NUMBER"]))
