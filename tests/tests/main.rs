@@ -21,6 +21,7 @@ mod limits;
 mod logins;
 mod membership;
 mod notify;
+mod owner_commands;
 mod page;
 mod receivers;
 mod recovery;

@@ -1,0 +1,56 @@
+//! Files with an owner, and `belfry owner`, against a real node.
+
+#![allow(clippy::unwrap_used, reason = "this is a test")]
+
+use belfry_tests::cluster::Cluster;
+
+/// Runs a command line, and checks its exit code and its output. Runs of spaces count as one.
+async fn check(cluster: &Cluster, line: &str, code: i32, parts: &[&str]) {
+    let ended = cluster.cli(&[1], &line.split(' ').collect::<Vec<_>>()).await.unwrap();
+    let words: Vec<_> = ended.stdout.split_whitespace().chain(ended.stderr.split_whitespace()).collect();
+    let said = words.join(" ");
+    assert!(ended.code == Some(code) && parts.iter().all(|part| said.contains(part)), "{line}: {ended:?}");
+}
+
+fn schedule(name: &str, cron: &str, handler: &str) -> String {
+    let timing = format!("timing: {{include: [{{cron: {{expression: '{cron}'}}}}]}}");
+    format!("- {{name: {name}, {timing}, target: {{handler: {{handler: {handler}}}}}}}\n")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn files_are_declared_renamed_and_rolled_back() {
+    let cluster = &Cluster::start(1, "").await.unwrap();
+    cluster.wait_for_level().await.unwrap();
+    let flags = |version: u64, documents: &str| {
+        let file = cluster.folder().join(format!("{version}.yaml"));
+        std::fs::write(&file, documents).unwrap();
+        format!("-f {} --owner shop --owner-version {version}", file.display())
+    };
+    let first = flags(1, &(schedule("pay", "@yearly", "pay") + &schedule("tidy", "@by-hand", "tidy")));
+    check(cluster, &format!("apply {first}"), 0, &["pay created", "tidy created"]).await;
+    check(cluster, "schedule set pay --priority 9", 0, &[]).await;
+
+    let second = flags(2, &schedule("payments", "@yearly", "pay"));
+    check(cluster, &format!("apply {second}"), 1, &["formerly"]).await;
+    check(cluster, &format!("diff {second}"), 2, &["formerly"]).await;
+    check(cluster, &format!("apply {second} --formerly pay=payments"), 2, &["NEW=OLD"]).await;
+    for (verb, code) in [("diff", 1), ("apply --dry-run", 0), ("apply", 0)] {
+        let line = format!("{verb} {second} --formerly payments=pay");
+        check(cluster, &line, code, &["payments renamed from pay", "tidy retired"]).await;
+    }
+    check(cluster, &format!("apply {first}"), 0, &["stays at version 2"]).await;
+    check(cluster, "schedule describe payments", 0, &["Owner shop", "Formerly pay"]).await;
+    check(cluster, "schedule describe tidy", 0, &["Retired 20"]).await;
+    check(cluster, "owner get shop", 0, &["payments declared priority", "tidy retired"]).await;
+
+    check(cluster, "owner use shop 1 --reset", 0, &["pay renamed from payments", "tidy restored"]).await;
+    check(cluster, "owner list", 0, &["shop 1 (rolled back from 2)"]).await;
+    check(cluster, "schedule get pay -o json", 0, &[r#""priority":5"#]).await;
+
+    let foreign = flags(3, &schedule("other/pay", "@yearly", "pay"));
+    check(cluster, &format!("apply {foreign}"), 2, &["another namespace"]).await;
+    let pool = flags(3, "{kind: Pool, name: mail}");
+    check(cluster, &format!("apply {pool}"), 2, &["only schedules"]).await;
+    let empty = flags(3, "[]");
+    check(cluster, &format!("apply {empty} --remove pay --remove tidy"), 0, &["pay retired"]).await;
+}
