@@ -42,14 +42,24 @@ pub fn declared(name: &str) -> &str {
     name.split_once(SEPARATOR).map_or(name, |(schedule, _)| schedule)
 }
 
+/// Returns true for a schedule that runs for each item of a list without items.
+pub fn has_empty_list(schedule: &pb::Schedule) -> bool {
+    schedule.each.as_ref().is_some_and(|each| each.items.is_empty() && !each.executors && !each.is_item)
+}
+
 /// Brings `each` into normal form, and checks it against the rest of the schedule.
-pub(crate) fn read(schedule: &mut pb::Schedule, found: &mut Violations) {
-    schedule.each.take_if(|each| **each == pb::Each::default());
+///
+/// Only an owner can declare an empty list. It stays empty through edits of other settings (NORMAL-2).
+pub(crate) fn read(schedule: &mut pb::Schedule, stored: &pb::Schedule, found: &mut Violations) {
+    let stays_empty = has_empty_list(stored) && has_empty_list(schedule);
+    if !stays_empty {
+        schedule.each.take_if(|each| **each == pb::Each::default());
+    }
     let Some(each) = &mut schedule.each else { return };
     each.is_item = false;
     each.items.sort_unstable();
     each.items.dedup();
-    if each.items.is_empty() != each.executors {
+    if each.items.is_empty() != each.executors && !stays_empty {
         found.add("schedule.each", "needs either items (--each) or executors (--each-executor)");
     }
     found.limit("schedule.each.items", each.items.len(), ITEMS_MAX, "items");
@@ -82,6 +92,7 @@ pub(crate) fn in_words(each: &pb::Each) -> String {
     let mut text = match each {
         pb::Each { is_item: true, .. } => "this is one item of its schedule".to_owned(),
         pb::Each { executors: true, .. } => "executor on its roster".to_owned(),
+        pb::Each { items, .. } if items.is_empty() => "no items, so nothing runs".to_owned(),
         pb::Each { items, .. } => items.join(", "),
     };
     if let Some(after) = each.forget_after {

@@ -32,6 +32,7 @@ mod policies;
 mod reader;
 mod resources;
 pub mod selector;
+pub mod settings;
 mod signed;
 mod target;
 pub mod text;

@@ -89,16 +89,23 @@ impl Mask {
     }
 }
 
+/// `to` with exactly the fields of `from` at these paths.
+pub(crate) fn copy(paths: &[String], from: &pb::Schedule, to: &pb::Schedule) -> pb::Schedule {
+    let numbers = |path: &String| Some(fields(path)?.iter().map(FieldDescriptor::number).collect());
+    let paths = paths.iter().filter_map(numbers).collect();
+    Mask { paths: Some(paths), overlap: false, misfire: false }.merged(to, from)
+}
+
 const SOUND: &str = "it was just encoded";
 
 /// A field of an encoded message: all of its bytes, and those of its value alone.
-struct Field<'a> {
-    number: u32,
-    bytes: &'a [u8],
-    value: &'a [u8],
+pub(crate) struct Field<'a> {
+    pub(crate) number: u32,
+    pub(crate) bytes: &'a [u8],
+    pub(crate) value: &'a [u8],
 }
 
-fn fields_of(mut rest: &[u8]) -> Vec<Field<'_>> {
+pub(crate) fn fields_of(mut rest: &[u8]) -> Vec<Field<'_>> {
     let mut fields = Vec::new();
     while !rest.is_empty() {
         let field = rest;
@@ -141,7 +148,7 @@ fn merge(paths: &[&[u32]], current: &[u8], given: &[u8]) -> Vec<u8> {
     merged
 }
 
-fn descriptor() -> MessageDescriptor {
+pub(crate) fn descriptor() -> MessageDescriptor {
     static SCHEDULE: LazyLock<MessageDescriptor> = LazyLock::new(|| {
         let schedule = belfry_proto::descriptors().get_message_by_name("belfry.v1.Schedule");
         schedule.expect("the contract has schedules")

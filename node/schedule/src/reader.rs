@@ -125,7 +125,7 @@ impl Reader<'_> {
             "KEEP and DELETE",
             found,
         );
-        crate::each::read(&mut schedule, found);
+        crate::each::read(&mut schedule, stored, found);
         let (second, hour, year) =
             (Duration::from_secs(1), Duration::from_secs(3600), Duration::from_secs(366 * 86_400));
         let history = schedule.history.get_or_insert_default();
