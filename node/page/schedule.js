@@ -237,9 +237,12 @@ const buttons = (schedule) => h("div.row", {},
 
 /** The reasons for which it does not fire, or fires more. @param {Schedule} schedule @param {Backfill[]} backfills */
 function notices(schedule, backfills) {
+  const { owner, retire_time: retired } = schedule.status?.ownership ?? {};
   return [
     stops(schedule),
-    schedule.state === "COMPLETED" && !schedule.status?.by_hand &&
+    owner && !retired && h("p.soft", {}, `Declared by ${owner}. An edit lasts until its code changes that setting.`),
+    retired && h("p.notice", {}, h("b", {}, "Retired. "), `${owner} no longer declares it. It is deleted after seven days, once nothing is open or owed.`),
+    schedule.state === "COMPLETED" && !retired && !schedule.status?.by_hand &&
       h("p.notice", {}, h("b", {}, "Completed. "), "No instant is left, so it runs only by hand."),
     backfills.map(backfillNotice),
   ];

@@ -158,7 +158,7 @@ const checkbox = (label, checked, onchange) =>
 function cells(schedule) {
   const { name, status = {} } = schedule;
   return [
-    h("td.name", {}, scheduleLink(name)),
+    h("td.name", {}, scheduleLink(name), status.ownership && h("small.soft", { title: "Its owner" }, ` ${status.ownership.owner}`)),
     h("td.status", {}, h("div", {}, states(schedule))),
     h("td.timing", { title: !status.by_hand && status.words?.timing }, capital(timingInWords(schedule)), zoneOf(schedule)),
     h("td.next", {}, nextInWords(schedule)),
@@ -182,6 +182,7 @@ function states(schedule) {
   if (isFailing || stop) return [isFailing && stateInList("bad", "Failing"), stop];
   if (status.running_count) return stateInList("run", "Running");
   if (status.due_count) return stateInList("wait", "Waiting");
+  if (status.ownership?.retire_time) return stateInList("idle", "Retired", "ok");
   if (status.by_hand) return stateInList("idle", "Manual", "person");
   return state === "COMPLETED" ? stateInList("idle", "Completed", "ok") : stateInList("ok", "Active");
 }
