@@ -16,3 +16,9 @@ test("the executor keeps all rules of docs/protocol.md", { concurrency: 4 }, asy
     assert.match(stdout + stderr, /rules broken in 0 of \d+ scenarios, 0 skipped\n$/);
   })));
 });
+
+test("the released example of an executor still works", async () => {
+  const program = own("build/tests/released/conformance.mjs");
+  const { stdout } = await exec(JUDGE, ["--only", "second_attempt", "--only", "result_unknown", process.execPath, program]);
+  assert.match(stdout, /rules broken in 0 of 2 scenarios, 0 skipped\n$/);
+});

@@ -16,18 +16,22 @@ const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(
 /** Runs a command, and blocks the event loop meanwhile. */
 const belfry = (...words: string[]) => execFileSync(BELFRY, ["--endpoint", endpoints, ...words], { stdio: "pipe" }).toString();
 
-test("the examples of the manual work, and end at SIGTERM", async () => {
-  const env = { BELFRY_ENDPOINT: endpoints, BELFRY_NAMESPACE: "shop" };
-  const shop = start("examples/shop.mjs", env);
-  const theirs = new Client({ endpoints, namespace: "shop" });
-  await until("the schedule is there", () => theirs.findSchedule("invoice"));
-  const { stdout } = await exec(process.execPath, [own("build/examples/trigger.mjs")], { env });
-  assert.match(stdout, /^SUCCEEDED an invoice for customer 7 as of 2/);
-  await theirs.remind("order-4711", new Date(Date.now() - 1000), "invoice", { customer: 12 });
-  await until("the reminder has run and is gone", async () => !(await theirs.findSchedule("order-4711")));
-  shop.child.kill("SIGTERM");
-  assert.equal(await shop.exit, 0);
-});
+// The files in tests/released are the examples of the release with feature level 7. Never edit them.
+for (const [namespace, examples] of [["shop", "examples"], ["released", "tests/released"]] as const) {
+  test(`the programs in ${examples} work, and end at SIGTERM`, async (t) => {
+    const env = { BELFRY_ENDPOINT: endpoints, BELFRY_NAMESPACE: namespace };
+    const shop = start(`${examples}/shop.mjs`, env);
+    t.after(() => shop.child.kill("SIGKILL"));
+    const theirs = new Client({ endpoints, namespace });
+    await until("the schedule is there", () => theirs.findSchedule("invoice"));
+    const { stdout } = await exec(process.execPath, [own(`build/${examples}/trigger.mjs`)], { env });
+    assert.match(stdout, /^SUCCEEDED an invoice for customer 7 as of 2/);
+    await theirs.remind("order-4711", new Date(Date.now() - 1000), "invoice", { customer: 12 });
+    await until("the reminder has run and is gone", async () => !(await theirs.findSchedule("order-4711")));
+    shop.child.kill("SIGTERM");
+    assert.equal(await shop.exit, 0);
+  });
+}
 
 test("values of a wrong type end only their own run", async (t) => {
   const executor = executorWith();
