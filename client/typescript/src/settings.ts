@@ -3,6 +3,7 @@
 // The update mask has the target, all rules of the timing, and of the other fields those that the program names. So a
 // rule that is deleted from the program ends, and a setting that people added by hand stays.
 import { Type } from "protobufjs";
+import { type Aliases, withoutAliases } from "./aliases.js";
 import { contract, type Given, type Span } from "./codec.js";
 import type * as api from "./contract.js";
 import { invalid } from "./refusal.js";
@@ -19,7 +20,7 @@ type Some<T> = T | readonly T[] | undefined;
 type Fixed = "name" | "uid" | "etag" | "generation" | "state" | "pause" | "createTime" | "updateTime" | "status";
 
 /** Every field of a schedule, as schedules.proto has it, and short forms for the common ones. */
-export interface ReminderSettings extends Given<Omit<api.Schedule, Fixed>> {
+export interface ReminderSettings extends Given<Omit<api.Schedule, Fixed>>, Aliases {
   /** An IANA name such as `Europe/Berlin`. */
   tz?: string | undefined;
   /** Further attempts after a failed one. */
@@ -62,7 +63,7 @@ function onlyJson(this: Record<string, unknown>, key: string, value: unknown): u
 }
 
 export function requestOf(name: string, settings: Settings): Given<api.UpdateScheduleRequest> {
-  const { cron, every, at, tz, handler, payload, retries, allowPast, reset, ...schedule } = settings;
+  const { cron, every, at, tz, handler, payload, retries, allowPast, reset, ...schedule } = withoutAliases(settings);
   const include = [
     ...(schedule.timing?.include ?? []),
     ...all(cron).map((expression) => ({ cron: { expression } })),

@@ -68,6 +68,22 @@ test("ensure replaces rules and target, and keeps a pause and what it does not n
   assert.equal((await client.resume("kept")).state, "ACTIVE");
 });
 
+test("each alias means the same as its flag", async () => {
+  const aliases = {
+    overlap: "buffer-all", overlapLimit: 3, misfire: "fire-all", misfireLimit: 4, misfireWindow: "2h", onUnknown: "pause",
+    window: "since-instant", attemptTimeout: "9m", startDeadline: "8m", lease: "40s", cancelGrace: "7s", pauseAfterFailures: 5,
+    retries: 2, retryBackoff: "6s", retryMaxBackoff: "6m", owes: "each", startGrace: "4m", successWithin: "9d", warnAfter: "3m",
+    doneWithin: "3h", start: new Date("2098-01-01"), end: new Date("2099-01-01"), onHoliday: "next", cron: "@daily", handler: "h",
+  } as const;
+  const flags = Object.entries(aliases).flatMap(([name, value]) => [
+    `--${name.replace(/[A-Z]/g, "-$&").toLowerCase()}`, value instanceof Date ? value.toISOString() : String(value),
+  ]);
+  await exec(BELFRY, ["--endpoint", endpoints, "schedule", "create", "flags", "--tz", "UTC", ...flags]);
+  const expected = await client.findSchedule("flags");
+  const stored = await client.ensure("aliases", { ...aliases, tz: "UTC" });
+  for (const part of ["timing", "policies", "liveness"] as const) assert.deepEqual(stored[part], expected?.[part]);
+});
+
 test("a wrong setting is refused by its name, and nothing is stored", async () => {
   const wrong: [object, RegExp][] = [
     [{ crom: "@daily" }, /crom: unknown field/],
@@ -81,6 +97,7 @@ test("a wrong setting is refused by its name, and nothing is stored", async () =
     ...[new Set([1]), { a: new Map() }, [NaN], { at: new Date("never") }, () => 1].map((payload): [object, RegExp] => [
       { payload }, /payload: .* cannot be stored as JSON/,
     ]),
+    [{ overlap: "skip", policies: { overlapPolicy: "ALLOW" } }, /overlap: cannot be combined/],
     [{ retries: -1 }, /retries/],
     [{ labels: new Map([["a", "b"]]) }, /labels: must be a plain object/],
     [{ policies: { overlapPolicy: "skip" } }, /overlapPolicy: must be one of HOLD_ONE, SKIP/],
