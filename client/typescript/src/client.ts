@@ -4,16 +4,20 @@ import { Caller } from "./calls.js";
 import { type Given, millis, type Span } from "./codec.js";
 import type * as api from "./contract.js";
 import { NoLeader, NotEnded, NotFound, Unreachable } from "./errors.js";
+import { CONSOLE, type Logger } from "./logger.js";
 import { noteClient, ownNamespace } from "./namespaces.js";
 import { clusterOf, CONNECTION, type Connection } from "./nodes.js";
 import { invalid, refuseUnknown } from "./refusal.js";
-import { type Handler, type ReminderSettings, requestOf, type Settings } from "./settings.js";
+import { emptyTiming, hasLiveTiming, payloadWarning, requestOf } from "./settings.js";
+import type { Handler, ReminderSettings, Settings } from "./settings.js";
 
 export interface ClientOptions extends Connection {
   /** Default: BELFRY_NAMESPACE, or else `default`. */
   namespace?: string | undefined;
   /** The time limit of a call, with all its tries. Default: 10 seconds. */
   timeout?: Span | undefined;
+  /** Default: warnings go to the console. */
+  logger?: Pick<Logger, "warn"> | undefined;
 }
 
 /** A row of the ledger. */
@@ -57,9 +61,11 @@ const LOOK_MAX_MS = 1000;
 export class Client {
   readonly namespace: string;
   readonly #caller: Caller;
+  readonly #logger: Pick<Logger, "warn">;
 
   constructor(options: ClientOptions = {}) {
-    refuseUnknown(options, [...CONNECTION, "namespace", "timeout"]);
+    refuseUnknown(options, [...CONNECTION, "namespace", "timeout", "logger"]);
+    this.#logger = options.logger ?? CONSOLE;
     this.namespace = options.namespace ?? ownNamespace();
     noteClient(this.namespace);
     this.#caller = new Caller(clusterOf(options), millis(options.timeout ?? "10s", "timeout"));
@@ -70,10 +76,18 @@ export class Client {
    * `exclude`, `startTime` and `endTime` of the timing. A pause stays, and so does each other setting that is not named.
    */
   async ensure<Payload>(name: string, settings: Settings<Payload>): Promise<api.Schedule> {
-    return this.call("UpdateSchedule", requestOf(this.#schedule(name), settings));
+    const request = requestOf(this.#schedule(name), settings);
+    const empty = emptyTiming(settings);
+    if (empty) await this.#refuseIfLive(name, empty);
+    const stored = await this.call("UpdateSchedule", request);
+    await this.#warnAbout(name, settings, stored);
+    return stored;
   }
 
-  /** Runs a handler once, at once if `at` has passed. A second call with its key moves the reminder. */
+  /**
+   * Runs a handler once, at once if `at` has passed. A second call with its key moves the reminder. After a failure, a call
+   * with the same instant runs it only with `again`.
+   */
   remind<Payload>(
     key: string, at: Date, handler: string | Handler<Payload>, payload?: NoInfer<Payload>, settings: ReminderSettings = {},
   ): Promise<api.Schedule> {
@@ -143,8 +157,10 @@ export class Client {
     return this.call("PauseSchedule", { name: this.#schedule(name), reason });
   }
 
-  async resume(name: string): Promise<api.Schedule> {
-    return this.call("ResumeSchedule", { name: this.#schedule(name) });
+  /** Lifts the pause with this reason. Without a reason it lifts all pauses, also an operator's. */
+  async resume(name: string, reason?: string): Promise<api.Schedule> {
+    if (reason === "") throw invalid("reason", "is empty: give the reason of the pause, or leave it out to lift all pauses");
+    return this.call("ResumeSchedule", { name: this.#schedule(name), reason });
   }
 
   async cancel(run: string, reason: string): Promise<RunInfo> {
@@ -196,6 +212,23 @@ export class Client {
   /** Closes the connections. A later call connects again. */
   close(): void {
     this.#caller.close();
+  }
+
+  async #refuseIfLive(name: string, emptySetting: string): Promise<void> {
+    const stored = await this.findSchedule(name);
+    if (stored && hasLiveTiming(stored)) {
+      throw invalid(emptySetting, `is empty, which would end the timing of ${name}: give a value, or \`byHand: true\``);
+    }
+  }
+
+  async #warnAbout(name: string, settings: Settings, stored: api.Schedule): Promise<void> {
+    const warnings = stored.status?.warnings.filter((warning) => warning.startsWith("this call runs nothing: ")) ?? [];
+    if (settings.each?.items?.length === 0 && !stored.each) {
+      warnings.push("`each` is empty, so the schedule runs without items; with `declare` it runs nothing");
+    }
+    const ofPayload = await payloadWarning(settings);
+    if (ofPayload) warnings.push(ofPayload);
+    for (const warning of warnings) this.#logger.warn(`${name}: ${warning}`);
   }
 
   async #ended(run: string, deadline: number, signal?: AbortSignal): Promise<RunInfo> {

@@ -7,14 +7,13 @@ import { contract, encode, millis, type Span } from "./codec.js";
 import { VERSION } from "./contract.js";
 import * as errors from "./errors.js";
 import { atExit, atSignal } from "./exit.js";
+import { CONSOLE, type Logger } from "./logger.js";
 import { ownNamespace, warningAbout } from "./namespaces.js";
 import { clusterOf, CONNECTION, type Connection } from "./nodes.js";
 import { invalid, refuseUnknown } from "./refusal.js";
 import { type Around, Attempt, type Code, type Facts, factsOf, type Run, type Schema } from "./run.js";
 import { bytesOf, type Handler } from "./settings.js";
 import { Cell, type Ending, hasTimedOut, type LinkData, now, type Report, type ToLink, type ToMain } from "./threads.js";
-
-export type Logger = Record<"info" | "warn" | "error", (message: string, error?: unknown) => void>;
 
 export interface ExecutorOptions extends Connection {
   /** The most runs at once. Default: 1. */
@@ -51,11 +50,6 @@ export interface Trial extends Ending {
   progress?: string;
 }
 
-const CONSOLE: Logger = {
-  info: () => undefined,
-  warn: (message) => { console.warn(`belfry: ${message}`); },
-  error: (message, ...error) => { console.error(`belfry: ${message}`, ...error.filter(Boolean)); },
-};
 const BUNDLED = "the executor cannot load its file link.js, probably because belfry-sdk is bundled. Install the package beside "
   + "the bundle, and mark it as external: `--external:belfry-sdk` in esbuild, `externals` in webpack, or "
   + "`serverExternalPackages` in Next.js";
@@ -102,7 +96,7 @@ export class Executor {
     if (this.#handlers.has(name)) throw refuse("already exists: give each handler its own name");
     if (this.#serving) throw refuse("comes too late: add all handlers before `run`");
     this.#handlers.set(name, { ...options, work });
-    return { name };
+    return options.input ? { name, input: options.input } : { name };
   }
 
   /**

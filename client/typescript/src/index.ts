@@ -4,7 +4,8 @@ export type { ClientOptions, Repair, RepairOptions, RunInfo, Triggered, WaitOpti
 export type { Given, Span } from "./codec.js";
 export type * as api from "./contract.js";
 export * from "./errors.js";
-export { Executor, type ExecutorOptions, type HandlerOptions, type Logger, type Trial } from "./executor.js";
+export { Executor, type ExecutorOptions, type HandlerOptions, type Trial } from "./executor.js";
+export type { Logger } from "./logger.js";
 export type { Connection } from "./nodes.js";
 export type { Around, Facts, Run, Schema } from "./run.js";
 export type { Handler, ReminderSettings, Settings } from "./settings.js";

@@ -186,7 +186,7 @@ async function within(around: Around, run: Run, work: () => Promise<void>): Prom
   if (errors.size === 1) throw [...errors][0];
 }
 
-async function inputOf(schema: Schema, payload: Uint8Array): Promise<unknown> {
+export async function inputOf(schema: Schema, payload: Uint8Array): Promise<unknown> {
   let value: unknown;
   try {
     value = payload.length === 0 ? undefined : JSON.parse(Buffer.from(payload).toString());

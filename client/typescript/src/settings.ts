@@ -7,12 +7,15 @@ import { type Aliases, withoutAliases } from "./aliases.js";
 import { contract, type Given, type Span } from "./codec.js";
 import type * as api from "./contract.js";
 import { invalid } from "./refusal.js";
+import { inputOf, type Schema } from "./run.js";
 
 /** A handler by its name, with the type of its payload. `Executor.handler` gives one back. */
 export interface Handler<Payload = unknown> {
   readonly name: string;
   /** It exists only as a type. */
   readonly payload?: Payload;
+  /** The client checks payloads with it. */
+  readonly input?: Schema;
 }
 
 type Some<T> = T | readonly T[] | undefined;
@@ -27,6 +30,8 @@ export interface ReminderSettings extends Given<Omit<api.Schedule, Fixed>>, Alia
   retries?: number | undefined;
   /** Accepts one `at` that has passed. It runs at once. */
   allowPast?: boolean | undefined;
+  /** Runs a corrected reminder once more if its run failed, timed out or was missed. Needs feature level 8. */
+  again?: boolean | undefined;
   /** Fields that take their defaults again, such as `policies.startDeadline`. */
   reset?: Some<string>;
 }
@@ -36,16 +41,22 @@ export interface Settings<Payload = unknown> extends ReminderSettings {
   cron?: Some<string>;
   every?: Some<Span>;
   at?: Some<Date>;
+  /** It has no rule on purpose, and runs only when triggered. */
+  byHand?: boolean | undefined;
   handler?: string | Handler<Payload> | undefined;
   /** The input of the handler: bytes as they are, anything else as JSON. */
   payload?: NoInfer<Payload> | undefined;
 }
+
+/** The settings that describe the schedule, without the options of the call. */
+type Definition<Payload = unknown> = Omit<Settings<Payload>, "allowPast" | "again" | "reset">;
 
 /** The rule of the other SDKs for a schedule that runs only by hand. */
 const NEVER = { cron: { expression: "0 0 31 2 *", allowNever: true } };
 const ALWAYS_NAMED = ["target", ...["include", "exclude", "timeZone", "startTime", "endTime"].map((name) => `timing.${name}`)];
 
 const all = <T>(some: Some<T>) => (some === undefined ? [] : ([some].flat() as T[]));
+const namesRule = (settings: Definition) => ["cron", "every", "at"].some((rule) => rule in settings);
 
 export function bytesOf(payload: unknown): Uint8Array {
   if (payload instanceof Uint8Array) return payload;
@@ -62,17 +73,58 @@ function onlyJson(this: Record<string, unknown>, key: string, value: unknown): u
   return value;
 }
 
+/**
+ * A warning if the handler cannot read the payload as it is stored: a Date, for example, arrives as a string. It is no
+ * error, because the schema may depend on the time, and a later version of the handler may get the run.
+ */
+export async function payloadWarning({ handler, payload }: Settings): Promise<string | undefined> {
+  if (typeof handler !== "object" || !handler.input) return undefined;
+  try {
+    await inputOf(handler.input, bytesOf(payload));
+    return undefined;
+  } catch (error) {
+    const why = error instanceof Error ? error.message : String(error);
+    return `the handler "${handler.name}" cannot read this payload from JSON, so its run will fail: ${why}`;
+  }
+}
+
+/** The setting that leaves a schedule without a timing because it is empty. `after: []` ends a chain on purpose. */
+export function emptyTiming(settings: Settings): string | undefined {
+  const { byHand, after, timing = {} } = settings;
+  if (byHand || namesRule(settings) || after?.length || timing.include?.length) return undefined;
+  if ("include" in timing) return "timing.include";
+  return "after" in settings && after === undefined ? "after" : undefined;
+}
+
+export function hasLiveTiming({ state, timing }: api.Schedule): boolean {
+  const isByHand = timing?.include.length === 1 && timing.include[0]?.cron?.expression === NEVER.cron.expression;
+  return state !== "COMPLETED" && !isByHand;
+}
+
 export function requestOf(name: string, settings: Settings): Given<api.UpdateScheduleRequest> {
-  const { cron, every, at, tz, handler, payload, retries, allowPast, reset, ...schedule } = withoutAliases(settings);
+  const { allowPast, again, reset, ...definition } = settings;
+  const schedule = messageOf(definition);
+  // A rule whose value is undefined is a mistake, such as an unset variable. The node refuses the empty timing.
+  const hasNoTiming = !schedule.timing?.include?.length && !schedule.after?.length && !namesRule(settings);
+  if (settings.byHand || hasNoTiming) schedule.timing = { ...schedule.timing, include: [NEVER] };
+  const named = [...ALWAYS_NAMED, ...pathsOf(contract.lookupType("belfry.v1.Schedule"), schedule), ...all(reset)];
+  // With both named, the node sees a change from one to the other, and says how to make it.
+  if (schedule.each?.items?.length || schedule.each?.executors) named.push("each.items", "each.executors");
+  const paths = [...new Set(named.map((path) => path.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)))];
+  return { schedule: { ...schedule, name }, updateMask: { paths }, allowMissing: true, allowPast, again };
+}
+
+/** Writes out the short forms. */
+function messageOf(settings: Definition): Given<api.Schedule> {
+  const { cron, every, at, byHand, tz, handler, payload, retries, ...schedule } = withoutAliases(settings);
   const include = [
     ...(schedule.timing?.include ?? []),
     ...all(cron).map((expression) => ({ cron: { expression } })),
     ...all(every).map((span) => ({ interval: { every: span } })),
     ...all(at).map((atTime) => ({ atTime })),
   ];
-  // A rule whose value is undefined is a mistake, such as an unset variable. The node refuses the empty timing.
-  const isByHand = include.length === 0 && !schedule.after?.length && !["cron", "every", "at"].some((rule) => rule in settings);
-  schedule.timing = { ...schedule.timing, include: isByHand ? [NEVER] : include, timeZone: tz ?? schedule.timing?.timeZone };
+  if (byHand && include.length > 0) throw invalid("byHand", "cannot be combined with a rule");
+  schedule.timing = { ...schedule.timing, include, timeZone: tz ?? schedule.timing?.timeZone };
   if (handler !== undefined) {
     const target = { handler: typeof handler === "string" ? handler : handler.name, payload: bytesOf(payload) };
     schedule.target = { ...schedule.target, handler: target };
@@ -83,11 +135,7 @@ export function requestOf(name: string, settings: Settings): Given<api.UpdateSch
     if (!Number.isInteger(retries) || retries < 0) throw invalid("retries", "must be an integer, 0 or more");
     schedule.policies = { ...schedule.policies, retry: { ...schedule.policies?.retry, maxAttempts: retries + 1 } };
   }
-  const named = [...ALWAYS_NAMED, ...pathsOf(contract.lookupType("belfry.v1.Schedule"), schedule), ...all(reset)];
-  // With both named, the node sees a change from one to the other, and says how to make it.
-  if (schedule.each?.items?.length || schedule.each?.executors) named.push("each.items", "each.executors");
-  const paths = [...new Set(named.map((path) => path.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)))];
-  return { schedule: { ...schedule, name }, updateMask: { paths }, allowMissing: true, allowPast };
+  return schedule;
 }
 
 /** The fields that are set, as exactly as a mask can name them. A duration is one value, and so is a choice. */

@@ -1,0 +1,66 @@
+// The calls of a service over several deploys, and its remedies.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Client, Executor, InvalidArgument } from "belfry-sdk";
+import { z } from "zod";
+import { Cluster, QUIET, serve, until } from "./surroundings.mjs";
+
+const cluster = await Cluster.start(1);
+const { endpoints } = cluster;
+const FAR = new Date("2099-01-01T09:00Z");
+
+function service(namespace: string) {
+  const warnings: string[] = [];
+  const client = new Client({ endpoints, namespace, timeout: "1m", logger: { warn: (line) => warnings.push(line) } });
+  return { client, warnings, executor: new Executor({ endpoints, namespaces: [namespace], slots: 4, logger: QUIET }) };
+}
+
+test("an empty setting ends no live timing, and empty items are logged", async () => {
+  const { client, warnings } = service("empty");
+  for (const empty of [{ timing: { include: [] } }, { after: undefined }]) {
+    await client.ensure("bill", { handler: "h", ...empty });
+    await client.ensure("bill", { handler: "h", at: FAR });
+    await assert.rejects(client.ensure("bill", { handler: "h", ...empty }), /would end the timing of bill/);
+    assert.ok((await client.ensure("bill", { handler: "h", ...empty, byHand: true })).status?.byHand);
+  }
+  await client.ensure("tenants", { handler: "h", each: { items: [] } });
+  assert.match(warnings.join(), /^tenants: `each` is empty/);
+});
+
+test("a payload that its handler cannot read is logged at once", async () => {
+  const { client, executor, warnings } = service("payloads");
+  const fitting = executor.handler("fitting", { input: z.object({ due: z.coerce.date() }) }, () => undefined);
+  const strict = executor.handler("strict", { input: z.object({ due: z.date() }) }, () => undefined);
+  await client.remind("good", FAR, fitting, { due: FAR });
+  await client.remind("bad", FAR, strict, { due: FAR });
+  assert.match(warnings.join(), /^bad: the handler "strict" cannot read .* payload\.due: /);
+});
+
+test("a corrected reminder runs only with again, and once", async (t) => {
+  const { client, executor, warnings } = service("again");
+  const sent: string[] = [];
+  const mail = executor.handler("mail", { input: z.string() }, (_, address) => {
+    sent.push(address);
+    if (address === "wrong") throw new Error("no such address");
+  });
+  serve(t, executor);
+  const at = new Date(Date.now() - 5000);
+  await client.remind("order-7", at, mail, "wrong");
+  await until("it has failed", async () => (await client.findSchedule("order-7"))?.status?.unsuccessfulCount);
+  await client.remind("order-7", at, mail, "right");
+  assert.match(warnings.join(), /^order-7: this call runs nothing/);
+  for (let calls = 0; calls < 2; calls++) {
+    await client.remind("order-7", at, mail, "right", { again: true });
+    await until("it is sent and gone", async () => !(await client.findSchedule("order-7")));
+  }
+  assert.deepEqual(sent, ["wrong", "right"]);
+});
+
+test("resume with a reason leaves an operator's pause", async () => {
+  const { client } = service("pauses");
+  await client.ensure("bill", { at: FAR, handler: "h" });
+  await client.pause("bill", "an incident");
+  await client.pause("bill", "a migration");
+  await assert.rejects(client.resume("bill", ""), InvalidArgument);
+  assert.equal((await client.resume("bill", "a migration")).pause?.reason, "an incident");
+});
