@@ -18,6 +18,9 @@ const TRY_MIN_MS = 100;
 /** A leader is elected within about a second. */
 const BACKOFF_MAX_MS = 1000;
 
+/** An older node would answer only UNIMPLEMENTED. */
+const OWNERS: Part = { name: "declaring schedules with an owner", level: 8 };
+
 /** Errors after which another try may succeed. */
 const PASSING = [errors.Unreachable, errors.OtherCluster, errors.NoLeader, errors.OutcomeUnknown];
 /** Refusals that come from carrying the request out. Nodes know it by its id, so they hold for a lost try, too. */
@@ -42,6 +45,7 @@ export class Caller {
     const isChange = method.getOption("(belfry.v1.method).change") === true;
     const hasId = isChange && "requestId" in asked.fields;
     const bytes = encode(asked, hasId ? { ...request, requestId: request.requestId ?? randomUUID() } : request);
+    if (method.parent?.name === "OwnerService") await this.#needs(OWNERS);
     if (isChange && this.#level < LEVEL) await this.#needs(newestPart(asked, asked.decode(bytes)));
     const path = `/belfry.v1.${method.parent?.name ?? ""}/${name}`;
     const [{ nodes }, deadline] = [this.cluster, performance.now() + this.timeoutMs];

@@ -8,8 +8,8 @@ import { CONSOLE, type Logger } from "./logger.js";
 import { noteClient, ownNamespace } from "./namespaces.js";
 import { clusterOf, CONNECTION, type Connection } from "./nodes.js";
 import { invalid, refuseUnknown } from "./refusal.js";
-import { emptyTiming, hasLiveTiming, payloadWarning, requestOf } from "./settings.js";
-import type { Handler, ReminderSettings, Settings } from "./settings.js";
+import { declaredOf, emptyTiming, hasLiveTiming, payloadWarning, requestOf } from "./settings.js";
+import type { Handler, NamedSchedule, ReminderSettings, Settings } from "./settings.js";
 
 export interface ClientOptions extends Connection {
   /** Default: BELFRY_NAMESPACE, or else `default`. */
@@ -18,6 +18,15 @@ export interface ClientOptions extends Connection {
   timeout?: Span | undefined;
   /** Default: warnings go to the console. */
   logger?: Pick<Logger, "warn"> | undefined;
+}
+
+export interface DeclareOptions {
+  /** An integer from 1 that rises with each release of the service, such as its build number. */
+  version: number;
+  /** Names that the set lacks on purpose. Needed if it is empty, or if a new schedule has the target of one that goes. */
+  remove?: readonly string[] | undefined;
+  /** Only returns the changes. */
+  dryRun?: boolean | undefined;
 }
 
 /** A row of the ledger. */
@@ -69,6 +78,29 @@ export class Client {
     this.namespace = options.namespace ?? ownNamespace();
     noteClient(this.namespace);
     this.#caller = new Caller(clusterOf(options), millis(options.timeout ?? "10s", "timeout"));
+  }
+
+  /**
+   * Stores all schedules of a service, or none of them. Settings that are left out return to their defaults, and the
+   * owner's other schedules are retired. An old or repeated version changes nothing. Needs feature level 8.
+   */
+  async declare(owner: string, schedules: Iterable<NamedSchedule>, options: DeclareOptions): Promise<api.Declaration> {
+    const { version, remove, dryRun } = { ...options };
+    if (!Number.isSafeInteger(version) || version < 1) {
+      throw invalid("version", `is ${version}: give an integer from 1 that rises with each release`);
+    }
+    refuseUnknown(options, ["version", "remove", "dryRun"]);
+    if (!owner) throw invalid("owner", "is empty: give the name of the service");
+    const all = [...schedules];
+    const declaration = await this.call("DeclareSchedules", {
+      name: `namespaces/${this.namespace}/owners/${owner}`, schedules: all.map(declaredOf), version, remove, validateOnly: dryRun,
+    });
+    for (const warning of declaration.warnings) this.#logger.warn(warning);
+    for (const { name, settings } of all) {
+      const warning = await payloadWarning(settings);
+      if (warning) this.#logger.warn(`${name}: ${warning}`);
+    }
+    return declaration;
   }
 
   /**

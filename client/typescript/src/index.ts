@@ -1,6 +1,6 @@
 // The SDK of Belfry for TypeScript and JavaScript. docs/typescript.md is its manual.
 export { Client } from "./client.js";
-export type { ClientOptions, Repair, RepairOptions, RunInfo, Triggered, WaitOptions } from "./client.js";
+export type { ClientOptions, DeclareOptions, Repair, RepairOptions, RunInfo, Triggered, WaitOptions } from "./client.js";
 export type { Given, Span } from "./codec.js";
 export type * as api from "./contract.js";
 export * from "./errors.js";
@@ -8,4 +8,5 @@ export { Executor, type ExecutorOptions, type HandlerOptions, type Trial } from 
 export type { Logger } from "./logger.js";
 export type { Connection } from "./nodes.js";
 export type { Around, Facts, Run, Schema } from "./run.js";
-export type { Handler, ReminderSettings, Settings } from "./settings.js";
+export { schedule } from "./settings.js";
+export type { DeclaredSettings, Handler, NamedSchedule, ReminderSettings, Settings } from "./settings.js";

@@ -1,6 +1,6 @@
-// The settings of `ensure`, and the request that they stand for.
+// The settings of `declare` and `ensure`, and the requests that they stand for.
 //
-// The update mask has the target, all rules of the timing, and of the other fields those that the program names. So a
+// The mask of `ensure` has the target, all rules of the timing, and of the other fields those that the program names. So a
 // rule that is deleted from the program ends, and a setting that people added by hand stays.
 import { Type } from "protobufjs";
 import { type Aliases, withoutAliases } from "./aliases.js";
@@ -50,6 +50,22 @@ export interface Settings<Payload = unknown> extends ReminderSettings {
 
 /** The settings that describe the schedule, without the options of the call. */
 type Definition<Payload = unknown> = Omit<Settings<Payload>, "allowPast" | "again" | "reset">;
+
+export interface DeclaredSettings<Payload = unknown> extends Definition<Payload> {
+  /** Its previous name. `declare` renames that schedule, which keeps its runs and its coverage. */
+  formerly?: string | undefined;
+}
+
+/** A schedule that is not stored yet. */
+export interface NamedSchedule {
+  readonly name: string;
+  readonly settings: Settings & DeclaredSettings;
+}
+
+/** Describes a schedule for `declare`, which needs a rule, `after` or `byHand`. */
+export function schedule<Payload>(name: string, settings: DeclaredSettings<Payload>): NamedSchedule {
+  return { name, settings };
+}
 
 /** The rule of the other SDKs for a schedule that runs only by hand. */
 const NEVER = { cron: { expression: "0 0 31 2 *", allowNever: true } };
@@ -112,6 +128,20 @@ export function requestOf(name: string, settings: Settings): Given<api.UpdateSch
   if (schedule.each?.items?.length || schedule.each?.executors) named.push("each.items", "each.executors");
   const paths = [...new Set(named.map((path) => path.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)))];
   return { schedule: { ...schedule, name }, updateMask: { paths }, allowMissing: true, allowPast, again };
+}
+
+export function declaredOf({ name, settings }: NamedSchedule): Given<api.DeclaredSchedule> {
+  const { formerly, allowPast, again, ...definition } = settings;
+  if (allowPast || again) throw invalid(name, "a reminder has no owner: set it with `remind`");
+  const schedule = messageOf(definition);
+  // The node cannot tell these two from a downstream schedule without rules, and from a list that is empty on purpose.
+  if (namesRule(settings) && !schedule.timing?.include?.length && !settings.byHand) {
+    throw invalid(name, "its `cron`, `every` or `at` is empty: give a value, or `byHand: true`");
+  }
+  if (schedule.each && !schedule.each.items && !schedule.each.executors) {
+    throw invalid(name, "`each.items` is undefined: give a list, which may be empty");
+  }
+  return { scheduleId: name, schedule, formerly, byHand: settings.byHand };
 }
 
 /** Writes out the short forms. */

@@ -197,6 +197,7 @@ test("a cluster of feature level 6 gets no request with a field that it would dr
   const payday = { timing: { include: [{ calendar: { workdays: [-1] } }] }, handler: "pay" };
   await assert.rejects(older.ensure("pay", payday), { reason: "FEATURE_LEVEL", message: /^workdays needs feature level 7/ });
   await assert.rejects(older.trigger("pay", { params: { dry_run: "true" } }), { reason: "FEATURE_LEVEL" });
+  await assert.rejects(older.declare("billing", [], { version: 1 }), { reason: "FEATURE_LEVEL" });
   calls.length = 0;
   await older.ensure("pay", {
     cron: "@daily", handler: "pay", labels: { after: "lunch" }, params: [], liveness: { owes: "LATEST" },

@@ -1,7 +1,7 @@
 // The calls of a service over several deploys, and its remedies.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Client, Executor, InvalidArgument } from "belfry-sdk";
+import { Client, Executor, InvalidArgument, schedule } from "belfry-sdk";
 import { z } from "zod";
 import { Cluster, QUIET, serve, until } from "./surroundings.mjs";
 
@@ -63,4 +63,38 @@ test("resume with a reason leaves an operator's pause", async () => {
   await client.pause("bill", "a migration");
   await assert.rejects(client.resume("bill", ""), InvalidArgument);
   assert.equal((await client.resume("bill", "a migration")).pause?.reason, "an incident");
+});
+
+test("declare renames, resets and retires, and ignores an old version", async () => {
+  const { client, warnings } = service("declared");
+  const first = [schedule("pay", { at: FAR, handler: "pay", retries: 3 }), schedule("export", { byHand: true, handler: "h" })];
+  await client.declare("billing", first, { version: 1 });
+  const { uid } = await client.pause("pay", "an incident");
+  const second = [
+    schedule("payments", { at: FAR, handler: "pay", formerly: "pay" }),
+    schedule("tenants", { at: FAR, handler: "tenant", each: { items: [] } }),
+  ];
+  const plan = await client.declare("billing", second, { version: 2, dryRun: true });
+  assert.deepEqual(plan.schedules.map(({ action }) => action), ["RENAMED", "CREATED", "RETIRED"]);
+  assert.equal(await client.findSchedule("payments"), undefined);
+  assert.ok((await client.declare("billing", second, { version: 2 })).applied);
+  warnings.length = 0;
+  const old = await client.declare("billing", first.slice(1), { version: 1 });
+  assert.deepEqual([old.applied, old.version, warnings.length], [false, 2, 1]);
+  const stored = await client.findSchedule("payments");
+  assert.deepEqual([stored?.uid, stored?.state], [uid, "PAUSED"]);
+  assert.notEqual(stored?.policies?.retry?.maxAttempts, 4);
+  await assert.rejects(client.declare("billing", [], { version: 3 }), /remove/);
+  assert.ok((await client.declare("billing", [], { version: 3, remove: ["payments", "tenants"] })).applied);
+});
+
+test("declare refuses unset values, and then stores nothing", async () => {
+  const { client } = service("unset");
+  const good = schedule("good", { cron: "@daily", handler: "h" });
+  for (const unset of [{}, { cron: undefined, after: [{ schedule: "good" }] }, { at: FAR, each: { items: undefined } }]) {
+    const bad = schedule("bad", { handler: "h", ...unset });
+    await assert.rejects(client.declare("billing", [good, bad], { version: 1 }), InvalidArgument);
+  }
+  await assert.rejects(client.declare("billing", [good], { version: Number(undefined) }), /version: is NaN/);
+  assert.equal(await client.findSchedule("good"), undefined);
 });
