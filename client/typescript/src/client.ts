@@ -134,26 +134,26 @@ export class Client {
   /** Runs a schedule once, now, with `params` for its parameters. Triggers with the same `requestId` make one run. */
   trigger(name: string, options: Given<Omit<api.TriggerScheduleRequest, "name">> = {}): Triggered {
     const made = (async () => infoOf(await this.call("TriggerSchedule", { ...options, name: this.#schedule(name) })))();
-    const wait = async (limits: WaitOptions = {}) => {
-      const run = await made;
-      const ended = async () => {
-        const [deadline, runs] = [deadlineOf(limits), [] as RunInfo[]];
-        const names = run.item && !name.includes("@") ? await this.#triggeredWith(name, run) : [run.name];
-        for (const one of names) runs.push(await this.#ended(one, deadline, limits.signal));
-        return runs.reduce((shown, next) => (shown.state === "SUCCEEDED" ? next : shown));
-      };
-      return ended().catch((cause: unknown) => {
-        // Any other error would say that nothing was done, and the caller would trigger again.
-        if (cause instanceof NotEnded) throw cause;
-        throw new NotEnded(`${run.name} was triggered, and its result is not known: ${String(cause)}`, { cause });
-      });
-    };
-    return Object.assign(made, { wait });
+    return waitable(made, async (run, limits) => {
+      const deadline = deadlineOf(limits);
+      const first = await this.wait(run.name, { ...limits, allItems: false });
+      if (!run.item || name.includes("@")) return first;
+      return this.#allEnded(first, await this.#triggeredWith(run, deadline, limits.signal), deadline, limits.signal);
+    });
   }
 
-  /** Waits until a run has ended, also through an outage of the cluster. */
-  async wait(run: string, limits: WaitOptions = {}): Promise<RunInfo> {
-    return this.#ended(run, deadlineOf(limits), limits.signal);
+  /**
+   * Waits until a run has ended, also through an outage of the cluster. The run that `trigger` returned stands for all
+   * items, as in `Triggered`, unless `allItems` is false.
+   */
+  async wait(run: string, options: WaitOptions & { allItems?: boolean | undefined } = {}): Promise<RunInfo> {
+    const { allItems = true, ...limits } = options;
+    const deadline = deadlineOf(limits);
+    const ended = await this.#ended(run, deadline, limits.signal);
+    if (!allItems || !ended.item || !ended.name.endsWith("-manual")) return ended;
+    const names = await this.#triggeredWith(ended, deadline, limits.signal);
+    const isFirst = ended.itemRuns.length > 0 || names.every((name) => scheduleOf(name) >= scheduleOf(ended.name));
+    return isFirst ? this.#allEnded(ended, names, deadline, limits.signal) : ended;
   }
 
   async findSchedule(name: string): Promise<api.Schedule | undefined> {
@@ -270,6 +270,15 @@ export class Client {
     return infoOf(found);
   }
 
+  async #allEnded(first: RunInfo, names: string[], deadline: number, signal?: AbortSignal): Promise<RunInfo> {
+    let shown: RunInfo | undefined;
+    for (const name of names) {
+      const ended = name === first.name ? first : await this.#ended(name, deadline, signal);
+      if (!shown || shown.state === "SUCCEEDED") shown = ended;
+    }
+    return shown ?? first;
+  }
+
   async #repaired(pages: api.RepairResponse[], deadline: number, signal?: AbortSignal): Promise<api.RepairProgress> {
     const ends: api.RepairProgress[] = [];
     for (const { plan, startTime } of pages) {
@@ -290,14 +299,20 @@ export class Client {
   }
 
   /** The names of the runs of all items that a trigger has made. */
-  async #triggeredWith(schedule: string, first: RunInfo): Promise<string[]> {
-    if (first.itemRuns.length > 0) return [...first.itemRuns].sort();
+  async #triggeredWith(run: RunInfo, deadline: number, signal?: AbortSignal): Promise<string[]> {
+    if (run.itemRuns.length > 0) return [...run.itemRuns].sort();
     // An older node does not name them. They share the last part of their names.
-    const [names, id] = [new Set([first.name]), first.name.slice(first.name.lastIndexOf("/"))];
-    for await (const { name } of this.runs(schedule, { fromTime: first.nominalTime, pageSize: 1000 })) {
-      if (name.endsWith(id)) names.add(name);
-    }
-    return [...names].sort();
+    const id = run.name.slice(run.name.lastIndexOf("/"));
+    const list = async () => {
+      const names = new Set([run.name]);
+      for await (const { name } of this.runs(run.name.replace(/@.*/, ""), { fromTime: run.nominalTime, pageSize: 1000 })) {
+        if (name.endsWith(id)) names.add(name);
+      }
+      return [...names].sort();
+    };
+    const names = await poll(list, () => true, deadline, signal);
+    if (!names) throw new NotEnded(`${run.name} has not ended in time: its other items are out of reach`);
+    return names;
   }
 
   #schedule(text: string): string {
@@ -315,6 +330,22 @@ export class Client {
     if (!form.test(short)) throw invalid("name", `"${text}" is not a name in the namespace ${this.namespace}: write ${words}`);
     return prefix + short.replace(form, resource);
   }
+}
+
+function waitable(made: Promise<RunInfo>, ended: (run: RunInfo, limits: WaitOptions) => Promise<RunInfo>): Triggered {
+  const wait = async (limits: WaitOptions = {}) => {
+    const run = await made;
+    return ended(run, limits).catch((cause: unknown) => {
+      // Any other error would say that nothing was done, and the caller would trigger again.
+      if (cause instanceof NotEnded) throw cause;
+      throw new NotEnded(`${run.name} was triggered, and its result is not known: ${String(cause)}`, { cause });
+    });
+  };
+  return Object.assign(made, { wait });
+}
+
+function scheduleOf(run: string): string {
+  return run.slice(0, run.lastIndexOf("/runs/"));
 }
 
 /** Reads until an answer is final or the deadline has passed. Gives the last answer, or nothing during an outage. */

@@ -98,3 +98,17 @@ test("declare refuses unset values, and then stores nothing", async () => {
   await assert.rejects(client.declare("billing", [good], { version: Number(undefined) }), /version: is NaN/);
   assert.equal(await client.findSchedule("good"), undefined);
 });
+
+test("wait by name covers all items of a trigger", async (t) => {
+  const { client, executor } = service("items");
+  const handler = executor.handler("post", ({ item }) => {
+    if (item === "c") throw new Error("closed");
+  });
+  serve(t, executor);
+  await client.ensure("post", { handler, each: { items: ["d", "c", "a-b", "a"] } });
+  const { name } = await client.trigger("post");
+  const shown = await client.wait(name);
+  assert.deepEqual([shown.item, shown.state], ["c", "FAILED"]);
+  assert.equal((await client.wait(name, { allItems: false })).item, "a");
+  assert.equal((await client.wait(name.replace("@a/", "@a-b/"))).item, "a-b");
+});
