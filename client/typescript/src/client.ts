@@ -47,11 +47,14 @@ export interface WaitOptions {
  */
 export type Triggered = Promise<RunInfo> & { wait(options?: WaitOptions): Promise<RunInfo> };
 
+/** The true result of an UNKNOWN run. */
+export type Outcome = Exclude<api.ResolveRunRequest_Outcome, "UNSPECIFIED">;
+
 const REPAIR_FIELDS = ["schedules", "selector", "fromTime", "toTime", "mode", "reason", "actor"] as const;
 
 export interface RepairOptions extends Given<Pick<api.RepairRequest, (typeof REPAIR_FIELDS)[number]>> {
   /** The outcomes of UNKNOWN runs, by their names. A run without one is left out. */
-  verdicts?: Record<string, Exclude<api.ResolveRunRequest_Outcome, "UNSPECIFIED">> | undefined;
+  verdicts?: Record<string, Outcome> | undefined;
   /** Only returns the plan. */
   dryRun?: boolean | undefined;
 }
@@ -199,9 +202,25 @@ export class Client {
     return infoOf(await this.call("CancelRun", { name: this.#run(run), reason }));
   }
 
-  /** Makes a run again, unless its work is done or may be: the reason of that refusal is NOT_OWED or RUN_UNKNOWN. */
-  async repeat(run: string, reason: string): Promise<RunInfo> {
-    return infoOf(await this.call("RepeatRun", { name: this.#run(run), reason, unlessServed: true, unlessUnknown: true }));
+  /** Records the outcome of an UNKNOWN run, with the evidence for it. Nothing runs: `repeat` does that. */
+  async resolve(run: string, outcome: Outcome, reason: string): Promise<RunInfo> {
+    return infoOf(await this.call("ResolveRun", { name: this.#run(run), outcome, reason }));
+  }
+
+  /** Makes a run again. Without `force` it refuses work that is done or may be, with the reason NOT_OWED or RUN_UNKNOWN. */
+  repeat(run: string, reason: string, options: { force?: boolean | undefined } = {}): Triggered {
+    const make = async () => {
+      refuseUnknown(options, ["force"]);
+      const guards = options.force === true ? {} : { unlessServed: true, unlessUnknown: true };
+      return infoOf(await this.call("RepeatRun", { name: this.#run(run), reason, ...guards }));
+    };
+    return waitable(make(), ({ name }, limits) => this.wait(name, limits));
+  }
+
+  /** Ends the debts of a schedule without a run, and gives their number. Default: all up to now. */
+  async dismiss(name: string, reason: string, range: Pick<RepairOptions, "fromTime" | "toTime"> = {}): Promise<number> {
+    refuseUnknown(range, ["fromTime", "toTime"]);
+    return (await this.call("DismissDebt", { ...range, name: this.#schedule(name), reason })).dismissedCount;
   }
 
   /** Runs the owed work of some schedules or of the namespace once, in the order of their chains. */

@@ -1,7 +1,7 @@
 // The calls of a service over several deploys, and its remedies.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Client, Executor, InvalidArgument, schedule } from "belfry-sdk";
+import { Client, Executor, InvalidArgument, ResultUnknown, schedule } from "belfry-sdk";
 import { z } from "zod";
 import { Cluster, QUIET, serve, until } from "./surroundings.mjs";
 
@@ -111,4 +111,30 @@ test("wait by name covers all items of a trigger", async (t) => {
   assert.deepEqual([shown.item, shown.state], ["c", "FAILED"]);
   assert.equal((await client.wait(name, { allItems: false })).item, "a");
   assert.equal((await client.wait(name.replace("@a/", "@a-b/"))).item, "a-b");
+});
+
+test("UNKNOWN work is repeated only once it is resolved, and a debt can be dismissed", async (t) => {
+  const { client, executor } = service("remedies");
+  let starts = 0;
+  const handler = executor.handler("pay", () => {
+    if (++starts <= 2) throw new ResultUnknown("no answer");
+  });
+  serve(t, executor);
+  const unknownRun = async (name: string) => {
+    await client.ensure(name, { at: new Date(Date.now() - 5000), allowPast: true, handler });
+    return until("a run is UNKNOWN", async () => {
+      for await (const run of client.runs(name, { states: ["UNKNOWN"] })) return run.name;
+      return undefined;
+    });
+  };
+  const rent = await unknownRun("rent");
+  await client.resolve(await unknownRun("fee"), "FAILED", "the bank refused it");
+  assert.equal(await client.dismiss("fee", "waived"), 1);
+  await assert.rejects(client.repeat(rent, "try again"), { reason: "RUN_UNKNOWN" });
+  await client.resolve(rent, "DID_NOT_RUN", "the bank has no record");
+  const repeated = await client.repeat(rent, "try again").wait();
+  await assert.rejects(client.repeat(repeated.name, "once more"), { reason: "NOT_OWED" });
+  assert.equal(starts, 3);
+  await client.repeat(repeated.name, "once more", { force: true }).wait();
+  assert.equal(starts, 4);
 });
