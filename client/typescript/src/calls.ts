@@ -3,6 +3,7 @@ import * as grpc from "@grpc/grpc-js";
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Service } from "protobufjs";
+import type { BatchCall } from "./batches.js";
 import { contract, decode, encode } from "./codec.js";
 import type * as api from "./contract.js";
 import { LEVEL } from "./contract.js";
@@ -29,6 +30,15 @@ const FINAL = [errors.NotFound, errors.AlreadyExists, errors.Conflict, errors.Fa
 const services = (contract.lookup("belfry.v1") as Service).nestedArray.filter((item) => item instanceof Service);
 const METHODS = new Map(services.flatMap((service) => service.methodsArray.map((method) => [method.name, method])));
 
+/** A stored schedule, nothing for a deleted one, or the refusal of that request. */
+export type BatchResult = api.Schedule | undefined | errors.BelfryError;
+
+/** A google.rpc.Status. */
+interface Status {
+  code: grpc.status;
+  message: string;
+}
+
 export class Caller {
   #turn = 0;
   /** The highest feature level that the cluster has shown. */
@@ -37,13 +47,21 @@ export class Caller {
 
   constructor(private readonly cluster: Cluster, private readonly timeoutMs: number) {}
 
-  async call(name: string, request: { requestId?: string | undefined }): Promise<unknown> {
+  /** Upholds SDK-6: each request has an id of its own, so the whole batch is sent again if a part of it was UNAVAILABLE. */
+  async batch(name: BatchCall, requests: object[]): Promise<BatchResult[]> {
+    const batch: object = { requests: requests.map((request) => ({ ...request, requestId: randomUUID() })) };
+    const { results } = (await this.call(name, batch, { isBatch: true })) as api.BatchSchedulesResponse;
+    return results.map(({ schedule, error }) => (error ? errorOf(error as Status) : schedule));
+  }
+
+  async call(name: string, request: { requestId?: string | undefined }, { isBatch = false } = {}): Promise<unknown> {
     const method = METHODS.get(name);
     const [asked, answered] = [method?.resolvedRequestType, method?.resolvedResponseType];
     if (!method || !asked || !answered || method.responseStream) throw invalid("method", `unknown call \`${name}\``);
     if (request.requestId === "") throw invalid("requestId", "is empty: give an id, or leave it out");
     const isChange = method.getOption("(belfry.v1.method).change") === true;
     const hasId = isChange && "requestId" in asked.fields;
+    const isRepeatable = hasId || isBatch;
     const bytes = encode(asked, hasId ? { ...request, requestId: request.requestId ?? randomUUID() } : request);
     if (method.parent?.name === "OwnerService") await this.#needs(OWNERS);
     if (isChange && this.#level < LEVEL) await this.#needs(newestPart(asked, asked.decode(bytes)));
@@ -53,9 +71,14 @@ export class Caller {
     for (let tries = 1; ; tries++) {
       const turn = this.#turn;
       const left = deadline - performance.now();
-      const limit = nodes.length > 1 && (hasId || !isChange) ? Math.min(left, TRY_MS) : left;
-      const answer = await this.#try(nodes[turn % nodes.length] as Address, path, bytes, limit);
-      if (answer instanceof Buffer) return decode(answered, answer);
+      const limit = nodes.length > 1 && (isRepeatable || !isChange) ? Math.min(left, TRY_MS) : left;
+      let answer = await this.#try(nodes[turn % nodes.length] as Address, path, bytes, limit);
+      if (answer instanceof Buffer) {
+        const message = decode(answered, answer);
+        const unavailable = isBatch && unavailableIn(message as api.BatchSchedulesResponse);
+        if (!unavailable) return message;
+        answer = { error: new errors.OutcomeUnknown(unavailable.message), retryAfter: 0 };
+      }
       const { error, retryAfter } = answer as Refusal;
       const is = (kind: typeof errors.BelfryError) => error instanceof kind;
       if (FINAL.some(is)) throw error;
@@ -64,7 +87,7 @@ export class Caller {
       // The answer of a node says more than the absence of another one.
       if (is(errors.NoLeader)) leaderless = error;
       const wait = Math.max(retryAfter, backoff(tries, nodes.length, BACKOFF_MAX_MS));
-      const mayPass = mayBeDone ? hasId && (PASSING.some(is) || retryAfter > 0) : PASSING.some(is);
+      const mayPass = mayBeDone ? isRepeatable && (PASSING.some(is) || retryAfter > 0) : PASSING.some(is);
       // Calls that fail together move on by one node.
       if (PASSING.some(is) && turn === this.#turn) this.#turn++;
       if (!mayPass || foreign >= nodes.length || performance.now() + wait + TRY_MIN_MS >= deadline) {
@@ -130,4 +153,14 @@ export class Caller {
     this.#connections.delete(key);
     connection.then((client) => { client.close(); }, () => undefined);
   }
+}
+
+function unavailableIn({ results }: api.BatchSchedulesResponse): Status | undefined {
+  return results.map(({ error }) => error as Status | undefined).find((error) => error?.code === grpc.status.UNAVAILABLE);
+}
+
+function errorOf(status: Status): errors.BelfryError {
+  const metadata = new grpc.Metadata();
+  metadata.set("grpc-status-details-bin", encode(contract.lookupType("google.rpc.Status"), status));
+  return refusalOf({ code: status.code, details: status.message, metadata }).error;
 }

@@ -1,14 +1,15 @@
 // The client: schedules, triggers and the ledger.
 import { setTimeout as sleep } from "node:timers/promises";
-import { Caller } from "./calls.js";
-import { type Given, millis, type Span } from "./codec.js";
+import { type BatchCall, batchesOf, type Entry } from "./batches.js";
+import { type BatchResult, Caller } from "./calls.js";
+import { contract, encode, type Given, millis, type Span } from "./codec.js";
 import type * as api from "./contract.js";
-import { NoLeader, NotEnded, NotFound, Unreachable } from "./errors.js";
+import { BelfryError, InvalidArgument, NoLeader, NotEnded, NotFound, Unreachable } from "./errors.js";
 import { CONSOLE, type Logger } from "./logger.js";
 import { noteClient, ownNamespace } from "./namespaces.js";
 import { clusterOf, CONNECTION, type Connection } from "./nodes.js";
 import { invalid, refuseUnknown } from "./refusal.js";
-import { declaredOf, emptyTiming, hasLiveTiming, payloadWarning, requestOf } from "./settings.js";
+import { declaredOf, emptyTiming, hasLiveTiming, payloadWarning, reminder, requestOf } from "./settings.js";
 import type { Handler, NamedSchedule, ReminderSettings, Settings } from "./settings.js";
 
 export interface ClientOptions extends Connection {
@@ -126,12 +127,42 @@ export class Client {
   remind<Payload>(
     key: string, at: Date, handler: string | Handler<Payload>, payload?: NoInfer<Payload>, settings: ReminderSettings = {},
   ): Promise<api.Schedule> {
-    return this.ensure(key, { completionAction: "DELETE", allowPast: true, ...settings, at, handler, payload });
+    return this.ensure(key, reminder(key, at, handler, payload, settings).settings);
   }
 
   /** Deletes a reminder or another schedule, if there is one. */
   async forget(name: string): Promise<void> {
     await this.call("DeleteSchedule", { name: this.#schedule(name), allowMissing: true });
+  }
+
+  /**
+   * Ensures many schedules or reminders, in batches. Gives a schedule or an error for each, in their order. If it throws,
+   * some may be stored: call it again.
+   */
+  async ensureAll(schedules: Iterable<NamedSchedule>): Promise<(api.Schedule | BelfryError)[]> {
+    const all = [...schedules];
+    const results = (await this.#inBatches("BatchUpdateSchedules", all, async ({ name, settings }) => {
+      const request = requestOf(this.#schedule(name), settings);
+      const bytes = encode(contract.lookupType("belfry.v1.UpdateScheduleRequest"), request).length;
+      const empty = emptyTiming(settings);
+      if (empty) await this.#refuseIfLive(name, empty);
+      const upstream = settings.after?.map(({ schedule = "" }) => this.#schedule(schedule)) ?? [];
+      return { name: this.#schedule(name), upstream, request, bytes };
+    })) as (api.Schedule | BelfryError)[];
+    for (const [place, { name, settings }] of all.entries()) {
+      const stored = results[place];
+      if (stored && !(stored instanceof BelfryError)) await this.#warnAbout(name, settings, stored);
+    }
+    return results;
+  }
+
+  /** Deletes many schedules, in batches. Gives an error or undefined for each. If it throws, some may be deleted. */
+  async forgetAll(names: Iterable<string>): Promise<(BelfryError | undefined)[]> {
+    if (typeof names === "string") throw invalid("names", "must be a list: use `forget` for one name");
+    return (await this.#inBatches("BatchDeleteSchedules", [...names], (text) => {
+      const name = this.#schedule(text);
+      return { name, upstream: [], request: { name, allowMissing: true }, bytes: name.length };
+    })) as (BelfryError | undefined)[];
   }
 
   /** Runs a schedule once, now, with `params` for its parameters. Triggers with the same `requestId` make one run. */
@@ -263,6 +294,26 @@ export class Client {
   /** Closes the connections. A later call connects again. */
   close(): void {
     this.#caller.close();
+  }
+
+  async #inBatches<T>(
+    method: BatchCall, all: T[], entryOf: (one: T) => Omit<Entry, "place"> | Promise<Omit<Entry, "place">>,
+  ): Promise<BatchResult[]> {
+    const results = new Array<BatchResult>(all.length);
+    const entries: Entry[] = [];
+    for (const [place, one] of all.entries()) {
+      try {
+        entries.push({ ...(await entryOf(one)), place });
+      } catch (error) {
+        if (!(error instanceof InvalidArgument)) throw error;
+        results[place] = error;
+      }
+    }
+    for (const batch of batchesOf(entries)) {
+      const answers = await this.#caller.batch(method, batch.map(({ request }) => request));
+      for (const [index, { place }] of batch.entries()) results[place] = answers[index];
+    }
+    return results;
   }
 
   async #refuseIfLive(name: string, emptySetting: string): Promise<void> {

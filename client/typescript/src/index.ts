@@ -8,5 +8,5 @@ export { Executor, type ExecutorOptions, type HandlerOptions, type Trial } from 
 export type { Logger } from "./logger.js";
 export type { Connection } from "./nodes.js";
 export type { Around, Facts, Run, Schema } from "./run.js";
-export { schedule } from "./settings.js";
+export { reminder, schedule } from "./settings.js";
 export type { DeclaredSettings, Handler, NamedSchedule, ReminderSettings, Settings } from "./settings.js";

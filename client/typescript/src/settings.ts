@@ -62,9 +62,16 @@ export interface NamedSchedule {
   readonly settings: Settings & DeclaredSettings;
 }
 
-/** Describes a schedule for `declare`, which needs a rule, `after` or `byHand`. */
+/** Describes a schedule for `declare` or `ensureAll`. With `declare` it needs a rule, `after` or `byHand`. */
 export function schedule<Payload>(name: string, settings: DeclaredSettings<Payload>): NamedSchedule {
   return { name, settings };
+}
+
+/** Describes a reminder for `ensureAll`. The arguments are those of `remind`. */
+export function reminder<Payload>(
+  key: string, at: Date, handler: string | Handler<Payload>, payload?: NoInfer<Payload>, settings: ReminderSettings = {},
+): NamedSchedule {
+  return { name: key, settings: { completionAction: "DELETE", allowPast: true, ...settings, at, handler, payload } };
 }
 
 /** The rule of the other SDKs for a schedule that runs only by hand. */

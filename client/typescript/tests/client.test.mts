@@ -204,3 +204,21 @@ test("a cluster of feature level 6 gets no request with a field that it would dr
   });
   assert.deepEqual(calls, ["ScheduleService/UpdateSchedule"]);
 });
+
+test("a batch that was UNAVAILABLE in part is sent again with the same ids", async (t) => {
+  const server = new grpc.Server();
+  const requests: string[] = [];
+  const unavailable = [0x0a, 4, 0x1a, 2, 0x08, grpc.status.UNAVAILABLE];
+  const deleted = [0x0a, 2, 0x12, 0];
+  const answer: grpc.handleUnaryCall<Buffer, Buffer> = ({ request }, done) => {
+    requests.push(request.toString());
+    done(null, Buffer.from([...deleted, ...(requests.length === 1 ? unavailable : deleted)]));
+  };
+  const same = (bytes: Buffer) => bytes;
+  server.register("/belfry.v1.ScheduleService/BatchDeleteSchedules", answer, same, same, "unary");
+  const port = await promisify(server.bindAsync.bind(server))("127.0.0.1:0", grpc.ServerCredentials.createInsecure());
+  t.after(() => { server.forceShutdown(); });
+  assert.deepEqual(await new Client({ endpoints: `127.0.0.1:${port}` }).forgetAll(["a", "b"]), [undefined, undefined]);
+  assert.deepEqual(requests, [requests[0], requests[0]]);
+  assert.equal(new Set(requests[0]?.match(/[\da-f-]{36}/g)).size, 2);
+});

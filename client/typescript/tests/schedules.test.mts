@@ -1,7 +1,7 @@
 // The calls of a service over several deploys, and its remedies.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Client, Executor, InvalidArgument, ResultUnknown, schedule } from "belfry-sdk";
+import { Client, Executor, InvalidArgument, reminder, ResultUnknown, schedule } from "belfry-sdk";
 import { z } from "zod";
 import { Cluster, QUIET, serve, until } from "./surroundings.mjs";
 
@@ -137,4 +137,23 @@ test("UNKNOWN work is repeated only once it is resolved, and a debt can be dismi
   assert.equal(starts, 3);
   await client.repeat(repeated.name, "once more", { force: true }).wait();
   assert.equal(starts, 4);
+});
+
+test("batches answer each request in its place, and store upstream schedules first", async () => {
+  const { client } = service("batches");
+  const results = await client.ensureAll([
+    schedule("load", { after: [{ schedule: "extract" }], handler: "h" }),
+    schedule("extract", { cron: "@yearly", handler: "h" }),
+    schedule("for-the-node", { cron: "61 * * * *", handler: "h" }),
+    schedule("for-the-client", { priority: -1, handler: "h" }),
+    reminder("order-7", FAR, "first"),
+    reminder("order-7", FAR, "second"),
+  ]);
+  const shown = results.map((result) => (result instanceof Error ? result.fields.length : result.name.split("/").at(-1)));
+  assert.deepEqual(shown, ["load", "extract", 1, 1, "order-7", "order-7"]);
+  assert.equal((await client.findSchedule("order-7"))?.target?.handler?.handler, "second");
+  const errors = await client.forgetAll([...Array.from({ length: 1001 }, (_, number) => `order-${number}`), "extract"]);
+  assert.equal(errors.findIndex(Boolean), 1001);
+  assert.equal(await client.findSchedule("order-7"), undefined);
+  await assert.rejects(client.forgetAll("load"), InvalidArgument);
 });
