@@ -4,13 +4,14 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Service } from "protobufjs";
 import type { BatchCall } from "./batches.js";
-import { contract, decode, encode } from "./codec.js";
+import { contract, decode, encode, type Given } from "./codec.js";
 import type * as api from "./contract.js";
 import { LEVEL } from "./contract.js";
 import * as errors from "./errors.js";
 import { newestPart, OLDEST_LEVEL, type Part } from "./level.js";
 import { type Address, backoff, type Cluster, connect, proofOf } from "./nodes.js";
 import { invalid, type Refusal, refusalOf } from "./refusal.js";
+import { type Responses, watchRuns } from "./watch.js";
 
 /** The time for one try if there are other nodes to ask. */
 const TRY_MS = 3000;
@@ -97,6 +98,10 @@ export class Caller {
       }
       await sleep(wait);
     }
+  }
+
+  watch(request: Given<api.WatchRunsRequest>, signal?: AbortSignal): Responses {
+    return watchRuns(this.cluster, this.timeoutMs, request, signal);
   }
 
   close(): void {

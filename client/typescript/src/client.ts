@@ -48,6 +48,10 @@ export interface WaitOptions {
  */
 export type Triggered = Promise<RunInfo> & { wait(options?: WaitOptions): Promise<RunInfo> };
 
+export interface WatchOptions extends Given<Pick<api.WatchRunsRequest, "selector" | "states">> {
+  signal?: AbortSignal | undefined;
+}
+
 /** The true result of an UNKNOWN run. */
 export type Outcome = Exclude<api.ResolveRunRequest_Outcome, "UNSPECIFIED">;
 
@@ -217,6 +221,21 @@ export class Client {
       yield* page.runs.map(infoOf);
       pageToken = page.nextPageToken;
     } while (pageToken);
+  }
+
+  /**
+   * The runs of a schedule, or of all, that change once this promise is fulfilled. A change may come twice, and the end of a
+   * run is never left out. A reader that falls too far behind gets an error with the reason REVISION_COMPACTED.
+   */
+  async watch(schedule = "-", options: WatchOptions = {}): Promise<AsyncGenerator<RunInfo, void>> {
+    refuseUnknown(options, ["selector", "states", "signal"]);
+    const { signal, ...filter } = options;
+    const request = { ...filter, parent: this.#schedule(schedule) };
+    // A generator starts at its first read. This fixes the start now, and leaves no stream open if that read never comes.
+    const probe = this.#caller.watch(request, signal);
+    const first = await probe.next();
+    await probe.return();
+    return runsIn(this.#caller.watch({ ...request, startRevision: first.value?.revision }, signal));
   }
 
   async pause(name: string, reason: string): Promise<api.Schedule> {
@@ -412,6 +431,10 @@ function waitable(made: Promise<RunInfo>, ended: (run: RunInfo, limits: WaitOpti
     });
   };
   return Object.assign(made, { wait });
+}
+
+async function* runsIn(responses: AsyncIterable<api.WatchRunsResponse>): AsyncGenerator<RunInfo, void> {
+  for await (const { runs } of responses) yield* runs.map(infoOf);
 }
 
 function scheduleOf(run: string): string {

@@ -1,6 +1,8 @@
 // The SDK of Belfry for TypeScript and JavaScript. docs/typescript.md is its manual.
 export { Client } from "./client.js";
-export type { ClientOptions, DeclareOptions, Outcome, Repair, RepairOptions, RunInfo, Triggered, WaitOptions } from "./client.js";
+export type {
+  ClientOptions, DeclareOptions, Outcome, Repair, RepairOptions, RunInfo, Triggered, WaitOptions, WatchOptions,
+} from "./client.js";
 export type { Given, Span } from "./codec.js";
 export type * as api from "./contract.js";
 export * from "./errors.js";

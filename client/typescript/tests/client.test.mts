@@ -2,7 +2,7 @@ import * as grpc from "@grpc/grpc-js";
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
-import { type AddressInfo, connect, createServer } from "node:net";
+import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { test } from "node:test";
 import { promisify } from "node:util";
 import { Client, InvalidArgument, NoLeader, NotEnded, NotFound, OutcomeUnknown, Unreachable } from "belfry-sdk";
@@ -221,4 +221,33 @@ test("a batch that was UNAVAILABLE in part is sent again with the same ids", asy
   assert.deepEqual(await new Client({ endpoints: `127.0.0.1:${port}` }).forgetAll(["a", "b"]), [undefined, undefined]);
   assert.deepEqual(requests, [requests[0], requests[0]]);
   assert.equal(new Set(requests[0]?.match(/[\da-f-]{36}/g)).size, 2);
+});
+
+test("a watch loses no change before its first read or while its connection is cut", async (t) => {
+  const [host, port] = endpoints.split(":");
+  const sockets: Socket[] = [];
+  const proxy = createServer((near) => {
+    const far = connect(Number(port), host).on("error", () => undefined);
+    near.on("error", () => undefined).on("close", () => far.destroy()).pipe(far).pipe(near);
+    sockets.push(near);
+  }).listen(0, "127.0.0.1");
+  await once(proxy, "listening");
+  const stop = new AbortController();
+  t.after(() => { stop.abort(); proxy.close(); });
+  const absent = await freeAddresses(1);
+  const behind = new Client({ endpoints: [...absent, `127.0.0.1:${(proxy.address() as AddressInfo).port}`] });
+  await client.ensure("watched", { handler: "absent" });
+  const runs = await behind.watch("watched", { states: ["CANCELLED"], signal: stop.signal });
+  const seen = new Set<string | undefined>();
+  for (let cuts = 0; cuts < 2; cuts++) {
+    for (const socket of sockets) socket.destroy();
+    const { name } = await client.cancel((await client.trigger("watched")).name, "a mistake");
+    while (!seen.has(name)) seen.add((await runs.next()).value?.name);
+  }
+  assert.equal(seen.size, 2);
+  const rest = all(runs);
+  stop.abort();
+  await assert.rejects(rest, { name: "AbortError" });
+  await assert.rejects(client.watch("-", { selector: "=" }), InvalidArgument);
+  await assert.rejects(new Client({ endpoints: absent, timeout: "100ms" }).watch(), Unreachable);
 });

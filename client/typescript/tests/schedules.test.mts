@@ -5,8 +5,7 @@ import { Client, Executor, InvalidArgument, reminder, ResultUnknown, schedule } 
 import { z } from "zod";
 import { Cluster, QUIET, serve, until } from "./surroundings.mjs";
 
-const cluster = await Cluster.start(1);
-const { endpoints } = cluster;
+const { endpoints } = await Cluster.start(1);
 const FAR = new Date("2099-01-01T09:00Z");
 
 function service(namespace: string) {
