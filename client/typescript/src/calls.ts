@@ -40,6 +40,9 @@ interface Status {
   message: string;
 }
 
+/** The way from a client to its cluster, or to the memory of a fake. */
+export type Transport = Pick<Caller, "call" | "batch" | "watch" | "close">;
+
 export class Caller {
   #turn = 0;
   /** The highest feature level that the cluster has shown. */

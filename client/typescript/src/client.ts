@@ -1,7 +1,7 @@
 // The client: schedules, triggers and the ledger.
 import { setTimeout as sleep } from "node:timers/promises";
 import { type BatchCall, batchesOf, type Entry } from "./batches.js";
-import { type BatchResult, Caller } from "./calls.js";
+import { type BatchResult, Caller, type Transport } from "./calls.js";
 import { contract, encode, type Given, millis, type Span } from "./codec.js";
 import type * as api from "./contract.js";
 import { BelfryError, InvalidArgument, NoLeader, NotEnded, NotFound, Unreachable } from "./errors.js";
@@ -77,15 +77,19 @@ const LOOK_MAX_MS = 1000;
 /** A client of a cluster. It keeps no process alive between its calls. */
 export class Client {
   readonly namespace: string;
-  readonly #caller: Caller;
+  readonly #caller: Transport;
   readonly #logger: Pick<Logger, "warn">;
 
   constructor(options: ClientOptions = {}) {
     refuseUnknown(options, [...CONNECTION, "namespace", "timeout", "logger"]);
     this.#logger = options.logger ?? CONSOLE;
     this.namespace = options.namespace ?? ownNamespace();
-    noteClient(this.namespace);
-    this.#caller = new Caller(clusterOf(options), millis(options.timeout ?? "10s", "timeout"));
+    this.#caller = new.target.transport(options, this.namespace);
+  }
+
+  protected static transport(options: ClientOptions, namespace: string): Transport {
+    noteClient(namespace);
+    return new Caller(clusterOf(options), millis(options.timeout ?? "10s", "timeout"));
   }
 
   /**

@@ -7,6 +7,7 @@ export type { Given, Span } from "./codec.js";
 export type * as api from "./contract.js";
 export * from "./errors.js";
 export { Executor, type ExecutorOptions, type HandlerOptions, type Trial } from "./executor.js";
+export { FakeClient } from "./fake.js";
 export type { Logger } from "./logger.js";
 export type { Connection } from "./nodes.js";
 export type { Around, Facts, Run, Schema } from "./run.js";

@@ -1,7 +1,7 @@
 // The calls of a service over several deploys, and its remedies.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Client, Executor, InvalidArgument, reminder, ResultUnknown, schedule } from "belfry-sdk";
+import { Client, Executor, FakeClient, InvalidArgument, reminder, ResultUnknown, schedule } from "belfry-sdk";
 import { z } from "zod";
 import { Cluster, QUIET, serve, until } from "./surroundings.mjs";
 
@@ -155,4 +155,43 @@ test("batches answer each request in its place, and store upstream schedules fir
   assert.equal(errors.findIndex(Boolean), 1001);
   assert.equal(await client.findSchedule("order-7"), undefined);
   await assert.rejects(client.forgetAll("load"), InvalidArgument);
+});
+
+for (const client of [service("twins").client, new FakeClient()]) {
+  test(`a ${client.constructor.name} stores schedules, pauses and triggers`, async () => {
+    await client.ensure("bill", { at: FAR, handler: "h", retries: 2, startDeadline: "1m" });
+    for (const reason of ["first", "second"]) await client.pause("bill", reason);
+    const { state, policies } = await client.ensure("bill", { at: FAR, handler: "h", reset: "policies.startDeadline" });
+    assert.deepEqual([state, policies?.retry?.maxAttempts, policies?.startDeadline], ["PAUSED", 3, undefined]);
+    assert.equal((await client.resume("bill", "first")).pause?.reason, "second");
+    assert.equal((await client.resume("bill")).state, "ACTIVE");
+    const { name } = await client.trigger("bill", { requestId: "once" });
+    await client.trigger("bill", { requestId: "once" });
+    const names = [];
+    for await (const run of client.runs("bill")) names.push(run.name);
+    assert.deepEqual([names, (await client.findRun(name))?.state], [[name], "DUE"]);
+    await assert.rejects(client.trigger("absent"), { reason: "SCHEDULE_NOT_FOUND" });
+    const results = await client.ensureAll([reminder("order-7", FAR, "h"), schedule("unset", { cron: undefined, handler: "h" })]);
+    assert.deepEqual(results.map((result) => result instanceof InvalidArgument), [false, true]);
+    assert.deepEqual(await client.forgetAll(["order-7"]), [undefined]);
+
+    const renamed = schedule("bills", { at: FAR, handler: "h", formerly: "bill" });
+    const first = [schedule("bill", { at: FAR, handler: "h" })];
+    await client.declare("billing", first, { version: 1 });
+    await client.pause("bill", "an incident");
+    await client.declare("billing", [renamed], { version: 2 });
+    assert.equal((await client.declare("billing", first, { version: 1 })).applied, false);
+    const stored = [];
+    for await (const one of client.schedules()) stored.push([one.name.split("/").at(-1), one.state]);
+    assert.deepEqual(stored, [["bills", "PAUSED"]]);
+  });
+}
+
+test("a FakeClient needs no credentials, and never waits", async () => {
+  const client = new FakeClient({ tokenFile: "absent" });
+  await client.remind("order-7", FAR, "invoice", { customer: 12 });
+  assert.deepEqual(await client.payloadOf("order-7"), { customer: 12 });
+  for (const call of [() => client.trigger("order-7").wait(), () => client.watch(), () => client.dismiss("order-7", "why")]) {
+    await assert.rejects(call, /test that against `belfry dev`/);
+  }
 });
