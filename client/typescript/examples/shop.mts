@@ -1,7 +1,7 @@
-import { Client, Executor, NoRetry } from "belfry-sdk";
+import { Client, Executor, NoRetry, schedule } from "belfry-sdk";
 import { z } from "zod";
 
-const executor = new Executor({ slots: 8, ownNamespace: true });
+const executor = new Executor({ slots: 8, ownNamespace: true, acceptLateSuccess: true });
 
 const Order = z.object({ customer: z.number() });
 const invoice = executor.handler("invoice", { input: Order }, (run, order) => {
@@ -9,12 +9,6 @@ const invoice = executor.handler("invoice", { input: Order }, (run, order) => {
   console.log("an invoice for customer", order.customer, "as of", run.nominalTime);
 });
 
-await new Client().ensure("invoice", {
-  cron: "0 9 * * 1-5",
-  tz: "Europe/Berlin",
-  handler: invoice,
-  payload: { customer: 7 },
-  retries: 3,
-  policies: { attemptTimeout: "5m" },
-});
+const daily = schedule("invoice", { cron: "0 9 * * 1-5", tz: "Europe/Berlin", handler: invoice, payload: { customer: 7 } });
+await new Client().declare("shop", [daily], { version: 1 });
 await executor.run();
