@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use belfry_apply::{Document, Kind, exported, uses};
+use belfry_sdk::pb;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use serde_json::{Map, Value};
@@ -41,7 +42,11 @@ async fn export(context: &Context, args: &ExportArgs) -> Result<(), Failure> {
     let mut pages = schedules(&client, &context.parent());
     while let Some(page) = pages.next().await? {
         let fitting = page.into_iter().filter(|schedule| args.selector.fits(&schedule.labels));
-        exporting.write(fitting.map(|schedule| Document::Schedule(Box::new(schedule))))?;
+        let (idle, fitting): (Vec<_>, Vec<_>) = fitting.partition(is_idle_by_owner);
+        for schedule in idle {
+            prose(&format!("{} is left out: it is retired or has no items", schedule.name));
+        }
+        exporting.write(fitting.into_iter().map(|schedule| Document::Schedule(Box::new(schedule))))?;
     }
     if exporting.wants(Kind::Calendar) {
         calendar::each_page(&client, &context.parent(), |page| {
@@ -70,6 +75,12 @@ async fn export(context: &Context, args: &ExportArgs) -> Result<(), Failure> {
         prose(&format!("nothing to export in {}", context.parent()));
     }
     Ok(())
+}
+
+/// Returns true if only its owner keeps a schedule from running. Its document, once applied, would run.
+fn is_idle_by_owner(schedule: &pb::Schedule) -> bool {
+    let ownership = schedule.status.as_ref().and_then(|status| status.ownership.as_ref());
+    ownership.is_some_and(|it| it.retire_time.is_some()) || belfry_schedule::each::has_empty_list(schedule)
 }
 
 /// An export under way.
@@ -131,10 +142,23 @@ fn written(document: &Map<String, Value>, format: Format) -> Result<String, Fail
 #[cfg(test)]
 mod tests {
     use belfry_files::Shape;
-    use belfry_sdk::pb;
 
     use super::*;
     use crate::output::examples::{self, examples, full};
+
+    #[test]
+    fn retired_schedules_and_empty_lists_are_left_out() {
+        let owned = |retire_time| {
+            let ownership = Some(Box::new(pb::Ownership { retire_time, ..Default::default() }));
+            pb::Schedule {
+                status: Some(pb::ScheduleStatus { ownership, ..Default::default() }),
+                ..Default::default()
+            }
+        };
+        assert!(!is_idle_by_owner(&owned(None)));
+        assert!(is_idle_by_owner(&owned(Some(Default::default()))));
+        assert!(is_idle_by_owner(&pb::Schedule { each: Some(Box::default()), ..owned(None) }));
+    }
 
     /// ROUND-1
     #[test]
