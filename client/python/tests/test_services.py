@@ -194,7 +194,8 @@ class Service:
         assert self.client.runs("steady", states=["SUCCEEDED"])
         witnessed = Counter(self.sql("SELECT key FROM witness"))
         assert [key for key, count in witnessed.items() if count > 1] == [], "these ran twice"
-        keys = {state: {run["idempotency_key"] for run in runs if run["state"] == state} for state in ENDS}
+        writers = [run for run in runs if "/set-reminders/" not in run["name"]]
+        keys = {state: {run["idempotency_key"] for run in writers if run["state"] == state} for state in ENDS}
         # A query may have been committed although its answer was lost.
         assert keys["SUCCEEDED"] <= set(witnessed) <= keys["SUCCEEDED"] | keys["FAILED"]
         assert set(self.sql(f"SELECT key FROM {self.table}")) == set(witnessed)
@@ -217,6 +218,8 @@ class Django(Service):
     def deploy(self) -> None:
         for command in (["migrate", "--run-syncdb"], [self.declaring]):
             assert self.spawn("manage.py", *command).wait(PATIENCE) == 0, self.log.read_text()
+        if self.client.find_schedule("set-reminders") is not None:
+            self.client.pause("set-reminders", "its test triggers it")
 
     def server(self) -> list[str]:
         return ["-m", "gunicorn", f"--bind=unix:{self.socket}"]
@@ -378,6 +381,16 @@ def test_under_gevent_the_executor_is_a_management_command(service: Service) -> 
         until("the executor drains", lambda: service.are_draining(runs))
     assert_undisturbed(runs)
     assert command.wait(PATIENCE) == 0
+
+
+@pytest.mark.parametrize("service", [Django], indirect=True)
+def test_a_reminder_is_sent_although_its_process_died_after_the_commit(service: Service) -> None:
+    service.sql("INSERT INTO clinic_appointment (id, patient, time, needs_reminder) VALUES (0, 'Bob', now(), true)")
+    service.spawn("manage.py", "run_executor")
+    assert service.client.trigger("set-reminders").wait(PATIENCE).succeeded
+    until("the reminder is sent", lambda: service.sql("SELECT 1 FROM clinic_message WHERE recipient = 'Bob'"))
+    assert service.sql("SELECT id FROM clinic_appointment WHERE needs_reminder") == []
+    until("a steady run has succeeded", lambda: service.client.runs("steady", states=["SUCCEEDED"]))
 
 
 @pytest.mark.parametrize("service", [FastAPI], indirect=True)

@@ -15,7 +15,7 @@ logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name
 
 # The pool has more connections than the executor has slots, so that runs cannot starve requests.
 pool = AsyncConnectionPool(min_size=1, max_size=8, check=AsyncConnectionPool.check_connection, open=False)
-executor = belfry.Executor(slots=4, own_namespace=True)
+executor = belfry.Executor(slots=4, own_namespace=True, accept_late_success=True)
 client = belfry.AsyncClient()
 
 

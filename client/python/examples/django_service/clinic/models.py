@@ -4,6 +4,7 @@ from django.db import models
 class Appointment(models.Model):
     patient = models.CharField(max_length=100)
     time = models.DateTimeField()
+    needs_reminder = models.BooleanField(default=False, db_index=True)
 
 
 class Message(models.Model):

@@ -1,15 +1,12 @@
-from datetime import timedelta
-
+from django.db import transaction
 from django.forms import modelform_factory
 from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.views.decorators.http import require_POST
 
-import belfry
-from clinic.handlers import Reminder
+from clinic.handlers import set_reminder
 from clinic.models import Appointment
 
 BookingForm = modelform_factory(Appointment, fields=["patient", "time"])
-client = belfry.Client()
 
 
 @require_POST
@@ -18,13 +15,8 @@ def book(request: HttpRequest, number: int) -> HttpResponse:
     form = BookingForm(request.POST, instance=Appointment(pk=number))
     if not form.is_valid():
         return JsonResponse(form.errors, status=400)
-    appointment = form.save()
-    client.remind(
-        f"appointment-{number}",
-        appointment.time - timedelta(days=1),
-        "remind-patient",
-        Reminder(appointment.patient, appointment.time),
-        retries=8,
-        retry_backoff=1,
-    )
+    with transaction.atomic():
+        form.instance.needs_reminder = True
+        form.save()
+        transaction.on_commit(lambda: set_reminder(number), robust=True)
     return HttpResponse(status=204)

@@ -13,4 +13,5 @@ class Command(BaseCommand):
         agenda = belfry.schedule(
             "agenda", cron="0 7 * * 1-5", tz=settings.TIME_ZONE, handler="agenda", retries=8, retry_backoff=1
         )
-        belfry.Client().declare("clinic", [agenda], version=int(os.environ["BUILD_NUMBER"]))
+        reminders = belfry.schedule("set-reminders", every=60, handler="set-reminders")
+        belfry.Client().declare("clinic", [agenda, reminders], version=int(os.environ["BUILD_NUMBER"]))
