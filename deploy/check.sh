@@ -57,6 +57,7 @@ find . -name '*.sh' -exec shellcheck {} +
 actionlint ../.github/workflows/*.yml
 shellcheck ../client/cli/src/commands/dev/company.sh ../docs/pictures/make.sh ../tests/{clients,http}/run
 shellcheck package/debian/p* ../.ci/* ../client/typescript/check.sh ../tests/{guest/check,provider/install,receivers/install,releases/record}.sh ../tests/kubernetes/{run,cluster/*.sh}
+shellcheck ../client/typescript/hosts/*.sh ../tests/rollout/run
 image/check.sh
 
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' ../Cargo.toml | head -1)
