@@ -39,6 +39,7 @@ pub mod ids;
 pub mod ledger;
 pub mod liveness;
 pub mod object;
+pub mod owner;
 pub mod params;
 pub mod quota;
 pub mod repair;
