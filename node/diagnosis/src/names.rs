@@ -101,6 +101,19 @@ pub fn parse_channel(text: &str, max: usize) -> Result<ScheduleKey, NameError> {
     Ok(ScheduleKey::new(namespace, name))
 }
 
+/// Reads `namespaces/{namespace}/owners/{owner}`.
+pub fn parse_owner(text: &str, max: usize) -> Result<ScheduleKey, NameError> {
+    let [namespace, name] = parts(text, ["namespaces", "owners"], "namespaces/{namespace}/owners/{owner}")?;
+    check_segment("namespace", namespace, max)?;
+    check_segment("owner", name, max)?;
+    Ok(ScheduleKey::new(namespace, name))
+}
+
+/// Writes the name of an owner.
+pub fn owner_name(key: &ScheduleKey) -> String {
+    format!("namespaces/{}/owners/{}", key.namespace, key.name)
+}
+
 /// Writes the name of a channel.
 pub fn channel_name(key: &ScheduleKey) -> String {
     format!("namespaces/{}/channels/{}", key.namespace, key.name)

@@ -131,6 +131,14 @@ impl Api {
             Action::ResumeSchedule { key, .. } => ("ResumeSchedule", schedule_name(key)),
             Action::TriggerSchedule { key, .. } => ("TriggerSchedule", schedule_name(key)),
             Action::Downstream(action) => return self.note(permit, action),
+            Action::Declare(declare) => {
+                let is_kept = |state: &State| {
+                    state.owner(&declare.owner).is_some_and(|it| it.set(declare.set.version).is_some())
+                };
+                let method =
+                    if self.0.replica.read(is_kept) { "UseOwnerVersion" } else { "DeclareSchedules" };
+                (method, names::owner_name(&declare.owner))
+            }
             Action::MakeUp { key, .. } => ("MakeUp", schedule_name(key)),
             Action::Repair { namespace, plan, .. } => {
                 // The backfills and rows of a repair have its actor and reason, too.

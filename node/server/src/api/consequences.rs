@@ -112,7 +112,7 @@ impl Api {
         Some(Box::new(told(&consequences)))
     }
 
-    fn has_answered(&self, request: Option<&RequestKey>) -> bool {
+    pub(super) fn has_answered(&self, request: Option<&RequestKey>) -> bool {
         request.is_some_and(|request| self.0.replica.read(|state| state.has_answered(&request.id)))
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use belfry_core::coverage::Owed;
+use belfry_core::owner::Ownership;
 use belfry_core::run::{Ending, OutputFile, Report, RunState, Trigger, Verdict};
 use belfry_core::schedule::Pause;
 use belfry_core::{Definition, Run, Schedule, ScheduleId, State, UnixMillis};
@@ -36,6 +37,7 @@ pub(super) struct ScheduleView {
     /// The zone of its leader, if that stands in for its own.
     pub(super) leader_zone: String,
     pub(super) by_hand: bool,
+    pub(super) ownership: Option<Box<pb::Ownership>>,
     pub(super) items: Option<Box<pb::ItemCounts>>,
     /// The states of the newest runs, as [`recent`] gives them.
     pub(super) recent: String,
@@ -70,6 +72,7 @@ impl ScheduleView {
         let owed = has_account.then(|| state.periods_alone(schedule.id).debts().all).flatten();
         let mut view = Self {
             by_hand: state.runs_by_hand(&schedule),
+            ownership: state.ownership(&schedule).map(ownership).map(Box::new),
             dropped: Dropped::of(state, &schedule).map(Box::new),
             contradiction: belfry_diagnosis::edits::contradiction(state, &schedule.key, &schedule.definition),
             schedule,
@@ -255,6 +258,14 @@ pub(super) fn with_words(mut schedule: pb::Schedule, is_wanted: bool) -> pb::Sch
     schedule
 }
 
+fn ownership(ownership: &Ownership) -> pb::Ownership {
+    pb::Ownership {
+        owner: ownership.owner.to_string(),
+        retire_time: ownership.retired_at.map(timestamp),
+        former_names: ownership.former_names.iter().map(ToString::to_string).collect(),
+    }
+}
+
 fn pause(pause: &Pause) -> pb::Pause {
     pb::Pause {
         reason: pause.reason.clone(),
@@ -285,6 +296,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         dependents,
         leader_zone,
         by_hand,
+        ownership,
         items,
         recent,
         failing,
@@ -344,7 +356,7 @@ fn status(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedu
         begun_count: counters.begun,
         dependents: dependents.clone(),
         by_hand: *by_hand,
-        ownership: None,
+        ownership: ownership.clone(),
         leader_time_zone: leader_zone.clone(),
         freeze: freeze.and_then(|(timing, next)| Freeze::around(timing, next)).map(Freeze::encoded),
         items: items.clone(),

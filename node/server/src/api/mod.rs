@@ -40,6 +40,7 @@ mod messages;
 mod methods;
 mod older_clients;
 mod overview;
+mod owners;
 mod pages;
 mod preview;
 mod propose;
@@ -77,6 +78,7 @@ use belfry_proto::v1::cluster_service_server::ClusterServiceServer;
 use belfry_proto::v1::executor_service_server::{ExecutorService, ExecutorServiceServer};
 use belfry_proto::v1::namespace_service_server::NamespaceServiceServer;
 use belfry_proto::v1::overview_service_server::OverviewServiceServer;
+use belfry_proto::v1::owner_service_server::OwnerServiceServer;
 use belfry_proto::v1::pool_service_server::PoolServiceServer;
 use belfry_proto::v1::repair_service_server::RepairServiceServer;
 use belfry_proto::v1::run_service_server::RunServiceServer;
@@ -222,6 +224,7 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> Rou
     let backfills = BackfillServiceServer::new(api.clone());
     let repairs = RepairServiceServer::new(api.clone());
     let overviews = OverviewServiceServer::new(api.clone());
+    let owners = OwnerServiceServer::new(api.clone());
     let accounts = AccountServiceServer::new(api.clone());
     let changes = AuditServiceServer::new(api.clone());
     let cluster = ClusterServiceServer::new(api);
@@ -235,6 +238,7 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> Rou
         .add_service(backfills.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(repairs.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(overviews.max_decoding_message_size(max).max_encoding_message_size(max))
+        .add_service(owners.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(accounts.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(changes.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(cluster.max_decoding_message_size(max).max_encoding_message_size(max))

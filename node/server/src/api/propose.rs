@@ -187,6 +187,7 @@ fn starts_timing(action: &Action) -> bool {
         action,
         Action::CreateSchedule { .. }
             | Action::UpdateSchedule { retime: Retime::From(Some(_)), .. }
+            | Action::Declare(_)
             | Action::ResumeSchedule { .. }
             | Action::PutObject { declared: Declared::Calendar(_), .. }
     )

@@ -374,7 +374,7 @@ impl Api {
     }
 
     /// The first instant of a new timing from `next` on whose occurrence has had no row on another day.
-    fn first_open(
+    pub(super) fn first_open(
         &self,
         current: &Schedule,
         Definition { timing, .. }: &Definition,

@@ -72,6 +72,15 @@ pub enum ApiError {
         /// Its name.
         name: String,
     },
+    /// The owner has never declared anything.
+    #[error("no owner named {key}: `belfry owner list` shows those that exist")]
+    OwnerNotFound {
+        /// Its name.
+        key: belfry_core::ScheduleKey,
+    },
+    /// A declared set does not fit the stored schedules.
+    #[error(transparent)]
+    SetRefused(#[from] belfry_core::owner::planner::Refusal),
     /// The executor is not connected.
     #[error("no executor {executor} is connected: `belfry executor list` shows those that are")]
     ExecutorNotFound {
@@ -334,6 +343,10 @@ impl ApiError {
                 Row::new(Code::NotFound, "EXECUTOR_NOT_FOUND").with("executor", executor)
             }
             ApiError::TokenNotFound { id } => Row::new(Code::NotFound, "TOKEN_NOT_FOUND").with("id", id),
+            ApiError::OwnerNotFound { key } => {
+                Row::new(Code::NotFound, "OWNER_NOT_FOUND").with("name", names::owner_name(key))
+            }
+            ApiError::SetRefused(_) => Row::new(Code::FailedPrecondition, "SET_REFUSED"),
             ApiError::NoKey => Row::new(Code::FailedPrecondition, "NO_CLUSTER_KEY"),
             ApiError::ExecutorAway { executor } => {
                 Row::new(Code::Unavailable, "EXECUTOR_AWAY").with("executor", executor).retry(RETRY_LEADER)

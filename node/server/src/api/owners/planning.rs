@@ -1,0 +1,191 @@
+//! Completes the plan of [`belfry_core::owner::planner`] with edits and next instants, and words its answer.
+
+use std::sync::Arc;
+
+use belfry_core::command::Retime;
+use belfry_core::owner::planner::{Pair, Plan};
+use belfry_core::owner::{Declare, Owner, Put, Set};
+use belfry_core::schedule::Pause;
+use belfry_core::{Definition, Revision, ScheduleKey, UnixMillis};
+use belfry_proto::v1 as pb;
+use belfry_schedule::settings::{differences, with_edits};
+use belfry_schedule::{CRON_JOB, INVALID_FIELD, Violations};
+use pb::declaration::{Action, Entry};
+
+use super::sets::Pauses;
+use super::{Call, Source};
+use crate::api::Api;
+use crate::codec::definition::declared;
+use crate::errors::ApiError;
+use crate::shares::pace::breathe;
+use crate::timings::Assumed;
+
+impl Api {
+    pub(super) async fn plan_declaration(
+        &self,
+        call: &Call,
+        owner: Option<&Owner>,
+        now: UnixMillis,
+    ) -> Result<(Declare, pb::Declaration), ApiError> {
+        let (set, mut pauses) = match &call.source {
+            Source::Given { schedules, remove } => {
+                let (members, pauses) = self.read_members(&call.owner, schedules, remove).await?;
+                (Arc::new(Set { version: call.version, declared_at: now, members }), pauses)
+            }
+            Source::Kept { .. } => (kept_set(call, owner)?, Pauses::new()),
+        };
+        let plan = self.0.replica.read(|state| Plan::of(state, &call.owner, &set.members))?;
+        if let Source::Given { remove, .. } = &call.source {
+            plan.check_removals(remove)?;
+        }
+        let mut answer = pb::Declaration { applied: true, version: call.version, ..Default::default() };
+        let mut puts = Vec::new();
+        for pair in &plan.pairs {
+            breathe().await;
+            let put = self.plan_put(call, pair, now, &mut answer.warnings)?;
+            answer.schedules.push(entry(pair, &put.definition));
+            let pause = pauses.remove(put.name.as_str());
+            puts.push(Put {
+                pause: pause.map(|it| Pause { actor: call.permit.signed(&it.actor), ..it }),
+                ..put
+            });
+        }
+        answer
+            .schedules
+            .sort_by_cached_key(|entry| set.members.iter().position(|it| it.name == entry.schedule_id));
+        answer.schedules.extend(plan.leaving.iter().map(|schedule| Entry {
+            schedule_id: schedule.key.name.to_string(),
+            action: Action::Retired.into(),
+            ..Default::default()
+        }));
+        let leaving = plan.leaving.iter().map(|schedule| schedule.id).collect();
+        let expected = owner.map(|owner| owner.revision);
+        Ok((Declare { owner: call.owner.clone(), expected, set, puts, leaving }, answer))
+    }
+
+    fn plan_put(
+        &self,
+        call: &Call,
+        pair: &Pair,
+        now: UnixMillis,
+        warnings: &mut Vec<String>,
+    ) -> Result<Put, ApiError> {
+        let name = pair.member.name.clone();
+        let current = pair.current.as_ref();
+        let key = current.map_or_else(
+            || ScheduleKey::new(call.owner.namespace.clone(), name.clone()),
+            |it| it.key.clone(),
+        );
+        if current.is_some_and(|it| it.definition.target.handler == CRON_JOB) {
+            return Err(ApiError::Adopted { key });
+        }
+        let definition = match call.source {
+            Source::Kept { reset: true } => pair.member.definition.clone(),
+            Source::Kept { reset: false } | Source::Given { .. } => self.keep_edits(pair, warnings)?,
+        };
+        if pair.restores() || current.is_none_or(|it| it.definition != definition) {
+            self.check_pool(&call.permit, &key, &definition)?;
+        }
+        let (retime, calendars) = self.next_of_member(&key, pair, &definition, now)?;
+        if retime == Retime::From(None) && definition.leader().is_none() && !definition.timing.allows_never {
+            warnings.push(format!("{name}: its timing has no instant from now on, so nothing runs"));
+        }
+        let notes = self.edit_notes(&key, &definition, retime, &Assumed::new(), now);
+        warnings.extend(notes.iter().map(|note| format!("{name}: {note}")));
+        let current = current.map(|it| (it.id, it.revision));
+        Ok(Put {
+            name,
+            current,
+            uid: crate::random::ulid().into(),
+            pause: None,
+            definition,
+            retime,
+            calendars,
+        })
+    }
+
+    /// The definition of a member with the edits that survive. Edits that do not fit must not keep a service from starting.
+    fn keep_edits(&self, pair: &Pair, warnings: &mut Vec<String>) -> Result<Arc<Definition>, ApiError> {
+        if let (Some(former), Some(current)) = (&pair.former, &pair.current)
+            && *former != current.definition
+        {
+            let next = declared(&pair.member.definition);
+            let stored = declared(&current.definition);
+            let merged = with_edits(&declared(former), &stored, &next);
+            let edits = differences(&next, &merged).join(", ");
+            // Each `H` keeps the value that it has on the side from which its rule comes.
+            let has_new_rules =
+                merged.timing.as_ref().map(|it| &it.include) != stored.timing.as_ref().map(|it| &it.include);
+            let known = if has_new_rules { &next } else { &stored };
+            let mut found = Violations::default();
+            let merged = self.read_owned(&current.key, known, merged, &mut found);
+            let Some(why) = found.all().first() else { return self.define(merged) };
+            warnings.push(format!(
+                "{}: the edits of {edits} are dropped, because they do not fit ({why})",
+                pair.member.name
+            ));
+        }
+        Ok(pair.member.definition.clone())
+    }
+
+    /// The next instant of a member, with the revision of its calendars.
+    fn next_of_member(
+        &self,
+        key: &ScheduleKey,
+        pair: &Pair,
+        new: &Definition,
+        now: UnixMillis,
+    ) -> Result<(Retime, Revision), ApiError> {
+        if new.leader().is_some() {
+            return Ok((Retime::From(None), Revision::default()));
+        }
+        let after = match &pair.current {
+            None => now,
+            // A daily schedule is retired on Monday noon and returns on Thursday noon. It has missed Tuesday to Thursday.
+            Some(current) if pair.restores() => current.watermark,
+            Some(current)
+                if current.definition.timing == new.timing && current.definition.max_runs == new.max_runs =>
+            {
+                return Ok((Retime::Keep, Revision::default()));
+            }
+            Some(current) => now.max(current.watermark),
+        };
+        let assumed = Assumed::new();
+        let (mut next, calendars) = self.next_after(key, &new.timing, after, &assumed)?;
+        if let Some(current) = &pair.current {
+            next = self.first_open(current, new, next, &assumed)?;
+        }
+        Ok((Retime::From(next), calendars.revision()))
+    }
+}
+
+fn kept_set(call: &Call, owner: Option<&Owner>) -> Result<Arc<Set>, ApiError> {
+    let owner = owner.ok_or_else(|| ApiError::OwnerNotFound { key: call.owner.clone() })?;
+    owner.set(call.version).cloned().ok_or_else(|| {
+        let kept: Vec<_> = owner.sets.iter().map(|set| set.version.to_string()).collect();
+        let why =
+            format!("{} is not kept: use one of {}, or declare a higher one", call.version, kept.join(", "));
+        Violations::one("version", why, INVALID_FIELD).into()
+    })
+}
+
+fn entry(pair: &Pair, definition: &Definition) -> Entry {
+    let mut entry = Entry { schedule_id: pair.member.name.to_string(), ..Default::default() };
+    let Some(current) = &pair.current else { return Entry { action: Action::Created.into(), ..entry } };
+    let new = declared(definition);
+    entry.changed_fields = differences(&declared(&current.definition), &new);
+    entry.edited_fields = differences(&declared(&pair.member.definition), &new);
+    let action = if current.key.name != pair.member.name {
+        entry.formerly = current.key.name.to_string();
+        Action::Renamed
+    } else if pair.ownership.is_none() {
+        Action::Adopted
+    } else if pair.restores() {
+        Action::Restored
+    } else if entry.changed_fields.is_empty() {
+        Action::Unchanged
+    } else {
+        Action::Updated
+    };
+    Entry { action: action.into(), ..entry }
+}
