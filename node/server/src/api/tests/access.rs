@@ -145,6 +145,7 @@ fn sample(method: &str) -> Vec<u8> {
     let (name, run) = (schedule.clone(), format!("{schedule}/runs/20261123T020000Z"));
     let (actor, reason) = ("me".to_owned(), "why".to_owned());
     let backfill = format!("{schedule}/backfills/1");
+    let owner = format!("{parent}/owners/a");
     let calendar = pb::Calendar { name: "namespaces/a/calendars/a".into(), ..Default::default() };
     let updated = || pb::UpdateScheduleRequest {
         schedule: Some(pb::Schedule { name: schedule.clone(), ..super::schedule() }),
@@ -166,6 +167,14 @@ fn sample(method: &str) -> Vec<u8> {
         "UpdateSchedule" => updated().encode_to_vec(),
         "DeleteSchedule" => pb::DeleteScheduleRequest { name, ..Default::default() }.encode_to_vec(),
         "GetOverview" => pb::GetOverviewRequest { name, ..Default::default() }.encode_to_vec(),
+        "DeclareSchedules" => {
+            pb::DeclareSchedulesRequest { name: owner, version: 1, ..Default::default() }.encode_to_vec()
+        }
+        "UseOwnerVersion" => {
+            pb::UseOwnerVersionRequest { name: owner, version: 1, ..Default::default() }.encode_to_vec()
+        }
+        "GetOwner" => pb::GetOwnerRequest { name: owner }.encode_to_vec(),
+        "ListOwners" => pb::ListOwnersRequest { parent, ..Default::default() }.encode_to_vec(),
         "GetCoverage" => pb::GetCoverageRequest { name, ..Default::default() }.encode_to_vec(),
         "ListOwedPeriods" => {
             pb::ListOwedPeriodsRequest { parent: name, ..Default::default() }.encode_to_vec()

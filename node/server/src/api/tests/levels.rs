@@ -167,6 +167,13 @@ async fn a_new_field_waits_for_the_last_member() {
     // The last member is replaced by one of the release before this one.
     level.store(6, Ordering::SeqCst);
     until(6).await;
+    let declare = pb::DeclareSchedulesRequest {
+        name: "namespaces/team/owners/a".into(),
+        version: 1,
+        ..Default::default()
+    };
+    let mut owners = pb::owner_service_client::OwnerServiceClient::new(channel.clone());
+    assert_eq!(told(&owners.declare_schedules(declare).await.unwrap_err()).1, "FEATURE_LEVEL");
     let quartz = pb::Quartz { expression: "0 0 9 ? * 2-6".into(), allow_never: false };
     let include = vec![pb::Rule { rule: Some(pb::rule::Rule::Quartz(quartz)) }];
     let quartz = pb::CreateScheduleRequest {

@@ -30,6 +30,7 @@ mod notify;
 mod older_clients;
 mod outage;
 mod overview;
+mod owners;
 mod params;
 mod previews;
 mod reminders;

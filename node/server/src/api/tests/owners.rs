@@ -1,0 +1,374 @@
+//! Owners: the rules of docs/declare.md.
+
+use belfry_proto::v1::account::Right;
+use pb::declaration::Action::{self, Adopted, Created, Renamed, Restored, Retired, Unchanged, Updated};
+use pb::owner_service_client::OwnerServiceClient;
+
+use super::access::Guarded;
+use super::done::{Site, declared};
+use super::*;
+
+const OWNER: &str = "namespaces/team/owners/billing";
+
+fn name(id: &str) -> String {
+    format!("namespaces/team/schedules/{id}")
+}
+
+/// A schedule that fires daily at two.
+fn daily(id: &str) -> pb::DeclaredSchedule {
+    with(id, |_| {})
+}
+
+fn with(id: &str, change: impl FnOnce(&mut pb::Schedule)) -> pb::DeclaredSchedule {
+    let mut schedule = declared(id, "0 2 * * *", &[], None);
+    change(&mut schedule);
+    pb::DeclaredSchedule { schedule_id: id.into(), schedule: Some(schedule), ..Default::default() }
+}
+
+fn after(id: &str, upstream: &str) -> pb::DeclaredSchedule {
+    with(id, |it| *it = declared(id, "", &[upstream], None))
+}
+
+fn each(id: &str, items: &[&str]) -> pb::DeclaredSchedule {
+    let items = items.iter().map(|item| (*item).to_owned()).collect();
+    with(id, |it| it.each = Some(Box::new(pb::Each { items, ..Default::default() })))
+}
+
+fn formerly(old: &str, schedule: pb::DeclaredSchedule) -> pb::DeclaredSchedule {
+    pb::DeclaredSchedule { formerly: old.into(), ..schedule }
+}
+
+fn set(version: u64, schedules: &[pb::DeclaredSchedule]) -> pb::DeclareSchedulesRequest {
+    pb::DeclareSchedulesRequest {
+        name: OWNER.into(),
+        version,
+        schedules: schedules.into(),
+        ..Default::default()
+    }
+}
+
+fn removing(id: &str, request: pb::DeclareSchedulesRequest) -> pb::DeclareSchedulesRequest {
+    pb::DeclareSchedulesRequest { remove: vec![id.into()], ..request }
+}
+
+fn actions(answer: &pb::Declaration) -> Vec<Action> {
+    answer.schedules.iter().map(pb::declaration::Entry::action).collect()
+}
+
+struct Service {
+    site: Site,
+}
+
+impl Service {
+    /// A node on which version 1 is declared.
+    async fn start(schedules: &[pb::DeclaredSchedule]) -> Self {
+        let service = Self { site: Site::with(Vec::new()).await };
+        assert_eq!(actions(&service.declare(set(1, schedules)).await), vec![Created; schedules.len()]);
+        service
+    }
+
+    fn client(&self) -> OwnerServiceClient<Channel> {
+        OwnerServiceClient::new(self.site.alone.channel.clone())
+    }
+
+    async fn declare(&self, request: pb::DeclareSchedulesRequest) -> pb::Declaration {
+        self.client().declare_schedules(request).await.unwrap().into_inner()
+    }
+
+    /// Checks that a request and its dry run are refused with these words, and change nothing.
+    async fn refuses(&self, request: pb::DeclareSchedulesRequest, words: &str) {
+        let before = self.owner().await;
+        for validate_only in [true, false] {
+            let request = pb::DeclareSchedulesRequest { validate_only, ..request.clone() };
+            let refusal = self.client().declare_schedules(request).await.expect_err(words);
+            assert!(refusal.message().contains(words), "{refusal}");
+        }
+        assert_eq!(self.owner().await, before);
+    }
+
+    async fn use_version(&self, version: u64, reset: bool) -> Result<pb::Declaration, Status> {
+        let request = pb::UseOwnerVersionRequest { name: OWNER.into(), version, reset, ..Default::default() };
+        Ok(self.client().use_owner_version(request).await?.into_inner())
+    }
+
+    async fn owner(&self) -> pb::Owner {
+        self.client().get_owner(pb::GetOwnerRequest { name: OWNER.into() }).await.unwrap().into_inner()
+    }
+
+    async fn get(&self, id: &str) -> pb::Schedule {
+        self.site.alone.get(&name(id)).await
+    }
+
+    async fn ensure(&self, declared: pb::DeclaredSchedule) {
+        let request = pb::UpdateScheduleRequest {
+            schedule: declared.schedule,
+            allow_missing: true,
+            ..Default::default()
+        };
+        self.site.alone.schedules().update_schedule(request).await.unwrap();
+    }
+
+    /// Lets the next run succeed, and returns it.
+    async fn work(&mut self) -> pb::Run {
+        let grants = self.site.hand.take(1).await;
+        let leases = self.site.hand.begin(&grants).await;
+        self.site.hand.succeed(&leases).await;
+        let request = pb::GetRunRequest { name: grants[0].run.clone() };
+        self.site.alone.runs().get_run(request).await.unwrap().into_inner()
+    }
+
+    async fn stop(self) {
+        self.site.alone.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn only_a_new_highest_version_is_applied() {
+    let urgent = [with("pay", |it| it.priority = 9)];
+    let service = Service::start(&urgent).await;
+    let next = set(5, &[daily("pay")]);
+    let plan = service.declare(pb::DeclareSchedulesRequest { validate_only: true, ..next.clone() }).await;
+    assert_eq!(plan.schedules[0].changed_fields, ["priority"]);
+    assert_eq!(service.get("pay").await.priority, 9);
+
+    // All processes of a release start at once.
+    let answers = futures_util::future::join_all((0..4).map(|_| service.declare(next.clone()))).await;
+    assert_eq!(answers.iter().filter(|it| it.applied).collect::<Vec<_>>(), [&plan]);
+    assert!(answers.iter().all(|it| it.version == 5 && it.warnings.is_empty()), "{answers:?}");
+    let stored = service.get("pay").await;
+    assert_eq!(stored.priority, 5);
+
+    for old in [set(1, &urgent), set(5, &urgent), set(3, &[]), set(2, &[with("pay", |it| it.timing = None)])]
+    {
+        let answer = service.declare(old).await;
+        assert_eq!((answer.applied, answer.version, answer.warnings.len()), (false, 5, 1));
+    }
+    let last = pb::DeclareSchedulesRequest { version: 6, request_id: "r".into(), ..next };
+    assert_eq!(actions(&service.declare(last.clone()).await), [Unchanged]);
+    assert!(service.declare(last).await.applied, "a repeated request has its first result");
+    assert_eq!(service.get("pay").await, stored);
+    service.stop().await;
+}
+
+#[tokio::test]
+async fn a_rename_and_its_roll_back_keep_the_schedule() {
+    let hashed = |id| with(id, |it| *it = declared(id, "H H * * *", &[], None));
+    let service = Service::start(&[after("mail", "pay"), hashed("pay")]).await;
+    service.ensure(after("outside", "pay")).await;
+    let before = service.get("pay").await;
+    let renamed = [after("mail", "payments"), formerly("pay", hashed("payments"))];
+    assert_eq!(actions(&service.declare(set(2, &renamed)).await), [Updated, Renamed]);
+    let now = service.get("pay").await;
+    assert_eq!((&now.name, &now.uid, &now.timing), (&name("payments"), &before.uid, &before.timing));
+    assert_eq!(now.status.unwrap().dependents, ["mail", "outside"]);
+    assert_eq!(actions(&service.declare(set(3, &renamed)).await), [Unchanged, Unchanged]);
+
+    assert_eq!(actions(&service.use_version(1, false).await.unwrap()), [Updated, Renamed]);
+    let back = service.get("pay").await;
+    assert_eq!((&back.name, &back.uid, &back.timing), (&before.name, &before.uid, &before.timing));
+    assert!(!service.declare(set(3, &renamed)).await.applied);
+    let owner = service.owner().await;
+    assert_eq!((owner.version, owner.highest_version, owner.versions.len()), (1, 3, 3));
+    assert_eq!(actions(&service.declare(set(4, &renamed)).await), [Updated, Renamed]);
+    assert!(service.use_version(9, false).await.unwrap_err().message().contains("1, 2, 3, 4"));
+    service.stop().await;
+}
+
+#[tokio::test]
+async fn a_waiting_run_follows_a_renamed_handler() {
+    let mut service = Service::start(&[with("pay", |it| it.target = Some(handler("gone")))]).await;
+    service.site.at(0, 2, 0).await;
+    service.declare(set(2, &[formerly("pay", daily("payments"))])).await;
+    let first = service.work().await;
+    service.site.at(1, 2, 0).await;
+    assert_eq!(service.work().await.window_start_time, first.nominal_time);
+    service.stop().await;
+}
+
+#[tokio::test]
+async fn mistakes_are_refused_as_a_whole() {
+    let service = Service::start(&[daily("pay")]).await;
+    let beside = |other| set(2, &[daily("pay"), daily("new"), other]);
+    service.refuses(set(0, &[daily("pay")]), "version").await;
+    service.refuses(set(2, &[]), "remove").await;
+    service.refuses(set(2, &[daily("payments")]), "formerly").await;
+    service.refuses(removing("pay", set(2, &[daily("pay")])), "remove").await;
+    service.refuses(beside(daily("pay")), "twice").await;
+    service.refuses(beside(formerly("pay", daily("x"))), "pay").await;
+    service.refuses(beside(with("x", |it| it.timing = None)), "by_hand").await;
+    service.refuses(beside(pb::DeclaredSchedule { by_hand: true, ..daily("x") }), "by_hand").await;
+    service.refuses(beside(with("x", |it| it.priority = 10)), "schedules[x].schedule.priority").await;
+    service
+        .refuses(
+            beside(with("x", |it| it.set_completion_action(pb::CompletionAction::Delete))),
+            "completion_action",
+        )
+        .await;
+    service.refuses(beside(after("x", "nowhere")), "nowhere").await;
+    service.refuses(set(2, &[after("pay", "x"), after("x", "pay")]), "pay").await;
+    let other =
+        pb::DeclareSchedulesRequest { name: "namespaces/team/owners/shop".into(), ..set(1, &[daily("pay")]) };
+    service.refuses(other, "billing").await;
+    service.ensure(after("outside", "pay")).await;
+    service.refuses(removing("pay", set(2, &[])), "outside").await;
+
+    service.site.alone.delete(&name("outside")).await;
+    let manual = pb::DeclaredSchedule { by_hand: true, ..with("x", |it| it.timing = None) };
+    assert_eq!(actions(&service.declare(removing("pay", set(2, &[manual]))).await), [Created, Retired]);
+    assert!(service.get("x").await.status.unwrap().by_hand);
+    service.stop().await;
+}
+
+#[tokio::test]
+async fn a_retired_schedule_keeps_its_debt_and_covers_the_gap_when_it_returns() {
+    let mut service = Service::start(&[daily("pay")]).await;
+    service.site.at(0, 2, 0).await;
+    assert_eq!(actions(&service.declare(removing("pay", set(2, &[]))).await), [Retired]);
+    service.site.fail().await;
+    service.ensure(with("pay", |it| it.priority = 9)).await;
+    service.site.at(9, 3, 0).await;
+    let status = service.get("pay").await.status.unwrap();
+    assert!(status.ownership.unwrap().retire_time.is_some() && status.next_times.is_empty());
+    assert_eq!((status.owed_count, status.due_count), (1, 0));
+
+    assert_eq!(actions(&service.declare(set(3, &[daily("pay")])).await), [Restored]);
+    let run = service.work().await;
+    assert_eq!((run.window_start_time, run.merged_count), (status.oldest_owed_time, 8));
+    service.stop().await;
+}
+
+#[tokio::test]
+async fn items_come_and_go_without_a_gap() {
+    let mut service = Service::start(&[daily("pay"), each("idle", &[])]).await;
+    service.ensure(with("idle", |it| (it.each, it.priority) = (Some(Box::default()), 9))).await;
+    service.site.at(0, 2, 0).await;
+    let mut last = service.work().await;
+    for (day, next, id) in [(1, each("pay", &["lyon"]), "pay@lyon"), (2, daily("pay"), "pay")] {
+        service.site.at(day, 1, 0).await;
+        service.declare(set(day + 1, &[next, each("idle", &[])])).await;
+        service.site.at(day, 2, 0).await;
+        let run = service.work().await;
+        assert!(run.name.starts_with(&format!("{}/", name(id))), "{run:?}");
+        assert_eq!(run.window_start_time, last.nominal_time);
+        last = run;
+    }
+    service.declare(set(4, &[each("idle", &["a"])])).await;
+    service.site.at(3, 2, 0).await;
+    assert!(service.work().await.name.starts_with(&name("idle@a")));
+    service.stop().await;
+}
+
+#[tokio::test]
+async fn a_pause_survives_and_an_edit_lasts_until_the_code_changes_it() {
+    let service = Service::start(&[daily("pay")]).await;
+    let pause = pb::PauseScheduleRequest { name: name("pay"), reason: "audit".into(), ..Default::default() };
+    service.site.alone.schedules().pause_schedule(pause).await.unwrap();
+    service.ensure(with("pay", |it| (it.priority, it.max_runs) = (9, 7))).await;
+    assert_eq!(service.owner().await.schedules[0].edited_fields, ["priority", "max_runs"]);
+
+    let answer = service.declare(set(2, &[formerly("pay", with("payments", |it| it.priority = 2))])).await;
+    assert_eq!(answer.schedules[0].edited_fields, ["max_runs"]);
+    let stored = service.get("payments").await;
+    assert_eq!((stored.priority, stored.max_runs), (2, 7));
+    service.use_version(2, true).await.unwrap();
+    let stored = service.get("payments").await;
+    assert_eq!((stored.max_runs, stored.state()), (0, pb::schedule::State::Paused));
+
+    // Items cannot have `max_runs`. The edit must not keep the service from starting.
+    service.ensure(with("payments", |it| (it.priority, it.max_runs) = (2, 7))).await;
+    let answer = service.declare(set(3, &[each("payments", &["a"])])).await;
+    assert!(answer.warnings[0].contains("max_runs"), "{answer:?}");
+    assert_eq!(service.get("payments").await.state(), pb::schedule::State::Paused);
+    service.stop().await;
+}
+
+#[tokio::test]
+async fn an_owner_adopts_only_what_it_names() {
+    let service = Service::start(&[daily("first")]).await;
+    service.ensure(with("pay", |it| it.priority = 9)).await;
+    service.ensure(daily("reminder")).await;
+    service.site.alone.delete(&name("first")).await;
+    assert!(service.owner().await.schedules[0].deleted);
+    assert_eq!(actions(&service.declare(set(2, &[daily("first"), daily("pay")])).await), [Created, Adopted]);
+    let adopted = service.get("pay").await;
+    assert_eq!((adopted.priority, adopted.status.unwrap().ownership.unwrap().owner), (5, "billing".into()));
+    assert_eq!(service.get("reminder").await.status.unwrap().ownership, None);
+
+    let request = pb::ListChangesRequest {
+        parent: "namespaces/team".into(),
+        resource: name("pay"),
+        with_former: true,
+        ..Default::default()
+    };
+    let mut audit = pb::audit_service_client::AuditServiceClient::new(service.site.alone.channel.clone());
+    let change = audit.list_changes(request).await.unwrap().into_inner().changes.remove(0);
+    assert_eq!((change.method.as_str(), change.former.unwrap().priority), ("UpdateSchedule", 9));
+    service.stop().await;
+}
+
+#[tokio::test]
+async fn the_largest_sets_are_kept_through_a_restart() {
+    let largest = |version: u64, count: usize, bytes: usize| {
+        let one = |index| {
+            with(&format!("s{index}"), |it| {
+                it.description = format!("{version}{index:0bytes$}");
+            })
+        };
+        set(version, &(0..count).map(one).collect::<Vec<_>>())
+    };
+    let service = Service::start(&[daily("s0")]).await;
+    service.refuses(largest(2, 251, 1), "at most 250").await;
+    let mut heavy = largest(2, 250, 4090);
+    heavy.schedules[0].schedule.as_mut().unwrap().labels =
+        (0..64).map(|key| (key.to_string(), "x".repeat(256))).collect();
+    service.refuses(heavy, "at most 1048576").await;
+    for version in 2..=6 {
+        service.declare(largest(version, 250, 3950)).await;
+    }
+    let before = service.owner().await;
+    assert_eq!(before.versions.iter().map(|it| it.version).collect::<Vec<_>>(), [6, 5, 4, 3, 2]);
+    drop(service.site.hand);
+    let service = Service { site: Site::on(service.site.alone.be_away_for(0).await).await };
+    assert_eq!(service.owner().await, before);
+    assert_eq!(actions(&service.use_version(2, false).await.unwrap()), [Updated; 250]);
+    service.stop().await;
+}
+
+#[tokio::test]
+async fn pools_and_quotas_apply_and_lists_have_pages() {
+    let guarded = Guarded::start_by(|config| config.limits.namespace_bytes_max = 100_000).await;
+    let namespace = pb::Namespace {
+        name: "namespaces/team".into(),
+        pools: vec!["default".into()],
+        schedules_max: 40,
+        ..Default::default()
+    };
+    let put = pb::PutNamespaceRequest { namespace: Some(namespace), ..Default::default() };
+    let mut namespaces =
+        pb::namespace_service_client::NamespaceServiceClient::new(guarded.by(&guarded.statement()));
+    namespaces.put_namespace(put).await.unwrap();
+    let mut ben =
+        OwnerServiceClient::new(guarded.by(&guarded.account("ben", &[("team", Right::Edit)], &[]).await));
+    let many = |count: usize, bytes: usize| {
+        let one = |index| with(&format!("s{index}"), |it| it.description = format!("{index:0bytes$}"));
+        set(1, &(0..count).map(one).collect::<Vec<_>>())
+    };
+    let foreign = set(1, &[with("pay", |it| it.pool = "gpu".into())]);
+    for (request, words) in [(foreign, "gpu"), (many(30, 4000), "namespace_bytes_max"), (many(41, 1), "40")] {
+        let refusal = ben.declare_schedules(request).await.expect_err(words);
+        assert!(refusal.message().contains(words), "{refusal}");
+    }
+    for id in ["a", "b"] {
+        let name = format!("namespaces/team/owners/{id}");
+        ben.declare_schedules(pb::DeclareSchedulesRequest { name, ..set(1, &[daily(id)]) }).await.unwrap();
+    }
+    let mut page_token = String::new();
+    for id in ["a", "b"] {
+        let request = pb::ListOwnersRequest { parent: "namespaces/team".into(), page_size: 1, page_token };
+        let page = ben.list_owners(request).await.unwrap().into_inner();
+        assert_eq!(page.owners[0].name, format!("namespaces/team/owners/{id}"));
+        page_token = page.next_page_token;
+    }
+    assert_eq!(page_token, "");
+    guarded.alone.stop().await;
+}
