@@ -30,17 +30,8 @@ pub struct Channel {
 
 impl Channel {
     /// The channel as the CLI of feature level 6 reads it in a snapshot, because it refuses unknown kinds of objects.
-    /// No real calendar has a slash in its name.
     pub fn disguise(&self) -> Calendar {
-        let key = ScheduleKey::new(self.key.namespace.clone(), format!("channels/{}", self.key.name));
-        Calendar {
-            key,
-            time_zone: None,
-            days: Vec::new(),
-            periods: Vec::new(),
-            complete_until: String::new(),
-            description: String::new(),
-        }
+        Calendar::in_place_of("channels", &self.key)
     }
 }
 

@@ -6,7 +6,7 @@
 //! The group keeps its timing, and passes each command on to its items. A roster is nothing but these schedules.
 //!
 //! - EACH-1: a group has one schedule for each of its items, with its present timing and target. No item outlives its group.
-//! - EACH-2: a group runs nothing itself. An instant gets a SKIPPED row of the group only if there is no item.
+//! - EACH-2: a group runs nothing itself. An instant gets a SKIPPED row of the group only if its roster is empty.
 //! - EACH-3: no run begins while `running_max` runs of its group are running.
 //! - EACH-5: chains link groups, never items. A run that waits for a group waits for all of its items, and each item of a
 //!   group waits for the schedules that the group names.

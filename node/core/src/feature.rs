@@ -142,4 +142,6 @@ features! {
     DeletionWhileBehind = 8,
     /// A change names the settings that a client of an unknown level has dropped. A namespace can refuse such writes.
     StrictClients = 8,
+    /// An owner declares its schedules as one set. They can be renamed and retired, and their lists of items can be empty.
+    Owners = 8,
 }

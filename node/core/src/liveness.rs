@@ -280,7 +280,10 @@ fn has_run_out(schedule: &Schedule, now: UnixMillis) -> bool {
     let timing = &schedule.definition.timing;
     // A freeze takes no instant away.
     let is_limited = timing.calendars.len() > usize::from(timing.can_freeze);
-    is_limited && !schedule.is_exhausted() && timing.end_at.is_none_or(|end| now < end)
+    is_limited
+        && !schedule.is_exhausted()
+        && !schedule.is_retired()
+        && timing.end_at.is_none_or(|end| now < end)
 }
 
 /// The first two periods after `after` that are neither served nor excused, oldest first. Each has its scheduled time,

@@ -1,5 +1,5 @@
 //! Objects: calendars, pools and namespaces, which schedules name, backfills, which name schedules, accounts
-//! with their tokens, and channels.
+//! with their tokens, channels and owners.
 //!
 //! An object is a small document that is written whole. It has a handle, so that it is stored in blocks like
 //! other records.
@@ -15,7 +15,9 @@ use crate::backfill::Backfill;
 use crate::channel::Channel;
 use crate::coverage::Window;
 use crate::ids::{ObjectId, Revision, ScheduleKey, UnixMillis};
+use crate::owner::Owner;
 use crate::run::{Reason, Verdict};
+use crate::weight;
 
 /// One object as it is stored.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -36,6 +38,11 @@ impl Object {
     /// The channel, if it is one.
     pub fn channel(&self) -> Option<&Arc<Channel>> {
         if let ObjectKind::Channel(channel) = &self.kind { Some(channel) } else { None }
+    }
+
+    /// The owner, if it is one.
+    pub fn owner(&self) -> Option<&Owner> {
+        if let ObjectKind::Owner(owner) = &self.kind { Some(owner) } else { None }
     }
 }
 
@@ -65,6 +72,8 @@ pub enum ObjectKind {
     Token(Token),
     /// A receiver of messages.
     Channel(Arc<Channel>),
+    /// A service that declares schedules.
+    Owner(Arc<Owner>),
 }
 
 /// An object as a user declares it.
@@ -99,6 +108,8 @@ pub enum ObjectName {
     Token(ArcStr, TokenHash),
     /// A channel belongs to a namespace.
     Channel(ScheduleKey),
+    /// An owner belongs to a namespace.
+    Owner(ScheduleKey),
 }
 
 impl std::fmt::Display for ObjectName {
@@ -106,6 +117,7 @@ impl std::fmt::Display for ObjectName {
         match self {
             ObjectName::Calendar(key) => write!(f, "calendar {key}"),
             ObjectName::Channel(key) => write!(f, "channel {key}"),
+            ObjectName::Owner(key) => write!(f, "owner {key}"),
             ObjectName::Pool(name) => write!(f, "pool {name}"),
             ObjectName::Namespace(name) => write!(f, "namespace {name}"),
             ObjectName::Account(name) => write!(f, "account {name}"),
@@ -143,6 +155,21 @@ pub struct Calendar {
     pub complete_until: String,
     /// For people.
     pub description: String,
+}
+
+impl Calendar {
+    /// An empty calendar that stands for an object of another kind. No real calendar has a slash in its name.
+    pub(crate) fn in_place_of(kind: &str, key: &ScheduleKey) -> Self {
+        let key = ScheduleKey::new(key.namespace.clone(), format!("{kind}/{}", key.name));
+        Calendar {
+            key,
+            time_zone: None,
+            days: Vec::new(),
+            periods: Vec::new(),
+            complete_until: String::new(),
+            description: String::new(),
+        }
+    }
 }
 
 /// A named semaphore: a run holds a slot from its begin to its end.
@@ -243,6 +270,7 @@ impl ObjectKind {
                 account.description.len() + of(account.namespaces.keys().chain(&account.pools))
             }
             ObjectKind::Token(_) => 0,
+            ObjectKind::Owner(owner) => return weight::of_owner(owner),
             // The memory has a limit of its own, and no caller could be refused for it.
             ObjectKind::Channel(channel) => channel.declared.len() + channel.secrets.sealed.len(),
         };
@@ -258,6 +286,7 @@ impl ObjectKind {
             ObjectKind::Account(account) => Some(ObjectName::Account(account.name.clone())),
             ObjectKind::Token(token) => Some(ObjectName::Token(token.account.clone(), token.hash)),
             ObjectKind::Channel(channel) => Some(ObjectName::Channel(channel.key.clone())),
+            ObjectKind::Owner(owner) => Some(ObjectName::Owner(owner.key.clone())),
             ObjectKind::Backfill(_) => None,
         }
     }

@@ -81,13 +81,18 @@ pub fn select(state: &State, keep: &Retention, now: UnixMillis, cursor: Cursor) 
     let mut next = Cursor { run: select_rows(state, keep, now, cursor.run, &mut prune), ..Cursor::default() };
 
     let mut histories = 0;
+    let mut deletions = 0;
     for (seen, id) in state.schedule_ids_from(cursor.schedule).enumerate() {
         let is_enough = seen == SCHEDULES_PER_PASS || histories == HISTORIES_PER_PASS;
-        if is_enough || prune.runs.len() >= PRUNED_PER_COMMAND {
+        if is_enough || prune.runs.len() + deletions >= PRUNED_PER_COMMAND {
             next.schedule = id;
             break;
         }
         let Some(schedule) = state.schedule(id) else { continue };
+        if state.is_retirement_over(schedule, now) {
+            prune.retired.push(id);
+            deletions += 1 + state.items_under(schedule).count();
+        }
         let history = schedule.definition.history;
         let namespace = &schedule.key.namespace;
         let makes_room = schedule.is_deleted() && keep.quota.is_crowded(state, namespace);

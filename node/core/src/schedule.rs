@@ -10,6 +10,7 @@ use crate::coverage::{Coverage, Window};
 use crate::deadline::LateEnds;
 use crate::definition::Definition;
 use crate::ids::{DrawnId, Generation, Revision, RunId, ScheduleId, ScheduleKey, UnixMillis};
+use crate::owner::Ownership;
 
 /// A schedule and its place in time.
 ///
@@ -75,6 +76,8 @@ pub struct Rare {
     pub is_removed: bool,
     /// The items of a group that were deleted since its last instant, each with the end of its last window (EACH-8).
     pub departed: BTreeMap<ArcStr, UnixMillis>,
+    /// Its owner. An item has this only while it is retired.
+    pub ownership: Option<Arc<Ownership>>,
     /// Instant of its deletion. It stays for the rows and answers that name it.
     pub deleted_at: Option<UnixMillis>,
     /// Below feature level 7: the end of the time that successful runs stand for, under
@@ -127,6 +130,7 @@ impl Schedule {
             kept_wait_ms: 0,
             is_removed: false,
             departed: BTreeMap::new(),
+            ownership: None,
             deleted_at: None,
             covered_until: None,
         };

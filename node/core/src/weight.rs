@@ -1,6 +1,8 @@
 //! The bytes that records take in memory, about. [Quotas](crate::quota) count them.
 
 use crate::definition::{Definition, MisfirePolicy};
+use crate::object::OBJECT_BYTES;
+use crate::owner::{Member, Owner};
 use crate::run::{Run, Trigger};
 use crate::schedule::{Pause, Schedule};
 
@@ -26,9 +28,21 @@ pub(crate) const APART_SCARCE: usize = 2;
 pub(crate) fn of_schedule(schedule: &Schedule) -> u64 {
     let retired = schedule.rare().retired.len() as u64 * RETIRED_BYTES;
     let departed = of_texts(schedule.rare().departed.keys());
+    let former_names = of_texts(schedule.rare().ownership.iter().flat_map(|it| &it.former_names));
     of_new_schedule(schedule.key.name.len(), &schedule.definition, schedule.pause.as_deref())
         + retired
         + departed
+        + former_names
+}
+
+/// An owner with its kept sets.
+pub(crate) fn of_owner(owner: &Owner) -> u64 {
+    let of_member = |member: &Member| {
+        let definitions = member.definition.of_items().into_iter().chain([&member.definition]);
+        let bytes: u64 = definitions.map(|definition| RETIRED_BYTES + of_definition(definition)).sum();
+        bytes + of_texts(member.formerly.iter().chain([&member.name]))
+    };
+    OBJECT_BYTES as u64 + owner.sets.iter().flat_map(|set| &set.members).map(of_member).sum::<u64>()
 }
 
 /// A new schedule without its definition.

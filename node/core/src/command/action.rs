@@ -13,6 +13,7 @@ use crate::definition::Definition;
 use crate::each::RosterChange;
 use crate::ids::{BackfillId, DrawnId, Revision, RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::object::{Declared, ObjectName};
+use crate::owner::Declare;
 use crate::repair::Plan;
 use crate::run::Resolution;
 use crate::schedule::Pause;
@@ -226,6 +227,8 @@ pub enum Action {
         /// Reason, in the caller's words.
         reason: ArcStr,
     },
+    /// Puts the set of an owner in force. Feature level 8.
+    Declare(Box<Declare>),
     /// Makes the rows of instants that have come.
     Fire(Vec<FireGroup>),
     /// Gives leases.
@@ -261,6 +264,7 @@ impl Action {
             | Action::MakeUp { .. }
             | Action::DismissDebt { .. }
             | Action::Repair { .. }
+            | Action::Declare(_)
             | Action::PutObject { .. }
             | Action::DeleteObject { .. }
             | Action::AmendChannels(_)

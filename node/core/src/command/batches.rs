@@ -157,6 +157,8 @@ pub struct Prune {
     pub changes: Vec<u64>,
     /// Changes of callers that lose their former definition and stay. Empty below feature level 7.
     pub formers: Vec<u64>,
+    /// Retired schedules and items to delete. Empty below feature level 8.
+    pub retired: Vec<ScheduleId>,
 }
 
 impl Prune {

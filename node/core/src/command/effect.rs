@@ -26,6 +26,7 @@ impl Effect {
             ObjectName::Namespace(name) => Some(Self::LimitNamespace(name.clone())),
             ObjectName::Calendar(_)
             | ObjectName::Channel(_)
+            | ObjectName::Owner(_)
             | ObjectName::Account(_)
             | ObjectName::Token(..) => None,
         }

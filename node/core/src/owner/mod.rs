@@ -3,19 +3,31 @@
 pub mod planner;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use arcstr::ArcStr;
 
-use crate::command::Retime;
+use crate::command::{Action, Retime};
 use crate::definition::Definition;
+use crate::each::ITEMS_MAX;
 use crate::ids::{DrawnId, Revision, ScheduleId, ScheduleKey, UnixMillis};
-use crate::schedule::Pause;
+use crate::object::Calendar;
+use crate::schedule::{Pause, Schedule};
 
 /// Schedules of one set. One log entry applies them all.
 pub const MEMBERS_MAX: usize = 250;
 
 /// Sets that an owner keeps for roll-backs: the highest versions.
 pub const SETS_MAX: usize = 5;
+
+/// Items of all schedules that one declaration changes: as many as one schedule can have with its removed ones.
+pub const CHANGED_ITEMS_MAX: usize = 3 * ITEMS_MAX;
+
+/// Former names of one schedule. None is ever dropped, because a link may use it.
+pub const FORMER_NAMES_MAX: usize = 32;
+
+/// Time for which a retired schedule or item is kept at least, so that a roll-back finds it.
+pub const RETIRED_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// A service that declares schedules.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -34,6 +46,11 @@ impl Owner {
     /// The kept set of a version.
     pub fn set(&self, version: u64) -> Option<&Arc<Set>> {
         self.sets.iter().find(|set| set.version == version)
+    }
+
+    /// The owner as older command lines read it in a snapshot, because they refuse unknown kinds of objects.
+    pub fn disguise(&self) -> Calendar {
+        Calendar::in_place_of("owners", &self.key)
     }
 
     /// The highest version that was ever declared.
@@ -75,14 +92,39 @@ pub struct Member {
 }
 
 /// The tie of a schedule to its owner.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Ownership {
     /// The name of the owner.
     pub owner: ArcStr,
     /// Set since the owner's set lacks the schedule.
     pub retired_at: Option<UnixMillis>,
-    /// Earlier names that still lead to it, the oldest first.
+    /// Earlier names that still lead to it, the oldest first. After a rename back, the present one is among them.
     pub former_names: Vec<ArcStr>,
+}
+
+impl Schedule {
+    /// The time since which the set of its owner lacks this schedule or item.
+    #[inline]
+    pub fn retired_at(&self) -> Option<UnixMillis> {
+        self.rare().ownership.as_ref()?.retired_at
+    }
+
+    /// Reports whether the set of its owner lacks this schedule or item.
+    #[inline]
+    pub fn is_retired(&self) -> bool {
+        self.retired_at().is_some()
+    }
+
+    /// Reports whether this is its name, or a former one.
+    pub fn is_called(&self, name: &str) -> bool {
+        let mut former = self.rare().ownership.iter().flat_map(|it| &it.former_names);
+        self.key.name == name || former.any(|former| former == name)
+    }
+
+    /// Reports whether it takes its instants from this upstream schedule.
+    pub fn follows(&self, upstream: &Schedule) -> bool {
+        self.definition.leader().is_some_and(|name| upstream.is_called(name))
+    }
 }
 
 /// The command that puts a set in force, all or nothing.
@@ -98,6 +140,29 @@ pub struct Declare {
     pub puts: Vec<Put>,
     /// The schedules to retire.
     pub leaving: Vec<ScheduleId>,
+}
+
+impl Declare {
+    /// The key of a member from now on.
+    pub(crate) fn key_of(&self, put: &Put) -> ScheduleKey {
+        ScheduleKey::new(self.owner.namespace.clone(), put.name.clone())
+    }
+
+    /// The members that have a stored schedule.
+    pub(crate) fn stored(&self) -> impl Iterator<Item = (ScheduleId, &Put)> {
+        self.puts.iter().filter_map(|put| Some((put.current?.0, put)))
+    }
+
+    /// The owner with this set in force.
+    pub(crate) fn owner_after(&self, former: Option<&Owner>, revision: Revision) -> Owner {
+        let version = self.set.version;
+        let mut sets = former.map(|owner| owner.sets.clone()).unwrap_or_default();
+        sets.retain(|set| set.version != version);
+        sets.drain(..(sets.len() + 1).saturating_sub(SETS_MAX));
+        sets.push(self.set.clone());
+        sets.sort_by_key(|set| set.version);
+        Owner { key: self.owner.clone(), revision, version, sets }
+    }
 }
 
 /// Creates a schedule of an owner, or adopts, restores, renames and changes one as needed.
@@ -117,4 +182,19 @@ pub struct Put {
     pub retime: Retime,
     /// The revision of the calendars with which that instant was computed.
     pub calendars: Revision,
+}
+
+impl Put {
+    /// The creation or the edit of the schedule of a key.
+    pub(crate) fn action(&self, key: ScheduleKey) -> Action {
+        let Put { uid, pause, definition, retime, calendars, .. } = self.clone();
+        if self.current.is_some() {
+            return Action::UpdateSchedule { key, expected: None, definition, retime, calendars };
+        }
+        let next_fire_at = match retime {
+            Retime::From(next) => next,
+            Retime::Keep => None,
+        };
+        Action::CreateSchedule { key, uid, definition, next_fire_at, calendars, pause }
+    }
 }

@@ -108,6 +108,7 @@ impl Usage {
                 self.bytes(sign, &calendar.key.namespace, kind.weight_bytes());
             }
             ObjectKind::Channel(channel) => self.bytes(sign, &channel.key.namespace, kind.weight_bytes()),
+            ObjectKind::Owner(owner) => self.bytes(sign, &owner.key.namespace, kind.weight_bytes()),
             ObjectKind::Backfill(backfill) => {
                 let namespace = &slots[&backfill.schedule].schedule.key.namespace;
                 self.bytes(sign, namespace, kind.weight_bytes());

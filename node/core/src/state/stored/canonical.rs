@@ -16,6 +16,7 @@ use crate::coverage::{Coverage, Stretch, Window};
 use crate::digest::{Canonical, Digest};
 use crate::ids::{RunId, UnixMillis};
 use crate::object::{Calendar, Object, ObjectKind};
+use crate::owner::{Owner, Ownership};
 use crate::run::{Ending, Lease, Reason, Run, RunState, Series, Trigger, Verdict};
 use crate::schedule::Schedule;
 use crate::state::tables::ByDefinition;
@@ -142,6 +143,9 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
             .unless_default(111, schedule.rare().departed.len(), |out, _count| {
                 out.each(schedule.rare().departed.iter(), |out, (name, end)| out.text(name).signed(end.0))
             })
+            .unless_default(130, schedule.rare().ownership.as_deref(), |out, it| {
+                out.option(it, write_ownership)
+            })
             .unless_default(72, holds, |out, holds| {
                 out.each(holds.iter(), |out, hold| {
                     instant(out.text(&hold.reason).text(&hold.actor).signed(hold.since.0), hold.until)
@@ -173,6 +177,7 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
             ObjectKind::Token(token) => out.unless_default(120, token.session.as_deref(), |out, session| {
                 out.option(session, write_session)
             }),
+            ObjectKind::Owner(owner) => write_owner(out.number(130), owner),
             ObjectKind::Channel(channel) => {
                 let out = out.number(72).bytes(&channel.declared).bytes(&channel.memory);
                 out.number(channel.secrets.version).bytes(&channel.secrets.sealed)
@@ -250,6 +255,20 @@ fn write_chore(out: Canonical, chore: &Chore) -> Canonical {
 fn write_late_work(out: Canonical, work: LateWork) -> Canonical {
     let out = out.signed(work.start_at.0);
     out.signed(work.first_at.0).signed(work.last_at.0).signed(work.next_at.0).number(work.token.0)
+}
+
+fn write_owner(out: Canonical, owner: &Owner) -> Canonical {
+    out.number(owner.version).each(owner.sets.iter(), |out, set| {
+        out.number(set.version).signed(set.declared_at.0).each(set.members.iter(), |out, member| {
+            let out = out.text(&member.name).option(member.formerly.as_deref(), Canonical::text);
+            out.bytes(&member.definition.declaration.bytes)
+        })
+    })
+}
+
+fn write_ownership(out: Canonical, Ownership { owner, retired_at, former_names }: &Ownership) -> Canonical {
+    let out = out.text(owner).option(*retired_at, |out, at| out.signed(at.0));
+    out.each(former_names.iter(), |out, name| out.text(name))
 }
 
 fn write_session(out: Canonical, Session { kind, parent, account, person }: &Session) -> Canonical {
@@ -358,6 +377,7 @@ fn write_object(out: Canonical, object: &Object) -> Canonical {
     let out = match &object.kind {
         ObjectKind::Calendar(calendar) => write_calendar(out, calendar),
         ObjectKind::Channel(channel) => write_calendar(out, &channel.disguise()),
+        ObjectKind::Owner(owner) => write_calendar(out, &owner.disguise()),
         ObjectKind::Pool(pool) => out
             .number(2)
             .text(&pool.name)

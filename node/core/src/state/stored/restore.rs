@@ -124,11 +124,15 @@ impl State {
         self.late_ends.extend(schedule.late_ends().iter().map(|end| (end.revision, id, end.run)));
         let has_coverage = schedule.coverage().is_some();
         let has_items = schedule.definition.each.is_some() && !schedule.is_deleted();
+        let is_owned = schedule.rare().ownership.is_some() && !schedule.is_deleted();
         if self.slots.insert(id, Slot::new(schedule)).is_some() {
             return Err(RestoreError::Twice { what: "schedule", id: id.0 });
         }
         if has_items {
             self.index_items(Sign::Plus, id);
+        }
+        if is_owned {
+            self.index_ownership(Sign::Plus, id);
         }
         if has_coverage {
             self.watch_coverage(id);
