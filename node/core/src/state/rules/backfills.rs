@@ -290,7 +290,10 @@ impl State {
         });
         let timed = starts.zip(instants).map(|(start, at)| Window::new(start, *at).within(Window::ALL));
         // An instant that has come and has no row yet is the ticker's.
-        let next_fire_at = self.next_instant(&self.slots[&backfill.schedule].schedule);
+        // So are those of a retired schedule, if it returns.
+        let schedule = &self.slots[&backfill.schedule].schedule;
+        let next_fire_at =
+            if schedule.is_retired() { Some(schedule.watermark.next()) } else { self.next_instant(schedule) };
         let is_free = |window: &Window| next_fire_at.is_none_or(|next| window.end < next);
         let mut timed = timed.filter(|window| ahead.has(window.end) && !window.is_empty() && is_free(window));
         if backfill.mode == BackfillMode::Reprocess {

@@ -18,7 +18,7 @@ use crate::run::{Run, Series, Trigger};
 use crate::schedule::Schedule;
 use crate::state::State;
 use crate::state::rules::chores::READS_PER_ROW;
-use crate::state::rules::guard::needs_each_period;
+use crate::state::rules::guard::{input_of, needs_each_period};
 use crate::state::step::Step;
 use crate::state::tables::Slot;
 
@@ -32,6 +32,9 @@ impl Step<'_> {
         let is_backfilled = self.state.open_backfill(id).is_some();
         let Some(Slot { schedule, .. }) = self.state.slots.get_mut(&id) else { return false };
         if window.end <= schedule.watermark || schedule.is_exhausted() || schedule.is_deleted() {
+            return false;
+        }
+        if schedule.is_retired() {
             return false;
         }
         // The first window is that of the leader, too.
@@ -66,6 +69,7 @@ impl Step<'_> {
                 self.wake_dependents(self.state.runs[id].schedule);
             }
         }
+        prune.retired.iter().for_each(|id| self.delete_retired(*id));
         self.state.prune(prune)
     }
 
@@ -253,7 +257,10 @@ impl State {
         let newest = self.newest_instant(upstream, period.end, &OnceCell::new());
         let is_excused =
             |it: &Schedule| when.rule(&self.periods_alone(it.id), period, newest, false) == Ruling::Excused;
-        let mut items = self.items_under(upstream).filter(|item| item.created_at < newest).peekable();
+        let mut items = self
+            .items_for(upstream, input_of(period, newest))
+            .filter(|item| item.created_at < newest)
+            .peekable();
         if self.is_released_by_former_items(upstream, Window::new(period.start, newest)) {
             return false;
         }
@@ -272,7 +279,7 @@ impl State {
     /// The dependents of a schedule that do not wait for its failure.
     pub(super) fn needing_work_of(&self, id: ScheduleId) -> impl Iterator<Item = &Schedule> {
         let needs_it = move |link: &Link| {
-            link.when != When::Failed && *link.schedule == *self.slots[&id].schedule.key.name
+            link.when != When::Failed && self.slots[&id].schedule.is_called(&link.schedule)
         };
         self.dependents(id).filter(move |dependent| dependent.definition.links().iter().any(needs_it))
     }

@@ -91,7 +91,7 @@ impl Guard<'_> {
         let Some(newest) = noted.filter(|_| group.is_group() && run.is_guarded()) else { return own };
         let by_item = |item: &Schedule| {
             self.items_read.update(|count| count + 1);
-            if item.watermark < newest.min(group.watermark) && !item.is_deleted() {
+            if item.watermark < newest.min(group.watermark) && !item.is_deleted() && !item.is_retired() {
                 return Ok(Some(Wait { schedule: item.id, at: newest, obstacle: Obstacle::NoRow }));
             }
             let (id, when, is_leader) = (group.id, named.when, named.is_leader);
@@ -109,11 +109,13 @@ impl Guard<'_> {
         }
         let last =
             behind.filter(|item| !item.is_deleted()).or_else(|| self.state.schedule(self.last_item.get()?));
+        let input = input_of(Window::new(self.state.own_start(run), run.nominal_at), newest);
         let mut decided = None;
         for item in last
             .filter(|item| item.key.is_within(&group.key))
             .into_iter()
             .chain(self.state.items_under(group).rev())
+            .filter(|item| !was_retired_before(item, input))
         {
             match by_item(item) {
                 Ok(Some(wait)) => {
@@ -252,6 +254,11 @@ pub(super) fn input_of(own: Window, newest: UnixMillis) -> Window {
     Window::new(own.start.min(UnixMillis(newest.0.saturating_sub(1))), newest)
 }
 
+/// An item that is retired on 15 June has no run for 30 June, so the closing of June does not wait for it.
+fn was_retired_before(item: &Schedule, input: Window) -> bool {
+    item.is_retired() && item.handed_until <= input.start
+}
+
 /// Reports whether a link between two schedules is lenient: it reads only the newest moment.
 pub(super) fn both_owe_latest(one: &Schedule, other: &Schedule) -> bool {
     [one, other].iter().all(|it| it.definition.liveness.owes == Owes::Latest)
@@ -274,6 +281,15 @@ impl State {
     /// Reports whether a downstream schedule waits for each period of a schedule or item.
     pub fn has_strict_dependents(&self, id: ScheduleId) -> bool {
         linked_to(&self.strict_links, self.declared(id)).next().is_some()
+    }
+
+    /// The items of a schedule, without those that were retired before some time.
+    pub(super) fn items_for<'a>(
+        &'a self,
+        group: &Schedule,
+        input: Window,
+    ) -> impl Iterator<Item = &'a Schedule> + use<'a> {
+        self.items_under(group).filter(move |item| !was_retired_before(item, input))
     }
 
     /// The guard of a schedule, if it names others.
@@ -307,7 +323,7 @@ impl State {
         let schedule = &self.slots[&id].schedule;
         self.named_by(schedule).filter(|(other, _)| !both_owe_latest(schedule, other)).all(|(other, when)| {
             let rule = |it: &Schedule| when.rule(&self.periods_alone(it.id), window, window.end, false);
-            let items = self.items_under(other).filter(|item| item.created_at < window.end);
+            let items = self.items_for(other, window).filter(|item| item.created_at < window.end);
             let mut rulings: Vec<_> = items.map(rule).collect();
             if rulings.is_empty() {
                 rulings.push(rule(other));
@@ -371,8 +387,9 @@ impl State {
     /// The schedules that name a schedule, each with the result that it waits for.
     pub(super) fn links_to(&self, id: ScheduleId) -> impl Iterator<Item = (&Schedule, When)> {
         self.dependents(id).flat_map(move |dependent| {
-            let name = &self.slots[&id].schedule.key.name;
-            let links = dependent.definition.links().iter().filter(move |link| *link.schedule == **name);
+            let upstream = &self.slots[&id].schedule;
+            let links =
+                dependent.definition.links().iter().filter(move |link| upstream.is_called(&link.schedule));
             links.map(move |link| (dependent, link.when))
         })
     }
@@ -395,7 +412,7 @@ impl State {
     }
 
     /// The schedule of a name in the namespace of a key.
-    pub(super) fn beside(&self, key: &ScheduleKey, name: &str) -> Option<&Schedule> {
+    pub(in crate::state) fn beside(&self, key: &ScheduleKey, name: &str) -> Option<&Schedule> {
         self.schedule_named(&ScheduleKey::new(key.namespace.clone(), name))
     }
 

@@ -19,6 +19,7 @@ use crate::run::Series;
 use crate::schedule::{Hold, Schedule};
 use crate::state::State;
 use crate::state::rules::removals::WAS_REMOVED;
+use crate::state::rules::schedules::retime_of;
 use crate::state::step::Step;
 use crate::state::usage::Sign;
 
@@ -26,6 +27,7 @@ use crate::state::usage::Sign;
 const IS_ITEM: &str = "is an item: change the schedule that it belongs to";
 const IS_GROUP: &str = "has items: name one of them, as SCHEDULE@ITEM";
 const NO_ITEMS: &str = "has no items yet: start an executor with a fixed name (--name) that fits it";
+const EMPTY_LIST: &str = "has an empty list of items, so there is nothing to run";
 const OTHER_KIND: &str = "cannot change between a list of items, a roster and no items: delete it and create it again right after a run, because the new schedule covers no earlier time";
 const TOO_MANY: &str = "has more items than its namespace has room for: each counts as a schedule, so list fewer or raise schedules_max";
 const NOT_DOWNSTREAM: &str =
@@ -33,7 +35,7 @@ const NOT_DOWNSTREAM: &str =
 const TOO_MANY_REMOVED: &str = "keeps too many removed items to take new ones: repair or dismiss their periods, and wait for the next instant";
 const LEFT_OUT: &str =
     "was left out of a change that the rest of its schedule has taken: this is a bug, please report it";
-const BOTH_HAVE_ITEMS: &str =
+pub(super) const BOTH_HAVE_ITEMS: &str =
     "has items, and cannot run after a schedule with items: put a schedule without items between them";
 
 /// The effect of a new definition on the present items of a group.
@@ -50,6 +52,11 @@ pub struct ItemChanges {
 impl Step<'_> {
     /// Carries out an action, also for the items of its schedule.
     pub(super) fn act(&mut self, mut action: Action) -> Result<Outcome, Rejection> {
+        if let Some((key, _)) = subject(&mut action)
+            && let Some(present) = self.state.renamed(key)
+        {
+            *key = present;
+        }
         let has_items = match &action {
             Action::CreateSchedule { definition, .. } | Action::UpdateSchedule { definition, .. } => {
                 definition.each.is_some()
@@ -118,7 +125,7 @@ impl Step<'_> {
         if !added.is_empty() || !removed.is_empty() {
             removed.iter().chain([&group]).try_for_each(|id| self.caught_up(*id))?;
         }
-        if let Retime::From(next) = retime {
+        if let Retime::From(next) = retime_of(&self.state.slots[&group].schedule, retime) {
             added.iter().try_for_each(|item| self.passed(&key.with_item(item), next).map(drop))?;
             kept.iter().try_for_each(|id| self.may_retime(*id, next).map(drop))?;
         }
@@ -126,9 +133,10 @@ impl Step<'_> {
         let reason = if each.is_roster { "the schedule moved to another pool" } else { WAS_REMOVED };
         removed.iter().for_each(|id| self.remove_item(*id, reason));
         self.note_departed(group, &removed);
-        returning.into_iter().for_each(|id| self.readmit_item(id));
+        returning.iter().for_each(|id| self.readmit_item(*id));
         let definition = of_items.clone();
         self.for_each(&kept, Action::UpdateSchedule { key, expected: None, definition, retime, calendars });
+        returning.into_iter().for_each(|id| self.end_retirement_of_item(group, id));
         added.iter().for_each(|item| self.add_item(group, item));
         Ok(outcome)
     }
@@ -144,7 +152,12 @@ impl Step<'_> {
         let mut own = action.clone();
         match &mut own {
             Action::TriggerSchedule { .. } => {
-                return self.trigger_items(&items, action).ok_or(Rejection::Items { key, why: NO_ITEMS });
+                let why = if self.state.slots[&group].schedule.definition.has_roster() {
+                    NO_ITEMS
+                } else {
+                    EMPTY_LIST
+                };
+                return self.trigger_items(&items, action).ok_or(Rejection::Items { key, why });
             }
             // EACH-2.
             Action::ResumeSchedule { missed, .. } => *missed = ResumeMissed::Skip,
@@ -228,7 +241,7 @@ impl Step<'_> {
     }
 
     /// Adds an item. It has the next instant, the passed occurrences, the pause and the generation of its group.
-    fn add_item(&mut self, group: ScheduleId, item: &str) {
+    pub(super) fn add_item(&mut self, group: ScheduleId, item: &str) {
         let group = &self.state.slots[&group].schedule;
         let Some(definition) = group.definition.of_items().cloned() else { return };
         let id = ScheduleId(self.state.totals.next_schedule);
@@ -237,6 +250,7 @@ impl Step<'_> {
         let Schedule { next_fire_at, timed_with, generation, watermark, .. } = *group;
         let (key, occurrences) = (group.key.with_item(item), group.rare().occurrences.clone());
         let departed_at = group.rare().departed.get(item).copied();
+        let is_retired = group.is_retired();
         // The clock may be behind the last instant of the group, and followers would wait for the item's row of it.
         let now = self.now;
         self.now = now.max(watermark);
@@ -254,13 +268,16 @@ impl Step<'_> {
         if !occurrences.is_empty() {
             schedule.change_rare(|rare| rare.occurrences = occurrences);
         }
+        if is_retired {
+            self.begin_retirement(id);
+        }
     }
 
     /// Notes an item that has passed its checks and then refused. Only a bug causes that.
     ///
     /// The group has changed by then, and a panic would end every node at each start. So the other items go on, and the
     /// proposer gets an error in the place of the outcome.
-    fn leave_out(&mut self, key: ScheduleKey) {
+    pub(super) fn leave_out(&mut self, key: ScheduleKey) {
         self.left_out.get_or_insert(Rejection::Items { key, why: LEFT_OUT });
     }
 
@@ -297,7 +314,11 @@ impl Step<'_> {
         let mut room = self.state.room_on_roster(&key);
         for name in change.joined {
             match self.state.schedule_named(&key.with_item(&name)) {
-                Some(item) if item.is_removed() => self.readmit_item(item.id),
+                Some(item) if item.is_removed() => {
+                    let id = item.id;
+                    self.readmit_item(id);
+                    self.end_retirement_of_item(change.group, id);
+                }
                 None if room > 0 => {
                     self.add_item(change.group, &name);
                     room -= 1;
@@ -313,7 +334,11 @@ impl Step<'_> {
     pub(super) fn leaves_to_items(&mut self, id: ScheduleId, nominal_at: UnixMillis) -> bool {
         self.forget_departed(id);
         let schedule = &self.state.slots[&id].schedule;
-        if !schedule.is_group() || self.state.listed_items_of(&schedule.key).next().is_none() {
+        // An empty list is meant to run nothing. An empty roster lacks its executors.
+        let may_be_empty = self.state.has(Feature::Owners) && !schedule.definition.has_roster();
+        if !schedule.is_group()
+            || (!may_be_empty && self.state.listed_items_of(&schedule.key).next().is_none())
+        {
             return false;
         }
         if schedule.coverage().is_some() {
@@ -352,7 +377,7 @@ impl State {
             return Err(Rejection::Items { key: key.clone(), why: OTHER_KIND });
         }
         let listed: BTreeSet<_> = definition.each.iter().flat_map(|each| &each.items).collect();
-        let is_new = |item: &&&ArcStr| self.names.get(&key.with_item(item)).is_none();
+        let is_new = |item: &&&ArcStr| self.id_named(&key.with_item(item)).is_none();
         let added: Vec<_> = listed.iter().filter(is_new).map(|item| ArcStr::clone(item)).collect();
         if added.is_empty() {
             return Ok(added);
@@ -466,7 +491,7 @@ impl State {
         &'a self,
         group: &ScheduleKey,
     ) -> impl DoubleEndedIterator<Item = &'a Schedule> + use<'a> {
-        self.names.items(group).filter_map(|id| self.schedule(id))
+        self.names.items(self.renamed(group).as_ref().unwrap_or(group)).filter_map(|id| self.schedule(id))
     }
 
     /// The items of a schedule. It costs nothing for a schedule without any.

@@ -305,8 +305,9 @@ impl State {
         if schedule.handed_until <= until {
             return schedule.handed_until;
         }
-        let schedule =
-            oldest.get_or_init(|| self.items_under(schedule).min_by_key(|item| item.id).unwrap_or(schedule));
+        let schedule = oldest.get_or_init(|| {
+            self.items_under(schedule).min_by_key(|item| (item.is_retired(), item.id)).unwrap_or(schedule)
+        });
         let has_window = |run: &&Run| !run.window().is_empty();
         let older =
             self.rows_before(schedule.id, (until.next(), Series::Timing)).take(NEAR_MAX).find(has_window);

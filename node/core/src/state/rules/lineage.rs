@@ -19,7 +19,7 @@ pub(in crate::state) struct Lineage {
     head: ScheduleId,
     /// The nearest one whose zone is not UTC.
     zoned: Option<ScheduleId>,
-    /// One of them has begun all runs that `max_runs` allows.
+    /// One of them is retired, or has begun all runs that `max_runs` allows.
     is_exhausted: bool,
 }
 
@@ -30,7 +30,7 @@ impl Lineage {
         Self {
             head: schedule.id,
             zoned: has_zone.then_some(schedule.id),
-            is_exhausted: schedule.is_exhausted(),
+            is_exhausted: schedule.is_exhausted() || schedule.is_retired(),
         }
     }
 
@@ -90,8 +90,7 @@ impl State {
 
     /// The schedules whose leader a schedule is.
     pub(super) fn followers(&self, id: ScheduleId) -> impl Iterator<Item = ScheduleId> {
-        let follows =
-            move |it: &&Schedule| it.definition.leader() == Some(&self.slots[&id].schedule.key.name);
+        let follows = move |it: &&Schedule| it.follows(&self.slots[&id].schedule);
         self.dependents(id).filter(follows).map(|follower| follower.id)
     }
 

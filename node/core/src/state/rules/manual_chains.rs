@@ -139,11 +139,12 @@ impl State {
     /// The schedules that a trigger or a backfill of `head` takes along, in order of creation.
     pub fn taken_along(&self, head: ScheduleId, action: &Action) -> BTreeSet<ScheduleId> {
         if !self.has(Feature::ManualChains) || !matches!(action, Action::TriggerSchedule { .. }) {
-            return self.downstream(head);
+            return self.reach(head, |_, it| it.definition.leader().is_some() && !it.is_retired());
         }
         let overridden = self.overridden(head, action);
         self.reach(head, |named, dependent| {
-            dependent.definition.leader() == Some(&self.slots[&named].schedule.key.name)
+            dependent.follows(&self.slots[&named].schedule)
+                && !dependent.is_retired()
                 && undeclared(dependent, &overridden).is_none()
         })
     }
@@ -153,15 +154,16 @@ impl State {
         let overridden = self.overridden(head, action);
         let taken = self.taken_along(head, action);
         let next: BTreeSet<_> = taken.iter().chain([&head]).flat_map(|id| self.dependent_ids(*id)).collect();
-        let left_out = next.difference(&taken).map(|id| {
-            let schedule = &self.slots[id].schedule;
-            let why = match (schedule.definition.leader(), undeclared(schedule, &overridden)) {
-                (None, _) => LeftOut::OwnTiming,
-                (Some(_), Some(param)) => LeftOut::LacksParam(param),
-                (Some(upstream), None) => LeftOut::TimedBy(upstream),
-            };
-            (schedule, why)
-        });
+        let left_out =
+            next.difference(&taken).filter(|id| !self.slots[*id].schedule.is_retired()).map(|id| {
+                let schedule = &self.slots[id].schedule;
+                let why = match (schedule.definition.leader(), undeclared(schedule, &overridden)) {
+                    (None, _) => LeftOut::OwnTiming,
+                    (Some(_), Some(param)) => LeftOut::LacksParam(param),
+                    (Some(upstream), None) => LeftOut::TimedBy(upstream),
+                };
+                (schedule, why)
+            });
         left_out.collect()
     }
 

@@ -29,7 +29,7 @@ pub(super) const WAS_REMOVED: &str = "the item was removed";
 const DEPARTED_MAX: usize = 2 * ITEMS_MAX;
 
 impl Step<'_> {
-    /// Deletes an item, or keeps it for its unfinished periods (EACH-7).
+    /// Deletes an item, or keeps it for its unfinished periods (EACH-7) or for a roll-back (OWNER-3).
     pub(super) fn remove_item(&mut self, id: ScheduleId, reason: &str) {
         if !self.state.outlasts_removal(&self.state.slots[&id].schedule) {
             self.delete_item(id, reason);
@@ -37,6 +37,9 @@ impl Step<'_> {
         }
         self.schedule_mut(id).change_rare(|rare| rare.is_removed = true);
         self.cancel_backfills(id);
+        if self.state.retires_on_removal(&self.state.slots[&id].schedule) {
+            return self.begin_retirement(id);
+        }
         for run in self.rows_to_cancel(id) {
             let row = &self.state.runs[&run];
             // The guard may have ended this row after the former one was cancelled.
@@ -141,8 +144,15 @@ impl State {
     ///
     /// Under `Owes::Latest` a host is not: it alone could do its work, and its next run after a return does.
     pub fn outlasts_removal(&self, item: &Schedule) -> bool {
+        if self.retires_on_removal(item) {
+            return true;
+        }
         let may_stay = !item.definition.has_roster() || item.definition.liveness.owes == Owes::Each;
         self.has(Feature::KeptItems) && may_stay && self.has_unfinished_periods(item.id)
+    }
+
+    fn retires_on_removal(&self, item: &Schedule) -> bool {
+        !item.definition.has_roster() && self.ownership(item).is_some()
     }
 
     /// Reports whether some time of a schedule is owed, UNKNOWN, held by a run, or stale under `Owes::Each`.

@@ -38,7 +38,7 @@ impl Step<'_> {
         let now = self.now;
         self.state.name_is_free(&key)?;
         self.state.check_calendars(&key, &definition)?;
-        self.state.check_links(&key, &definition, &[])?;
+        self.check_own_links(&key, &definition)?;
         let next_fire_at = next_fire_at.filter(|_| definition.leader().is_none());
         let passed = self.passed(&key, next_fire_at)?;
         let (key, definition) = (self.state.names.sharing(key), self.state.definitions.share(definition));
@@ -101,7 +101,7 @@ impl Step<'_> {
         if self.state.open_backfill(id).is_some() {
             have_defaults(&key, &definition)?;
         }
-        self.state.check_links(&key, &definition, &[])?;
+        self.check_own_links(&key, &definition)?;
         if definition.chain != self.state.slots[&id].schedule.definition.chain {
             self.state.check_debts_arrived(id)?;
         }
@@ -113,7 +113,7 @@ impl Step<'_> {
         let retime = match definition.leader() {
             Some(_) if is_led_anew => Retime::From(None),
             Some(_) => Retime::Keep,
-            None => retime,
+            None => retime_of(&self.state.slots[&id].schedule, retime),
         };
         if let Retime::From(next) = retime {
             let passed = self.may_retime(id, next)?;
@@ -172,6 +172,10 @@ impl Step<'_> {
     /// Moves the next instant. The instants up to now are done with.
     pub(super) fn retime(&mut self, id: ScheduleId, next: Option<UnixMillis>) {
         self.move_next(id, next);
+        if self.state.slots[&id].schedule.is_retired() {
+            // OWNER-3.
+            return;
+        }
         let has_account = self.state.has(Feature::Coverage);
         let schedule = &mut self.state.slot_mut(id).schedule;
         schedule.watermark = schedule.watermark.max(self.now);
@@ -186,6 +190,7 @@ impl Step<'_> {
         self.state.touch(BlockId::of_schedule(id));
         self.tell_of(id, ScheduleChange::Changed);
         let schedule = &mut self.state.slot_mut(id).schedule;
+        let next = if schedule.is_retired() { None } else { next };
         schedule.catching_up &= next.is_some_and(|next| next <= self.now);
         if let Some(former) = std::mem::replace(&mut schedule.next_fire_at, next) {
             self.state.due.remove(former, id);
@@ -250,6 +255,7 @@ impl Step<'_> {
         }
         self.state.names.remove(&key);
         self.state.index_items(Sign::Minus, id);
+        self.state.index_ownership(Sign::Minus, id);
         self.state.unwatch_calendars(id);
         self.cancel_backfills(id);
         for id in ready {
@@ -279,6 +285,9 @@ impl Step<'_> {
             return;
         }
         let schedule = &self.state.slots[&id].schedule;
+        if schedule.is_retired() {
+            return;
+        }
         let timing = &schedule.definition.timing;
         if let Some(delay) = timing.fixed_delay
             && !schedule.is_exhausted()
@@ -303,6 +312,10 @@ impl Step<'_> {
     }
 
     // ---- conditions
+
+    fn check_own_links(&self, key: &ScheduleKey, definition: &Definition) -> Result<(), Rejection> {
+        if self.are_links_checked { Ok(()) } else { self.state.check_links(key, definition, &[]) }
+    }
 
     /// LEDGER-2: a change that moves or ends instants waits until all instants before it have their rows.
     /// They are unknown while the calendars of the schedule are newer than its next instant.
@@ -344,7 +357,7 @@ impl Step<'_> {
 
 impl State {
     fn name_is_free(&self, key: &ScheduleKey) -> Result<(), Rejection> {
-        if self.names.get(key).is_some() {
+        if self.id_named(key).is_some() {
             return Err(Rejection::ScheduleExists { key: key.clone() });
         }
         if self.has(Feature::KeptItems) && key.item().is_some() {
@@ -370,7 +383,7 @@ impl State {
 
     /// Reports whether the timing of a new definition names no instant for now: all of its runs have begun,
     /// or its fixed delay counts from the end of a run that is open or waits.
-    fn waits_for_its_end(&self, id: ScheduleId, definition: &Definition) -> bool {
+    pub(super) fn waits_for_its_end(&self, id: ScheduleId, definition: &Definition) -> bool {
         let slot = &self.slots[&id];
         let begun = slot.schedule.counters.begun;
         let exhausted = definition.max_runs.is_some_and(|max| begun >= max);
@@ -470,7 +483,7 @@ impl State {
     }
 
     pub(super) fn find(&self, key: &ScheduleKey) -> Result<ScheduleId, Rejection> {
-        self.names.get(key).ok_or_else(|| Rejection::ScheduleNotFound { key: key.clone() })
+        self.id_named(key).ok_or_else(|| Rejection::ScheduleNotFound { key: key.clone() })
     }
 
     pub(super) fn find_at(
@@ -490,6 +503,14 @@ impl State {
 
     pub(super) fn schedule_outcome(&self, id: ScheduleId) -> Outcome {
         Outcome::Schedule(Box::new(self.slots[&id].schedule.clone()))
+    }
+}
+
+/// The move of the next instant that a schedule takes from an edit (OWNER-3).
+pub(super) fn retime_of(schedule: &Schedule, retime: Retime) -> Retime {
+    match retime {
+        Retime::From(_) if schedule.is_retired() => Retime::From(None),
+        Retime::From(_) | Retime::Keep => retime,
     }
 }
 

@@ -1,0 +1,107 @@
+//! A declared schedule gains or loses its list of items.
+//!
+//! - OWNER-4: the coverage goes along. If `pay` has run on 1 June and gets items on 15 June, each item has served May, and
+//!   its run of 1 July covers all of June. Runs cannot go along, so the schedule must have no unfinished work.
+
+use std::collections::BTreeMap;
+
+use crate::command::{Action, Outcome, Rejection};
+use crate::coverage::{Coverage, Kind, Stretch, Window};
+use crate::definition::Definition;
+use crate::ids::ScheduleId;
+use crate::repair::joined;
+use crate::schedule::Schedule;
+use crate::state::State;
+use crate::state::step::Step;
+use crate::state::usage::Sign;
+
+/// Reasons of a [`Rejection::Items`].
+const UNFINISHED: &str = "cannot gain or lose `each` while it has unfinished work: let its runs end (a pause stops new ones), settle, repair or dismiss the rest, and declare again";
+const PAUSED_ALONE: &str =
+    "is paused, and would run again without `each`: resume it, or pause its whole schedule";
+
+/// Reports whether a definition gives a list of items to a schedule without items, or takes the list away.
+pub(super) fn regroups(former: &Definition, new: &Definition) -> bool {
+    former.each.is_some() != new.each.is_some() && !former.has_roster() && !new.has_roster()
+}
+
+impl Step<'_> {
+    /// Carries out an update that [`regroups`] a schedule.
+    pub(super) fn regroup(&mut self, id: ScheduleId, update: Action) -> Result<Outcome, Rejection> {
+        if self.state.slots[&id].schedule.is_group() {
+            self.join_items(id);
+        }
+        self.state.index_items(Sign::Minus, id);
+        let outcome = self.act_alone(update);
+        self.state.index_items(Sign::Plus, id);
+        self.split_into_items(id);
+        outcome
+    }
+
+    /// Adds the listed items, as if each had been there from the start.
+    fn split_into_items(&mut self, id: ScheduleId) {
+        let group = self.state.slots[&id].schedule.clone();
+        let Some(each) = group.definition.each.as_ref().filter(|each| !each.items.is_empty()) else { return };
+        let inherited = group.coverage().cloned().unwrap_or_default();
+        for name in &each.items {
+            self.add_item(id, name);
+            let Some(item) = self.state.names.get(&group.key.with_item(name)) else { continue };
+            self.state.change_coverage(item, |coverage| coverage.clone_from(&inherited));
+            let item = &mut self.state.slot_mut(item).schedule;
+            item.created_at = group.created_at;
+            item.watermark = group.watermark;
+            item.handed_until = group.handed_until;
+            if item.pause.is_some() {
+                item.pause.clone_from(&group.pause);
+            }
+        }
+        self.state.change_coverage(id, |coverage| *coverage = Coverage::default());
+        self.schedule_mut(id).counters.consecutive_failures = 0;
+    }
+
+    /// Deletes the items of a group, which takes over their coverage.
+    ///
+    /// If only `lyon` was paused on Monday, that day becomes blurred: a run for all would double the work of `berlin`.
+    fn join_items(&mut self, id: ScheduleId) {
+        let key = self.state.slots[&id].schedule.key.clone();
+        let listed: Vec<_> = self.state.listed_items_of(&key).collect();
+        if let Some(first) = listed.first() {
+            let identity = |stretch: &Stretch| (stretch.window(), stretch.kind as u8);
+            let mut counts = BTreeMap::<_, usize>::new();
+            for stretch in listed.iter().flat_map(|item| stretches_of(item)) {
+                *counts.entry(identity(stretch)).or_default() += 1;
+            }
+            let is_common = |stretch: &&Stretch| counts[&identity(stretch)] == listed.len();
+            let common: Vec<_> = stretches_of(first).iter().filter(is_common).copied().collect();
+            counts.retain(|(_, kind), count| *count < listed.len() && *kind != Kind::Before as u8);
+            let mixed: Vec<Window> = counts.into_keys().map(|(window, _)| window).collect();
+            self.state.change_coverage(id, |coverage| coverage.stretches = common);
+            joined(mixed).into_iter().for_each(|window| self.book(id, window, Kind::Blurred));
+        }
+        for item in self.state.items_of(&key).map(|item| item.id).collect::<Vec<_>>() {
+            self.retire_item(item);
+        }
+        self.forget_departed(id);
+    }
+}
+
+impl State {
+    /// Refuses to regroup a schedule if work or a pause would be lost.
+    pub(super) fn may_regroup(&self, schedule: &Schedule) -> Result<(), Rejection> {
+        for one in self.with_items(schedule) {
+            // An item that has returned may still have to cover the time of its retirement.
+            let is_behind = !one.is_removed() && one.handed_until < schedule.handed_until;
+            if is_behind || !self.is_at_rest(one) {
+                return Err(Rejection::Items { key: schedule.key.clone(), why: UNFINISHED });
+            }
+            if one.pause.is_some() && schedule.pause.is_none() {
+                return Err(Rejection::Items { key: one.key.clone(), why: PAUSED_ALONE });
+            }
+        }
+        Ok(())
+    }
+}
+
+fn stretches_of(schedule: &Schedule) -> &[Stretch] {
+    schedule.coverage().map_or(&[], |coverage| &coverage.stretches)
+}

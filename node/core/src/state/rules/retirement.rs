@@ -1,0 +1,119 @@
+//! Schedules and items that their owner has dropped.
+//!
+//! - OWNER-3: a retired schedule or item gets no instant, and its watermark stays. If a daily one is retired on Monday noon
+//!   and returns on Thursday noon, it has missed Tuesday to Thursday, as in an outage. One that takes its instants from an
+//!   upstream schedule covers those days by its next window.
+
+use std::sync::Arc;
+
+use crate::command::Retime;
+use crate::definition::Owes;
+use crate::ids::{Revision, ScheduleId, UnixMillis};
+use crate::owner::{Ownership, RETIRED_FOR};
+use crate::schedule::Schedule;
+use crate::state::State;
+use crate::state::step::Step;
+
+impl Step<'_> {
+    /// Retires an owned schedule with its items, or one item. Their runs and debts stay.
+    pub(super) fn begin_retirement(&mut self, id: ScheduleId) {
+        let schedule = &self.state.slots[&id].schedule;
+        let Some(ownership) = self.state.ownership(schedule) else { return };
+        let retired = Arc::new(Ownership { retired_at: Some(self.now), ..ownership.clone() });
+        let all = self.state.with_items(schedule).filter(|it| !it.is_retired());
+        let of_item = Arc::new(Ownership { former_names: Vec::new(), ..Ownership::clone(&retired) });
+        for (id, is_item) in all.map(|it| (it.id, it.item().is_some())).collect::<Vec<_>>() {
+            self.set_ownership(id, Some(Arc::clone(if is_item { &of_item } else { &retired })));
+            self.move_next(id, None);
+            self.renew_lineage(id);
+            self.settle(id);
+        }
+    }
+
+    /// Lets a retired schedule and its listed items take instants again. The next one may have passed.
+    pub(super) fn end_retirement(&mut self, id: ScheduleId, retime: Retime, calendars: Revision) {
+        let schedule = &self.state.slots[&id].schedule;
+        let items: Vec<_> = self.state.listed_items_of(&schedule.key).map(|item| item.id).collect();
+        let ownership = self.state.ownership(schedule).map(|it| Ownership { retired_at: None, ..it.clone() });
+        let moves = schedule.definition.timing.moves;
+        self.set_ownership(id, ownership.map(Arc::new));
+        match retime {
+            Retime::From(next) => {
+                self.restart_timing(id, next, if moves { Schedule::UNTIMED } else { calendars })
+            }
+            Retime::Keep => self.restart_timing(id, None, Schedule::UNTIMED),
+        }
+        items.into_iter().for_each(|item| self.end_retirement_of_item(id, item));
+    }
+
+    /// Lets a listed item take instants again, if it is retired and its group is not.
+    pub(super) fn end_retirement_of_item(&mut self, group: ScheduleId, id: ScheduleId) {
+        let group = &self.state.slots[&group].schedule;
+        let item = &self.state.slots[&id].schedule;
+        if group.is_retired() || !item.is_retired() {
+            return;
+        }
+        let Schedule { next_fire_at, timed_with, watermark, .. } = *group;
+        let is_level = item.watermark >= watermark && next_fire_at.is_none_or(|next| next > item.watermark);
+        if item.definition.leader().is_some() {
+            // The instants that its group has had will not come again, so no downstream run may wait for their rows.
+            let item = self.schedule_mut(id);
+            item.watermark = item.watermark.max(watermark);
+        }
+        self.set_ownership(id, None);
+        if is_level {
+            self.restart_timing(id, next_fire_at, timed_with);
+        } else {
+            // The leader computes the first instant after its own watermark.
+            self.restart_timing(id, None, Schedule::UNTIMED);
+        }
+    }
+
+    fn restart_timing(&mut self, id: ScheduleId, next: Option<UnixMillis>, timed_with: Revision) {
+        let definition = &self.state.slots[&id].schedule.definition;
+        if definition.leader().is_none() && !self.state.waits_for_its_end(id, definition) {
+            self.move_next(id, next);
+            self.state.slot_mut(id).schedule.timed_with = timed_with;
+            self.state.watch_calendars(id);
+        }
+        self.renew_lineage(id);
+        self.settle(id);
+    }
+
+    /// Deletes a retired schedule or item that retention has chosen, if it may still go.
+    pub(super) fn delete_retired(&mut self, id: ScheduleId) {
+        let Some(schedule) = self.state.schedule(id) else { return };
+        if !self.state.is_retirement_over(schedule, self.now) {
+            return;
+        }
+        let group = self.state.declared(id);
+        for id in self.state.with_items(schedule).map(|it| it.id).collect::<Vec<_>>() {
+            self.retire_item(id);
+        }
+        if group != id {
+            self.note_departed(group, &[id]);
+        }
+    }
+}
+
+impl State {
+    /// Reports whether a schedule or a removed item has been retired for long enough, and nothing needs it any more.
+    pub(crate) fn is_retirement_over(&self, schedule: &Schedule, now: UnixMillis) -> bool {
+        schedule.retired_at().is_some_and(|at| at.plus(RETIRED_FOR) <= now)
+            && !schedule.is_deleted()
+            && (schedule.item().is_none() || schedule.is_removed())
+            && !self.is_named(schedule.id)
+            && self.check_debts_arrived(schedule.id).is_ok()
+            && self.with_items(schedule).all(|it| self.is_at_rest(it))
+    }
+
+    /// Reports whether a schedule has no work that is under way or needs a person.
+    pub(super) fn is_at_rest(&self, schedule: &Schedule) -> bool {
+        let id = schedule.id;
+        !self.slots[&id].is_active()
+            && self.open_backfill(id).or(self.open_repair(id)).is_none()
+            && self.unknown_run_ids(id).next().is_none()
+            && (!self.has_debts(id) || self.periods(id).debts().pressing.is_none())
+            && (schedule.stale_windows().is_empty() || schedule.definition.liveness.owes == Owes::Latest)
+    }
+}
