@@ -8,8 +8,9 @@ use crate::command::{Action, ResumeMissed};
 use crate::definition::Definition;
 use crate::each::ITEMS_MAX;
 use crate::feature::Feature;
-use crate::ids::ScheduleKey;
+use crate::ids::{Revision, ScheduleKey};
 use crate::object::{Declared, OBJECT_BYTES, ObjectKind};
+use crate::owner::Declare;
 use crate::quota::Quota;
 use crate::repair::Target;
 use crate::schedule::{Pause, Schedule};
@@ -38,6 +39,9 @@ impl State {
                 + plan.request.verdicts.len();
             let each = (OBJECT_BYTES + reason.len()) as u64 + ROW_BYTES;
             return Demand { namespace: namespace.clone(), bytes: reach as u64 * each, reach };
+        }
+        if let Action::Declare(declare) = action {
+            return self.demand_of_set(declare);
         }
         let Some(key) = self.key_of(action) else { return Demand::default() };
         let (bytes, reach) = match (action, self.schedule_named(key)) {
@@ -87,6 +91,31 @@ impl State {
             (_, None) => (0, 0),
         };
         Demand { namespace: key.namespace.clone(), bytes, reach }
+    }
+
+    fn demand_of_set(&self, declare: &Declare) -> Demand {
+        let former = self.owner(&declare.owner);
+        let owner = declare.owner_after(former, Revision::default());
+        let mut bytes = weight::of_owner(&owner).saturating_sub(former.map_or(0, weight::of_owner));
+        for put in &declare.puts {
+            let key = declare.key_of(put);
+            let Some(schedule) = put.current.and_then(|(id, _)| self.schedule(id)) else {
+                bytes += self.creation_bytes(&key, &put.definition, put.pause.as_ref());
+                continue;
+            };
+            if !schedule.is_group() && put.definition.each.is_some() {
+                bytes += self.creation_bytes(&key, &put.definition, schedule.pause.as_deref());
+            } else if schedule.definition != put.definition {
+                bytes += self.edit_bytes(schedule, &put.definition);
+            }
+            if schedule.key != key {
+                let longer = key.name.len().saturating_sub(schedule.key.name.len());
+                bytes += weight::of_texts([&schedule.key.name])
+                    + (longer * self.with_items(schedule).count()) as u64;
+            }
+        }
+        let reach = declare.puts.len() + declare.leaving.len() + reach_of_new(self.items_changed_by(declare));
+        Demand { namespace: declare.owner.namespace.clone(), bytes, reach }
     }
 
     /// Number of executors that can still join a roster, by all limits.

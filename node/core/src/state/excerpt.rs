@@ -147,7 +147,7 @@ impl<'a> Choice<'a> {
                     .links()
                     .iter()
                     .map(|link| ScheduleKey::new(key.namespace.clone(), &*link.schedule));
-                self.linked.extend(keys.filter_map(|key| state.names.get(&key)));
+                self.linked.extend(keys.filter_map(|key| state.id_named(&key)));
             }
             Action::DeleteSchedule { key, .. }
             | Action::PauseSchedule { key, .. }
@@ -157,7 +157,7 @@ impl<'a> Choice<'a> {
             Action::CreateBackfill { key, request } => self.name(key, Some(request.from_at)),
             Action::MakeUp { key, nominal_at, .. } => {
                 self.name(key, Some(*nominal_at));
-                if let Some(run) = state.names.get(key).and_then(|id| state.debtor(id, *nominal_at)) {
+                if let Some(run) = state.id_named(key).and_then(|id| state.debtor(id, *nominal_at)) {
                     self.name_run(run);
                 }
             }
@@ -188,6 +188,7 @@ impl<'a> Choice<'a> {
             }
             Action::Downstream(action) => self.name_subjects(action),
             Action::CreateSchedule { .. }
+            | Action::Declare(_)
             | Action::EndPauses(_)
             | Action::PutObject { .. }
             | Action::DeleteObject { .. }
@@ -209,7 +210,7 @@ impl<'a> Choice<'a> {
 
     /// Notes a schedule, and the oldest nominal time that an action may run.
     fn name(&mut self, key: &ScheduleKey, at: Option<UnixMillis>) {
-        if let Some(id) = self.state.names.get(key) {
+        if let Some(id) = self.state.id_named(key) {
             self.named.entry(id).or_default().extend(at);
         }
     }

@@ -94,6 +94,14 @@ impl State {
         if deleted && slot.rows == 0 && !self.is_answer(Subject::Schedule(id)) {
             say("LEDGER-1", format!("schedule {id} is deleted, and kept for nothing"));
         }
+        if schedule.is_retired() && schedule.next_fire_at.is_some() {
+            say("OWNER-3", format!("schedule {id} is retired and has a next instant"));
+        }
+        let mut former_names = schedule.rare().ownership.iter().flat_map(|it| &it.former_names);
+        if !deleted && former_names.any(|name| self.beside(&schedule.key, name).is_none_or(|it| it.id != id))
+        {
+            say("OWNER-2", format!("schedule {id} cannot be found by a former name"));
+        }
         self.check_overlap(id, slot, say);
         self.check_items(schedule, say);
         self.check_coverage(id, slot, say);

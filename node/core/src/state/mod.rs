@@ -104,6 +104,10 @@ pub struct State {
     running_by_namespace: Counts,
     definitions: Definitions,
     names: NameIndex,
+    /// Schedules that are not deleted, by the names that they had before a rename.
+    former_names: BTreeMap<ScheduleKey, ScheduleId>,
+    /// Schedules that are not deleted, by owner.
+    owned: BTreeSet<(ScheduleKey, ScheduleId)>,
     by_identity: RowIndex,
     /// Schedules that are deleted and not yet forgotten, by their former names.
     deleted: BTreeSet<(ScheduleKey, ScheduleId)>,
@@ -228,9 +232,9 @@ impl State {
         self.slots.get(&id).map(|slot| &slot.schedule)
     }
 
-    /// The schedule of a name.
+    /// The schedule of a present or former name.
     pub fn schedule_named(&self, key: &ScheduleKey) -> Option<&Schedule> {
-        self.names.get(key).and_then(|id| self.schedule(id))
+        self.id_named(key).and_then(|id| self.schedule(id))
     }
 
     /// Schedules in order of name, from `from` on.

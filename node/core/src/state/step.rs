@@ -44,6 +44,8 @@ pub(super) struct Step<'a> {
     pub(super) leaving: Vec<ScheduleId>,
     /// The error about the first item that the command has left out (EACH-1).
     pub(super) left_out: Option<Rejection>,
+    /// The links of a declaration were checked as a whole. Those of a half-applied set may break the rules.
+    pub(super) are_links_checked: bool,
     /// The two definitions that were compared last. All items of a schedule have the same two, which may be large.
     compared: Option<([Arc<Definition>; 2], Edit)>,
 }
@@ -72,6 +74,7 @@ impl<'a> Step<'a> {
             firing_at: None,
             leaving: Vec::new(),
             left_out: None,
+            are_links_checked: false,
             compared: None,
         }
     }

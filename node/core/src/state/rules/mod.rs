@@ -23,16 +23,21 @@ mod lineage;
 mod manual_chains;
 mod merges;
 mod objects;
+mod owners;
 mod pauses;
 mod places;
 mod pruning;
+mod regrouping;
 mod removals;
+mod renames;
 mod repairs;
 mod repeats;
 mod requests;
 mod restoration;
+mod retirement;
 mod schedules;
 mod sessions;
+mod set_checks;
 mod stale_runs;
 mod triggers;
 mod undoing;
@@ -106,6 +111,7 @@ impl Step<'_> {
             Action::Repair { namespace, plan, actor, reason } => {
                 self.repair(&namespace, *plan, &Verdict { actor, reason, at: now })
             }
+            Action::Declare(declare) => self.declare(&declare),
             Action::PutObject { declared, expected } => self.put_object(declared, expected),
             Action::DeleteObject { name, expected } => self.delete_object(name, expected),
             Action::AmendChannels(amendments) => self.state.amend_channels(amendments),

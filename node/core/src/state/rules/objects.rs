@@ -257,6 +257,7 @@ impl State {
             | ObjectKind::Backfill(_)
             | ObjectKind::Account(_)
             | ObjectKind::Token(_)
+            | ObjectKind::Owner(_)
             | ObjectKind::Channel(_) => None,
         }
     }

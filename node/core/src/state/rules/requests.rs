@@ -6,8 +6,9 @@ use crate::answer::{Answer, Subject};
 use crate::change::{Change, Former, Note};
 use crate::command::{Action, Outcome, Rejection, RequestKey};
 use crate::feature::Feature;
-use crate::ids::DrawnId;
+use crate::ids::{DrawnId, ScheduleKey};
 use crate::object::{Object, ObjectKind};
+use crate::schedule::Schedule;
 use crate::state::step::Step;
 use crate::state::{BlockId, State};
 
@@ -40,8 +41,12 @@ impl Step<'_> {
         } else {
             Default::default()
         };
+        let members = self.state.members_before(&action);
         let outcome = self.act(action)?;
         if let Some(note) = note {
+            for (key, former) in members {
+                self.keep_note_of_member(&note, &key, former, request.as_ref());
+            }
             self.keep_note(note, words, former, request.as_ref(), &outcome);
         }
         if let Some(request) = request {
@@ -52,6 +57,22 @@ impl Step<'_> {
             self.state.forget_deleted(schedule.id);
         }
         Ok(outcome)
+    }
+
+    /// Keeps the change of one schedule by a declaration like a single edit, so that its history shows it.
+    fn keep_note_of_member(
+        &mut self,
+        note: &Note,
+        key: &ScheduleKey,
+        former: Option<Former>,
+        request: Option<&RequestKey>,
+    ) {
+        let Some(id) = self.state.id_named(key) else { return };
+        let method = if former.is_some() { "UpdateSchedule" } else { "CreateSchedule" };
+        let resource = format!("namespaces/{}/schedules/{}", key.namespace, key.name);
+        let note = Note { method: method.into(), resource: resource.into(), ..note.clone() };
+        let outcome = self.state.schedule_outcome(id);
+        self.keep_note(note, Default::default(), (former, None), request, &outcome);
     }
 
     /// Keeps the change of a caller, unless it changed nothing.
@@ -125,6 +146,10 @@ impl Step<'_> {
     }
 }
 
+fn former_of(schedule: &Schedule) -> Former {
+    Former { schedule: schedule.id, generation: schedule.generation, definition: schedule.definition.clone() }
+}
+
 /// The actor and the reason of an action. Both are empty if it has none.
 fn words_of(action: &Action) -> (ArcStr, ArcStr) {
     match action {
@@ -151,9 +176,19 @@ impl State {
         let (Action::UpdateSchedule { key, .. } | Action::DeleteSchedule { key, .. }) = action else {
             return None;
         };
-        let schedule = self.schedule_named(key)?;
-        let (generation, definition) = (schedule.generation, schedule.definition.clone());
-        Some(Former { schedule: schedule.id, generation, definition })
+        self.schedule_named(key).map(former_of)
+    }
+
+    /// The schedules of a declaration, each with the definition that it has now.
+    fn members_before(&self, action: &Action) -> Vec<(ScheduleKey, Option<Former>)> {
+        let Action::Declare(declare) = action else { return Vec::new() };
+        let leaving = declare.leaving.iter().filter_map(|id| self.schedule(*id));
+        let mut members: Vec<_> = leaving.map(|it| (it.key.clone(), Some(former_of(it)))).collect();
+        for put in &declare.puts {
+            let current = put.current.and_then(|(id, _)| self.schedule(id));
+            members.push((declare.key_of(put), current.map(former_of)));
+        }
+        members
     }
 
     /// The account, token or namespace that an action replaces or deletes.
@@ -178,6 +213,7 @@ impl State {
             ObjectKind::Calendar(_)
             | ObjectKind::Pool(_)
             | ObjectKind::Backfill(_)
+            | ObjectKind::Owner(_)
             | ObjectKind::Channel(_) => None,
         }
     }
