@@ -188,6 +188,7 @@ impl World {
                 actor: "ops".into(),
                 reason: words.options["reason"].into(),
             },
+            "declare" => self.declare(words).unwrap(),
             "repair" => self.repair(words),
             // make-up NAME 20
             "make-up" => Action::MakeUp {

@@ -71,7 +71,8 @@ pub(super) fn definition(words: &Words<'_>) -> Definition {
         ..Timing::of(words.options.get("every").copied().unwrap_or("10").to_owned())
     };
     let payload = words.options.get("payload").copied().unwrap_or_default();
-    let target = Target { handler: "command".into(), payload: payload.as_bytes().to_vec().into() };
+    let handler = words.options.get("handler").copied().unwrap_or("command");
+    let target = Target { handler: handler.into(), payload: payload.as_bytes().to_vec().into() };
     let description = words.options.get("description").copied().unwrap_or_default();
     let declaration = Declaration { bytes: description.to_owned().into(), former: None };
     // after=a,b:ended follows a, unless it has a timing by every=.
@@ -111,11 +112,11 @@ pub(super) fn definition(words: &Words<'_>) -> Definition {
     }
 }
 
-/// Adds `each=a,b`, `roster=yes` and `each-max=1`.
+/// Adds `each=a,b`, `each=none`, `roster=yes` and `each-max=1`.
 pub(super) fn with_items(definition: Definition, words: &Words<'_>) -> Definition {
-    let items: Vec<_> = listed(words, "each").map(Into::into).collect();
+    let items: Vec<_> = listed(words, "each").filter(|item| *item != "none").map(Into::into).collect();
     let is_roster = words.options.contains_key("roster");
-    if items.is_empty() && !is_roster {
+    if !words.options.contains_key("each") && !is_roster {
         return definition;
     }
     let running_max = words.options.get("each-max").map(|max| max.parse().unwrap());

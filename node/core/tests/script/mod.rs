@@ -11,6 +11,7 @@ mod actions;
 pub(crate) mod consequences;
 mod declarations;
 mod items;
+mod owners;
 mod render;
 mod repairs;
 mod words;
@@ -129,6 +130,9 @@ impl World {
             }
             _ => {}
         }
+        if let Some(refusal) = self.refusal(line) {
+            return format!("  refused: {refusal}\n");
+        }
         let applied = self.apply(self.command(line));
         assert_eq!(self.state.violations(), [], "after {line}");
         self.checkpoint(line);
@@ -156,7 +160,13 @@ impl World {
     pub(crate) fn apply(&mut self, command: Command) -> Applied {
         self.index += 1;
         let position = LogPosition { term: 1, index: self.index };
+        let declares = matches!(command.action, Action::Declare(_));
         let applied = self.state.apply(position, command);
+        if declares {
+            let first = words::key("");
+            self.schedules
+                .extend(self.state.schedules_from(&first).map(|it| (it.key.name.to_string(), it.id)));
+        }
         if let Ok(Outcome::Schedule(schedule)) = &applied.outcome {
             self.schedules.insert(schedule.key.name.to_string(), schedule.id);
         }

@@ -9,17 +9,25 @@ use belfry_core::{RunId, ScheduleKey, UnixMillis};
 pub(super) struct Words<'a> {
     pub(super) words: Vec<&'a str>,
     pub(super) options: BTreeMap<&'a str, &'a str>,
+    /// The texts after each `|`.
+    pub(super) parts: Vec<&'a str>,
 }
 
 impl<'a> Words<'a> {
     pub(super) fn of(line: &'a str) -> Self {
+        let mut parts = line.split('|');
+        let line = parts.next().unwrap();
         let (options, words): (Vec<_>, Vec<_>) = line.split_whitespace().partition(|word| word.contains('='));
-        Self { words, options: options.iter().filter_map(|word| word.split_once('=')).collect() }
+        Self {
+            words,
+            options: options.iter().filter_map(|word| word.split_once('=')).collect(),
+            parts: parts.collect(),
+        }
     }
 
     /// The words after the first `count` ones.
     pub(super) fn from(&self, count: usize) -> Self {
-        Self { words: self.words[count..].to_vec(), options: self.options.clone() }
+        Self { words: self.words[count..].to_vec(), options: self.options.clone(), parts: self.parts.clone() }
     }
 
     pub(super) fn seconds(&self, option: &str) -> Option<Duration> {
