@@ -2,10 +2,10 @@
 
 use belfry_proto::v1 as pb;
 
-use crate::names::short;
+use crate::names::{namespace_of, short};
 use crate::steps;
 
-/// The steps for a schedule that starts no runs by itself: it is frozen, paused or completed.
+/// The steps for a schedule that starts no runs by itself: it is frozen, paused, completed or retired.
 pub fn steps(schedule: &pb::Schedule) -> Vec<pb::Step> {
     let (name, status) = (&schedule.name, schedule.status.as_ref());
     let freeze = status.and_then(|status| status.freeze.as_ref());
@@ -18,6 +18,15 @@ pub fn steps(schedule: &pb::Schedule) -> Vec<pb::Step> {
         return vec![steps::advice(
             "The schedule is retired. It runs again if its owner declares it again",
             "",
+        )];
+    }
+    if let Some(ownership) = status.and_then(|status| status.ownership.as_ref())
+        && ownership.retire_time.is_some()
+    {
+        let text = "The schedule is retired, because its owner no longer declares it. Look at the owner";
+        return vec![steps::advice(
+            text,
+            format!("belfry owner get {}/{}", namespace_of(name), ownership.owner),
         )];
     }
     let of_state = match schedule.state() {
@@ -63,6 +72,12 @@ mod tests {
             schedule.status.get_or_insert_default().begun_count = 2;
         });
         assert_eq!(exhausted, ["belfry schedule set ops/backup --max-runs N"]);
+        let retired = commands(State::Completed, |schedule| {
+            let ownership = schedule.status.get_or_insert_default().ownership.get_or_insert_default();
+            ownership.owner = "shop".into();
+            ownership.retire_time = Some(Default::default());
+        });
+        assert_eq!(retired, ["belfry owner get ops/shop"]);
         let frozen = commands(State::Active, |schedule| {
             let freeze = pb::schedule_status::Freeze { calendar: "release".into(), end_time: None };
             schedule.status.get_or_insert_default().freeze = Some(freeze);

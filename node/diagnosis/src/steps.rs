@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use belfry_core::{Feature, Run, State, UnixMillis};
+use belfry_core::{Feature, Run, Schedule, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_schedule::text::quoted;
 use pb::Step;
@@ -217,6 +217,27 @@ pub(crate) fn replace(state: &State, run: &Run) -> Option<Step> {
             "The run waits for its former executors. If they are gone, run it with the current definition";
         repair(&names::schedule_name(key), text)
     })
+}
+
+/// Puts a version in force that does not need the handler of an owned schedule.
+///
+/// Version 42 renames the handler `pay` to `charge`, and the service is rolled back to 41. Its declaration is ignored, so
+/// the runs wait for `charge`. The nearest lower version comes first. A higher one is for a service that went forward again.
+pub(crate) fn use_other_version(state: &State, schedule: &Schedule) -> Option<Step> {
+    let declared = state.schedule(state.declared(schedule.id))?;
+    let ownership = state.ownership(declared)?;
+    let owner = state.owner(&ScheduleKey::new(declared.key.namespace.clone(), ownership.owner.clone()))?;
+    let handler = &owner.member(&declared.key.name)?.definition.target.handler;
+    let lower = owner.sets.iter().rev().filter(|set| set.version < owner.version);
+    let higher = owner.sets.iter().filter(|set| set.version > owner.version);
+    let other = lower
+        .chain(higher)
+        .find(|set| set.members.iter().all(|it| it.definition.target.handler != *handler))?;
+    let text = format!(
+        "Version {} of {} is in force. If the service now runs version {}, which does not use {handler}, put that in force",
+        owner.version, ownership.owner, other.version
+    );
+    Some(advice(text, format!("belfry owner use {} {}", owner.key, other.version)))
 }
 
 pub(crate) fn check_blurred(schedule: &str, instants: (UnixMillis, UnixMillis)) -> Step {

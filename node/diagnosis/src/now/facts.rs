@@ -141,6 +141,8 @@ pub struct Suspect {
     pub(super) waits: Option<Waits>,
     /// The way out for that run, if it waits for the executors of a former definition.
     pub(super) replacement: Option<Box<belfry_proto::v1::Step>>,
+    /// The way out for that run, if its service was rolled back.
+    pub(super) roll_back: Option<Box<pb::Step>>,
     /// The first instant without a row, if that is overdue.
     pub(super) no_row_since: Option<UnixMillis>,
     pub(super) pause: Option<Paused>,
@@ -339,6 +341,7 @@ impl Suspect {
             need: Need::of(schedule, generation),
             waits,
             replacement: waiting.and_then(|(_, run)| crate::steps::replace(state, run)).map(Box::new),
+            roll_back: waiting.and_then(|_| crate::steps::use_other_version(state, schedule)).map(Box::new),
             no_row_since: overdue.filter(|overdue| overdue.run.is_none()).and(schedule.next_fire_at),
             pause: pause.map(|pause| Paused {
                 since: pause.paused_at,

@@ -28,6 +28,7 @@ fn suspect(name: &str) -> Suspect {
         name: format!("namespaces/ops/schedules/{name}"),
         need: Need { pool: "default".into(), handler: "command".into(), ..Default::default() },
         replacement: None,
+        roll_back: None,
         waits: None,
         no_row_since: None,
         pause: None,

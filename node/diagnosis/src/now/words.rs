@@ -276,7 +276,11 @@ pub(super) fn steps(why: &Why, affected: &Affected<'_>) -> Vec<Vec<pb::Step>> {
             runs().take(1).map(|run| steps::inspect(run, "See why it was skipped", "why")).collect()
         }
         Why::NoRow => vec![steps::see_leader()],
-        Why::NoExecutor { .. } | Why::NoFittingExecutor { .. } => start(affected, None),
+        Why::NoExecutor { .. } => start(affected, None),
+        Why::NoFittingExecutor { .. } => {
+            let roll_back = affected.named().find_map(|(_, suspect)| suspect?.roll_back.as_deref().cloned());
+            start(affected, None).into_iter().chain(roll_back).collect()
+        }
         Why::Away { .. } => {
             let forget = format!("belfry executor forget {}", away(affected).first().unwrap_or(&"NAME"));
             vec![

@@ -22,6 +22,13 @@ pub fn complete(answer: &mut pb::RunExplanation) {
 pub fn complete_by(state: &belfry_core::State, answer: &mut pb::RunExplanation) {
     let repairs = super::repairs::steps(state, answer, standing(answer));
     complete_with(answer, repairs);
+    if wait(&answer.facts).is_some_and(|fact| fact.wait() == Wait::ExecutorWithHandler)
+        && let Ok(key) = names::parse_schedule(&answer.schedule, usize::MAX)
+        && let Some(step) = state.schedule_named(&key).and_then(|it| steps::use_other_version(state, it))
+        && !answer.steps.contains(&step)
+    {
+        answer.steps.push(step);
+    }
 }
 
 fn complete_with(answer: &mut pb::RunExplanation, repairs: Option<Vec<pb::Step>>) {
@@ -118,6 +125,9 @@ fn headline(answer: &pb::RunExplanation) -> String {
             Some(runs) => {
                 let runs = words::counted(runs.into(), "run", "runs");
                 format!("{schedule} has no run at {time}: it completed after {runs}, its --max-runs.")
+            }
+            None if answer.next_time.is_none() && fact(answer, Kind::Retired).is_some() => {
+                format!("{schedule} has no run at {time}: it is retired.")
             }
             None if answer.previous_time.or(answer.next_time).is_none() => {
                 format!("{schedule} has no run at {time}, and its timing has no instants.")

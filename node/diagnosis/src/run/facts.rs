@@ -77,6 +77,7 @@ pub fn in_order(facts: Vec<pb::Fact>) -> Vec<pb::Fact> {
             | Kind::Resolved
             | Kind::Deleted
             | Kind::Completed
+            | Kind::Retired
             | Kind::DeadlineMissed
             | Kind::LedgerStarts => 0,
         };

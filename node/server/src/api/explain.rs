@@ -43,6 +43,7 @@ struct Reading {
     time: UnixMillis,
     created_at: UnixMillis,
     deleted_at: Option<UnixMillis>,
+    retired_at: Option<UnixMillis>,
     watermark: UnixMillis,
     next_fire_at: Option<UnixMillis>,
     ledger_start: Option<UnixMillis>,
@@ -227,6 +228,7 @@ impl Api {
             }
         }
         explanation.facts.extend(reading.deleted_at.map(|deleted| at(Kind::Deleted, deleted)));
+        explanation.facts.extend(reading.retired_at.map(|retired| at(Kind::Retired, retired)));
         let completed = reading.completed_after.filter(|_| reading.deleted_at.is_none());
         explanation.facts.extend(completed.map(|begun| pb::Fact {
             count: u32::try_from(begun).unwrap_or(u32::MAX),
@@ -253,7 +255,9 @@ impl Api {
         let before = reading.before.or_else(|| next_fire_at.filter(|next| *next < time));
         let after = reading.after.or_else(|| {
             let next = if is_passed_over { next_fire_at } else { next_after(time.max(reading.watermark)) };
-            next.filter(|next| *next > time && reading.deleted_at.is_none() && completed.is_none())
+            next.filter(|next| {
+                *next > time && reading.deleted_at.or(reading.retired_at).is_none() && completed.is_none()
+            })
         });
         if !has_row {
             explanation.previous_time = before.map(encode::timestamp);
@@ -403,6 +407,7 @@ fn read(
         time,
         created_at: schedule.created_at,
         deleted_at: schedule.rare().deleted_at,
+        retired_at: state.ownership(schedule).and_then(|ownership| ownership.retired_at),
         watermark: schedule.watermark,
         next_fire_at: state.next_instant(schedule),
         ledger_start: ledger::starts_at(state, id),
@@ -460,7 +465,8 @@ fn finding(reading: &Reading, is_instant: bool, now: UnixMillis) -> Finding {
     if reading.ledger_start.is_some_and(|start| time < start) {
         return Finding::Dropped;
     }
-    let is_to_come = time > reading.watermark && reading.completed_after.is_none();
+    let is_to_come =
+        time > reading.watermark && reading.completed_after.is_none() && reading.retired_at.is_none();
     match (is_instant && is_to_come, time > now) {
         (true, true) => Finding::NotYet,
         (true, false) => Finding::NoRow,

@@ -372,3 +372,59 @@ async fn pools_and_quotas_apply_and_lists_have_pages() {
     assert_eq!(page_token, "");
     guarded.alone.stop().await;
 }
+
+impl Service {
+    /// The commands that `why` prints.
+    async fn why(&self, id: &str) -> Vec<String> {
+        let request = pb::ExplainRunRequest { name: name(id), at: String::new() };
+        let answer = self.site.alone.runs().explain_run(request).await.unwrap().into_inner();
+        answer.steps.into_iter().map(|step| step.command).collect()
+    }
+}
+
+#[tokio::test]
+async fn why_names_the_way_out_when_a_handler_is_missing() {
+    let charge = |id| with(id, |it| it.target = Some(handler("charge")));
+    let service = Service::start(&[daily("pay")]).await;
+    service.declare(set(2, &[charge("pay")])).await;
+    service.ensure(charge("unowned")).await;
+    service.site.at(0, 2, 0).await;
+    service.ensure(daily("unowned")).await;
+    service.site.at(0, 2, 10).await;
+    assert!(service.why("unowned").await.contains(&"belfry repair team/unowned --reason …".into()));
+    // The dispatcher hears of the run a moment after the ledger.
+    while !service.why("pay").await.contains(&"belfry owner use team/billing 1".into()) {}
+    service.site.alone.stop().await;
+}
+
+#[tokio::test]
+async fn a_retired_schedule_needs_attention_only_for_its_debts() {
+    let watched = with("pay", |it| {
+        let hours = |count| Some(belfry_schedule::duration(std::time::Duration::from_hours(count)));
+        it.liveness =
+            Some(pb::Liveness { success_within: hours(30), done_within: hours(2), ..Default::default() });
+    });
+    let mut service = Service::start(&[watched]).await;
+    service.site.at(0, 2, 0).await;
+    service.site.fail().await;
+    service.declare(removing("pay", set(2, &[]))).await;
+    assert!(service.why("pay").await.contains(&"belfry repair team/pay --reason …".into()));
+
+    let parent = "namespaces/team".to_owned();
+    let repair = pb::RepairRequest { parent: parent.clone(), reason: "fixed".into(), ..Default::default() };
+    let channel = service.site.alone.channel.clone();
+    pb::repair_service_client::RepairServiceClient::new(channel).repair(repair).await.unwrap();
+    service.site.work(1, 1).await;
+    service.site.at(3, 12, 0).await;
+    let mut runs = service.site.alone.runs();
+    let request = pb::GetAttentionRequest { parent, ..Default::default() };
+    assert_eq!(runs.get_attention(request).await.unwrap().into_inner().concerns, []);
+    let report =
+        runs.report_runs(pb::ReportRunsRequest { parent: name("pay"), ..Default::default() }).await.unwrap();
+    assert!(report.get_ref().schedules.iter().all(|it| it.discrepancy_count == 0), "{report:#?}");
+    let request = pb::ExplainRunRequest { name: name("pay"), at: "2027-01-17T02:00:00Z".into() };
+    let answer = runs.explain_run(request).await.unwrap().into_inner();
+    assert_eq!((answer.finding(), answer.next_time), (pb::run_explanation::Finding::NotAnInstant, None));
+    assert!(answer.headline.contains("retired"), "{}", answer.headline);
+    service.site.alone.stop().await;
+}
