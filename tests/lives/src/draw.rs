@@ -65,6 +65,20 @@ pub(crate) enum Verb {
     Prune,
     /// Chains do their work in the smallest batches from now on.
     SmallBatches,
+    /// A service declares its schedules. The first time, it adopts them.
+    Release(Release),
+}
+
+/// The change that a version of the service brings, besides the options of its act.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(crate) enum Release {
+    Change,
+    /// `m` becomes `m2`, or `m2` becomes `m`.
+    Rename,
+    Remove,
+    Restore,
+    /// An operator puts a kept version in force, without edits.
+    RollBack,
 }
 
 /// The way in which attempts go wrong.
@@ -152,7 +166,26 @@ pub(crate) fn acts(seed: u64) -> Vec<Act> {
             acts.push(act(chance, later, next, place));
         }
     }
+    if seed % 4 == 3 {
+        acts.extend(releases(chance, count, dawn));
+    }
     acts.sort_by_key(|act| act.at);
+    acts
+}
+
+fn releases(chance: &mut Chance, count: u64, dawn: u64) -> Vec<Act> {
+    use Release::{Change, Remove, Rename, Restore, RollBack};
+    let mut acts = Vec::new();
+    for _ in 0..chance.within(2..9) {
+        let at = chance.within(DUSK..dawn);
+        let place = chance.within(0..count) as usize;
+        let release = *chance.pick(&[Change, Change, Rename, Rename, Remove, RollBack]);
+        acts.push(act(chance, at, Verb::Release(release), place));
+        if release == Remove && !chance.one_in(3) {
+            let later = at + chance.within(0..40);
+            acts.push(act(chance, later, Verb::Release(Restore), place));
+        }
+    }
     acts
 }
 
@@ -204,6 +237,9 @@ fn act(chance: &mut Chance, at: u64, verb: Verb, place: usize) -> Act {
     let options = match verb {
         Verb::Create => schedule(chance, place),
         Verb::Edit => edit(chance, place),
+        Verb::Release(Release::Change) if chance.one_in(4) => some(chance, &[("each", 1, &["", "none"])]),
+        Verb::Release(Release::Change) => edit(chance, place),
+        Verb::Release(Release::Rename) => some(chance, &[("handler", 2, &["new", ""])]),
         Verb::Delete => some(chance, &[("dismiss", 2, &["yes"])]),
         Verb::Pause => some(chance, &[("reason", 3, &["audit"]), ("until", 3, &[&soon])]),
         Verb::Resume => {

@@ -8,7 +8,7 @@ use belfry_core::{FencingToken, Outcome, Run, RunId};
 
 use super::{Life, seconds};
 use crate::draw::Trouble;
-use crate::witness::{Checked, Offer};
+use crate::witness::{Checked, Offer, first_name};
 
 #[derive(Default)]
 pub(super) struct Executors {
@@ -57,7 +57,7 @@ impl Life {
         let schedule = self.schedule(run.schedule);
         let definition = schedule.definition_of(run.generation);
         let names = [schedule.key.name.clone(), schedule.key.declared().name];
-        let mut troubles = names.iter().filter_map(|name| self.executors.troubles.get(&**name));
+        let mut troubles = names.iter().filter_map(|name| self.executors.troubles.get(&first_name(name)));
         let mut trouble = troubles.find(|(_, until)| self.now < *until).map(|(trouble, _)| *trouble);
         if trouble == Some(Trouble::NoExecutor) {
             return Ok(());
@@ -142,7 +142,7 @@ impl Life {
             _other => None,
         };
         Offer {
-            name: schedule.key.name.to_string(),
+            name: first_name(&schedule.key.name),
             definition: schedule.definition_of(run.generation).clone(),
             backfill,
             is_repair: self.state().is_repair(run),

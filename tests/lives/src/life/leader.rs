@@ -9,13 +9,18 @@ use belfry_core::{Outcome, Schedule, ScheduleId};
 
 use super::{Life, key, seconds};
 use crate::draw::Options;
-use crate::witness::second;
+use crate::witness::{first_name, second};
 
 impl Life {
     pub(super) fn lead(&mut self) {
         for id in self.state().stale().collect::<Vec<_>>() {
             let schedule = self.schedule(id);
-            let next = or_never(schedule.next_fire_at.map(second));
+            let mut next = schedule.next_fire_at.map(second);
+            // An item has returned from its retirement.
+            if schedule.timed_with == Schedule::UNTIMED {
+                next = next_instant(self.file_of(schedule), second(schedule.watermark));
+            }
+            let next = or_never(next);
             let calendars = self.calendars(schedule.definition.timing.can_freeze);
             self.apply(&format!("retime {} next={next} calendars={calendars}", schedule.key.name));
         }
@@ -39,11 +44,15 @@ impl Life {
         for backfill in self.state().advancing().cloned().collect::<Vec<_>>() {
             let schedule = self.schedule(backfill.schedule);
             if self.state().next_instant(schedule).is_none() {
-                let name = schedule.key.name.clone();
+                let name = first_name(&schedule.key.name);
                 self.witness.pass_end(&name, second(backfill.until_at));
             }
             self.apply(&advance(&backfill));
         }
+    }
+
+    fn file_of(&self, schedule: &Schedule) -> &Options {
+        &self.files[&*first_name(&schedule.key.declared().name)]
     }
 
     fn first_due(&self) -> Option<(u64, ScheduleId)> {
@@ -53,7 +62,7 @@ impl Life {
     fn fire(&mut self, at: u64, id: ScheduleId) {
         let schedule = self.schedule(id);
         let name = schedule.key.name.clone();
-        let file = &self.files[&*schedule.key.declared().name];
+        let file = self.file_of(schedule);
         let next = if file.contains_key("delay") { None } else { next_instant(file, at) };
         let spread = file.get("spread").map_or(String::new(), |spread| format!("+{spread}"));
         let is_frozen = file.contains_key("freeze") && self.freeze.contains(&at);
@@ -61,7 +70,7 @@ impl Life {
         let exact = schedule.next_fire_at.map_or(0.0, seconds);
         let fired = self.apply(&format!("fire {name}@{exact}->{}{spread}{frozen}", or_never(next)));
         assert!(matches!(fired, Some(Outcome::Fired(tally)) if tally.stale == 0), "a due instant is refused");
-        self.witness.instant(&name, at, is_frozen);
+        self.witness.instant(&first_name(&name), at, is_frozen);
     }
 
     pub(super) fn prune(&mut self) {
@@ -78,7 +87,7 @@ impl Life {
         };
         let (prune, _) = retention::select(self.state(), &keep, self.clock(), Cursor::default());
         for run in prune.runs.iter().filter_map(|run| self.world.state.run(*run)) {
-            self.pruned.insert(self.schedule(run.schedule).key.declared());
+            self.pruned.insert(first_name(&self.schedule(run.schedule).key.declared().name));
         }
         let runs: String = prune.runs.iter().map(|run| format!(" #{run}")).collect();
         self.apply(&format!("prune{runs}"));

@@ -6,6 +6,7 @@ mod leader;
 mod operator;
 mod people;
 mod repairs;
+mod service;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -15,7 +16,7 @@ use belfry_core::{Action, Outcome, RunId, Schedule, ScheduleKey, State, UnixMill
 
 use crate::draw::{Act, Options, Verb};
 use crate::script::World;
-use crate::witness::{Breach, Checked, Witness, breach};
+use crate::witness::{Breach, Checked, Witness, breach, first_name};
 
 /// Seconds from the last act to the morning.
 const LAST_HOURS: u64 = 20;
@@ -31,6 +32,7 @@ struct Life {
     world: World,
     witness: Witness,
     executors: executors::Executors,
+    service: service::Service,
     /// The channel that watches the night.
     channel: Option<channel::Channel>,
     now: u64,
@@ -39,7 +41,7 @@ struct Life {
     /// The options of each schedule, as its author has them in a file.
     files: BTreeMap<&'static str, Options>,
     /// The schedules that have lost rows to retention.
-    pruned: BTreeSet<ScheduleKey>,
+    pruned: BTreeSet<String>,
     /// The seconds of the last freeze.
     freeze: Range<u64>,
     /// True while commands get a forecast first. That takes as long as hundreds of commands.
@@ -123,7 +125,7 @@ impl Life {
         let action = self.world.command(&format!("{} {line}", self.now)).action;
         let named =
             people::named_run(&action).and_then(|run| self.state().run(run)).map(|run| self.offer(run));
-        if self.forecasts {
+        if self.forecasts && !matches!(action, Action::Declare(_)) {
             // Checks FORECAST-1.
             self.ask(format!("forecast {} {line}", self.now));
         }
@@ -135,7 +137,7 @@ impl Life {
         if let Action::ChangeRoster(change) = &action
             && !matches!(outcome, Outcome::Amended(0))
         {
-            let group = self.schedule(change.group).key.clone();
+            let group = key(&first_name(&self.schedule(change.group).key.name));
             change
                 .left
                 .iter()
@@ -154,7 +156,7 @@ impl Life {
 
     fn note_deletions(&mut self) -> Checked {
         for (name, file) in &self.files {
-            if file.contains_key("then-delete") && self.world.state.schedule_named(&key(name)).is_none() {
+            if file.contains_key("then-delete") && self.named(name).is_none() {
                 self.witness.retire(name, self.now)?;
             }
         }
@@ -189,6 +191,12 @@ impl Life {
 
     fn state(&self) -> &State {
         &self.world.state
+    }
+
+    /// The schedule of an act. One that the service has created under its second name does not answer to the first.
+    fn named(&self, name: &str) -> Option<&Schedule> {
+        let state = self.state();
+        state.schedule_named(&key(name)).or_else(|| state.schedule_named(&key(&format!("{name}2"))))
     }
 
     fn clock(&self) -> UnixMillis {

@@ -114,7 +114,7 @@ impl Life {
         let state = self.state();
         let executor = pb::ExecutorStatus {
             pool: "default".into(),
-            handlers: vec!["command".into()],
+            handlers: vec!["command".into(), "new".into()],
             takes_params: true,
             knows_items: true,
             has_fixed_name: true,

@@ -6,7 +6,7 @@ use belfry_core::{Action, Feature, Run, RunId, Schedule};
 use super::leader::{next_instant, or_never};
 use super::{Life, key, seconds};
 use crate::draw::{Act, Options, Verb};
-use crate::witness::Checked;
+use crate::witness::{Checked, first_name};
 
 /// The options that belong to a timing.
 const OF_TIMING: [&str; 5] = ["every", "delay", "end", "freeze", "spread"];
@@ -16,6 +16,7 @@ impl Life {
         match act.verb {
             Verb::Create => self.declare("create", act.schedule, act.options.clone())?,
             Verb::Edit => self.edit(act.schedule, &act.options)?,
+            Verb::Release(release) => self.release(release, act)?,
             Verb::Resolve => self.settle_one(act.pick)?,
             Verb::Repair | Verb::Plan | Verb::GivePlan => self.repair(act, &self.range(act))?,
             Verb::Ask => {
@@ -24,7 +25,7 @@ impl Life {
                 }
             }
             Verb::Break(trouble, seconds) => {
-                if let Some(name) = self.subject(act).map(|it| it.key.name.to_string()) {
+                if let Some(name) = self.subject(act).map(|it| first_name(&it.key.name)) {
                     self.executors.troubles.insert(name, (trouble, self.now + seconds));
                 }
             }
@@ -84,7 +85,9 @@ impl Life {
                     ["pause", "resume", "cancel"][act.pick % 3]
                 )
             }
-            Verb::Roster if subject.definition.has_roster() => format!("roster {}", act.schedule),
+            Verb::Roster if subject.definition.has_roster() => {
+                format!("roster {}", subject.key.declared().name)
+            }
             Verb::Pool => "pool default".into(),
             Verb::Namespace => "namespace default".into(),
             Verb::DeleteObject => format!(
@@ -111,25 +114,12 @@ impl Life {
     /// Creates or updates a schedule, as the API would.
     fn declare(&mut self, verb: &str, name: &'static str, mut file: Options) -> Checked {
         make_valid(&mut file);
-        let can_freeze = file.contains_key("freeze");
-        if can_freeze && self.calendars(true) == 0 {
-            self.apply("calendar ice");
-        }
-        let mut line = format!("{verb} {name}{}", written(&file));
-        let differs = |option: &&str| self.files[name].get(option) != file.get(option);
-        if verb == "create" || OF_TIMING.iter().chain(&["max-runs"]).any(differs) {
-            let begun = self.state().schedule_named(&key(name)).map_or(0, |it| it.counters.begun);
-            let is_exhausted =
-                file.get("max-runs").is_some_and(|max| max.parse().is_ok_and(|max: u64| begun >= max));
-            let next = if is_exhausted { None } else { next_instant(&file, self.now) };
-            line += &format!(" next={}", or_never(next));
-        }
-        if can_freeze {
-            line += &format!(" calendars={}", self.calendars(true));
-        }
-        if file.get("every").is_some_and(|every| every == "never") {
-            line += " by-hand=yes";
-        }
+        let stored = self.named(name).map(|it| it.key.name.to_string());
+        // An old process knows only the first name.
+        let called = if self.state().schedule_named(&key(name)).is_some() { None } else { stored };
+        let is_timed = verb == "create" || self.has_other_timing(name, &file);
+        let settings = self.settings(name, &file, is_timed.then_some(self.now));
+        let mut line = format!("{verb} {}{settings}", called.as_deref().unwrap_or(name));
         if verb == "update" {
             line += " by=ops";
         }
@@ -141,6 +131,32 @@ impl Life {
             self.note_deletions()?;
         }
         Ok(())
+    }
+
+    pub(super) fn has_other_timing(&self, name: &str, file: &Options) -> bool {
+        OF_TIMING.iter().chain(&["max-runs"]).any(|option| self.files[name].get(option) != file.get(option))
+    }
+
+    /// The options of a file, with those that the API computes. `timed_after` asks for a new next instant.
+    pub(super) fn settings(&mut self, name: &str, file: &Options, timed_after: Option<u64>) -> String {
+        let mut line = written(file);
+        if let Some(after) = timed_after {
+            let begun = self.named(name).map_or(0, |it| it.counters.begun);
+            let is_exhausted =
+                file.get("max-runs").is_some_and(|max| max.parse().is_ok_and(|max: u64| begun >= max));
+            let next = if is_exhausted { None } else { next_instant(file, after) };
+            line += &format!(" next={}", or_never(next));
+        }
+        if file.contains_key("freeze") {
+            if self.calendars(true) == 0 {
+                self.apply("calendar ice");
+            }
+            line += &format!(" calendars={}", self.calendars(true));
+        }
+        if file.get("every").is_some_and(|every| every == "never") {
+            line += " by-hand=yes";
+        }
+        line
     }
 
     /// Settles an UNKNOWN run: its executor comes back, or a person finds out the truth.
@@ -166,7 +182,7 @@ impl Life {
 
     /// The schedule of an act, or one of its items.
     pub(super) fn subject(&self, act: &Act) -> Option<&Schedule> {
-        let schedule = self.state().schedule_named(&key(act.schedule))?;
+        let schedule = self.named(act.schedule)?;
         pick(self.state().items_under(schedule).chain([schedule]), act.pick / 64)
     }
 
@@ -178,7 +194,7 @@ impl Life {
 }
 
 /// Drops the options that the API refuses beside the others.
-fn make_valid(file: &mut Options) {
+pub(super) fn make_valid(file: &mut Options) {
     if !file.contains_key("after") {
         file.entry("every").or_insert("10".into());
     }

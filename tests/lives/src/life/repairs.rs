@@ -11,7 +11,7 @@ use belfry_proto::v1::concern::Cause;
 
 use super::Life;
 use crate::draw::{Act, Verb};
-use crate::witness::{Checked, Offer, breach};
+use crate::witness::{Checked, Offer, breach, first_name};
 
 /// Seconds after which the slow runs and the start deadlines of the night have passed.
 const CALM_AFTER: u64 = 28;
@@ -52,7 +52,7 @@ impl Life {
             self.witness.end(*run, *verdict == Resolution::Succeeded);
         }
         for target in &plan.targets {
-            let Some(name) = self.state().schedule(target.schedule).map(|it| it.key.name.clone()) else {
+            let Some(name) = self.state().schedule(target.schedule).map(|it| first_name(&it.key.name)) else {
                 continue;
             };
             let replaced = target.replaced.iter().filter_map(|run| self.state().run(*run));
@@ -107,7 +107,7 @@ impl Life {
         let lacks_instants = |schedule: &Schedule| {
             let mut others =
                 state.named_by(schedule).skip(usize::from(schedule.definition.leader().is_some()));
-            others.any(|(upstream, _)| self.pruned.contains(&upstream.key))
+            others.any(|(upstream, _)| self.pruned.contains(&first_name(&upstream.key.name)))
         };
         // Work on excused time makes new debts downstream when it succeeds. So may a link that is newer than an excuse.
         let may_reopen = |schedule: &Schedule| {
@@ -118,7 +118,7 @@ impl Life {
                 && (schedule.definition.policies.window == WindowPolicy::SinceSuccess
                     || state.open_backfill(schedule.id).is_some()
                     || state.active_runs(schedule.id).any(is_asked_for)
-                    || self.witness.is_relinked(&schedule.key.name)
+                    || self.witness.is_relinked(&first_name(&schedule.key.name))
                     || shares_excuse(schedule)
                     || lacks_instants(schedule))
         };

@@ -177,6 +177,9 @@ impl Witness {
                     .next_back()
                     .is_some_and(|it| it.due_at >= Some(at) || it.is_waived)
             });
+            // The instant of an empty list is in no book.
+            let upstream = self.declared(&link.schedule);
+            let has_next = has_next || (upstream.is_owned && upstream.newest(u64::MAX) >= at);
             // The newest upstream window may be that of a trigger which a person has cancelled.
             let is_given_up = self.books_of(&link.schedule).any(|(_, book)| {
                 let newest = book.borders.range(period.clone()).next_back();

@@ -8,6 +8,7 @@
 
 mod links;
 mod repairs;
+mod service;
 mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +20,7 @@ use belfry_core::coverage::Window;
 use belfry_core::definition::{Owes, UnknownOutcomePolicy, WindowPolicy};
 use belfry_core::run::{Series, Trigger};
 use belfry_core::{Definition, Run, RunId, UnixMillis};
+pub(crate) use service::first_name;
 
 /// A broken promise.
 #[derive(Debug)]
@@ -72,9 +74,11 @@ struct Declared {
     /// Its creation, and its instants so far.
     instants: Vec<u64>,
     is_edited: bool,
+    is_owned: bool,
+    retired_at: Option<u64>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Book {
     seconds: Vec<Second>,
     /// The seconds at which periods end: instants, and the borders of the windows of triggers and backfills.
@@ -83,6 +87,10 @@ struct Book {
     since: Option<u64>,
     /// True for an item that a person has removed.
     is_removed: bool,
+    /// True for an item that an owned list has dropped.
+    is_retired: bool,
+    /// The last instant of such an item, until it has caught up after a return.
+    behind_since: Option<u64>,
     /// The holds of people: each reason with its end.
     holds: BTreeMap<String, u64>,
     paused_at: u64,
@@ -143,9 +151,12 @@ struct Attempt {
 impl Witness {
     /// Notes an instant of a timing, for its schedule and all that takes its instants from there.
     pub(crate) fn instant(&mut self, name: &str, at: u64, is_frozen: bool) {
-        let Some(declared) = self.schedules.get_mut(name) else { return };
+        let Some(declared) = self.schedules.get_mut(name) else { return self.catch_up(name, at, is_frozen) };
         let former = declared.newest(u64::MAX);
-        if at <= former || declared.definition.max_runs.is_some_and(|max| self.books[name].begun >= max) {
+        if at <= former
+            || declared.retired_at.is_some()
+            || declared.definition.max_runs.is_some_and(|max| self.books[name].begun >= max)
+        {
             return;
         }
         declared.instants.push(at);
@@ -161,16 +172,9 @@ impl Witness {
             if book.is_removed {
                 book.since = None;
             }
-            let Some(since) = book.since else { continue };
-            book.borders.extend([since, at]);
-            let is_paused = book.is_held(at);
-
-            for second in book.within(former.max(since) + 1..at + 1) {
-                second.due_at = Some(at);
-                second.due_event = event;
-                second.is_paused = is_paused;
-                second.is_skipped = (is_paused || is_frozen) && is_plain;
-                second.is_waived |= is_frozen;
+            if !book.is_retired {
+                let former = book.behind_since.take().unwrap_or(former);
+                book.make_due(former..at, event, is_frozen, is_plain);
             }
         }
         let removed = self.books_of(name).filter(|(_, book)| book.is_removed);
@@ -186,6 +190,7 @@ impl Witness {
     /// Judges the begin of an attempt.
     pub(crate) fn begin(&mut self, offer: Offer) -> Checked {
         self.check_once(&offer)?;
+        self.check_deployed(&offer)?;
         self.check_links(&offer)?;
         if offer.is_repair {
             self.check_repair(&offer)?;
@@ -372,6 +377,21 @@ impl Book {
         let end = range.end as usize;
         self.seconds.resize(self.seconds.len().max(end), Second::default());
         &mut self.seconds[end.min(range.start as usize)..end]
+    }
+
+    /// Notes the instant at the end of a period. `is_plain` says that no other run can take a skipped period.
+    fn make_due(&mut self, period: Range<u64>, event: u32, is_frozen: bool, is_plain: bool) {
+        let Some(since) = self.since else { return };
+        let at = period.end;
+        self.borders.extend([since, at]);
+        let is_paused = self.is_held(at);
+        for second in self.within(period.start.max(since) + 1..at + 1) {
+            second.due_at = Some(at);
+            second.due_event = event;
+            second.is_paused = is_paused;
+            second.is_skipped = (is_paused || is_frozen) && is_plain;
+            second.is_waived |= is_frozen;
+        }
     }
 
     fn note_borders(&mut self, window: Window) {

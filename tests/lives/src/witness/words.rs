@@ -1,7 +1,5 @@
 //! The words of people: the commands and settings that excuse work, or ask for it a second time.
 
-use std::sync::Arc;
-
 use belfry_core::backfill::BackfillMode;
 use belfry_core::command::ResumeMissed;
 use belfry_core::coverage::Window;
@@ -9,6 +7,7 @@ use belfry_core::definition::{CompletionAction, WindowPolicy};
 use belfry_core::run::Resolution;
 use belfry_core::{Action, Definition};
 
+use super::service::{first_name, with_first_names};
 use super::{Checked, Declared, Offer, Witness, breach, declared_name, is_within, second, seconds_of};
 
 impl Witness {
@@ -19,26 +18,24 @@ impl Witness {
         self.books.values_mut().for_each(|book| book.repaired_until = None);
         match (action, named) {
             (Action::CreateSchedule { key, definition, pause, .. }, _) => {
-                self.forget(&key.name);
-                self.schedules.insert(
-                    key.name.to_string(),
-                    Declared { definition: definition.clone(), instants: vec![now], is_edited: false },
-                );
-                self.declare(now, &key.name, definition);
+                self.create(now, &first_name(&key.name), definition);
                 if let Some(pause) = pause {
-                    self.pause(now, &key.name, &pause.reason, u64::MAX);
+                    self.pause(now, &first_name(&key.name), &pause.reason, u64::MAX);
                 }
             }
-            (Action::UpdateSchedule { key, definition, .. }, _) => self.declare(now, &key.name, definition),
-            (Action::DeleteSchedule { key, .. }, _) if key.item().is_some() => {
-                self.remove_item(&key.name, true)
+            (Action::Declare(declare), _) => self.deploy(now, declare),
+            (Action::UpdateSchedule { key, definition, .. }, _) => {
+                self.declare(now, &first_name(&key.name), definition)
             }
-            (Action::DeleteSchedule { key, .. }, _) => self.forget(&key.name),
+            (Action::DeleteSchedule { key, .. }, _) if key.item().is_some() => {
+                self.remove_item(&first_name(&key.name), true)
+            }
+            (Action::DeleteSchedule { key, .. }, _) => self.forget(&first_name(&key.name)),
             (Action::PauseSchedule { key, reason, until, .. }, _) => {
-                self.pause(now, &key.name, reason, until.map_or(u64::MAX, second))
+                self.pause(now, &first_name(&key.name), reason, until.map_or(u64::MAX, second))
             }
             (Action::ResumeSchedule { key, reason, missed, .. }, _) => {
-                self.resume(now, &key.name, reason.as_deref(), *missed)
+                self.resume(now, &first_name(&key.name), reason.as_deref(), *missed)
             }
             (Action::CancelRun { run, .. }, Some(named)) if !self.is_advised || named.run.attempt.0 > 0 => {
                 match self.attempts.get_mut(run) {
@@ -55,16 +52,18 @@ impl Witness {
             {
                 self.forced.extend(made.iter().map(|offer| offer.run.id));
             }
-            (Action::DismissDebt { key, within, .. }, _) => self.dismiss(now, &key.name, *within),
+            (Action::DismissDebt { key, within, .. }, _) => {
+                self.dismiss(now, &first_name(&key.name), *within)
+            }
             (Action::CreateBackfill { key, request }, _) => {
-                self.book_mut(&key.name).backfilled_until = second(request.until_at);
+                self.book_mut(&first_name(&key.name)).backfilled_until = second(request.until_at);
                 if request.mode == BackfillMode::Reprocess && !self.is_advised {
-                    self.permit_redo(&key.name, second(request.until_at));
+                    self.permit_redo(&first_name(&key.name), second(request.until_at));
                 }
             }
             (Action::Downstream(action), _) => match &**action {
                 Action::TriggerSchedule { key, params, .. } => {
-                    self.trigger_chain(&key.name, params.contains_key("mode"), made)
+                    self.trigger_chain(&first_name(&key.name), params.contains_key("mode"), made)
                 }
                 Action::CreateBackfill { request, .. } if request.mode == BackfillMode::Reprocess => {
                     for name in self.schedules.keys().cloned().collect::<Vec<_>>() {
@@ -77,7 +76,21 @@ impl Witness {
         }
     }
 
-    fn declare(&mut self, now: u64, name: &str, definition: &Arc<Definition>) {
+    pub(super) fn create(&mut self, now: u64, name: &str, definition: &Definition) {
+        self.forget(name);
+        let declared = Declared {
+            definition: with_first_names(definition),
+            instants: vec![now],
+            is_edited: false,
+            is_owned: false,
+            retired_at: None,
+        };
+        self.schedules.insert(name.to_owned(), declared);
+        self.declare(now, name, definition);
+    }
+
+    pub(super) fn declare(&mut self, now: u64, name: &str, definition: &Definition) {
+        let definition = &with_first_names(definition);
         let former = self.declared(name).definition.clone();
         if former.chain != definition.chain || former.liveness.owes != definition.liveness.owes {
             self.keep_excuses(name);
@@ -98,7 +111,11 @@ impl Witness {
         let listed: Vec<_> = each.items.iter().map(|item| format!("{name}@{item}")).collect();
         let known: Vec<_> = self.books_of(name).map(|(item, _)| item.clone()).collect();
         for item in known.iter().filter(|item| *item != name && !listed.contains(item)) {
-            self.remove_item(item, false);
+            if self.declared(name).is_owned && !each.is_roster && !self.books[item].is_removed {
+                self.retire_item(item);
+            } else {
+                self.remove_item(item, false);
+            }
         }
         listed.iter().for_each(|item| self.add_item(now, item));
     }
@@ -113,6 +130,7 @@ impl Witness {
         }
         book.since.get_or_insert(now);
         book.is_removed = false;
+        book.is_retired = false;
     }
 
     /// Expects no further work of an item. Under `--owes each` its debts stay.
@@ -127,6 +145,7 @@ impl Witness {
             book.within(0..now + 1).iter_mut().for_each(|second| second.is_waived = true);
         }
         book.is_removed = true;
+        book.behind_since = None;
         book.seconds
             .iter_mut()
             .for_each(|second| second.is_waived |= !keeps_debts || second.is_paused || second.done.is_some());
