@@ -301,6 +301,7 @@ impl DispatchLoop {
     /// Queues the runs that may begin and ignores the others.
     fn offer(&mut self, runs: &[RunId]) {
         let (now, runs) = (Instant::now(), self.ready_runs(runs));
+        self.dispatch.forget_redefined(&runs);
         self.dispatch.offer_all(runs, now);
     }
 

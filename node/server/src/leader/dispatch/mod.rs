@@ -477,6 +477,26 @@ impl Dispatch {
         self.give_back_room();
     }
 
+    /// Forgets those of some runs that it knows with another need, because their owner has renamed their handler.
+    /// An open offer is taken back like one that has timed out.
+    pub(crate) fn forget_redefined(&mut self, runs: &[ReadyRun]) {
+        let mut redefined = BTreeSet::new();
+        for run in runs {
+            if self.need_of(run.id).is_none_or(|need| *need == run.need) {
+                continue;
+            }
+            if let Some(Known { stage: Stage::Offered(message), .. }) = self.runs.get(&run.id)
+                && let Some(session) = self.offers.session(*message)
+            {
+                self.take_from(session, run.id);
+            }
+            redefined.insert(run.id);
+        }
+        if !redefined.is_empty() {
+            self.forget(&redefined);
+        }
+    }
+
     /// Puts runs whose back-off has passed into their queues.
     pub(crate) fn wake(&mut self, now: Instant) {
         // Clear the alarm for a token that is back. The next `assign` uses the token, or sets the alarm anew.
