@@ -228,7 +228,7 @@ pub fn contradiction(state: &State, key: &ScheduleKey, definition: &Definition) 
     }
     let named = |name: &str| state.schedule_named(&ScheduleKey::new(key.namespace.clone(), name));
     let must_fail =
-        |it: &Schedule| links.iter().any(|link| link.when == When::Failed && *link.schedule == *it.key.name);
+        |it: &Schedule| links.iter().any(|link| link.when == When::Failed && it.is_called(&link.schedule));
     let head = state.timed_by(named(&links[0].schedule)?).id;
     let mut seen = BTreeSet::new();
     for link in links {

@@ -78,8 +78,7 @@ pub fn left_out(state: &State, head: &ScheduleKey, action: &Action) -> Vec<Strin
             LeftOut::TimedBy(other) => format!("it has the instants of {other}, which takes no part"),
             LeftOut::LacksParam(name) => format!("it has no parameter `{name}`, and would do its usual work"),
         };
-        let has_more =
-            state.dependents(schedule.id).any(|it| it.definition.leader() == Some(&schedule.key.name));
+        let has_more = state.dependents(schedule.id).any(|it| it.follows(schedule));
         let more = if has_more { ", with the schedules that have its instants" } else { "" };
         format!("{} is left out{more}: {why}", schedule.key.name)
     };

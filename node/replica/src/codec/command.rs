@@ -20,7 +20,7 @@ use super::changes::{NoteDecoder, encode_note};
 use super::definition::{DefinitionDecoder, DefinitionEncoder, Stored};
 use super::packed::{BeginBlob, FireBlob};
 use super::records::{decode_pause, encode_pause};
-use super::{CodecError, objects, packed, repairs, required};
+use super::{CodecError, objects, owners, packed, repairs, required};
 
 /// Encodes a command as a log entry.
 pub fn encode_command(command: &Command) -> Bytes {
@@ -206,6 +206,7 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
         Action::AmendChannels(amendments) => Wire::AmendChannels(pb::AmendChannels {
             items: amendments.iter().map(objects::encode_amendment).collect(),
         }),
+        Action::Declare(declare) => Wire::Declare(owners::encode_declare(declare)),
         Action::DoChores { batch } => Wire::DoChores(*batch),
         Action::ChangeRoster(change) => Wire::ChangeRoster(pb::ChangeRoster {
             schedule: change.group.0,
@@ -295,6 +296,7 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
             changes_before: prune.changes_before,
             changes: prune.changes.clone(),
             formers: prune.formers.clone(),
+            retired: prune.retired.iter().map(|id| id.0).collect(),
         }),
         Action::RaiseFeatureLevel(level) => Wire::RaiseFeatureLevel(pb::RaiseFeatureLevel { level: *level }),
     }
@@ -415,6 +417,7 @@ fn decode_alone(action: Wire, definitions: &mut DefinitionDecoder) -> Result<Act
         Wire::AmendChannels(amend) => {
             Action::AmendChannels(amend.items.iter().map(objects::decode_amendment).collect())
         }
+        Wire::Declare(declare) => Action::Declare(Box::new(owners::decode_declare(declare, definitions)?)),
         Wire::DoChores(batch) => Action::DoChores { batch },
         Wire::ChangeRoster(change) => Action::ChangeRoster(belfry_core::each::RosterChange {
             group: ScheduleId(change.schedule),
@@ -491,6 +494,7 @@ fn decode_alone(action: Wire, definitions: &mut DefinitionDecoder) -> Result<Act
             changes_before: prune.changes_before,
             changes: prune.changes,
             formers: prune.formers,
+            retired: prune.retired.into_iter().map(ScheduleId).collect(),
         }),
         Wire::RaiseFeatureLevel(raise) => Action::RaiseFeatureLevel(raise.level),
     })
@@ -520,6 +524,9 @@ fn encode_name(name: &ObjectName) -> pb::delete_object::Name {
             namespace: key.namespace.to_string(),
             name: key.name.to_string(),
         }),
+        ObjectName::Owner(key) => {
+            Name::Owner(pb::ScheduleKey { namespace: key.namespace.to_string(), name: key.name.to_string() })
+        }
         ObjectName::Pool(name) => Name::Pool(name.to_string()),
         ObjectName::Namespace(name) => Name::Namespace(name.to_string()),
         ObjectName::Account(name) => Name::Account(name.to_string()),
@@ -534,6 +541,7 @@ fn decode_name(name: pb::delete_object::Name) -> Result<ObjectName, CodecError> 
     Ok(match name {
         Name::Calendar(key) => ObjectName::Calendar(ScheduleKey::new(key.namespace, key.name)),
         Name::Channel(key) => ObjectName::Channel(ScheduleKey::new(key.namespace, key.name)),
+        Name::Owner(key) => ObjectName::Owner(ScheduleKey::new(key.namespace, key.name)),
         Name::Pool(name) => ObjectName::Pool(name.into()),
         Name::Namespace(name) => ObjectName::Namespace(name.into()),
         Name::Account(name) => ObjectName::Account(name.into()),

@@ -16,6 +16,7 @@ mod fields;
 mod level_5;
 pub mod normal;
 mod objects;
+mod owners;
 pub mod packed;
 mod records;
 pub mod repairs;
@@ -664,6 +665,60 @@ mod tests {
             assert_eq!((restored.digest(), restored.violations()), (state.digest(), vec![]));
         }
         assert!(state.stored_bytes("default") < 7 * PAYLOAD_BYTES as u64);
+    }
+
+    #[test]
+    fn codec_1_an_owner_survives_and_is_a_calendar_to_older_clis() {
+        use belfry_core::command::{Prune, Retime};
+        use belfry_core::owner::{Declare, Member, Put, Set};
+        use belfry_proto::v1 as pb;
+        use prost::Message as _;
+        let target = pb::Target { target: Some(pb::target::Target::Command(Default::default())) };
+        let schedule = pb::Schedule {
+            timing: Some(Default::default()),
+            target: Some(target),
+            priority: 5,
+            ..Default::default()
+        };
+        let definition = definition::define(schedule, 8).unwrap();
+        let declare = |version: u64, name: &str, current, leaving| {
+            let member =
+                Member { name: name.into(), formerly: Some("a".into()), definition: definition.clone() };
+            let put = Put {
+                name: name.into(),
+                current,
+                uid: name.into(),
+                pause: Some(Default::default()),
+                definition: definition.clone(),
+                retime: Retime::From(Some(UnixMillis(9))),
+                calendars: Revision(0),
+            };
+            let set = Set { version, declared_at: UnixMillis(5), members: vec![member] }.into();
+            let owner = ScheduleKey::new("default", "billing");
+            let expected = (version > 1).then_some(Revision(version));
+            Action::Declare(Box::new(Declare { owner, expected, set, puts: vec![put], leaving }))
+        };
+        let first = belfry_core::ScheduleId(1);
+        let mut state = State::default();
+        for (index, action) in (1..).zip([
+            Action::RaiseFeatureLevel(8),
+            declare(1, "a", None, vec![]),
+            declare(2, "b", Some((first, Revision(2))), vec![]),
+            declare(3, "c", None, vec![first]),
+            Action::Prune(Prune { retired: vec![first], ..Prune::default() }),
+        ]) {
+            let command = Command { now: UnixMillis(5), request: None, note: None, action };
+            assert_eq!(decode_command(&encode_command(&command)).unwrap(), command);
+            state.apply(LogPosition { term: 1, index }, command).outcome.unwrap();
+        }
+        for records in state.blocks().into_iter().map(|id| state.block(id)) {
+            survives(&records);
+            let mut block = belfry_internal::Block::decode(encode_block(&records)).unwrap();
+            block.objects.iter_mut().for_each(|object| object.owner = None);
+            block.schedules.iter_mut().for_each(|schedule| schedule.ownership = None);
+            let older = decode_block(&block.encode_to_vec()).unwrap();
+            assert_eq!(belfry_core::state::digest_of(&older), belfry_core::state::digest_of(&records));
+        }
     }
 
     #[test]

@@ -27,7 +27,7 @@ use prost::Message as _;
 use super::changes::{NoteDecoder, StoredChange, encode_change};
 use super::definition::{DefinitionDecoder, DefinitionEncoder, Stored};
 use super::fields::Fields;
-use super::{CodecError, chains, coverage, objects, required};
+use super::{CodecError, chains, coverage, objects, owners, required};
 
 /// The most bytes that one byte of a compressed block can stand for: LZ4 block format, "matchlength".
 const LZ4_RATIO_MAX: usize = 255;
@@ -203,6 +203,7 @@ impl BlockDecoder {
             late_ends: schedule.late_ends.map(decode_late_ends),
             kept_wait_ms: schedule.kept_wait_ms,
             is_removed: schedule.is_removed,
+            ownership: schedule.ownership.map(owners::decode_ownership),
             departed: schedule
                 .departed
                 .into_iter()
@@ -359,6 +360,7 @@ fn encode_schedule(schedule: &Schedule, definitions: &mut DefinitionEncoder) -> 
         late_ends: rare.late_ends.as_deref().map(encode_late_ends),
         kept_wait_ms: rare.kept_wait_ms,
         is_removed: rare.is_removed,
+        ownership: rare.ownership.as_deref().map(owners::encode_ownership),
         departed: rare
             .departed
             .iter()
@@ -421,6 +423,7 @@ struct StoredSchedule<'a> {
     kept_wait_ms: i64,
     is_removed: bool,
     departed: Vec<pb::DepartedItem>,
+    ownership: Option<pb::Ownership>,
     handed_after_ms: i64,
     coverage: Option<pb::Coverage>,
     judgements: Vec<(RunId, Judgement)>,
@@ -462,6 +465,7 @@ impl<'a> StoredSchedule<'a> {
                 85 => read.kept_wait_ms = field.signed()?,
                 110 => read.is_removed = field.flag()?,
                 111 => read.departed.push(field.message()?),
+                130 => read.ownership = Some(field.message()?),
                 22 => read.handed_after_ms = field.signed()?,
                 23 => read.coverage = Some(field.message()?),
                 80 => read.judgements.push(chains::decode_judgement(field.message()?)?),

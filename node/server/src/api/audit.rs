@@ -173,6 +173,7 @@ impl Api {
             Action::DeleteObject { name, .. } => match name {
                 ObjectName::Calendar(key) => ("DeleteCalendar", calendar_name(key)),
                 ObjectName::Channel(key) => ("DeleteChannel", names::channel_name(key)),
+                ObjectName::Owner(key) => ("DeleteOwner", names::owner_name(key)),
                 ObjectName::Pool(name) => ("DeletePool", pool_name(name)),
                 ObjectName::Namespace(name) => ("DeleteNamespace", namespace_name(name)),
                 ObjectName::Account(name) => ("DeleteAccount", account_name(name)),
@@ -279,9 +280,11 @@ fn rights_of(object: &Object) -> Vec<String> {
         ObjectKind::Namespace(namespace) => {
             namespace.pools.iter().map(|pool| format!("pool {pool}")).collect()
         }
-        ObjectKind::Calendar(_) | ObjectKind::Pool(_) | ObjectKind::Backfill(_) | ObjectKind::Channel(_) => {
-            Vec::new()
-        }
+        ObjectKind::Calendar(_)
+        | ObjectKind::Pool(_)
+        | ObjectKind::Backfill(_)
+        | ObjectKind::Channel(_)
+        | ObjectKind::Owner(_) => Vec::new(),
     }
 }
 

@@ -540,6 +540,7 @@ fn object_row(code: Code, name: &ObjectName, what: &'static str) -> Row {
         (ObjectName::Token(..), _) => "TOKEN_NOT_FOUND",
         (ObjectName::Calendar(_), _) => "CALENDAR_NOT_FOUND",
         (ObjectName::Channel(_), _) => "CHANNEL_NOT_FOUND",
+        (ObjectName::Owner(_), _) => "OWNER_NOT_FOUND",
         (ObjectName::Pool(_), _) => "POOL_NOT_FOUND",
         (ObjectName::Namespace(_), _) => "NAMESPACE_NOT_FOUND",
     };

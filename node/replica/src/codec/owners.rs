@@ -1,0 +1,120 @@
+//! Owners, their command, and the ownership of schedules.
+
+use std::sync::Arc;
+
+use belfry_core::command::Retime;
+use belfry_core::owner::{Declare, Member, Owner, Ownership, Put, Set};
+use belfry_core::{Revision, ScheduleId, ScheduleKey, UnixMillis};
+use belfry_internal as pb;
+
+use super::definition::{DefinitionDecoder, Stored};
+use super::records::{decode_pause, encode_pause};
+use super::{CodecError, required};
+
+pub(super) fn encode(owner: &Owner) -> pb::Owner {
+    pb::Owner {
+        namespace: owner.key.namespace.to_string(),
+        name: owner.key.name.to_string(),
+        version: owner.version,
+        sets: owner.sets.iter().map(|set| encode_set(set)).collect(),
+    }
+}
+
+pub(super) fn decode(owner: pb::Owner, revision: Revision) -> Result<Arc<Owner>, CodecError> {
+    let mut definitions = DefinitionDecoder::default();
+    let sets =
+        owner.sets.into_iter().map(|set| decode_set(set, &mut definitions)).collect::<Result<_, _>>()?;
+    let key = ScheduleKey::new(owner.namespace, owner.name);
+    Ok(Arc::new(Owner { key, revision, version: owner.version, sets }))
+}
+
+pub(super) fn encode_ownership(ownership: &Ownership) -> pb::Ownership {
+    pb::Ownership {
+        owner: ownership.owner.to_string(),
+        retired_unix_ms: ownership.retired_at.map(|at| at.0),
+        former_names: ownership.former_names.iter().map(ToString::to_string).collect(),
+    }
+}
+
+pub(super) fn decode_ownership(ownership: pb::Ownership) -> Arc<Ownership> {
+    Arc::new(Ownership {
+        owner: ownership.owner.into(),
+        retired_at: ownership.retired_unix_ms.map(UnixMillis),
+        former_names: ownership.former_names.into_iter().map(Into::into).collect(),
+    })
+}
+
+pub(super) fn encode_declare(declare: &Declare) -> pb::Declare {
+    pb::Declare {
+        namespace: declare.owner.namespace.to_string(),
+        owner: declare.owner.name.to_string(),
+        expected_revision: declare.expected.map(|revision| revision.0),
+        set: Some(encode_set(&declare.set)),
+        puts: declare.puts.iter().map(encode_put).collect(),
+        leaving: declare.leaving.iter().map(|id| id.0).collect(),
+    }
+}
+
+pub(super) fn decode_declare(
+    declare: pb::Declare,
+    definitions: &mut DefinitionDecoder,
+) -> Result<Declare, CodecError> {
+    Ok(Declare {
+        owner: ScheduleKey::new(declare.namespace, declare.owner),
+        expected: declare.expected_revision.map(Revision),
+        set: decode_set(required(declare.set, "Declare", "set")?, definitions)?,
+        puts: declare.puts.into_iter().map(|put| decode_put(put, definitions)).collect::<Result<_, _>>()?,
+        leaving: declare.leaving.into_iter().map(ScheduleId).collect(),
+    })
+}
+
+fn encode_put(put: &Put) -> pb::declare::Put {
+    pb::declare::Put {
+        name: put.name.to_string(),
+        schedule: put.current.map(|(id, _)| id.0),
+        revision: put.current.map_or(0, |(_, revision)| revision.0),
+        uid: put.uid.to_string(),
+        pause: put.pause.as_ref().map(encode_pause),
+        declared: put.definition.declaration.bytes.clone(),
+        retime: put.retime != Retime::Keep,
+        next_fire_unix_ms: match put.retime {
+            Retime::From(next) => next.map(|at| at.0),
+            Retime::Keep => None,
+        },
+        calendars_revision: put.calendars.0,
+    }
+}
+
+fn decode_put(put: pb::declare::Put, definitions: &mut DefinitionDecoder) -> Result<Put, CodecError> {
+    Ok(Put {
+        name: put.name.into(),
+        current: put.schedule.map(|id| (ScheduleId(id), Revision(put.revision))),
+        uid: put.uid.into(),
+        pause: put.pause.map(decode_pause),
+        definition: definitions.decode(&Stored::Declared(&put.declared[..]))?,
+        retime: if put.retime { Retime::From(put.next_fire_unix_ms.map(UnixMillis)) } else { Retime::Keep },
+        calendars: Revision(put.calendars_revision),
+    })
+}
+
+fn encode_set(set: &Set) -> pb::DeclaredSet {
+    let members = set.members.iter().map(|member| pb::declared_set::Member {
+        name: member.name.to_string(),
+        formerly: member.formerly.as_ref().map(ToString::to_string),
+        declared: member.definition.declaration.bytes.clone(),
+    });
+    pb::DeclaredSet { version: set.version, declared_unix_ms: set.declared_at.0, members: members.collect() }
+}
+
+fn decode_set(set: pb::DeclaredSet, definitions: &mut DefinitionDecoder) -> Result<Arc<Set>, CodecError> {
+    let mut members = Vec::new();
+    for member in set.members {
+        let definition = definitions.decode(&Stored::Declared(&member.declared[..]))?;
+        members.push(Member {
+            name: member.name.into(),
+            formerly: member.formerly.map(Into::into),
+            definition,
+        });
+    }
+    Ok(Arc::new(Set { version: set.version, declared_at: UnixMillis(set.declared_unix_ms), members }))
+}
