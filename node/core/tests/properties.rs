@@ -21,6 +21,8 @@ use belfry_core::definition::{
 };
 use belfry_core::each::{Each, RosterChange};
 use belfry_core::object::{Calendar, Declared, Namespace, ObjectName, Pool};
+use belfry_core::owner::planner::Plan;
+use belfry_core::owner::{Declare, Member, Put, Set};
 use belfry_core::params::Param;
 use belfry_core::repair;
 use belfry_core::run::{AttemptResult, Reason, Report, Resolution, RunState, Series};
@@ -300,11 +302,64 @@ fn action() -> impl Strategy<Value = Action> {
         2 => run().prop_map(|run| Action::ExpireStarts(vec![run])),
         1 => run().prop_map(|run| {
             let (next, answers, changes_before) = (run.next(), vec![run.0], run.0);
-            Action::Prune(Prune { runs: vec![run], reports: vec![run], outputs: vec![next], answers, changes_before, changes: vec![run.0 + 1], formers: vec![run.0 + 2] })
+            Action::Prune(Prune { runs: vec![run], reports: vec![run], outputs: vec![next], answers, changes_before, changes: vec![run.0 + 1], formers: vec![run.0 + 2], retired: vec![ScheduleId(run.0)] })
         }),
+        3 => declaration(),
         1 => Just(Action::RaiseFeatureLevel(FEATURE_LEVEL)),
         6 => prop::sample::select(vec![1, 2, 5, 4096]).prop_map(|batch| Action::DoChores { batch }),
     ]
+}
+
+/// Any set of one of two owners, without its plan.
+fn declaration() -> impl Strategy<Value = Action> {
+    let members =
+        prop::collection::btree_map(0..5u8, (prop::option::of(0..5u8), declared_with_items()), 0..4);
+    (prop::sample::select(vec!["o", "o", "o", "p"]), 1..9u64, members).prop_map(
+        |(owner, version, members)| {
+            let members = members.into_iter().map(|(n, (formerly, definition))| Member {
+                name: format!("s{n}").into(),
+                formerly: formerly.map(|n| format!("s{n}").into()),
+                definition,
+            });
+            let set = Arc::new(Set { version, declared_at: UnixMillis(0), members: members.collect() });
+            let owner = ScheduleKey::new("default", owner);
+            Action::Declare(Box::new(Declare {
+                owner,
+                expected: None,
+                set,
+                puts: Vec::new(),
+                leaving: Vec::new(),
+            }))
+        },
+    )
+}
+
+/// Plans a declaration as a node does.
+fn planned(state: &State, mut declare: Box<Declare>, now: UnixMillis) -> Action {
+    let Ok(plan) = Plan::of(state, &declare.owner, &declare.set.members) else {
+        return Action::EndPauses(Vec::new());
+    };
+    declare.expected = state.owner(&declare.owner).map(|owner| owner.revision);
+    declare.leaving = plan.leaving.iter().map(|it| it.id).collect();
+    for pair in plan.pairs {
+        let after = match &pair.current {
+            Some(current) if pair.restores() => current.watermark,
+            Some(current) => current.watermark.max(now),
+            None => now,
+        };
+        let Member { name, definition, .. } = pair.member;
+        let next = UnixMillis((after.0.div_euclid(SECOND) + 1) * SECOND);
+        declare.puts.push(Put {
+            name,
+            current: pair.current.map(|it| (it.id, it.revision)),
+            uid: "uid".into(),
+            pause: None,
+            retime: Retime::From(definition.leader().is_none().then_some(next)),
+            calendars: calendars_of(state, &definition),
+            definition,
+        });
+    }
+    Action::Declare(declare)
 }
 
 /// Time between two commands. It is negative if the clock of the next leader is behind.
@@ -328,6 +383,7 @@ fn proposed(state: &State, action: Action, now: UnixMillis) -> Action {
     let after = watermark.map_or(now, |watermark| watermark.max(now));
     let next = UnixMillis((after.0.div_euclid(SECOND) + 1) * SECOND);
     match action {
+        Action::Declare(declare) => planned(state, declare, now),
         // Nodes refuse the name of an item in a creation.
         Action::CreateSchedule { key, .. } if key.item().is_some() => Action::EndPauses(Vec::new()),
         Action::ChangeRoster(change) => match state.groups().find(|group| group.definition.has_roster()) {
@@ -449,7 +505,11 @@ fn check_ledger(state: &State, pruned: bool, were_over: &mut BTreeSet<ScheduleId
         if schedule.is_exhausted() || schedule.definition.leader().is_some() {
             were_over.insert(id);
         }
-        if were_over.contains(&id) || schedule.is_group() {
+        // A schedule that gains or loses items leaves its rows behind.
+        if schedule.is_group() || (schedule.item().is_some() && state.ownership(schedule).is_some()) {
+            were_over.insert(id);
+        }
+        if were_over.contains(&id) {
             continue;
         }
         let mut expected = schedule.created_at.0.div_euclid(SECOND) + 1;

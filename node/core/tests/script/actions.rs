@@ -253,6 +253,7 @@ impl World {
             "prune" => Action::Prune(Prune {
                 runs: words.words[2..].iter().map(|word| run_id(word)).collect(),
                 answers: words.options.get("answer").iter().map(|answer| answer.parse().unwrap()).collect(),
+                retired: listed(words, "retired").map(|name| self.schedules[name]).collect(),
                 ..Prune::default()
             }),
             "chores" => Action::DoChores { batch: name.parse().unwrap() },
