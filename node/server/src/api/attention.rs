@@ -31,6 +31,7 @@ impl Api {
         let selector = found.take("selector", Selector::parse(&request.selector)).unwrap_or_default();
         let scope = found.or(scope)?;
         self.barrier(&permit(caller, &scope)?, freshness).await?;
+        let scope = self.0.replica.read(|state| scope.by_present_name(state));
         let namespace = match &scope {
             Scope::Namespace(namespace) => Some(&**namespace),
             Scope::Schedule(_) | Scope::Everything => None,
@@ -89,7 +90,7 @@ impl Api {
 
     /// The facts about one schedule, which may be deleted.
     pub(super) fn facts_of(&self, caller: &Caller, key: &ScheduleKey, freshness: Freshness) -> Facts {
-        let scope = Scope::Schedule(key.clone());
+        let scope = self.0.replica.read(|state| Scope::Schedule(key.clone()).by_present_name(state));
         let ids = self.0.replica.read(|state| with_items(state, key));
         let is_about = |schedule: &Schedule| is_about(caller, &scope, schedule);
         let question =

@@ -195,7 +195,7 @@ fn read_page(
 impl Question {
     fn has(&self, state: &State, schedule: &Schedule) -> bool {
         let is_in_scope = match &self.scope {
-            Scope::Schedule(key) => schedule.key.is_within(key),
+            Scope::Schedule(key) => schedule.key.is_within(state.renamed(key).as_ref().unwrap_or(key)),
             Scope::Namespace(namespace) => **namespace == *schedule.key.namespace,
             Scope::Everything => self.own.as_ref().is_none_or(|own| own.contains(&*schedule.key.namespace)),
         };

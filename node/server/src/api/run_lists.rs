@@ -123,7 +123,11 @@ impl Api {
         self.barrier(&permit, freshness).await?;
         // A caller can make up a token. Its place must lie within the list.
         if let (Some(Place::Row(schedule, ..)), Scope::Schedule(key)) = (&place, &question.scope)
-            && self.0.replica.read(|state| state.schedule(*schedule).is_some_and(|of| of.key != *key))
+            && self.0.replica.read(|state| {
+                state
+                    .schedule(*schedule)
+                    .is_some_and(|of| of.key != *state.renamed(key).as_ref().unwrap_or(key))
+            })
         {
             return Err(pages::foreign().into());
         }

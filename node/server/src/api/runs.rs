@@ -70,9 +70,19 @@ impl Scope {
         }
     }
 
+    /// The scope with the present name of a schedule in place of a former one.
+    pub(super) fn by_present_name(self, state: &State) -> Self {
+        match self {
+            Scope::Schedule(key) => Scope::Schedule(state.renamed(&key).unwrap_or(key)),
+            Scope::Namespace(_) | Scope::Everything => self,
+        }
+    }
+
     pub(super) fn has(&self, state: &State, run: &Run) -> bool {
         match self {
-            Scope::Schedule(key) => state.schedule(run.schedule).is_some_and(|of| of.key.is_within(key)),
+            Scope::Schedule(key) => state
+                .schedule(run.schedule)
+                .is_some_and(|of| of.key.is_within(state.renamed(key).as_ref().unwrap_or(key))),
             Scope::Everything => true,
             Scope::Namespace(namespace) => {
                 state.schedule(run.schedule).is_some_and(|schedule| *schedule.key.namespace == **namespace)

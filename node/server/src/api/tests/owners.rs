@@ -186,6 +186,25 @@ async fn a_waiting_run_follows_a_renamed_handler() {
 }
 
 #[tokio::test]
+async fn an_item_returns_to_a_renamed_schedule_and_is_found_by_the_old_name() {
+    let mut service = Service::start(&[each("pay", &["lyon"])]).await;
+    service.site.at(0, 2, 0).await;
+    let first = service.work().await;
+    service.declare(set(2, &[each("pay", &[])])).await;
+    service.site.at(2, 3, 0).await;
+    service.declare(set(3, &[formerly("pay", each("payments", &["lyon"]))])).await;
+    service.site.fail().await;
+
+    let mut runs = service.site.alone.runs();
+    let request = pb::ListRunsRequest { parent: name("pay"), ..Default::default() };
+    let newest = runs.list_runs(request).await.unwrap().into_inner().runs.remove(0);
+    assert_eq!((newest.window_start_time, newest.merged_count), (first.nominal_time, 1));
+    let request = pb::GetAttentionRequest { parent: name("pay"), ..Default::default() };
+    assert_ne!(runs.get_attention(request).await.unwrap().into_inner().concerns, []);
+    service.stop().await;
+}
+
+#[tokio::test]
 async fn mistakes_are_refused_as_a_whole() {
     let service = Service::start(&[daily("pay")]).await;
     let beside = |other| set(2, &[daily("pay"), daily("new"), other]);
