@@ -329,9 +329,8 @@ impl State {
         for name in chain.links.iter().map(|link| &link.schedule).filter(|name| !assumed.contains(name)) {
             let other = self.beside(key, name).ok_or_else(|| refusal(ChainProblem::Missing(name.clone())))?;
             Self::may_wait_for(key, definition, other)?;
-            let leads = |definition: &Definition| definition.leader() == Some(name);
             let can_lead = self.goes_on(other) || self.runs_by_hand(other);
-            if leads(definition) && !own.is_some_and(|own| leads(&own.definition)) && !can_lead {
+            if definition.leader() == Some(name) && !own.is_some_and(|own| own.follows(other)) && !can_lead {
                 return Err(refusal(ChainProblem::Completed(name.clone())));
             }
             if self.dependent_ids(other.id).filter(|id| own.is_none_or(|own| own.id != *id)).count()

@@ -48,6 +48,8 @@ impl Step<'_> {
     /// Makes the row of an instant. Gives its window.
     pub(super) fn fire_one(&mut self, nominal_at: UnixMillis, fire: Fire, tally: &mut FireTally) -> Window {
         self.hand_out_triggered(fire.schedule);
+        let follows_gap =
+            !self.state.owned.is_empty() && self.state.may_follow_retirement(fire.schedule, nominal_at);
         let window = Window::new(self.move_on(nominal_at, &fire), nominal_at);
         if !self.state.groups.is_empty() && self.leaves_to_items(fire.schedule, nominal_at) {
             self.settle(fire.schedule);
@@ -88,6 +90,9 @@ impl Step<'_> {
                 self.count_begun(fire.schedule);
             }
         } else {
+            if follows_gap {
+                self.owe_gap(fire.schedule, Window::new(window_start_at, nominal_at));
+            }
             self.queue(id, tally);
         }
         self.settle(fire.schedule);

@@ -8,15 +8,19 @@ use std::collections::BTreeMap;
 use crate::command::{Action, Outcome, Rejection};
 use crate::coverage::{Coverage, Kind, Stretch, Window};
 use crate::definition::Definition;
-use crate::ids::ScheduleId;
+use crate::ids::{ScheduleId, UnixMillis};
 use crate::repair::joined;
-use crate::schedule::Schedule;
+use crate::schedule::{Hold, Schedule};
 use crate::state::State;
 use crate::state::step::Step;
 use crate::state::usage::Sign;
 
 /// Reasons of a [`Rejection::Items`].
 const UNFINISHED: &str = "cannot gain or lose `each` while it has unfinished work: let its runs end (a pause stops new ones), settle, repair or dismiss the rest, and declare again";
+const UNEVEN: &str =
+    "cannot lose `each` while its items have covered different times: declare again after its next run";
+const AWAITED: &str =
+    "cannot go from no `each` to an empty list while another schedule runs after it: give it an item first";
 const PAUSED_ALONE: &str =
     "is paused, and would run again without `each`: resume it, or pause its whole schedule";
 
@@ -75,6 +79,8 @@ impl Step<'_> {
             let common: Vec<_> = stretches_of(first).iter().filter(is_common).copied().collect();
             counts.retain(|(_, kind), count| *count < listed.len() && *kind != Kind::Before as u8);
             let mixed: Vec<Window> = counts.into_keys().map(|(window, _)| window).collect();
+            let end = covered_until(first, &self.state.slots[&id].schedule);
+            self.state.hand_out(id, end);
             self.state.change_coverage(id, |coverage| coverage.stretches = common);
             joined(mixed).into_iter().for_each(|window| self.book(id, window, Kind::Blurred));
         }
@@ -87,19 +93,44 @@ impl Step<'_> {
 
 impl State {
     /// Refuses to regroup a schedule if work or a pause would be lost.
-    pub(super) fn may_regroup(&self, schedule: &Schedule) -> Result<(), Rejection> {
+    pub(super) fn may_regroup(&self, schedule: &Schedule, new: &Definition) -> Result<(), Rejection> {
+        // No item would inherit the served time, so the downstream runs for that time would be skipped.
+        if new.each.as_ref().is_some_and(|each| each.items.is_empty()) && self.is_named(schedule.id) {
+            return Err(Rejection::Items { key: schedule.key.clone(), why: AWAITED });
+        }
+        let first = self.listed_items_of(&schedule.key).next();
+        let end = first.map_or(schedule.handed_until, |item| covered_until(item, schedule));
+        for item in self.items_under(schedule) {
+            let own = covered_until(item, schedule);
+            if own > end || (own < end && !item.is_removed()) {
+                return Err(Rejection::Items { key: schedule.key.clone(), why: UNEVEN });
+            }
+        }
+        let common = holds_of(schedule);
         for one in self.with_items(schedule) {
             // An item that has returned may still have to cover the time of its retirement.
             let is_behind = !one.is_removed() && one.handed_until < schedule.handed_until;
             if is_behind || !self.is_at_rest(one) {
                 return Err(Rejection::Items { key: schedule.key.clone(), why: UNFINISHED });
             }
-            if one.pause.is_some() && schedule.pause.is_none() {
+            let outlasts = |hold: &Hold, own: &Hold| {
+                hold.until.is_none() || own.until.is_some_and(|end| Some(end) <= hold.until)
+            };
+            if !holds_of(one).iter().all(|own| common.iter().any(|hold| outlasts(hold, own))) {
                 return Err(Rejection::Items { key: one.key.clone(), why: PAUSED_ALONE });
             }
         }
         Ok(())
     }
+}
+
+/// The end of the last window of an item. A trigger at 09:30 can move it beyond the 09:00 of its group. A new item has none.
+fn covered_until(item: &Schedule, group: &Schedule) -> UnixMillis {
+    if item.handed_until == item.created_at { group.handed_until } else { item.handed_until }
+}
+
+fn holds_of(schedule: &Schedule) -> Vec<Hold> {
+    schedule.pause.as_ref().map_or_else(Vec::new, |pause| pause.holds_at(pause.paused_at))
 }
 
 fn stretches_of(schedule: &Schedule) -> &[Stretch] {

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use crate::command::Retime;
+use crate::coverage::{Kind, Window};
 use crate::definition::Owes;
 use crate::ids::{Revision, ScheduleId, UnixMillis};
 use crate::owner::{Ownership, RETIRED_FOR};
@@ -80,6 +81,17 @@ impl Step<'_> {
         self.settle(id);
     }
 
+    /// Books the window of a returned item as missed, because downstream runs have not waited for it (STALE-1).
+    ///
+    /// `post@lyon` is dropped at 17:00, so `close` goes ahead at 18:05, or is skipped if no item is left. Lyon returns at
+    /// 20:00 and catches up. That makes `close` stale, or owed.
+    pub(super) fn owe_gap(&mut self, item: ScheduleId, window: Window) {
+        if !window.is_empty() {
+            self.book(item, window, Kind::Missed);
+            self.owe_downstream(item, &[window]);
+        }
+    }
+
     /// Deletes a retired schedule or item that retention has chosen, if it may still go.
     pub(super) fn delete_retired(&mut self, id: ScheduleId) {
         let Some(schedule) = self.state.schedule(id) else { return };
@@ -97,6 +109,18 @@ impl Step<'_> {
 }
 
 impl State {
+    /// Reports whether the next window of an awaited item may have instants at which it was retired.
+    ///
+    /// The return is not stored. It is an edit after the instant, or it has moved the watermark of a downstream item on.
+    pub(super) fn may_follow_retirement(&self, id: ScheduleId, nominal_at: UnixMillis) -> bool {
+        let item = &self.slots[&id].schedule;
+        let has_passed_instants = item.definition.leader().is_some() && item.watermark > item.handed_until;
+        (item.updated_at >= nominal_at || has_passed_instants)
+            && item.item().is_some()
+            && self.ownership(item).is_some()
+            && self.is_named(self.declared(id))
+    }
+
     /// Reports whether a schedule or a removed item has been retired for long enough, and nothing needs it any more.
     pub(crate) fn is_retirement_over(&self, schedule: &Schedule, now: UnixMillis) -> bool {
         schedule.retired_at().is_some_and(|at| at.plus(RETIRED_FOR) <= now)
@@ -112,6 +136,7 @@ impl State {
         let id = schedule.id;
         !self.slots[&id].is_active()
             && self.open_backfill(id).or(self.open_repair(id)).is_none()
+            && self.failed_trigger(schedule).is_none()
             && self.unknown_run_ids(id).next().is_none()
             && (!self.has_debts(id) || self.periods(id).debts().pressing.is_none())
             && (schedule.stale_windows().is_empty() || schedule.definition.liveness.owes == Owes::Latest)

@@ -168,7 +168,7 @@ impl State {
             have_defaults(&key, definition)?;
         }
         if regroups(&schedule.definition, definition) {
-            self.may_regroup(schedule)?;
+            self.may_regroup(schedule, definition)?;
             return Ok(definition.each.as_ref().map_or(0, |each| each.items.len()));
         }
         Ok(self.items_to_add(&schedule.key, definition)?.len())
