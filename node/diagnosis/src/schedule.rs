@@ -11,15 +11,6 @@ pub fn steps(schedule: &pb::Schedule) -> Vec<pb::Step> {
     let freeze = status.and_then(|status| status.freeze.as_ref());
     let is_exhausted =
         schedule.max_runs > 0 && status.is_some_and(|status| status.begun_count >= schedule.max_runs);
-    let ownership = status.and_then(|status| status.ownership.as_ref());
-    if let Some(ownership) = ownership
-        && ownership.retire_time.is_some()
-    {
-        return vec![steps::advice(
-            "The schedule is retired. It runs again if its owner declares it again",
-            "",
-        )];
-    }
     if let Some(ownership) = status.and_then(|status| status.ownership.as_ref())
         && ownership.retire_time.is_some()
     {
