@@ -111,7 +111,7 @@ struct Choice<'a> {
     state: &'a State,
     /// The schedules that the actions name, each with the nominal times that they name.
     named: BTreeMap<ScheduleId, BTreeSet<UnixMillis>>,
-    /// The upstream schedules of new definitions.
+    /// Schedules that are only read, such as the upstream ones of new definitions.
     linked: Vec<ScheduleId>,
     has_unknown_reach: bool,
     schedules: BTreeSet<ScheduleId>,
@@ -212,6 +212,9 @@ impl<'a> Choice<'a> {
     fn name(&mut self, key: &ScheduleKey, at: Option<UnixMillis>) {
         if let Some(id) = self.state.id_named(key) {
             self.named.entry(id).or_default().extend(at);
+        } else if let Some(present) = self.state.renamed(key) {
+            // An unknown item is refused by the present name of its schedule.
+            self.linked.extend(self.state.id_named(&present.declared()));
         }
     }
 
