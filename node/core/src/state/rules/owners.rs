@@ -39,6 +39,9 @@ impl Step<'_> {
         declare.leaving.iter().for_each(|id| self.begin_retirement(*id));
         // A schedule that returns is behind, and its downstream schedules could take no edit from then on.
         for (id, put) in declare.stored() {
+            if let Some(stand_in) = self.state.stand_in(declare, id) {
+                self.pass_over_replaced(id, stand_in.handed_until);
+            }
             if self.state.slots[&id].schedule.is_retired() {
                 self.end_retirement(id, put.retime, put.calendars);
             }

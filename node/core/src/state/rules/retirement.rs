@@ -1,6 +1,6 @@
 //! Schedules and items that their owner has dropped.
 //!
-//! - OWNER-3: a retired schedule or item gets no instant, and its watermark stays. If a daily one is retired on Monday noon
+//! - OWNER-3: a retired schedule or item gets no instant, and time does not move its watermark. If a daily one is retired on Monday noon
 //!   and returns on Thursday noon, it has missed Tuesday to Thursday, as in an outage. One that takes its instants from an
 //!   upstream schedule covers those days by its next window.
 
@@ -10,7 +10,7 @@ use crate::command::Retime;
 use crate::coverage::{Kind, Window};
 use crate::definition::Owes;
 use crate::ids::{Revision, ScheduleId, UnixMillis};
-use crate::owner::{Ownership, RETIRED_FOR};
+use crate::owner::{Declare, Ownership, RETIRED_FOR};
 use crate::schedule::Schedule;
 use crate::state::State;
 use crate::state::step::Step;
@@ -37,14 +37,32 @@ impl Step<'_> {
         let items: Vec<_> = self.state.listed_items_of(&schedule.key).map(|item| item.id).collect();
         let ownership = self.state.ownership(schedule).map(|it| Ownership { retired_at: None, ..it.clone() });
         let moves = schedule.definition.timing.moves;
+        let watermark = schedule.watermark;
         self.set_ownership(id, ownership.map(Arc::new));
         match retime {
-            Retime::From(next) => {
+            Retime::From(next) if next.is_none_or(|next| next > watermark) => {
                 self.restart_timing(id, next, if moves { Schedule::UNTIMED } else { calendars })
             }
-            Retime::Keep => self.restart_timing(id, None, Schedule::UNTIMED),
+            // The leader computes the first instant after the watermark, which this command may have moved.
+            Retime::From(_) | Retime::Keep => self.restart_timing(id, None, Schedule::UNTIMED),
         }
         items.into_iter().for_each(|item| self.end_retirement_of_item(id, item));
+    }
+
+    /// Passes over the time in which another schedule has done the work of a retired one.
+    ///
+    /// Daily `pay` is replaced by `payments` on Monday, and a roll-back restores it on Thursday noon. It goes on with Friday.
+    /// The days between are blurred: `payments` has their rows and debts.
+    pub(super) fn pass_over_replaced(&mut self, id: ScheduleId, until: UnixMillis) {
+        let all = self.state.with_items(&self.state.slots[&id].schedule).filter(|it| !it.is_removed());
+        for (id, is_group) in all.map(|it| (it.id, it.is_group())).collect::<Vec<_>>() {
+            let window = Window::new(self.state.hand_out(id, until), until);
+            if !is_group && !window.is_empty() {
+                self.book(id, window, Kind::Blurred);
+            }
+            let schedule = self.schedule_mut(id);
+            schedule.watermark = schedule.watermark.max(until);
+        }
     }
 
     /// Lets a listed item take instants again, if it is retired and its group is not.
@@ -109,6 +127,19 @@ impl Step<'_> {
 }
 
 impl State {
+    /// The schedule that has last run the target of a returning one since its retirement, among those that the set lacks.
+    pub fn stand_in(&self, declare: &Declare, id: ScheduleId) -> Option<&Schedule> {
+        let returning = self.schedule(id)?;
+        let retired_at = returning.retired_at()?;
+        let (_, put) = declare.stored().find(|(stored, _)| *stored == id)?;
+        let stood_in = |other: &&Schedule| {
+            other.handed_until > retired_at.max(other.created_at)
+                && other.definition.target == put.definition.target
+                && declare.stored().all(|(staying, _)| staying != other.id)
+        };
+        self.owned_by(&declare.owner).filter(stood_in).max_by_key(|other| other.handed_until)
+    }
+
     /// Reports whether the next window of an awaited item may have instants at which it was retired.
     ///
     /// The return is not stored. It is an edit after the instant, or it has moved the watermark of a downstream item on.

@@ -172,8 +172,10 @@ impl Step<'_> {
     /// Moves the next instant. The instants up to now are done with.
     pub(super) fn retime(&mut self, id: ScheduleId, next: Option<UnixMillis>) {
         self.move_next(id, next);
-        if self.state.slots[&id].schedule.is_retired() {
-            // OWNER-3.
+        if let Some(retired_at) = self.state.slots[&id].schedule.retired_at() {
+            // OWNER-3. A schedule for the 1st is retired on 20 June, and returns as one for the 15th: 15 June is not due.
+            let schedule = &mut self.state.slot_mut(id).schedule;
+            schedule.watermark = schedule.watermark.max(retired_at);
             return;
         }
         let has_account = self.state.has(Feature::Coverage);

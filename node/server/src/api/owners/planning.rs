@@ -6,7 +6,7 @@ use belfry_core::command::Retime;
 use belfry_core::owner::planner::{Pair, Plan};
 use belfry_core::owner::{Declare, Owner, Put, Set};
 use belfry_core::schedule::Pause;
-use belfry_core::{Definition, Revision, ScheduleKey, UnixMillis};
+use belfry_core::{Definition, Revision, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_schedule::settings::{differences, with_edits};
 use belfry_schedule::{CRON_JOB, INVALID_FIELD, Violations};
@@ -60,7 +60,11 @@ impl Api {
         }));
         let leaving = plan.leaving.iter().map(|schedule| schedule.id).collect();
         let expected = owner.map(|owner| owner.revision);
-        Ok((Declare { owner: call.owner.clone(), expected, set, puts, leaving }, answer))
+        let declare = Declare { owner: call.owner.clone(), expected, set, puts, leaving };
+        for pair in plan.pairs.iter().filter(|pair| pair.restores()) {
+            answer.warnings.extend(self.0.replica.read(|state| gap_warning(state, &declare, &plan, pair)));
+        }
+        Ok((declare, answer))
     }
 
     fn plan_put(
@@ -157,6 +161,19 @@ impl Api {
         }
         Ok((Retime::From(next), calendars.revision()))
     }
+}
+
+/// Tells the fate of the time of a retirement, if another schedule may have done that work.
+fn gap_warning(state: &State, declare: &Declare, plan: &Plan, pair: &Pair) -> Option<String> {
+    let name = &pair.member.name;
+    let current = pair.current.as_ref()?;
+    if let Some(stand_in) = state.stand_in(declare, current.id) {
+        let other = &stand_in.key.name;
+        return Some(format!("{name}: does not catch up on the time in which {other} has replaced it"));
+    }
+    let retired_at = current.retired_at()?;
+    let other = &plan.leaving.iter().find(|it| it.created_at >= retired_at)?.key.name;
+    Some(format!("{name}: catches up on the time since its retirement, even if {other} has done that work"))
 }
 
 fn kept_set(call: &Call, owner: Option<&Owner>) -> Result<Arc<Set>, ApiError> {
