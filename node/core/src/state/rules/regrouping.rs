@@ -19,8 +19,7 @@ use crate::state::usage::Sign;
 const UNFINISHED: &str = "cannot gain or lose `each` while it has unfinished work: let its runs end (a pause stops new ones), settle, repair or dismiss the rest, and declare again";
 const UNEVEN: &str =
     "cannot lose `each` while its items have covered different times: declare again after its next run";
-const AWAITED: &str =
-    "cannot go from no `each` to an empty list while another schedule runs after it: give it an item first";
+const NO_HEIR: &str = "cannot go from no `each` to an empty list once it has run, or while another schedule runs after it: give it an item first";
 const PAUSED_ALONE: &str =
     "is paused, and would run again without `each`: resume it, or pause its whole schedule";
 
@@ -94,9 +93,10 @@ impl Step<'_> {
 impl State {
     /// Refuses to regroup a schedule if work or a pause would be lost.
     pub(super) fn may_regroup(&self, schedule: &Schedule, new: &Definition) -> Result<(), Rejection> {
-        // No item would inherit the served time, so the downstream runs for that time would be skipped.
-        if new.each.as_ref().is_some_and(|each| each.items.is_empty()) && self.is_named(schedule.id) {
-            return Err(Rejection::Items { key: schedule.key.clone(), why: AWAITED });
+        // No item would inherit the served time and the open window. Downstream runs would be skipped, and the window lost.
+        let needs_heir = schedule.handed_until > schedule.created_at || self.is_named(schedule.id);
+        if new.each.as_ref().is_some_and(|each| each.items.is_empty()) && needs_heir {
+            return Err(Rejection::Items { key: schedule.key.clone(), why: NO_HEIR });
         }
         let first = self.listed_items_of(&schedule.key).next();
         let end = first.map_or(schedule.handed_until, |item| covered_until(item, schedule));
