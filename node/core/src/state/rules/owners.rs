@@ -100,7 +100,10 @@ impl Step<'_> {
     /// goes to the new handler, with the same window and idempotency key. The caller offers the runs again.
     pub(super) fn redefine_waiting(&mut self, id: ScheduleId) {
         let schedule = &self.state.slots[&id].schedule;
-        if schedule.rare().retired.is_empty() || self.state.ownership(schedule).is_none() {
+        let mut in_use = schedule.rare().retired.iter();
+        let has_new_handler =
+            in_use.any(|(_, former)| former.target.handler != schedule.definition.target.handler);
+        if !has_new_handler || self.state.ownership(schedule).is_none() {
             return;
         }
         let generation = schedule.generation;

@@ -110,6 +110,9 @@ impl State {
                 let listed = put.definition.each.as_ref().map_or(0, |each| each.items.len());
                 items += listed.max(current.map_or(0, count));
             }
+            if let Some(renamed) = current.filter(|it| it.key.name != put.name) {
+                items += self.removed_items_of(&renamed.key).count();
+            }
         }
         items
     }
