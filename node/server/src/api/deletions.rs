@@ -128,8 +128,16 @@ impl Api {
         let assumed_schedules =
             read_assumed_schedules(request.assumed_schedules, request.validate_only, &mut found);
         let key = found.or(key)?;
+        let permit = caller.may(Right::Edit, &key.namespace)?;
+        // A clean-up of the old name must not end the work.
+        if let Some(present) = self.0.replica.read(|state| state.renamed(&key))
+            && present != key
+        {
+            let why = format!("{} was renamed to {}: give that name to delete it", key.name, present.name);
+            return Err(Violations::one("name", why, belfry_schedule::INVALID_FIELD).into());
+        }
         Ok(Deletion {
-            permit: caller.may(Right::Edit, &key.namespace)?,
+            permit,
             key,
             expected,
             request: request_key,

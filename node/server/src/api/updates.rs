@@ -30,6 +30,9 @@ use crate::timings::{Assumed, occurrences};
 /// Limit on repetitions after concurrent changes.
 const UPDATE_RACES_MAX: u32 = 10;
 
+const STAYS_RETIRED: &str =
+    "nothing runs, because its owner has retired it: declare it again, or delete it and create it anew";
+
 /// An update request.
 pub(super) struct Update {
     permit: Permit,
@@ -93,6 +96,11 @@ impl Update {
         lost && self.etag.is_none()
     }
 
+    /// Reports whether this is an `ensure` by a former name, which comes from old code and would undo its successor.
+    fn is_outdated(&self, current: &Schedule) -> bool {
+        self.allow_missing && current.key != self.key
+    }
+
     fn action(
         &self,
         current: &Schedule,
@@ -118,6 +126,9 @@ impl Single for Update {
             return None;
         }
         let current = api.0.replica.read(|state| state.schedule_named(&self.key).cloned())?;
+        if self.is_outdated(&current) || current.is_retired() {
+            return None;
+        }
         let (definition, dropped) = api.merge(self, &current.definition).ok()?;
         if !dropped.is_empty() {
             return None;
@@ -266,6 +277,15 @@ impl Api {
             Err(error) => return Err(error),
         };
         let now = self.0.clock.now();
+        if update.is_outdated(&current.schedule) {
+            let mut unchanged = encode::schedule(&current, now, *next_times);
+            let warning = format!(
+                "nothing is changed, because {} was renamed to {}",
+                key.name, current.schedule.key.name
+            );
+            unchanged.status.get_or_insert_default().warnings.push(warning);
+            return Ok(with_consequences(unchanged, update.explain.then(Box::default)));
+        }
         let (definition, dropped) = match self.merge(update, &current.schedule.definition) {
             Ok(merged) => merged,
             Err(ApiError::Invalid(violations)) if !validate_only && only_too_late(&violations) => {
@@ -298,6 +318,9 @@ impl Api {
         }
         let outcome = self.propose(&self.dropping(permit, &dropped), now, request.clone(), action).await?;
         let mut changed = warned(self.encode_outcome(outcome, *next_times)?, &dropped, now);
+        if current.schedule.is_retired() {
+            changed.status.get_or_insert_default().warnings.push(STAYS_RETIRED.to_owned());
+        }
         if update.past == Past::RunsAtOnce
             && !matches!(retime, Retime::From(Some(_)))
             && let Some((at, work)) = self.passed_one_off(key, &definition)
