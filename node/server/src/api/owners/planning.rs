@@ -44,7 +44,14 @@ impl Api {
             breathe().await;
             let put = self.plan_put(call, pair, now, &mut answer.warnings)?;
             answer.schedules.push(entry(pair, &put.definition));
-            let pause = pauses.remove(put.name.as_str());
+            let mut pause = pauses.remove(put.name.as_str());
+            if pair.current.is_none() && matches!(call.source, Source::Kept { .. }) {
+                pause = Some(self.pause_of_recreated());
+                answer.warnings.push(format!(
+                    "{0}: was deleted, and begins paused: run `belfry schedule resume {1}/{0}` if it should run",
+                    put.name, call.owner.namespace
+                ));
+            }
             puts.push(Put {
                 pause: pause.map(|it| Pause { actor: call.permit.signed(&it.actor), ..it }),
                 ..put
@@ -65,6 +72,12 @@ impl Api {
             answer.warnings.extend(self.0.replica.read(|state| gap_warning(state, &declare, &plan, pair)));
         }
         Ok((declare, answer))
+    }
+
+    /// The pause of a schedule that a roll-back creates again. Any former pause has gone with the deletion.
+    fn pause_of_recreated(&self) -> Pause {
+        let given = pb::Pause { reason: "created again by a roll-back".to_owned(), ..Default::default() };
+        self.read_pause("", &given, &mut Violations::default())
     }
 
     fn plan_put(
