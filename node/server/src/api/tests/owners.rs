@@ -99,13 +99,15 @@ impl Service {
         self.site.alone.get(&name(id)).await
     }
 
-    async fn ensure(&self, declared: pb::DeclaredSchedule) {
+    /// Returns the warnings.
+    async fn ensure(&self, declared: pb::DeclaredSchedule) -> Vec<String> {
         let request = pb::UpdateScheduleRequest {
             schedule: declared.schedule,
             allow_missing: true,
             ..Default::default()
         };
-        self.site.alone.schedules().update_schedule(request).await.unwrap();
+        let stored = self.site.alone.schedules().update_schedule(request).await.unwrap();
+        stored.into_inner().status.unwrap().warnings
     }
 
     /// Lets the next run succeed, and returns it.
@@ -446,4 +448,91 @@ async fn a_retired_schedule_needs_attention_only_for_its_debts() {
     assert_eq!((answer.finding(), answer.next_time), (pb::run_explanation::Finding::NotAnInstant, None));
     assert!(answer.headline.contains("retired"), "{}", answer.headline);
     service.site.alone.stop().await;
+}
+
+#[tokio::test]
+async fn a_roll_back_does_not_repeat_the_days_of_a_replacement() {
+    for declared in [daily, |id: &str| each(id, &["lyon"])] {
+        let mut service = Service::start(&[declared("pay")]).await;
+        service.site.at(0, 2, 0).await;
+        service.work().await;
+        service.declare(removing("pay", set(2, &[declared("payments")]))).await;
+        service.site.at(1, 2, 0).await;
+        let last = service.work().await;
+        let answer = service.use_version(1, false).await.unwrap();
+        service.site.at(2, 2, 0).await;
+        assert_eq!(service.work().await.window_start_time, last.nominal_time);
+        assert!(answer.warnings.iter().any(|it| it.contains("payments has replaced it")), "{answer:?}");
+        service.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn a_return_with_a_new_timing_has_no_instant_before_the_retirement() {
+    let at_five = |mut schedule: pb::DeclaredSchedule| {
+        schedule.schedule.as_mut().unwrap().timing = declared("pay", "0 5 * * *", &[], None).timing;
+        schedule
+    };
+    let lyon = each("pay", &["lyon"]);
+    let gone = removing("pay", set(2, &[]));
+    for (pay, without) in
+        [(daily("pay"), gone.clone()), (lyon.clone(), gone), (lyon, set(2, &[each("pay", &[])]))]
+    {
+        let mut service = Service::start(std::slice::from_ref(&pay)).await;
+        service.site.at(0, 2, 0).await;
+        let first = service.work().await;
+        service.site.at(0, 9, 0).await;
+        service.declare(without).await;
+        service.site.at(0, 10, 0).await;
+        service.declare(set(3, &[at_five(pay)])).await;
+        service.site.at(1, 5, 0).await;
+        let next = service.work().await;
+        let hours = (next.nominal_time.unwrap().seconds - first.nominal_time.unwrap().seconds) / 3600;
+        assert_eq!((hours, next.merged_count, next.window_start_time), (27, 0, first.nominal_time));
+        service.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn an_empty_list_cannot_drop_the_open_window() {
+    let mut service = Service::start(&[daily("pay")]).await;
+    service.site.at(0, 2, 0).await;
+    service.work().await;
+    service.refuses(set(2, &[each("pay", &[])]), "give it an item first").await;
+    service.stop().await;
+}
+
+#[tokio::test]
+async fn old_code_changes_nothing_by_a_former_name() {
+    let old = with("pay", |it| it.target = Some(handler("gone")));
+    let service = Service::start(std::slice::from_ref(&old)).await;
+    service.declare(set(2, &[formerly("pay", daily("payments"))])).await;
+    let before = service.get("payments").await;
+    let warnings = service.ensure(old).await;
+    assert!(warnings.iter().any(|it| it.contains("renamed to payments")), "{warnings:?}");
+    let request = pb::DeleteScheduleRequest { name: name("pay"), ..Default::default() };
+    let refusal = service.site.alone.schedules().delete_schedule(request).await.unwrap_err();
+    assert!(refusal.message().contains("renamed to payments"), "{refusal}");
+    assert_eq!(service.get("payments").await, before);
+    service.stop().await;
+}
+
+#[tokio::test]
+async fn an_edit_of_a_retired_schedule_says_that_nothing_runs() {
+    let service = Service::start(&[daily("pay")]).await;
+    service.declare(removing("pay", set(2, &[]))).await;
+    let warnings = service.ensure(daily("pay")).await;
+    assert!(warnings.iter().any(|it| it.contains("retired")), "{warnings:?}");
+    service.stop().await;
+}
+
+#[tokio::test]
+async fn a_roll_back_creates_a_deleted_schedule_with_a_pause() {
+    let service = Service::start(&[daily("purge")]).await;
+    service.declare(removing("purge", set(2, &[]))).await;
+    service.site.alone.delete(&name("purge")).await;
+    let answer = service.use_version(1, false).await.unwrap();
+    assert_eq!(service.get("purge").await.state(), pb::schedule::State::Paused);
+    assert!(answer.warnings.iter().any(|it| it.contains("belfry schedule resume team/purge")), "{answer:?}");
+    service.stop().await;
 }
