@@ -17,6 +17,8 @@ copy=$root/target/typescript
 mkdir -p "$copy"
 find "$copy" -mindepth 1 -maxdepth 1 ! -name node_modules ! -name installed -exec rm -rf {} +
 cp -r ./*.{json,mjs,md} LICENSE examples src tests "$copy"
+cp -r hosts "$copy/recipes"
+cp "$root/tests/rollout/billing.mts" "$copy/recipes"
 cd "$copy"
 if ! cmp -s package-lock.json installed; then
     npm ci --silent --no-audit --no-fund --ignore-scripts

@@ -21,4 +21,14 @@ export default [
       ],
     },
   },
+  // check.sh copies the programs for hosts there. Their frameworks are not installed, so they have no types.
+  { ...typescript.configs.disableTypeChecked, files: ["recipes/**"] },
+  {
+    files: ["recipes/**"],
+    languageOptions: { globals: { console: "readonly", process: "readonly", Response: "readonly" } },
+  },
+  {
+    files: ["recipes/*.mts"],
+    rules: { "@typescript-eslint/no-extraneous-class": ["error", { allowWithDecorator: true }] },
+  },
 ];
