@@ -60,6 +60,9 @@ pub enum Refusal {
         "{0} goes, and {1} comes with the same target: give `formerly` if this is a rename, or else name {0} in `remove`"
     )]
     LooksRenamed(ArcStr, ArcStr),
+    /// A member, the former name in its link, and the name in the set. A new cluster would not know the former one.
+    #[error("{0} runs after {1}, which is called {2} in this set: write {2} in its `after`")]
+    FormerLink(ArcStr, String, ArcStr),
     /// The set has no members.
     #[error("the set is empty: if that is intended, name all schedules of the owner in `remove`")]
     Empty,
@@ -92,6 +95,26 @@ impl Plan {
                 return Err(Refusal::OneSchedule(first.clone(), member.name.clone()));
             }
             pairs.push(pair);
+        }
+        for member in members {
+            for link in member.definition.links() {
+                let present = match stored(state, owner, &link.schedule, None) {
+                    Some(upstream) => taken.get(&upstream.id).copied(),
+                    None => members
+                        .iter()
+                        .find(|it| it.formerly.as_deref() == Some(&link.schedule))
+                        .map(|it| &it.name),
+                };
+                if let Some(present) = present
+                    && *present != link.schedule
+                {
+                    return Err(Refusal::FormerLink(
+                        member.name.clone(),
+                        link.schedule.clone(),
+                        present.clone(),
+                    ));
+                }
+            }
         }
         let leaves = |it: &&Schedule| !taken.contains_key(&it.id) && !is_retired(state, it);
         let leaving: Vec<_> = state.owned_by(owner).filter(leaves).cloned().collect();

@@ -203,7 +203,9 @@ impl<'a> Links<'a> {
             let former = self.members.insert(&put.name, &put.definition);
             let problem = self.problem_of(put, former);
             if let Some(problem) = problem {
-                return Err(Rejection::Chain { key: declare.key_of(put), problem });
+                // On a circle, a member comes before a new upstream schedule, which then seems to be missing.
+                let rejection = Rejection::Chain { key: declare.key_of(put), problem };
+                return Err(self.circle_in_set().unwrap_or(rejection));
             }
         }
         let mut counts = BTreeMap::new();
@@ -250,6 +252,16 @@ impl<'a> Links<'a> {
             return None;
         }
         self.circle(&put.name).map(ChainProblem::Circle)
+    }
+
+    /// The rejection for a circle that the whole set would have.
+    fn circle_in_set(mut self) -> Option<Rejection> {
+        let declare = self.declare;
+        self.members.extend(declare.puts.iter().map(|put| (put.name.as_str(), &*put.definition)));
+        declare.puts.iter().find_map(|put| {
+            let problem = ChainProblem::Circle(self.circle(&put.name)?);
+            Some(Rejection::Chain { key: declare.key_of(put), problem })
+        })
     }
 
     /// The path by which a schedule waits for itself.

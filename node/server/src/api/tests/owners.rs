@@ -226,7 +226,10 @@ async fn mistakes_are_refused_as_a_whole() {
         )
         .await;
     service.refuses(beside(after("x", "nowhere")), "nowhere").await;
-    service.refuses(set(2, &[after("pay", "x"), after("x", "pay")]), "pay").await;
+    service.refuses(set(2, &[after("pay", "x"), after("x", "pay")]), "cycle").await;
+    service.refuses(set(2, &[after("pay", "x"), after("x", "y"), after("y", "x")]), "cycle").await;
+    service.refuses(set(2, &[formerly("pay", daily("new")), after("x", "pay")]), "write new").await;
+    service.refuses(set(2, &[formerly("unknown", daily("pay")), after("x", "unknown")]), "write pay").await;
     let other =
         pb::DeclareSchedulesRequest { name: "namespaces/team/owners/shop".into(), ..set(1, &[daily("pay")]) };
     service.refuses(other, "billing").await;
