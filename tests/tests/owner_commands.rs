@@ -53,4 +53,11 @@ async fn files_are_declared_renamed_and_rolled_back() {
     check(cluster, &format!("apply {pool}"), 2, &["only schedules"]).await;
     let empty = flags(3, "[]");
     check(cluster, &format!("apply {empty} --remove pay --remove tidy"), 0, &["pay retired"]).await;
+
+    check(cluster, "owner delete shop --dry-run", 0, &["would delete"]).await;
+    check(cluster, "owner delete shop", 0, &["its schedules stay"]).await;
+    check(cluster, &format!("apply {first}"), 0, &["pay restored"]).await;
+    check(cluster, "owner delete shop", 0, &[]).await;
+    let heir = first.replace("--owner shop", "--owner bank");
+    check(cluster, &format!("apply {heir}"), 0, &["pay adopted"]).await;
 }

@@ -23,6 +23,18 @@ pub(crate) enum OwnerCommand {
     },
     /// Put a kept version in force, as after a roll-back.
     Use(UseArgs),
+    /// Forget an owner and its versions. Its schedules keep running, and any owner may declare them.
+    Delete(DeleteArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct DeleteArgs {
+    /// The owner.
+    name: String,
+    #[command(flatten)]
+    check: CheckArgs,
+    #[command(flatten)]
+    request: RequestArgs,
 }
 
 #[derive(Debug, Args)]
@@ -47,6 +59,7 @@ pub(crate) fn run(context: &Context, command: OwnerCommand) -> Result<(), Failur
             OwnerCommand::List => list(context).await,
             OwnerCommand::Get { name } => get(context, &name).await,
             OwnerCommand::Use(args) => use_version(context, &args).await,
+            OwnerCommand::Delete(args) => delete(context, &args).await,
         }
     })
 }
@@ -85,6 +98,17 @@ async fn use_version(context: &Context, args: &UseArgs) -> Result<(), Failure> {
     };
     show(context, &name, context.client()?.use_owner_version(request).await?)?;
     args.check.remark("changed");
+    Ok(())
+}
+
+async fn delete(context: &Context, args: &DeleteArgs) -> Result<(), Failure> {
+    let name = context.named(Noun::Owner, &args.name)?;
+    let validate_only = args.check.dry_run;
+    let request = pb::DeleteOwnerRequest { name: name.clone(), request_id: args.request.id(), validate_only };
+    context.client()?.delete_owner(request).await?;
+    let verb = if validate_only { "would delete" } else { "deleted" };
+    prose(&format!("{verb} {name}; its schedules stay"));
+    args.check.remark("deleted");
     Ok(())
 }
 

@@ -358,6 +358,8 @@ calls! {
         read get_owner(GetOwnerRequest) -> pb::Owner;
         /// Reads one page of owners, in order of name.
         read list_owners(ListOwnersRequest) -> pb::ListOwnersResponse;
+        /// Forgets an owner with its versions. Its schedules stay.
+        mutation delete_owner(DeleteOwnerRequest) -> ();
     }
     RepairService {
         /// Plans or starts one page of a repair. [`Client::repair_all`] takes all pages.

@@ -175,6 +175,7 @@ fn pair(state: &State, owner: &ScheduleKey, member: &Member) -> Result<Pair, Ref
     pair.ownership = state.ownership(current).cloned();
     if let Some(ownership) = &pair.ownership
         && ownership.retired_at.is_none()
+        && state.owner_of(current).is_some()
     {
         if ownership.owner != owner.name {
             return Err(Refusal::OtherOwner(current.key.name.clone(), ownership.owner.clone()));

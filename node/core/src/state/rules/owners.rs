@@ -167,6 +167,12 @@ impl State {
         self.object(&ObjectName::Owner(key.clone()))?.owner()
     }
 
+    /// The owner of a schedule, unless that owner was deleted.
+    pub fn owner_of(&self, schedule: &Schedule) -> Option<&Owner> {
+        let name = self.ownership(schedule)?.owner.clone();
+        self.owner(&ScheduleKey::new(schedule.key.namespace.clone(), name))
+    }
+
     /// Owners in order of name, from `from` on.
     pub fn owners_from<'a>(&'a self, from: &ScheduleKey) -> impl Iterator<Item = &'a Owner> + use<'a> {
         self.objects_from(&ObjectName::Owner(from.clone())).map_while(Object::owner)

@@ -8,6 +8,7 @@ mod views;
 
 use belfry_core::account::Right;
 use belfry_core::command::RequestKey;
+use belfry_core::object::ObjectName;
 use belfry_core::owner::{Declare, Set};
 use belfry_core::{Action, Feature, Rejection, Revision, ScheduleKey, UnixMillis};
 use belfry_proto::v1 as pb;
@@ -30,6 +31,7 @@ impl OwnerService for Api {
         call use_owner_version(UseOwnerVersionRequest) -> pb::Declaration = use_version;
         read get_owner(GetOwnerRequest) -> pb::Owner = read_owner;
         read list_owners(ListOwnersRequest) -> pb::ListOwnersResponse = read_owners;
+        call delete_owner(DeleteOwnerRequest) -> () = forget_owner;
     }
 }
 
@@ -77,6 +79,21 @@ impl Api {
         let permit = caller.may(Right::Edit, &owner.namespace)?;
         let source = Source::Kept { reset };
         self.put_in_force(&Call { permit, owner, version, source, request, validate_only }).await
+    }
+
+    async fn forget_owner(&self, caller: &Caller, mut given: pb::DeleteOwnerRequest) -> Result<(), ApiError> {
+        let mut found = Violations::default();
+        let request = request_key(&mut given, caller, &mut found);
+        let key = self.owner_key(&given.name, found)?;
+        let permit = caller.may(Right::Edit, &key.namespace)?;
+        self.barrier(&permit, Freshness::Linearizable).await?;
+        self.needs(Feature::Owners, "owner delete")?;
+        let name = ObjectName::Owner(key);
+        if given.validate_only {
+            return Ok(self.0.replica.read(|state| state.deletable(&name, None).map(drop))?);
+        }
+        let action = Action::DeleteObject { name, expected: None };
+        self.propose(&permit, self.0.clock.now(), request, action).await.map(drop)
     }
 
     fn owner_key(&self, name: &str, mut found: Violations) -> Result<ScheduleKey, Violations> {

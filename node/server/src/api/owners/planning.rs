@@ -208,10 +208,10 @@ fn entry(pair: &Pair, definition: &Definition) -> Entry {
     let action = if current.key.name != pair.member.name {
         entry.formerly = current.key.name.to_string();
         Action::Renamed
-    } else if pair.ownership.is_none() {
-        Action::Adopted
     } else if pair.restores() {
         Action::Restored
+    } else if pair.former.is_none() {
+        Action::Adopted
     } else if entry.changed_fields.is_empty() {
         Action::Unchanged
     } else {

@@ -173,7 +173,7 @@ fn sample(method: &str) -> Vec<u8> {
         "UseOwnerVersion" => {
             pb::UseOwnerVersionRequest { name: owner, version: 1, ..Default::default() }.encode_to_vec()
         }
-        "GetOwner" => pb::GetOwnerRequest { name: owner }.encode_to_vec(),
+        "GetOwner" | "DeleteOwner" => pb::GetOwnerRequest { name: owner }.encode_to_vec(),
         "ListOwners" => pb::ListOwnersRequest { parent, ..Default::default() }.encode_to_vec(),
         "GetCoverage" => pb::GetCoverageRequest { name, ..Default::default() }.encode_to_vec(),
         "ListOwedPeriods" => {
