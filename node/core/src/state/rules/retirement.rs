@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::command::Retime;
 use crate::coverage::{Kind, Window};
-use crate::definition::Owes;
+use crate::definition::{Owes, Timing};
 use crate::ids::{Revision, ScheduleId, UnixMillis};
 use crate::owner::{Declare, Ownership, RETIRED_FOR};
 use crate::schedule::Schedule;
@@ -36,12 +36,17 @@ impl Step<'_> {
         let schedule = &self.state.slots[&id].schedule;
         let items: Vec<_> = self.state.listed_items_of(&schedule.key).map(|item| item.id).collect();
         let ownership = self.state.ownership(schedule).map(|it| Ownership { retired_at: None, ..it.clone() });
-        let moves = schedule.definition.timing.moves;
+        let Timing { moves, fixed_delay, end_at, .. } = schedule.definition.timing;
         let watermark = schedule.watermark;
         self.set_ownership(id, ownership.map(Arc::new));
         match retime {
             Retime::From(next) if next.is_none_or(|next| next > watermark) => {
                 self.restart_timing(id, next, if moves { Schedule::UNTIMED } else { calendars })
+            }
+            // The leader computes no instant of a fixed delay.
+            Retime::From(_) if fixed_delay.is_some() => {
+                let next = fixed_delay.map(|delay| watermark.plus(delay));
+                self.restart_timing(id, next.filter(|next| end_at.is_none_or(|end| *next < end)), calendars)
             }
             // The leader computes the first instant after the watermark, which this command may have moved.
             Retime::From(_) | Retime::Keep => self.restart_timing(id, None, Schedule::UNTIMED),
