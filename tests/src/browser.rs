@@ -246,6 +246,8 @@ fn capabilities(chromium: &Path, profile: &Path) -> Value {
     let mut arguments = [
         "--headless",
         "--disable-gpu",
+        // Without a GPU, each frame of an animation takes CPU from the nodes.
+        "--force-prefers-reduced-motion",
         "--disable-quic",
         "--no-first-run",
         "--disable-background-networking",
