@@ -54,7 +54,8 @@ pub(super) fn of_start(url: &Url, status: StatusCode, headers: &HeaderMap) -> St
     match status.as_u16() {
         429 | 503 if headers.contains_key(RETRY_AFTER) => Start::Deferred,
         202 => location(url, headers).map_or_else(Start::Unknown, Start::Accepted),
-        502..=504 => Start::Unknown("a proxy may have passed the request on"),
+        // Cloudflare answers 520 for a broken connection, and 524 for a receiver that is still working.
+        502..=504 | 520 | 524 => Start::Unknown("a proxy may have passed the request on"),
         _ => Start::Ended,
     }
 }
@@ -167,6 +168,8 @@ mod tests {
             (502, "retry-after: 1", "unknown"),
             (503, "", "unknown"),
             (504, "", "unknown"),
+            (520, "", "unknown"),
+            (524, "", "unknown"),
             (202, "location: /jobs/1?a=b", "https://ann:pw@shop.example/jobs/1?a=b"),
             (202, "location: https://SHOP.example:443/status", "https://ann:pw@shop.example/status"),
             (202, "", "unknown"),
