@@ -81,6 +81,8 @@ export interface Code {
 
 /** Most errors whose texts go into a message. */
 const SHOWN_MAX = 10;
+/** Most values that are searched for marks. It is far above any batch of promises, but getters can make causes without end. */
+const SEARCHED_MAX = 250_000;
 
 const current = new AsyncLocalStorage<Run>();
 let isCapturing = false;
@@ -226,13 +228,24 @@ function refuseLazy(value: unknown): void {
 function errorsIn(thrown: unknown): Error[] {
   const found = new Set([thrown]);
   for (const one of found) {
-    if (typeof one !== "object" || one === null) continue;
-    const { cause, errors, error, suppressed, reason } = one as Record<string, unknown>;
-    // `error` and `suppressed` belong to a SuppressedError, and `reason` to a result of Promise.allSettled.
-    const members: unknown[] = Array.isArray(errors) ? errors : [];
-    for (const inner of [cause, error, suppressed, reason, ...members]) found.add(inner);
+    if (found.size > SEARCHED_MAX) break;
+    for (const inner of partsOf(one)) found.add(inner);
   }
   return [...found].filter((one) => one instanceof Error);
+}
+
+function partsOf(value: unknown): unknown[] {
+  if (Array.isArray(value)) return value;
+  if (typeof value !== "object" || value === null) return [];
+  // `error` and `suppressed` belong to a SuppressedError, and `reason` to a result of Promise.allSettled.
+  return ["cause", "error", "suppressed", "reason", "errors"].map((key) => {
+    try {
+      return (value as Record<string, unknown>)[key];
+    } catch {
+      // A getter may throw, such as one that parses a response. That must not end the process.
+      return undefined;
+    }
+  });
 }
 
 /** Leaves out the properties of the errors, which may hold credentials. */

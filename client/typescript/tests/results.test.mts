@@ -108,3 +108,24 @@ test("a mark is found at the end of a large group that contains itself", async (
   group.errors.push(group, ...(await Promise.allSettled([Promise.reject(new ResultUnknown("paid?"))])));
   assert.equal((await trial(() => Promise.reject(group))).result, "unknown");
 });
+
+test("a mark counts inside a list", async () => {
+  const { result } = await trial(async () => {
+    const cause = await Promise.allSettled([Promise.resolve(), Promise.reject(new ResultUnknown("no answer"))]);
+    throw new Error("some payments failed", { cause });
+  });
+  assert.equal(result, "unknown");
+});
+
+test("a getter that throws hides no mark", async () => {
+  const error = new Error("not paid", { cause: new ResultUnknown("no answer") });
+  Object.defineProperty(error, "errors", { get: () => JSON.parse("<html>") as unknown });
+  assert.equal((await trial(() => Promise.reject(error))).result, "unknown");
+});
+
+test("the search for marks ends, even if each cause makes another", async () => {
+  class Endless {
+    get cause(): Endless { return new Endless(); }
+  }
+  assert.equal((await trial(() => Promise.reject(new Error("not paid", new Endless())))).result, "failed");
+});
