@@ -71,6 +71,12 @@ def test_a_wrong_timing_is_refused_by_name(client: belfry.Client, wrong: Any) ->
         client.declare("shop", [PAY, belfry.schedule("bill", handler="h", **wrong)], version=1)
 
 
+def test_an_empty_rule_is_refused_beside_after(client: belfry.Client) -> None:
+    unset: Any = None
+    with pytest.raises(belfry.InvalidArgument, match="close has an empty `cron`"):
+        client.declare("shop", [PAY, belfry.schedule("close", cron=unset, after="pay", handler="close")], version=1)
+
+
 def test_by_hand_after_and_items_that_grow(client: belfry.Client) -> None:
     for version, tenants in enumerate([[], ["a"]], 1):
         close = belfry.schedule("close", after="bill", handler="close")
