@@ -40,7 +40,7 @@ impl Step<'_> {
         // A schedule that returns is behind, and its downstream schedules could take no edit from then on.
         for (id, put) in declare.stored() {
             if let Some(stand_in) = self.state.stand_in(declare, id) {
-                self.pass_over_replaced(id, stand_in.handed_until);
+                self.pass_over_replaced(id, stand_in.id);
             }
             if self.state.slots[&id].schedule.is_retired() {
                 self.end_retirement(id, put.retime, put.calendars);

@@ -57,10 +57,16 @@ impl Step<'_> {
     /// Passes over the time in which another schedule has done the work of a retired one.
     ///
     /// Daily `pay` is replaced by `payments` on Monday, and a roll-back restores it on Thursday noon. It goes on with Friday.
-    /// The days between are blurred: `payments` has their rows and debts.
-    pub(super) fn pass_over_replaced(&mut self, id: ScheduleId, until: UnixMillis) {
+    /// The days between are blurred: `payments` has their rows and debts. An item that `payments` lacks catches up.
+    pub(super) fn pass_over_replaced(&mut self, id: ScheduleId, stand_in: ScheduleId) {
+        let stand_in = &self.state.slots[&stand_in].schedule;
+        let until = stand_in.handed_until;
+        let was_replaced = |it: &&Schedule| match it.item() {
+            Some(item) if stand_in.is_group() => self.state.id_named(&stand_in.key.with_item(item)).is_some(),
+            Some(_) | None => true,
+        };
         let all = self.state.with_items(&self.state.slots[&id].schedule).filter(|it| !it.is_removed());
-        for (id, is_group) in all.map(|it| (it.id, it.is_group())).collect::<Vec<_>>() {
+        for (id, is_group) in all.filter(was_replaced).map(|it| (it.id, it.is_group())).collect::<Vec<_>>() {
             let window = Window::new(self.state.hand_out(id, until), until);
             if !is_group && !window.is_empty() {
                 self.book(id, window, Kind::Blurred);

@@ -539,3 +539,16 @@ async fn a_roll_back_creates_a_deleted_schedule_with_a_pause() {
     assert!(answer.warnings.iter().any(|it| it.contains("belfry schedule resume team/purge")), "{answer:?}");
     service.stop().await;
 }
+
+#[tokio::test]
+async fn an_item_that_the_replacement_lacked_catches_up() {
+    let mut service = Service::start(&[each("pay", &["lyon"])]).await;
+    service.site.at(0, 2, 0).await;
+    let first = service.work().await;
+    service.declare(removing("pay", set(2, &[each("payments", &["berlin"])]))).await;
+    service.site.at(1, 2, 0).await;
+    service.work().await;
+    service.use_version(1, false).await.unwrap();
+    assert_eq!(service.work().await.window_start_time, first.nominal_time);
+    service.stop().await;
+}
