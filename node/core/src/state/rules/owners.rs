@@ -24,6 +24,8 @@ impl Step<'_> {
         self.state.check_declare(declare)?;
         self.check_instants(declare)?;
         self.are_links_checked = true;
+        let stand_ins: Vec<_> =
+            declare.stored().filter_map(|(id, _)| Some((id, self.state.stand_in(declare, id)?.id))).collect();
         // Names go first, because the new links use them.
         for (id, put) in declare.stored() {
             self.adopt(id, &declare.owner);
@@ -37,11 +39,9 @@ impl Step<'_> {
             }
         }
         declare.leaving.iter().for_each(|id| self.begin_retirement(*id));
+        stand_ins.into_iter().for_each(|(id, stand_in)| self.pass_over_replaced(id, stand_in));
         // A schedule that returns is behind, and its downstream schedules could take no edit from then on.
         for (id, put) in declare.stored() {
-            if let Some(stand_in) = self.state.stand_in(declare, id) {
-                self.pass_over_replaced(id, stand_in.id);
-            }
             if self.state.slots[&id].schedule.is_retired() {
                 self.end_retirement(id, put.retime, put.calendars);
             }

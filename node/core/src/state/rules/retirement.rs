@@ -10,7 +10,7 @@ use crate::command::Retime;
 use crate::coverage::{Kind, Window};
 use crate::definition::{Owes, Timing};
 use crate::ids::{Revision, ScheduleId, UnixMillis};
-use crate::owner::{Declare, Ownership, RETIRED_FOR};
+use crate::owner::{Declare, Ownership, RETIRED_FOR, Set};
 use crate::schedule::Schedule;
 use crate::state::State;
 use crate::state::step::Step;
@@ -54,10 +54,11 @@ impl Step<'_> {
         items.into_iter().for_each(|item| self.end_retirement_of_item(id, item));
     }
 
-    /// Passes over the time in which another schedule has done the work of a retired one.
+    /// Passes over the time in which another schedule may have done the work of a retired one.
     ///
     /// Daily `pay` is replaced by `payments` on Monday, and a roll-back restores it on Thursday noon. It goes on with Friday.
-    /// The days between are blurred: `payments` has their rows and debts. An item that `payments` lacks catches up.
+    /// Only a person knows whether both do the same work, so the days between become a blurred debt. An item that
+    /// `payments` lacks catches up.
     pub(super) fn pass_over_replaced(&mut self, id: ScheduleId, stand_in: ScheduleId) {
         let stand_in = &self.state.slots[&stand_in].schedule;
         let until = stand_in.handed_until;
@@ -67,9 +68,10 @@ impl Step<'_> {
         };
         let all = self.state.with_items(&self.state.slots[&id].schedule).filter(|it| !it.is_removed());
         for (id, is_group) in all.filter(was_replaced).map(|it| (it.id, it.is_group())).collect::<Vec<_>>() {
+            self.hand_out_triggered(id);
             let window = Window::new(self.state.hand_out(id, until), until);
             if !is_group && !window.is_empty() {
-                self.book(id, window, Kind::Blurred);
+                self.book(id, window, Kind::BlurredOwing);
             }
             let schedule = self.schedule_mut(id);
             schedule.watermark = schedule.watermark.max(until);
@@ -138,15 +140,24 @@ impl Step<'_> {
 }
 
 impl State {
-    /// The schedule that has last run the target of a returning one since its retirement, among those that the set lacks.
+    /// The schedule that seems to have taken the place of a returning one.
+    ///
+    /// It has run since the retirement, has the same target or the same timing, and no set has had both.
     pub fn stand_in(&self, declare: &Declare, id: ScheduleId) -> Option<&Schedule> {
         let returning = self.schedule(id)?;
         let retired_at = returning.retired_at()?;
-        let (_, put) = declare.stored().find(|(stored, _)| *stored == id)?;
+        let kept = self.owner(&declare.owner).map_or(&[][..], |owner| &owner.sets);
+        let has = |set: &Set, it: &Schedule| set.members.iter().any(|member| it.is_called(&member.name));
+        let own_sets: Vec<_> = kept.iter().filter(|set| has(set, returning)).collect();
+        let resembles = |other: &Schedule| {
+            other.definition.target == returning.definition.target
+                || self.timed_by(other).definition.timing == self.timed_by(returning).definition.timing
+        };
         let stood_in = |other: &&Schedule| {
             other.handed_until > retired_at.max(other.created_at)
-                && other.definition.target == put.definition.target
+                && resembles(other)
                 && declare.stored().all(|(staying, _)| staying != other.id)
+                && !own_sets.iter().any(|set| has(set, other))
         };
         self.owned_by(&declare.owner).filter(stood_in).max_by_key(|other| other.handed_until)
     }

@@ -182,10 +182,14 @@ fn gap_warning(state: &State, declare: &Declare, plan: &Plan, pair: &Pair) -> Op
     let current = pair.current.as_ref()?;
     if let Some(stand_in) = state.stand_in(declare, current.id) {
         let other = &stand_in.key.name;
-        return Some(format!("{name}: does not catch up on the time in which {other} has replaced it"));
+        return Some(format!(
+            "{name}: does not catch up on the time in which {other} has replaced it: \
+             see `belfry schedule coverage {}/{name}`, then dismiss or backfill that time",
+            declare.owner.namespace
+        ));
     }
     let retired_at = current.retired_at()?;
-    let other = &plan.leaving.iter().find(|it| it.created_at >= retired_at)?.key.name;
+    let other = &plan.leaving.iter().find(|it| it.handed_until > retired_at)?.key.name;
     Some(format!("{name}: catches up on the time since its retirement, even if {other} has done that work"))
 }
 

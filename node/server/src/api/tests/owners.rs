@@ -463,6 +463,8 @@ async fn a_roll_back_does_not_repeat_the_days_of_a_replacement() {
         service.site.at(1, 2, 0).await;
         let last = service.work().await;
         let answer = service.use_version(1, false).await.unwrap();
+        let request = pb::GetAttentionRequest { parent: name("pay"), ..Default::default() };
+        assert_ne!(service.site.alone.runs().get_attention(request).await.unwrap().into_inner().concerns, []);
         service.site.at(2, 2, 0).await;
         assert_eq!(service.work().await.window_start_time, last.nominal_time);
         assert!(answer.warnings.iter().any(|it| it.contains("payments has replaced it")), "{answer:?}");
@@ -551,4 +553,20 @@ async fn an_item_that_the_replacement_lacked_catches_up() {
     service.use_version(1, false).await.unwrap();
     assert_eq!(service.work().await.window_start_time, first.nominal_time);
     service.stop().await;
+}
+
+#[tokio::test]
+async fn a_replacement_may_have_another_handler_and_a_sibling_is_none() {
+    let other = with("other", |it| it.target = Some(handler("unoffered")));
+    for (first, hours) in [(vec![daily("pay")], 24), (vec![daily("pay"), other.clone()], 0)] {
+        let mut service = Service::start(&first).await;
+        service.site.at(0, 2, 0).await;
+        let served = service.work().await.nominal_time.unwrap();
+        service.declare(set(2, std::slice::from_ref(&other))).await;
+        service.site.at(1, 3, 0).await;
+        service.declare(set(3, &[daily("pay")])).await;
+        service.site.at(2, 2, 0).await;
+        assert_eq!(service.work().await.window_start_time.unwrap().seconds - served.seconds, hours * 3600);
+        service.stop().await;
+    }
 }
