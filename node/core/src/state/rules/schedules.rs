@@ -174,8 +174,12 @@ impl Step<'_> {
         self.move_next(id, next);
         if let Some(retired_at) = self.state.slots[&id].schedule.retired_at() {
             // OWNER-3. A schedule for the 1st is retired on 20 June, and returns as one for the 15th: 15 June is not due.
+            // An item that has missed no instant of its group takes the new timing as the other items do.
+            let group = &self.state.slots[&self.state.declared(id)].schedule;
+            let after =
+                if group.is_retired() || group.handed_until > retired_at { retired_at } else { self.now };
             let schedule = &mut self.state.slot_mut(id).schedule;
-            schedule.watermark = schedule.watermark.max(retired_at);
+            schedule.watermark = schedule.watermark.max(after);
             return;
         }
         let has_account = self.state.has(Feature::Coverage);

@@ -6,7 +6,7 @@ use belfry_core::command::Retime;
 use belfry_core::owner::planner::{Pair, Plan};
 use belfry_core::owner::{Declare, Owner, Put, Set};
 use belfry_core::schedule::Pause;
-use belfry_core::{Definition, Revision, ScheduleKey, State, UnixMillis};
+use belfry_core::{Definition, Revision, Schedule, ScheduleKey, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_schedule::settings::{differences, with_edits};
 use belfry_schedule::{CRON_JOB, INVALID_FIELD, Violations};
@@ -145,6 +145,14 @@ impl Api {
         Ok(pair.member.definition.clone())
     }
 
+    /// Reports whether the timing of a retired schedule may have had an instant. Otherwise a new one counts from now.
+    fn has_missed(&self, retired: &Schedule, now: UnixMillis) -> bool {
+        match self.next_after(&retired.key, &retired.definition.timing, retired.watermark, &Assumed::new()) {
+            Ok((Some(next), _)) => next <= now,
+            Ok((None, _)) | Err(_) => true,
+        }
+    }
+
     /// The next instant of a member, with the revision of its calendars.
     fn next_of_member(
         &self,
@@ -159,7 +167,8 @@ impl Api {
         let after = match &pair.current {
             None => now,
             // A daily schedule is retired on Monday noon and returns on Thursday noon. It has missed Tuesday to Thursday.
-            Some(current) if pair.restores() => current.watermark,
+            Some(current) if pair.restores() && self.has_missed(current, now) => current.watermark,
+            Some(current) if pair.restores() && current.definition.timing == new.timing => current.watermark,
             Some(current)
                 if current.definition.timing == new.timing && current.definition.max_runs == new.max_runs =>
             {

@@ -473,9 +473,9 @@ async fn a_roll_back_does_not_repeat_the_days_of_a_replacement() {
 }
 
 #[tokio::test]
-async fn a_return_with_a_new_timing_has_no_instant_before_the_retirement() {
-    let at_five = |mut schedule: pb::DeclaredSchedule| {
-        schedule.schedule.as_mut().unwrap().timing = declared("pay", "0 5 * * *", &[], None).timing;
+async fn a_return_with_a_new_timing_adds_no_instant_to_a_served_day() {
+    let retimed = |mut schedule: pb::DeclaredSchedule| {
+        schedule.schedule.as_mut().unwrap().timing = declared("pay", "0 5,9 * * *", &[], None).timing;
         schedule
     };
     let lyon = each("pay", &["lyon"]);
@@ -486,10 +486,10 @@ async fn a_return_with_a_new_timing_has_no_instant_before_the_retirement() {
         let mut service = Service::start(std::slice::from_ref(&pay)).await;
         service.site.at(0, 2, 0).await;
         let first = service.work().await;
-        service.site.at(0, 9, 0).await;
+        service.site.at(0, 8, 0).await;
         service.declare(without).await;
         service.site.at(0, 10, 0).await;
-        service.declare(set(3, &[at_five(pay)])).await;
+        service.declare(set(3, &[retimed(pay)])).await;
         service.site.at(1, 5, 0).await;
         let next = service.work().await;
         let hours = (next.nominal_time.unwrap().seconds - first.nominal_time.unwrap().seconds) / 3600;
