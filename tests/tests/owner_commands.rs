@@ -14,7 +14,9 @@ async fn check(cluster: &Cluster, line: &str, code: i32, parts: &[&str]) {
 
 fn schedule(name: &str, cron: &str, handler: &str) -> String {
     let timing = format!("timing: {{include: [{{cron: {{expression: '{cron}'}}}}]}}");
-    format!("- {{name: {name}, {timing}, target: {{handler: {{handler: {handler}}}}}}}\n")
+    format!(
+        "- {{name: {name}, labels: {{from: git}}, {timing}, target: {{handler: {{handler: {handler}}}}}}}\n"
+    )
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -39,6 +41,15 @@ async fn files_are_declared_renamed_and_rolled_back() {
         check(cluster, &line, code, &["payments renamed from pay", "tidy retired"]).await;
     }
     check(cluster, &format!("apply {first}"), 0, &["stays at version 2"]).await;
+    let old_file = first.split(" --owner").next().unwrap();
+    check(
+        cluster,
+        &format!("apply {old_file} --prune -l from=git --yes"),
+        0,
+        &["pay was renamed to payments"],
+    )
+    .await;
+    check(cluster, "schedule list", 0, &["payments ACTIVE", "tidy RETIRED"]).await;
     check(cluster, "schedule describe payments", 0, &["Owner shop", "Formerly pay"]).await;
     check(cluster, "schedule describe tidy", 0, &["Retired 20"]).await;
     check(cluster, "owner get shop", 0, &["payments declared priority", "tidy retired"]).await;

@@ -75,6 +75,6 @@ impl Work {
                 "this instant has had its run, and was deleted without a success. Give a new instant"
             }
         };
-        Some(format!("this call runs nothing: {why}"))
+        Some(format!("{}{why}", belfry_schedule::RUNS_NOTHING))
     }
 }

@@ -55,3 +55,6 @@ pub use target::{COMMAND, CONTAINER, CRON_JOB, HTTP, handler_with_secrets, plain
 pub use time::{duration, instant, span, timestamp};
 pub use timing::{allows_never, by_hand, is_by_hand, is_one_off, may_never_fire, moves};
 pub use violations::{INVALID_CRON, INVALID_FIELD, PAYLOAD_TOO_LARGE, Violation, Violations};
+
+/// The start of a warning that clients pass on: a write has succeeded, and will not run what it asks for.
+pub const RUNS_NOTHING: &str = "this call runs nothing: ";

@@ -180,7 +180,7 @@ fn warn_about_items(request: &pb::UpdateScheduleRequest) {
 
 fn warn_if_nothing_runs(stored: &StoredSchedule) {
     for warning in stored.warnings() {
-        if warning.starts_with("this call runs nothing: ") {
+        if warning.starts_with(belfry_schedule::RUNS_NOTHING) {
             tracing::warn!("{}: {warning}", stored.name());
         }
     }

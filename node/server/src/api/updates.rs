@@ -10,7 +10,7 @@ use belfry_diagnosis::dropped::Dropped;
 use belfry_diagnosis::reminder::Work;
 use belfry_proto::v1 as pb;
 use belfry_schedule::names::check_segment;
-use belfry_schedule::{CRON_JOB, Mask, Violations};
+use belfry_schedule::{CRON_JOB, Mask, RUNS_NOTHING, Violations};
 use tokio::time::Instant;
 
 use super::batch::Single;
@@ -31,7 +31,7 @@ use crate::timings::{Assumed, occurrences};
 const UPDATE_RACES_MAX: u32 = 10;
 
 const STAYS_RETIRED: &str =
-    "nothing runs, because its owner has retired it: declare it again, or delete it and create it anew";
+    "the owner has retired the schedule: declare it again, or delete it and create it anew";
 
 /// An update request.
 pub(super) struct Update {
@@ -96,11 +96,6 @@ impl Update {
         lost && self.etag.is_none()
     }
 
-    /// Reports whether this is an `ensure` by a former name, which comes from old code and would undo its successor.
-    fn is_outdated(&self, current: &Schedule) -> bool {
-        self.allow_missing && current.key != self.key
-    }
-
     fn action(
         &self,
         current: &Schedule,
@@ -126,11 +121,8 @@ impl Single for Update {
             return None;
         }
         let current = api.0.replica.read(|state| state.schedule_named(&self.key).cloned())?;
-        if self.is_outdated(&current) || current.is_retired() {
-            return None;
-        }
         let (definition, dropped) = api.merge(self, &current.definition).ok()?;
-        if !dropped.is_empty() {
+        if !dropped.is_empty() || current.rare().ownership.is_some() {
             return None;
         }
         let now = api.0.clock.now();
@@ -277,15 +269,6 @@ impl Api {
             Err(error) => return Err(error),
         };
         let now = self.0.clock.now();
-        if update.is_outdated(&current.schedule) {
-            let mut unchanged = encode::schedule(&current, now, *next_times);
-            let warning = format!(
-                "nothing is changed, because {} was renamed to {}",
-                key.name, current.schedule.key.name
-            );
-            unchanged.status.get_or_insert_default().warnings.push(warning);
-            return Ok(with_consequences(unchanged, update.explain.then(Box::default)));
-        }
         let (definition, dropped) = match self.merge(update, &current.schedule.definition) {
             Ok(merged) => merged,
             Err(ApiError::Invalid(violations)) if !validate_only && only_too_late(&violations) => {
@@ -293,6 +276,15 @@ impl Api {
             }
             Err(error) => return Err(error),
         };
+        if let Some(why) = self.outdated(update, &current.schedule, &definition) {
+            let mut unchanged = encode::schedule(&current, now, *next_times);
+            unchanged
+                .status
+                .get_or_insert_default()
+                .warnings
+                .push(format!("{RUNS_NOTHING}it is ignored, because {why}"));
+            return Ok(with_consequences(unchanged, update.explain.then(Box::default)));
+        }
         let (retime, calendars) = self.retimed(update, &current.schedule, &definition, now)?;
         let action = update.action(&current.schedule, definition.clone(), retime, calendars);
         let notes =
@@ -319,7 +311,7 @@ impl Api {
         let outcome = self.propose(&self.dropping(permit, &dropped), now, request.clone(), action).await?;
         let mut changed = warned(self.encode_outcome(outcome, *next_times)?, &dropped, now);
         if current.schedule.is_retired() {
-            changed.status.get_or_insert_default().warnings.push(STAYS_RETIRED.to_owned());
+            changed.status.get_or_insert_default().warnings.push(format!("{RUNS_NOTHING}{STAYS_RETIRED}"));
         }
         if update.past == Past::RunsAtOnce
             && !matches!(retime, Retime::From(Some(_)))
@@ -333,6 +325,24 @@ impl Api {
             }
         }
         Ok(with_notes(changed, consequences, notes))
+    }
+
+    /// The reason to ignore an `ensure` from before the rename of an owned schedule or of its handler.
+    ///
+    /// An old process restarts after the deploy. As an edit, its handler would survive all later versions.
+    fn outdated(&self, update: &Update, current: &Schedule, new: &Definition) -> Option<String> {
+        if !update.allow_missing || current.rare().ownership.is_none() {
+            return None;
+        }
+        let name = &current.key.name;
+        if update.key != current.key {
+            return Some(format!("{} was renamed to {name}", update.key.name));
+        }
+        let declared =
+            self.0.replica.read(|state| Some(state.owner_of(current)?.member(name)?.definition.clone()))?;
+        let is_known =
+            [&declared, &current.definition].iter().any(|it| it.target.handler == new.target.handler);
+        (!is_known).then(|| format!("the owner of {name} declares another handler: change it in that code"))
     }
 
     /// Answers a repeated declaration of a one-off that has run and is deleted. That is an error only if `again` asks

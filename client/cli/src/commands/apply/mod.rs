@@ -43,7 +43,7 @@ use super::{Context, converse};
 use crate::commands::consequences::{Consent, say};
 use crate::commands::schedule::deletion::Order;
 use crate::exit::{Exit, Failure};
-use crate::output::{Cell, Listing, Row, Tone, prose};
+use crate::output::{Cell, Listing, Row, Tone, prose, warning};
 use crate::text;
 
 /// Concurrent calls for documents other than schedules: enough to hide network latency, too few to load the
@@ -387,7 +387,11 @@ fn say_consequences(after: &Document) {
     if let Document::Calendar(calendar) = after {
         say(calendar.consequences.as_deref());
     }
-    say(after.schedule().and_then(|schedule| schedule.status.as_ref()?.consequences.as_deref()));
+    let Some(pb::Schedule { name, status: Some(status), .. }) = after.schedule() else { return };
+    say(status.consequences.as_deref());
+    for why in status.warnings.iter().filter(|it| it.starts_with(belfry_schedule::RUNS_NOTHING)) {
+        warning(&format!("{name}: {why}"));
+    }
 }
 
 /// Reports an error. A lost answer needs no request id: the user can apply again (MANIFEST-2).
@@ -439,7 +443,11 @@ async fn surplus(
     for namespace in namespaces {
         let mut pages = schedules(client, &namespace);
         while let Some(page) = pages.next().await? {
-            let fitting = page.into_iter().filter(|schedule| selector.fits(&schedule.labels));
+            // Only its owner removes an owned schedule. Old files may know it by a former name.
+            let is_owned =
+                |it: &pb::Schedule| it.status.as_ref().is_some_and(|status| status.ownership.is_some());
+            let fitting =
+                page.into_iter().filter(|schedule| selector.fits(&schedule.labels) && !is_owned(schedule));
             surplus.extend(
                 fitting.map(|schedule| schedule.name).filter(|name| !defined.contains(name.as_str())),
             );

@@ -515,6 +515,7 @@ async fn old_code_changes_nothing_by_a_former_name() {
     let before = service.get("payments").await;
     let warnings = service.ensure(old).await;
     assert!(warnings.iter().any(|it| it.contains("renamed to payments")), "{warnings:?}");
+    service.ensure(with("payments", |it| it.target = Some(handler("gone")))).await;
     let request = pb::DeleteScheduleRequest { name: name("pay"), ..Default::default() };
     let refusal = service.site.alone.schedules().delete_schedule(request).await.unwrap_err();
     assert!(refusal.message().contains("renamed to payments"), "{refusal}");
