@@ -205,7 +205,10 @@ pub fn kept_items(state: &State, key: &ScheduleKey, definition: &Definition) -> 
         removed.iter().filter_map(|id| state.schedule(*id)).filter(|item| state.outlasts_removal(item));
     let names = listed(kept.filter_map(Schedule::item));
     let has_downstream = state.schedule_named(key).is_some_and(|it| state.dependents(it.id).next().is_some());
-    let until = match definition.liveness.owes {
+    let retires =
+        !definition.has_roster() && state.schedule_named(key).is_some_and(|it| state.ownership(it).is_some());
+    let owes = if retires { Owes::Each } else { definition.liveness.owes };
+    let until = match owes {
         Owes::Each => "until you repair or dismiss them",
         Owes::Latest if has_downstream => {
             "until the next instant, which dismisses them. Downstream runs then go on without that work, or are skipped if no item did any"

@@ -55,6 +55,9 @@ impl ScheduleView {
 
     /// The state and its tone.
     pub(crate) fn state_cell(&self) -> Cell {
+        if self.status().ownership.as_ref().is_some_and(|it| it.retire_time.is_some()) {
+            return Cell::new("RETIRED", Tone::Faint);
+        }
         if self.freeze().is_some() {
             return Cell::new("FROZEN", Tone::Open);
         }
