@@ -144,4 +144,6 @@ features! {
     StrictClients = 8,
     /// An owner declares its schedules as one set. They can be renamed and retired, and their lists of items can be empty.
     Owners = 8,
+    /// A signed request stays UNKNOWN if the start of its next attempt is refused.
+    RefusedStarts = 8,
 }

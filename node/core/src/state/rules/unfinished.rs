@@ -7,12 +7,14 @@
 //!   cancel, a start deadline and the death of an executor affect it as they affect any waiting run.
 //! - BLOCKED-2: the attempt fails at its first try after it has waited for its attempt timeout. A run that another
 //!   one is merged into takes over the wait, so that a schedule with a short period fails, too.
-//! - BLOCKED-3: an attempt that never began does not settle the unknown result of the attempt before it.
+//! - BLOCKED-3: an attempt that never began does not settle the unknown result of the attempt before it. Nor does a signed
+//!   request whose start is refused: a 404 or a 500 need not come from the record of the receiver.
 
 use std::time::Duration;
 
 use crate::command::{Completion, Retryable};
 use crate::definition::UnknownOutcomePolicy;
+use crate::feature::Feature;
 use crate::ids::{RunId, UnixMillis};
 use crate::run::{AttemptResult, Blocked, Reason, Report, Run, RunEvent, RunState};
 use crate::state::State;
@@ -21,6 +23,11 @@ use crate::state::step::Step;
 /// Shortest and longest wait between two tries. The longest is the most that a run is late after its service is back.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(15);
+
+/// The handler of signed requests. Of their failures, only a refused start has a status code.
+const SIGNED_HTTP: &str = "belfry.http";
+
+const EARLIER_UNKNOWN: &str = "an earlier attempt may have done the work; this one: ";
 
 impl Step<'_> {
     /// The completion as the ledger takes it. A blocked try becomes a hand-back, or the end of its attempt.
@@ -36,7 +43,7 @@ impl Step<'_> {
                 // BLOCKED-3
                 report.is_unknown = is_unknown;
                 if is_unknown {
-                    report.message.insert_str(0, "an earlier attempt may have done the work; this one: ");
+                    report.message.insert_str(0, EARLIER_UNKNOWN);
                 } else if run.attempt.0 > 1 {
                     report.message.insert_str(0, "an earlier attempt began; this one: ");
                 }
@@ -59,6 +66,16 @@ impl Step<'_> {
                 if let Some(former) = former {
                     report.clone_from(former);
                 }
+            }
+            (AttemptResult::Failed, RunState::Running(_))
+                if report.exit_code.is_some()
+                    && self.state.report(run.id).is_some_and(|former| former.is_unknown)
+                    && self.state.is_signed(run) =>
+            {
+                // BLOCKED-3
+                report.is_unknown = true;
+                report.message.insert_str(0, EARLIER_UNKNOWN);
+                completion.result = AttemptResult::Unknown;
             }
             (result, _) => report.is_unknown = result.is_unknown(),
         }
@@ -102,6 +119,21 @@ impl State {
         if self.report(id).is_some_and(|report| report.blocked.is_some() || report.is_unknown) {
             self.drop_report(id);
         }
+    }
+
+    /// Notes for the next attempt of a signed request that the lost one may have done the work (BLOCKED-3).
+    pub(super) fn doubt_lost_attempt(&mut self, id: RunId) {
+        let run = &self.runs[&id];
+        if run.state.ended_at().is_none() && self.is_signed(run) {
+            let message = "its executor was lost, and the work may have begun".to_owned();
+            self.drop_report(id);
+            self.keep_report(id, Report { message, is_unknown: true, ..Report::default() });
+        }
+    }
+
+    fn is_signed(&self, run: &Run) -> bool {
+        let definition = self.slots[&run.schedule].schedule.definition_of(run.generation);
+        self.has(Feature::RefusedStarts) && definition.target.handler == SIGNED_HTTP
     }
 }
 
