@@ -33,6 +33,11 @@ fn a_life_with_a_tolerant_channel_and_a_strict_link() {
     check(8_000_337..8_000_338);
 }
 
+#[test]
+fn a_life_in_which_two_linked_schedules_delete_themselves_at_once() {
+    check(8_000_448..8_000_449);
+}
+
 /// The rules of level 7 still replay, with their faults. A witness that finds none of them has gone blind.
 #[test]
 fn the_faults_of_level_7_are_found() {

@@ -155,12 +155,12 @@ impl Life {
     }
 
     fn note_deletions(&mut self) -> Checked {
-        for (name, file) in &self.files {
-            if file.contains_key("then-delete") && self.named(name).is_none() {
-                self.witness.retire(name, self.now)?;
-            }
-        }
-        Ok(())
+        let gone = self
+            .files
+            .iter()
+            .filter(|(name, file)| file.contains_key("then-delete") && self.named(name).is_none());
+        let names: Vec<_> = gone.map(|(name, _)| name.to_string()).collect();
+        self.witness.retire(&names, self.now)
     }
 
     /// Plays a line that changes nothing in the state.

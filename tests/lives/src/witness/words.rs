@@ -151,15 +151,18 @@ impl Witness {
             .for_each(|second| second.is_waived |= !keeps_debts || second.is_paused || second.done.is_some());
     }
 
-    /// Notes that a schedule has deleted itself. Under `--owes each` it must have done all its work.
-    pub(crate) fn retire(&mut self, name: &str, now: u64) -> Checked {
-        let Some(own) = self.schedules.get(name) else { return Ok(()) };
-        if own.definition.completion != CompletionAction::Delete
-            || (own.owes_each() && self.first_gap(name, 0..now + 1).is_some())
-        {
-            return breach("EXCUSE-1: a schedule deletes itself with its debts", name);
+    /// Judges and forgets schedules that have deleted themselves. Under `--owes each` they must have done all their work.
+    pub(crate) fn retire(&mut self, names: &[String], now: u64) -> Checked {
+        for name in names {
+            let Some(own) = self.schedules.get(name) else { continue };
+            if own.definition.completion != CompletionAction::Delete
+                || (own.owes_each() && self.first_gap(name, 0..now + 1).is_some())
+            {
+                return breach("EXCUSE-1: a schedule deletes itself with its debts", name);
+            }
         }
-        self.forget(name);
+        // Only now, because the judgement of one reads its upstream schedules.
+        names.iter().for_each(|name| self.forget(name));
         Ok(())
     }
 
