@@ -122,12 +122,12 @@ impl Run {
     /// Its values for a run with another definition, if they fit that one. A rehearsal stays a rehearsal (PARAMS-2).
     pub fn values_under(&self, definition: &Definition) -> Option<Values> {
         let declared = &definition.params;
-        let values = Values::resolve(declared, &self.params.by_name(declared)).ok()?;
+        let values = Values::resolve(declared, &self.rare.params.by_name(declared)).ok()?;
         Some(if self.has_own_values() { values.as_own(declared) } else { values })
     }
 
     /// Reports whether it has other values than the defaults (PARAMS-2).
     pub fn has_own_values(&self) -> bool {
-        !self.params.0.is_empty()
+        !self.rare.params.0.is_empty()
     }
 }

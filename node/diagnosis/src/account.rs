@@ -211,7 +211,7 @@ fn instants(debt: &Stretch) -> (UnixMillis, UnixMillis) {
 impl Ended {
     fn of(state: &State, schedule: &Schedule, run: &Run) -> Self {
         // The reason of a run that began is that of its late start.
-        let reason = run.reason().filter(|_| run.state.lease().is_none() || run.resolution.is_some());
+        let reason = run.reason().filter(|_| run.state.lease().is_none() || run.rare.resolution.is_some());
         Self {
             is_edited: run.generation != schedule.generation,
             name: names::run_name(&schedule.key, run),

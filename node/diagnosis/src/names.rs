@@ -203,7 +203,7 @@ pub fn run_name(key: &ScheduleKey, run: &Run) -> String {
 
 /// The name of the run that a run repeats. The ledger may have dropped it.
 pub fn repeated_name(key: &ScheduleKey, run: &Run) -> Option<String> {
-    let series = run.repeats.as_ref()?.series;
+    let series = run.rare.repeats.as_ref()?.series;
     let id = RunIdText(RunKey { nominal_at: run.nominal_at, series });
     Some(format!("{}/runs/{id}", schedule_name(key)))
 }

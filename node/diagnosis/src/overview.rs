@@ -141,7 +141,7 @@ impl Tally {
         // The end of an UNKNOWN run is the end of its lease, and not of its work.
         if let RunState::Ended { at, lease: Some(lease), .. } = &run.state
             && !run.state.is_unknown()
-            && run.resolution.is_none()
+            && run.rare.resolution.is_none()
         {
             self.ended_at = self.ended_at.max(Some(*at));
             self.took = self.took.max(Some(at.since(lease.begun_at)));

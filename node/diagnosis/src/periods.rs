@@ -66,7 +66,7 @@ pub fn with_run(period: pb::Period, state: &State, run: Option<&Run>) -> pb::Per
     };
     pb::Period {
         run: names::run_name(&schedule.key, run),
-        actor: run.actor.to_string(),
+        actor: run.rare.actor.to_string(),
         run_time: Some(timestamp(run.state.ended_at().unwrap_or(run.created_at))),
         ..period
     }

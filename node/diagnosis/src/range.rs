@@ -542,7 +542,8 @@ fn discrepancy(
     late: Option<Duration>,
 ) -> pb::Discrepancy {
     let said = state.report(standing.id).map(|report| report.message.clone());
-    let decided = standing.resolution.as_deref().or(standing.cancel.as_ref().map(|cancel| &cancel.verdict));
+    let decided =
+        standing.rare.resolution.as_deref().or(standing.rare.cancel.as_ref().map(|cancel| &cancel.verdict));
     let message = match decided {
         Some(verdict) if verdict.actor.is_empty() => verdict.reason.to_string(),
         Some(verdict) => format!("{}: {}", verdict.actor, verdict.reason),

@@ -92,7 +92,11 @@ impl Play {
         let completion = Completion {
             run: id,
             token: lease.token,
-            result: if run.cancel.is_some() { AttemptResult::Cancelled } else { AttemptResult::Succeeded },
+            result: if run.rare.cancel.is_some() {
+                AttemptResult::Cancelled
+            } else {
+                AttemptResult::Succeeded
+            },
             ended_ago: Duration::ZERO,
             retryable: Retryable::Never,
             report: Report::default(),

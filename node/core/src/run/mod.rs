@@ -1,6 +1,7 @@
 //! A run is one row of the ledger. [`RunState::after`] is the total function of its moves.
 
 mod census;
+mod rare;
 mod reason;
 mod report;
 mod state;
@@ -11,11 +12,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::coverage::Window;
 use crate::ids::{AttemptNo, BackfillId, Generation, RunId, ScheduleId, UnixMillis};
-use crate::params::Values;
 use crate::schedule::Schedule;
 
 pub(crate) use census::Endings;
 pub use census::{Census, StateSet};
+pub use rare::{Rare, RareBox};
 pub use reason::Reason;
 pub use report::{Blocked, OutputFile, Report};
 pub use state::{Ending, Lease, Retrying, RunState};
@@ -36,8 +37,6 @@ pub struct Run {
     pub scheduled_at: UnixMillis,
     /// The cause of the row.
     pub trigger: Trigger,
-    /// The caller who asked for it; empty for runs of the timing.
-    pub actor: ArcStr,
     /// Instant at which the row was made.
     pub created_at: UnixMillis,
     /// Its place in the leader's queues: since then it could have begun, or a run that it replaced. A run that has ended
@@ -49,16 +48,8 @@ pub struct Run {
     pub merged_count: u32,
     /// Attempts begun so far.
     pub attempt: AttemptNo,
-    /// It runs beside other runs of its schedule.
-    pub beside: bool,
-    /// The values of its parameters.
-    pub params: Values,
-    /// The request to cancel it, if there was one.
-    pub cancel: Option<Box<Cancellation>>,
-    /// The word of the operator who settled it after it was UNKNOWN.
-    pub resolution: Option<Box<Verdict>>,
-    /// The run that it repeats. Only with [`Trigger::Repeat`].
-    pub repeats: Option<Box<Repeated>>,
+    /// Data that few runs have.
+    pub rare: RareBox,
     /// State.
     pub state: RunState,
 }
@@ -80,24 +71,19 @@ impl Run {
             nominal_at,
             scheduled_at: nominal_at,
             trigger,
-            actor: ArcStr::new(),
             created_at: now,
             queued_at: None,
             window_start_at: nominal_at,
             merged_count: 0,
             attempt: AttemptNo(0),
-            beside: false,
-            params: Values::default(),
-            cancel: None,
-            resolution: None,
-            repeats: None,
+            rare: RareBox::default(),
             state: RunState::Due { held: None, retry: None },
         }
     }
 
     /// The reason for its state, or for its late begin.
     pub fn reason(&self) -> Option<Reason> {
-        match &self.resolution {
+        match &self.rare.resolution {
             Some(_) => Some(Reason::Resolved),
             None => self.state.reason(),
         }
@@ -143,14 +129,14 @@ impl Run {
 
     /// Reports whether a person wants this very run again, even if the upstream time is excused or has not failed.
     pub(crate) fn is_forced(&self) -> bool {
-        self.repeats.as_ref().is_some_and(|repeated| !repeated.is_guarded)
+        self.rare.repeats.as_ref().is_some_and(|repeated| !repeated.is_guarded)
     }
 
     /// Reports whether a person had it made for an instant of the timing, beside the row of the timing.
     pub fn is_for_instant(&self) -> bool {
         match self.trigger {
             Trigger::Backfill(_) => true,
-            Trigger::Repeat => self.repeats.as_ref().is_some_and(|run| run.series != Series::Manual),
+            Trigger::Repeat => self.rare.repeats.as_ref().is_some_and(|run| run.series != Series::Manual),
             Trigger::Timer | Trigger::CatchUp | Trigger::Manual | Trigger::Resume => false,
         }
     }

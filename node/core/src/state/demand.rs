@@ -78,7 +78,7 @@ impl State {
             }
             (Action::RepeatRun { run, .. }, Some(schedule)) => {
                 let skipped = self.skipped_behind(&self.runs[run]);
-                let values: usize = skipped.iter().map(|id| self.runs[id].params.0.len()).sum();
+                let values: usize = skipped.iter().map(|id| self.runs[id].rare.params.0.len()).sum();
                 let rows = 1 + skipped.len() as u64;
                 (rows * verb_bytes(action, schedule) + values as u64, skipped.len() + self.reach_of(schedule))
             }

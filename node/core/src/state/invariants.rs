@@ -60,7 +60,7 @@ impl State {
             if !watched {
                 say("RUN-4", format!("run {id} is {} but the leases say otherwise", run.state.name()));
             }
-            if self.cancelling.contains(&id) != (running && run.cancel.is_some()) {
+            if self.cancelling.contains(&id) != (running && run.rare.cancel.is_some()) {
                 say("RUN-4", format!("run {id} is {} and its cancellation is lost", run.state.name()));
             }
             let is_listed = [self.unknown.contains(&id), self.unknown_of.contains(&(run.schedule, id))];
@@ -244,7 +244,8 @@ impl State {
         let edited = slot.schedule.generation.0 > 1;
         let overlap = slot.schedule.definition.policies.overlap;
         // A trigger may have passed a run between two attempts that a pause held.
-        let runs = |id: &&RunId| matches!(self.runs[id].state, RunState::Running(_)) && !self.runs[id].beside;
+        let runs =
+            |id: &&RunId| matches!(self.runs[id].state, RunState::Running(_)) && !self.runs[id].rare.beside;
         let lanes = slot.lanes();
         let open = lanes.open.iter().filter(runs).count();
         let windows: Vec<_> = lanes.waiting.iter().map(|id| self.runs[id].window()).collect();

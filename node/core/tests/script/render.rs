@@ -222,8 +222,9 @@ fn render_run(run: &Run) -> String {
         Trigger::Resume => out.push_str(", by a resume"),
         Trigger::Backfill(id) => write!(out, ", by backfill {id}").unwrap(),
         Trigger::Repeat => {
-            let repeated = run.repeats.as_ref().unwrap();
-            write!(out, ", repeats {:?} for {} ({})", repeated.series, run.actor, repeated.reason).unwrap();
+            let repeated = run.rare.repeats.as_ref().unwrap();
+            write!(out, ", repeats {:?} for {} ({})", repeated.series, run.rare.actor, repeated.reason)
+                .unwrap();
         }
     }
     if run.scheduled_at != run.nominal_at {
@@ -248,12 +249,12 @@ fn render_run(run: &Run) -> String {
         write!(out, ", again from {}", show(retry.not_before)).unwrap();
     }
     if run.has_own_values() {
-        write!(out, ", with {:?}", run.params.by_name(&[])).unwrap();
+        write!(out, ", with {:?}", run.rare.params.by_name(&[])).unwrap();
     }
-    if let Some(cancel) = &run.cancel {
+    if let Some(cancel) = &run.rare.cancel {
         write!(out, ", cancelled by {} ({})", cancel.verdict.actor, cancel.verdict.reason).unwrap();
     }
-    if let Some(resolution) = &run.resolution {
+    if let Some(resolution) = &run.rare.resolution {
         write!(out, ", resolved by {} ({})", resolution.actor, resolution.reason).unwrap();
     }
     out

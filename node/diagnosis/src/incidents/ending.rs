@@ -139,7 +139,7 @@ impl Reader<'_> {
     fn run(&self, id: RunId) -> Option<(String, (Fate, String))> {
         let run = self.state.run(id)?;
         let schedule = self.state.schedule(run.schedule)?;
-        let fate = match (&run.resolution, run.state.ending()) {
+        let fate = match (&run.rare.resolution, run.state.ending()) {
             _ if run.state.is_unknown() => {
                 self.absence(schedule).unwrap_or((Fate::NotAwaited, String::new()))
             }
@@ -210,7 +210,7 @@ impl Reader<'_> {
         if let Some(run) = success.filter(|run| run.created_at >= from && run.series() != Series::Timing)
             && (run.created_at <= self.until || is_for_debts(run.nominal_at, run.nominal_at.next()))
         {
-            return Some(run.actor.to_string());
+            return Some(run.rare.actor.to_string());
         }
         if self.actor("CancelRun", name, from).is_some() {
             return None;

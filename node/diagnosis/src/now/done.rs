@@ -275,7 +275,7 @@ impl Reader<'_> {
             return work;
         }
         let is_alone = schedule.definition.policies.overlap.running_max() == 1;
-        let is_running = |other: &&Run| matches!(other.state, RunState::Running(_)) && !other.beside;
+        let is_running = |other: &&Run| matches!(other.state, RunState::Running(_)) && !other.rare.beside;
         let earlier = state.open_runs(schedule.id).find(is_running).filter(|_| is_alone);
         work.waits_for.extend(earlier.map(|earlier| self.run(schedule, earlier)));
         let waits = state.waits_of(run);

@@ -99,7 +99,7 @@ pub fn of(state: &State, schedule: &Schedule, run: &Run, now: UnixMillis) -> Vec
     facts.extend(kept_waiting(state, schedule, run));
     facts.extend(blocked(state, run));
     facts.extend(outdated(schedule, run));
-    if let Some(cancel) = run.cancel.as_deref() {
+    if let Some(cancel) = run.rare.cancel.as_deref() {
         let (actor, text) = (cancel.verdict.actor.to_string(), cancel.verdict.reason.to_string());
         let reason = names::reason(cancel.cause).into();
         facts.push(pb::Fact { actor, text, reason, ..at(Kind::CancelAsked, cancel.verdict.at) });
@@ -116,7 +116,7 @@ pub fn is_kept(facts: &[pb::Fact]) -> bool {
 }
 
 fn origin(schedule: &Schedule, run: &Run) -> Vec<pb::Fact> {
-    let by_somebody = |kind| pb::Fact { actor: run.actor.to_string(), ..at(kind, run.created_at) };
+    let by_somebody = |kind| pb::Fact { actor: run.rare.actor.to_string(), ..at(kind, run.created_at) };
     let mut facts = match run.trigger {
         Trigger::Timer | Trigger::CatchUp => vec![at(Kind::Nominal, run.nominal_at)],
         Trigger::Manual => vec![by_somebody(Kind::Triggered)],
@@ -125,7 +125,7 @@ fn origin(schedule: &Schedule, run: &Run) -> Vec<pb::Fact> {
             at(Kind::Nominal, run.nominal_at),
             pb::Fact {
                 run: names::repeated_name(&schedule.key, run).unwrap_or_default(),
-                text: run.repeats.as_ref().map_or_else(String::new, |run| run.reason.to_string()),
+                text: run.rare.repeats.as_ref().map_or_else(String::new, |run| run.reason.to_string()),
                 ..by_somebody(Kind::Repeated)
             },
         ],
@@ -281,7 +281,7 @@ fn outcome(state: &State, schedule: &Schedule, run: &Run) -> Vec<pb::Fact> {
                 duration: lease.as_ref().map(|lease| wire::duration(ended_at.since(lease.begun_at))),
                 ..at(Kind::Ended, *ended_at)
             };
-            let resolved = run.resolution.as_deref().map(|verdict| pb::Fact {
+            let resolved = run.rare.resolution.as_deref().map(|verdict| pb::Fact {
                 actor: verdict.actor.to_string(),
                 text: verdict.reason.to_string(),
                 state: names::run_state(&run.state).into(),

@@ -573,7 +573,7 @@ fn encode_run(run: &Run) -> pb::Run {
         window_start_unix_ms: run.window_start_at.0,
         merged_count: run.merged_count,
         attempt: run.attempt.0,
-        actor: run.actor.to_string(),
+        actor: run.rare.actor.to_string(),
         state,
         reason: own_reason(&run.state).map_or(0, |reason| reason.of_level_6() as u32),
         newer_reason: own_reason(&run.state).and_then(Reason::if_newer).map_or(0, |reason| reason as u32),
@@ -590,16 +590,16 @@ fn encode_run(run: &Run) -> pb::Run {
         scheduled_unix_ms: (run.scheduled_at != run.nominal_at).then_some(run.scheduled_at.0),
         retry_unix_ms: retry.map(|retry| retry.not_before.0),
         retry_cause: retry.map_or(0, |retry| retry.cause as u32),
-        cancel: run.cancel.as_ref().map(|cancel| encode_verdict(&cancel.verdict)),
-        cancel_cause: run.cancel.as_ref().map_or(0, |cancel| cancel.cause as u32),
-        resolution: run.resolution.as_deref().map(encode_verdict),
+        cancel: run.rare.cancel.as_ref().map(|cancel| encode_verdict(&cancel.verdict)),
+        cancel_cause: run.rare.cancel.as_ref().map_or(0, |cancel| cancel.cause as u32),
+        resolution: run.rare.resolution.as_deref().map(encode_verdict),
         backfill: match run.trigger {
             Trigger::Backfill(id) => id.0,
             Trigger::Timer | Trigger::CatchUp | Trigger::Manual | Trigger::Resume | Trigger::Repeat => 0,
         },
-        beside: run.beside,
-        params: run.params.0.to_string(),
-        repeats: run.repeats.as_deref().map(encode_repeated),
+        beside: run.rare.beside,
+        params: run.rare.params.0.to_string(),
+        repeats: run.rare.repeats.as_deref().map(encode_repeated),
     }
 }
 
@@ -659,6 +659,14 @@ fn decode_run(run: pb::Run) -> Result<Run, CodecError> {
         }
         None => None,
     };
+    let rare = belfry_core::run::Rare {
+        actor: run.actor.into(),
+        beside: run.beside,
+        params: Values(run.params.into()),
+        cancel,
+        resolution: run.resolution.map(decode_verdict).map(Box::new),
+        repeats: run.repeats.map(decode_repeated).transpose()?.map(Box::new),
+    };
     Ok(Run {
         id: RunId(run.id),
         schedule: ScheduleId(run.schedule),
@@ -674,7 +682,6 @@ fn decode_run(run: pb::Run) -> Result<Run, CodecError> {
             6 => Trigger::Repeat,
             other => return Err(CodecError::Unknown { field: "trigger", value: other.into() }),
         },
-        actor: run.actor.into(),
         created_at: UnixMillis(run.created_unix_ms),
         queued_at: match run.state {
             DUE | RUNNING => {
@@ -685,11 +692,7 @@ fn decode_run(run: pb::Run) -> Result<Run, CodecError> {
         window_start_at: UnixMillis(run.window_start_unix_ms),
         merged_count: run.merged_count,
         attempt: AttemptNo(run.attempt),
-        beside: run.beside,
-        params: Values(run.params.into()),
-        cancel,
-        resolution: run.resolution.map(decode_verdict).map(Box::new),
-        repeats: run.repeats.map(decode_repeated).transpose()?.map(Box::new),
+        rare: rare.into(),
         state,
     })
 }

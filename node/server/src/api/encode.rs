@@ -424,10 +424,10 @@ pub(super) fn run(view: RunView, output: Output) -> pb::Run {
             Output::LeftOut => Default::default(),
         },
         idempotency_key: names::idempotency_key(&schedule, &run),
-        params: run.params.by_name(known.map_or(&[], |definition| &definition.params)),
-        actor: run.actor.to_string(),
-        cancel: run.cancel.as_ref().map(|cancel| verdict(&cancel.verdict)),
-        resolution: run.resolution.as_deref().map(verdict),
+        params: run.rare.params.by_name(known.map_or(&[], |definition| &definition.params)),
+        actor: run.rare.actor.to_string(),
+        cancel: run.rare.cancel.as_ref().map(|cancel| verdict(&cancel.verdict)),
+        resolution: run.rare.resolution.as_deref().map(verdict),
         next_attempt_time: match &run.state {
             RunState::Due { retry: Some(retry), .. } => Some(timestamp(retry.not_before)),
             RunState::Due { retry: None, .. } => next_try_at.map(timestamp),
@@ -456,7 +456,7 @@ pub(super) fn run(view: RunView, output: Output) -> pb::Run {
             pb::OutputFile { host, path, missing_bytes }
         }),
         repeats: names::repeated_name(&schedule.key, &run).unwrap_or_default(),
-        repeat_reason: run.repeats.as_ref().map_or_else(String::new, |run| run.reason.to_string()),
+        repeat_reason: run.rare.repeats.as_ref().map_or_else(String::new, |run| run.reason.to_string()),
         repeated_by: repeated_by.unwrap_or_default(),
     };
     if output == Output::Included {

@@ -132,7 +132,7 @@ impl Api {
         let period = self.0.replica.read(|state| periods::of_run(state, state.run(view.run.id)?));
         let belfry_core::Run { schedule, generation, created_at, .. } = view.run;
         let then = self.0.replica.read(|state| state.definition_then(schedule, generation, created_at));
-        let params = view.run.params.by_name(then.as_ref().map_or(&[], |then| &then.params));
+        let params = view.run.rare.params.by_name(then.as_ref().map_or(&[], |then| &then.params));
         let item_runs = self.item_runs(&view.run);
         Ok(pb::Run { progress, period, params, item_runs, ..encode::run(view, Output::Included) })
     }

@@ -5,7 +5,7 @@ use belfry_core::account::Right;
 use belfry_core::command::{RequestKey, ResumeMissed, TriggerOverlap};
 use belfry_core::definition::MisfirePolicy;
 use belfry_core::params::Values;
-use belfry_core::run::Trigger;
+use belfry_core::run::{Rare, Trigger};
 use belfry_core::schedule::Pause;
 use belfry_core::{
     Action, Feature, Outcome, Rejection, Run, RunId, Schedule, ScheduleKey, State, UnixMillis,
@@ -184,7 +184,8 @@ impl Api {
         let params = Values::resolve(&group.definition.params, &request.params)
             .map_err(|error| Rejection::Params { key: group.key.clone(), error })?;
         let now = self.0.clock.now();
-        let run = Run { actor, params, ..Run::due(RunId::default(), &group, now, Trigger::Manual, now) };
+        let rare = Rare { actor, params, ..Rare::default() }.into();
+        let run = Run { rare, ..Run::due(RunId::default(), &group, now, Trigger::Manual, now) };
         let passed = belfry_diagnosis::run::passed(&group, &run);
         Ok(pb::Run { passed, ..encode::run(RunView::preview(run, group), Output::LeftOut) })
     }

@@ -436,7 +436,7 @@ impl DispatchLoop {
 fn cancel(state: &State, id: RunId) -> Option<(ArcStr, pb::Cancel)> {
     let run = state.run(id)?;
     let RunState::Running(lease) = &run.state else { return None };
-    let asked = run.cancel.as_ref()?;
+    let asked = run.rare.cancel.as_ref()?;
     let policies = &state.schedule(run.schedule)?.definition_of(run.generation).policies;
     let belfry_core::run::Verdict { actor, reason, .. } = &asked.verdict;
     let told = pb::Cancel {

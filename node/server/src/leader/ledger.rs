@@ -258,7 +258,7 @@ fn grant(state: &State, schedule: &Schedule, run: &Run, ids: &mut RunIds) -> pb:
         idempotency_key: ids.idempotency_key(schedule, run),
         handler: definition.target.handler.clone(),
         payload: definition.target.payload.clone(),
-        params: run.params.by_name(&definition.params),
+        params: run.rare.params.by_name(&definition.params),
         nominal_unix_ms: run.nominal_at.0,
         scheduled_unix_ms: run.scheduled_at.0,
         window_start_unix_ms: state.window_start_of(run).0,
@@ -269,7 +269,8 @@ fn grant(state: &State, schedule: &Schedule, run: &Run, ids: &mut RunIds) -> pb:
         backfill: matches!(run.trigger, Trigger::Backfill(_) | Trigger::Resume | Trigger::Repeat),
         max_attempts: definition.policies.retry.max_attempts,
         item: schedule.item().unwrap_or_default().to_owned(),
-        alone: !run.beside && !matches!(schedule.definition.policies.overlap, OverlapPolicy::Allow { .. }),
+        alone: !run.rare.beside
+            && !matches!(schedule.definition.policies.overlap, OverlapPolicy::Allow { .. }),
         // The dispatch loop knows whether the cluster sends traces.
         trace_parent: String::new(),
     }

@@ -77,7 +77,7 @@ pub(super) fn of_run(state: &State, run: &Run) -> Option<Event> {
         Ending::Expired => "run.expired",
         Ending::Succeeded | Ending::Skipped(_) | Ending::Merged { .. } | Ending::Cancelled(_) => return None,
     };
-    if run.resolution.is_some() {
+    if run.rare.resolution.is_some() {
         // An operator has resolved this run, and knows of it.
         return None;
     }
@@ -114,7 +114,7 @@ pub(super) fn slow_run(state: &State, run: &Run) -> Option<Transition> {
     let liveness = &schedule.definition.liveness;
     let slow_at = lease.begun_at.plus(liveness.warn_after.filter(|_| !liveness.disabled)?);
     // The true end of a run whose executor vanished is not known.
-    let is_timed = run.resolution.is_none() && !matches!(ending, Ending::Unknown(_));
+    let is_timed = run.rare.resolution.is_none() && !matches!(ending, Ending::Unknown(_));
     if !is_timed || *at <= slow_at {
         return None;
     }

@@ -170,7 +170,7 @@ fn last_duration(state: &State, schedule: &Schedule, _: UnixMillis) -> Option<f6
     let last = [schedule.counters.last_success.get(), schedule.counters.last_failure.get()];
     let (run, ended_at) = last.into_iter().flatten().max_by_key(|(run, at)| (*at, *run))?;
     // A lost attempt ends with its lease or with its verdict, and neither is the end of its work.
-    let run = state.run(run).filter(|run| !run.state.is_unknown() && run.resolution.is_none())?;
+    let run = state.run(run).filter(|run| !run.state.is_unknown() && run.rare.resolution.is_none())?;
     Some(ended_at.since(run.state.lease()?.begun_at).as_secs_f64())
 }
 

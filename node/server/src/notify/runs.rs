@@ -51,7 +51,7 @@ impl Wanted<'_> {
             EveryRun::Unspecified => false,
         };
         // A person who settles a run knows of it.
-        run.resolution.is_none() && self.kinds.iter().any(fits) && self.covers(state, run)
+        run.rare.resolution.is_none() && self.kinds.iter().any(fits) && self.covers(state, run)
     }
 }
 

@@ -282,7 +282,7 @@ impl Witness {
         if let Some(chain) = self.by_hand.get_mut(&offer.run.nominal_at)
             && (offer.run.trigger == Trigger::Manual
                 || offer.run.window().is_empty()
-                || (offer.run.repeats.as_ref().is_some_and(|it| it.series != Series::Timing)
+                || (offer.run.rare.repeats.as_ref().is_some_and(|it| it.series != Series::Timing)
                     && chain.head == offer.name
                     && offer.definition.policies.window == WindowPolicy::SinceSuccess))
         {

@@ -212,7 +212,7 @@ impl Step<'_> {
     /// for.
     fn completion_event(&self, ended_at: UnixMillis, run: &Run, completion: &Completion) -> RunEvent {
         let token = completion.token;
-        match (completion.result, &run.cancel) {
+        match (completion.result, &run.rare.cancel) {
             (AttemptResult::Cancelled, Some(cancel)) => RunEvent::CompleteCancelled(token, cancel.cause),
             (AttemptResult::Failed | AttemptResult::TimedOut | AttemptResult::Cancelled, None)
                 if run.state.ended_at().is_none() && completion.retryable == Retryable::Perhaps =>
@@ -239,8 +239,10 @@ impl Step<'_> {
         let schedule = &self.state.slots[&run.schedule].schedule;
         let retry = &schedule.definition_of(run.generation).policies.retry;
         let useless = code.is_some_and(|code| retry.non_retryable_codes.contains(&code));
-        let wanted =
-            run.attempt.0 < retry.max_attempts && !useless && !schedule.is_deleted() && run.cancel.is_none();
+        let wanted = run.attempt.0 < retry.max_attempts
+            && !useless
+            && !schedule.is_deleted()
+            && run.rare.cancel.is_none();
         wanted.then(|| ended_at.plus(retry.backoff_after(run.attempt.0, run.id.0)))
     }
 
@@ -251,7 +253,7 @@ impl Step<'_> {
         let run = self.state.runs.get_mut(&id).expect("it was just moved");
         run.attempt.0 -= 1;
         let (schedule, first) = (run.schedule, run.attempt.0 == 0);
-        let (cancelled, series) = (run.cancel.as_ref().map(|cancel| cancel.cause), run.series());
+        let (cancelled, series) = (run.rare.cancel.as_ref().map(|cancel| cancel.cause), run.series());
         if first && series == Series::Timing {
             self.uncount_begun(schedule);
         }

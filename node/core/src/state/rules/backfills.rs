@@ -13,7 +13,7 @@ use crate::ids::{BackfillId, ObjectId, RunId, ScheduleId, ScheduleKey, UnixMilli
 use crate::object::{Object, ObjectKind};
 use crate::params::have_defaults;
 use crate::repair::Windows;
-use crate::run::{Ending, Reason, Run, RunEvent, Trigger, Verdict};
+use crate::run::{Ending, Rare, Reason, Run, RunEvent, Trigger, Verdict};
 use crate::state::rules::BELFRY;
 use crate::state::rules::schedules::NAMESAKES_MAX;
 use crate::state::step::Step;
@@ -159,7 +159,8 @@ impl Step<'_> {
         let run = self.state.next_run_id();
         let due =
             Run::due(run, &self.state.slots[&schedule].schedule, window.end, Trigger::Backfill(id), self.now);
-        self.add_row(Run { actor, window_start_at: window.start, ..due });
+        let rare = Rare { actor, ..Rare::default() }.into();
+        self.add_row(Run { rare, window_start_at: window.start, ..due });
         self.state.take_place(run);
         self.state.advancing.remove(&id);
         schedule

@@ -169,7 +169,8 @@ impl Step<'_> {
             // PARAMS-2: work that follows a dry run serves no period either.
             let declared = &self.state.slots[id].schedule.definition.params;
             let values = if first.has_own_values() { values.as_own(declared) } else { values.clone() };
-            let run = self.add_manual(first.nominal_at, *id, Trigger::Manual, first.actor.clone(), values);
+            let run =
+                self.add_manual(first.nominal_at, *id, Trigger::Manual, first.rare.actor.clone(), values);
             runs.insert(*id, run);
         }
         for id in followers.keys() {

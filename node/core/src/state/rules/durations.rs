@@ -70,6 +70,6 @@ fn took_ms(run: &Run) -> Option<u32> {
     let RunState::Ended { ending: Ending::Succeeded, at, lease: Some(lease) } = &run.state else {
         return None;
     };
-    let counts = run.resolution.is_none() && !run.window().is_empty();
+    let counts = run.rare.resolution.is_none() && !run.window().is_empty();
     u32::try_from(at.since(lease.begun_at).as_millis()).ok().filter(|_| counts)
 }

@@ -173,7 +173,8 @@ impl State {
     /// Reports whether a run makes up for the past. It says nothing of how the timing is doing.
     fn is_past(&self, run: &Run) -> bool {
         // The repair of a trigger leaves no debt, so only the count of failures remembers it.
-        let repairs_trigger = run.window().is_empty() && run.repeats.as_ref().is_some_and(|it| it.is_guarded);
+        let repairs_trigger =
+            run.window().is_empty() && run.rare.repeats.as_ref().is_some_and(|it| it.is_guarded);
         matches!(run.trigger, Trigger::Backfill(_) | Trigger::Repeat)
             && !self.continues_chain(run)
             && !repairs_trigger

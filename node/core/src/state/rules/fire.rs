@@ -315,7 +315,7 @@ impl Step<'_> {
     pub(super) fn skip_overlapped(&mut self, id: RunId, (begun_at, until): (UnixMillis, UnixMillis)) {
         let run = &self.state.runs[&id];
         let slot = &self.state.slots[&run.schedule];
-        let skips = slot.schedule.definition.policies.overlap == OverlapPolicy::Skip && !run.beside;
+        let skips = slot.schedule.definition.policies.overlap == OverlapPolicy::Skip && !run.rare.beside;
         if !skips || self.state.is_repair(run) || !self.state.has(Feature::EndTimes) {
             return;
         }

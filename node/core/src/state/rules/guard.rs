@@ -219,7 +219,7 @@ impl Guard<'_> {
             Ruling::Go
                 if named.when == When::Ended && named.periods.state_at(newest) == Some(Kind::Missed) =>
             {
-                let is_cause = |it: &&Run| it.attempt.0 > 0 && !it.beside && it.nominal_at < newest;
+                let is_cause = |it: &&Run| it.attempt.0 > 0 && !it.rare.beside && it.nominal_at < newest;
                 let cause = self.state.active_runs(other.id).find(is_cause);
                 cause.map_or(Ok(None), |cause| wait(newest, Obstacle::Open(cause.id)))
             }

@@ -165,10 +165,10 @@ impl State {
         let mut free = running_max.saturating_sub(lanes.open.len() - held_retries - beside);
         for id in &lanes.manual {
             let run = &self.runs[id];
-            if run.beside || free > 0 {
+            if run.rare.beside || free > 0 {
                 ready.push(*id);
             }
-            if !run.beside && !self.waits_elsewhere(run) {
+            if !run.rare.beside && !self.waits_elsewhere(run) {
                 free = free.saturating_sub(1);
             }
         }
@@ -248,7 +248,7 @@ impl State {
 
     /// Number of runs that were triggered to run beside the others. They take no place from them.
     pub(super) fn count_beside(&self, open: &RunSet) -> usize {
-        open.iter().filter(|id| self.runs[*id].beside).count()
+        open.iter().filter(|id| self.runs[*id].rare.beside).count()
     }
 
     /// The runs between two attempts that may begin the next one, and the number of those that a pause or a guard holds.
@@ -261,7 +261,7 @@ impl State {
         for id in open {
             let run = &self.runs[id];
             match run.state {
-                RunState::Running(_) => running += usize::from(!run.beside),
+                RunState::Running(_) => running += usize::from(!run.rare.beside),
                 RunState::Due { .. } | RunState::Ended { .. } => retries.push(*id),
             }
         }
@@ -280,8 +280,8 @@ impl State {
                 self.is_guarded_retry(&self.runs[&id]) && slot.schedule.released_since(id).is_none();
             if held_by_pause(&id) || is_held_by_guard {
                 // A run beside the others has no place to give up.
-                held += usize::from(!self.runs[&id].beside);
-            } else if self.runs[&id].beside {
+                held += usize::from(!self.runs[&id].rare.beside);
+            } else if self.runs[&id].rare.beside {
                 ready.push(id);
             } else if room > 0 {
                 room -= 1;

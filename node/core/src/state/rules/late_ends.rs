@@ -27,7 +27,7 @@ impl Step<'_> {
         let Some(within) = schedule.done_within() else { return };
         let RunState::Ended { ending: Ending::Succeeded, at: ended_at, .. } = run.state else { return };
         // A verdict does not say when the work ended, and a run with its own values serves no period.
-        if !self.state.has(Feature::LateEnds) || run.resolution.is_some() || run.has_own_values() {
+        if !self.state.has(Feature::LateEnds) || run.rare.resolution.is_some() || run.has_own_values() {
             return;
         }
         let Some(instant) = self.state.oldest_work(schedule, run) else { return };

@@ -13,7 +13,7 @@ use crate::command::Action;
 use crate::feature::Feature;
 use crate::ids::{RunId, ScheduleId, UnixMillis};
 use crate::params::{Param, Values};
-use crate::run::{Ending, Reason, Repeated, Report, Run, RunEvent, Series, Trigger};
+use crate::run::{Ending, Rare, Reason, Repeated, Report, Run, RunEvent, Series, Trigger};
 use crate::schedule::Schedule;
 use crate::state::State;
 use crate::state::rules::guard::NEAR_MAX;
@@ -300,16 +300,19 @@ impl State {
             return Err("too many of its triggered runs wait");
         }
         let declared = &schedule.definition.params;
-        let values = Values::resolve(declared, &skipped.params.by_name(declared))
+        let values = Values::resolve(declared, &skipped.rare.params.by_name(declared))
             .map_err(|_| "its parameters have changed")?;
-        let repeated = repeat.repeats.as_deref().cloned();
-        Ok(Run {
-            actor: repeat.actor.clone(),
+        let repeated = repeat.rare.repeats.as_deref().cloned();
+        let rare = Rare {
+            actor: repeat.rare.actor.clone(),
             params: if skipped.has_own_values() { values.as_own(declared) } else { values },
             repeats: repeated
                 .map(|it| Box::new(Repeated { series: skipped.series(), is_guarded: true, ..it })),
-            ..Run::due(RunId::default(), schedule, skipped.nominal_at, Trigger::Repeat, repeat.created_at)
-        })
+            ..Rare::default()
+        };
+        let due =
+            Run::due(RunId::default(), schedule, skipped.nominal_at, Trigger::Repeat, repeat.created_at);
+        Ok(Run { rare: rare.into(), ..due })
     }
 
     /// Reports whether a run repeats a trigger of a schedule that runs after others. It may be the first one to begin,

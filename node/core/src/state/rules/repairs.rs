@@ -131,11 +131,9 @@ impl Step<'_> {
         if schedule.is_group() || schedule.is_deleted() || self.state.held_by(run).is_some() {
             return;
         }
-        let last = Run {
-            generation: schedule.generation,
-            params,
-            ..repeat(schedule, Some(run), run.window(), asked, true)
-        };
+        let mut last = repeat(schedule, Some(run), run.window(), asked, true);
+        last.generation = schedule.generation;
+        last.rare.change(|rare| rare.params = params);
         self.add_repeats(Repeats { last, earlier: Vec::new(), definition: schedule.definition.clone() });
     }
 
@@ -179,10 +177,10 @@ impl Step<'_> {
                 rows.push(repeat(schedule, Some(run), run.window(), asked, true));
             }
         }
-        for row in rows {
+        for mut row in rows {
             let run = self.state.next_run_id();
-            let resolution = Some(Box::new(asked.clone()));
-            self.add_row(Run { id: run, generation: target.generation, resolution, ..row });
+            row.rare.change(|rare| rare.resolution = Some(Box::new(asked.clone())));
+            self.add_row(Run { id: run, generation: target.generation, ..row });
             self.state.take_place(run);
             self.continue_chain(run);
             self.end_waiting(run, &RunEvent::Resolve(Resolution::Succeeded));

@@ -15,7 +15,7 @@ use crate::definition::Definition;
 use crate::feature::Feature;
 use crate::ids::{Generation, RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::params::have_defaults;
-use crate::run::{Ending, Repeated, Run, Series, Trigger, Verdict};
+use crate::run::{Ending, Rare, Repeated, Run, Series, Trigger, Verdict};
 use crate::schedule::Schedule;
 use crate::state::rules::triggers::MANUAL_WAITING_MAX;
 use crate::state::step::Step;
@@ -195,8 +195,9 @@ impl State {
 
     /// The newest run that repeats a run.
     pub fn newest_repeat_of(&self, run: &Run) -> Option<&Run> {
-        let is_repeat =
-            |repeat: &&Run| repeat.repeats.as_ref().is_some_and(|repeated| repeated.series == run.series());
+        let is_repeat = |repeat: &&Run| {
+            repeat.rare.repeats.as_ref().is_some_and(|repeated| repeated.series == run.series())
+        };
         self.repeats_at(run.schedule, run.nominal_at).rev().find(is_repeat)
     }
 }
@@ -210,13 +211,17 @@ pub(super) fn repeat(
     is_guarded: bool,
 ) -> Run {
     let series = run.map_or(Series::Timing, Run::series);
+    let rare = Rare {
+        actor: asked.actor.clone(),
+        params: run.map(|run| run.rare.params.clone()).unwrap_or_default(),
+        repeats: Some(Box::new(Repeated { series, reason: asked.reason.clone(), is_guarded })),
+        ..Rare::default()
+    };
     Run {
         generation: run.map_or(schedule.generation, |run| run.generation),
         window_start_at: window.start,
         merged_count: run.filter(|run| run.window() == window).map_or(0, |run| run.merged_count),
-        actor: asked.actor.clone(),
-        params: run.map(|run| run.params.clone()).unwrap_or_default(),
-        repeats: Some(Box::new(Repeated { series, reason: asked.reason.clone(), is_guarded })),
+        rare: rare.into(),
         ..Run::due(RunId::default(), schedule, window.end, Trigger::Repeat, asked.at)
     }
 }

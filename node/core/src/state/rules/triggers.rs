@@ -7,7 +7,7 @@ use arcstr::ArcStr;
 use crate::command::{Outcome, Rejection, TriggerOverlap};
 use crate::ids::{RunId, ScheduleId, ScheduleKey, UnixMillis};
 use crate::params::Values;
-use crate::run::{Run, Series, Trigger};
+use crate::run::{Rare, Run, Series, Trigger};
 use crate::state::State;
 use crate::state::step::Step;
 
@@ -26,7 +26,7 @@ impl Step<'_> {
         let schedule = self.state.find(&key)?;
         let params = self.state.may_trigger(schedule, params, overlap)?;
         let id = self.add_manual(self.now, schedule, Trigger::Manual, actor, params);
-        self.state.runs.get_mut(&id).expect("it was just added").beside = overlap == TriggerOverlap::Allow;
+        self.state.annotate(id, |run| run.rare.change(|rare| rare.beside = overlap == TriggerOverlap::Allow));
         self.take_unsent_period(id);
         self.state.watch_deadline(id);
         self.settle(schedule);
@@ -47,7 +47,7 @@ impl Step<'_> {
         }
         let id = self.state.next_run_id();
         let due = Run::due(id, &self.state.slots[&schedule].schedule, nominal_at, trigger, self.now);
-        self.add_row(Run { actor, params, ..due });
+        self.add_row(Run { rare: Rare { actor, params, ..Rare::default() }.into(), ..due });
         self.state.take_place(id);
         id
     }

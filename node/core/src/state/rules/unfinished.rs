@@ -47,7 +47,7 @@ impl Step<'_> {
                 } else if run.attempt.0 > 1 {
                     report.message.insert_str(0, "an earlier attempt began; this one: ");
                 }
-                completion.result = if ended_at < give_up_at || run.cancel.is_some() {
+                completion.result = if ended_at < give_up_at || run.rare.cancel.is_some() {
                     let tries = blocked.map_or(1, |blocked| blocked.tries.saturating_add(1));
                     let pause = pause_after(completion.result, tries, ended_at.since(since));
                     let next_try_at = ended_at.plus(pause).min(give_up_at);

@@ -39,12 +39,15 @@ impl Step<'_> {
         match &run.state {
             RunState::Ended { .. } => {}
             RunState::Due { .. } => {
-                self.state.annotate(id, |run| run.cancel = Some(Box::new(cancellation)));
+                self.state
+                    .annotate(id, |run| run.rare.change(|rare| rare.cancel = Some(Box::new(cancellation))));
                 self.end_waiting(id, &RunEvent::Cancel(cause));
             }
             // A second request tells the executor again. The first verdict stays.
             RunState::Running(_) => {
-                self.state.annotate(id, |run| _ = run.cancel.get_or_insert_with(|| Box::new(cancellation)));
+                self.state.annotate(id, |run| {
+                    run.rare.change(|rare| _ = rare.cancel.get_or_insert_with(|| Box::new(cancellation)))
+                });
                 self.state.cancelling.insert(id);
                 self.touch_run(id);
                 self.effects.push(Effect::Cancel(id));
@@ -64,7 +67,7 @@ impl Step<'_> {
         let Some(since) = unknown_since(&run.state) else {
             return Err(Rejection::NotUnknown { state: run.state.name() });
         };
-        self.state.annotate(id, |run| run.resolution = Some(Box::new(verdict)));
+        self.state.annotate(id, |run| run.rare.change(|rare| rare.resolution = Some(Box::new(verdict))));
         // The run ended when its lease was lost, not when the operator decided.
         let ended_at = if self.state.has(Feature::EndTimes) { since } else { self.now };
         self.transition_at(id, &RunEvent::Resolve(resolution), ended_at).expect("the row is UNKNOWN");

@@ -172,7 +172,7 @@ impl State {
         let policies = &self.slots[&run.schedule].schedule.definition_of(run.generation).policies;
         policies.window == WindowPolicy::SinceSuccess
             && !run.is_remedy()
-            && !run.beside
+            && !run.rare.beside
             && !run.has_own_values()
     }
 

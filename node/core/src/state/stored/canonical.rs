@@ -208,10 +208,10 @@ fn write_level_7(out: Canonical, record: &Record) -> Canonical {
         Record::Run(run) => {
             let newer = |reason: Option<Reason>| reason.and_then(Reason::if_newer).map_or(0, |it| it as u64);
             let late = run.state.lease().and_then(|lease| lease.late);
-            let is_guarded = run.repeats.as_ref().is_some_and(|repeated| repeated.is_guarded);
+            let is_guarded = run.rare.repeats.as_ref().is_some_and(|repeated| repeated.is_guarded);
             out.unless_default(40, newer(run.state.reason()), Canonical::number)
                 .unless_default(41, newer(late), Canonical::number)
-                .unless_default(60, run.params.0.as_str(), Canonical::text)
+                .unless_default(60, run.rare.params.0.as_str(), Canonical::text)
                 .unless_default(85, run.queued_at, instant)
                 .unless_default(86, is_guarded.into(), Canonical::number)
         }
@@ -472,7 +472,7 @@ fn write_run(out: Canonical, run: &Run) -> Canonical {
         .number(run.generation.0)
         .signed(run.nominal_at.0)
         .number(trigger)
-        .text(&run.actor)
+        .text(&run.rare.actor)
         .signed(run.created_at.0)
         .signed(run.window_start_at.0)
         .number(run.merged_count.into())
@@ -487,20 +487,22 @@ fn write_run(out: Canonical, run: &Run) -> Canonical {
     };
     // Feature level 2.
     let spread_ms = run.scheduled_at.0 - run.nominal_at.0;
-    let out =
-        out.unless_default(1, spread_ms, Canonical::signed)
-            .unless_default(2, run.beside, |out, beside| out.number(beside.into()));
+    let out = out.unless_default(1, spread_ms, Canonical::signed).unless_default(
+        2,
+        run.rare.beside,
+        |out, beside| out.number(beside.into()),
+    );
     let out = match &run.state {
         RunState::Due { retry: Some(retry), .. } => {
             out.number(3).signed(retry.not_before.0).number(retry.cause as u64)
         }
         RunState::Due { retry: None, .. } | RunState::Running(_) | RunState::Ended { .. } => out,
     };
-    let out = match &run.cancel {
+    let out = match &run.rare.cancel {
         Some(cancel) => write_verdict(out.number(4).number(cancel.cause as u64), &cancel.verdict),
         None => out,
     };
-    let out = match &run.resolution {
+    let out = match &run.rare.resolution {
         Some(resolution) => write_verdict(out.number(5), resolution),
         None => out,
     };
@@ -511,7 +513,7 @@ fn write_run(out: Canonical, run: &Run) -> Canonical {
     // Feature level 6.
     let name = run.state.lease().map_or("", |lease| &lease.executor_name);
     let out = out.unless_default(7, name, Canonical::text);
-    match &run.repeats {
+    match &run.rare.repeats {
         Some(repeated) => write_series(out.number(8), repeated.series).text(&repeated.reason),
         None => out,
     }

@@ -167,7 +167,7 @@ impl State {
         }
         if let RunState::Running(lease) = &run.state {
             self.watch_lease(id, lease, run.schedule, run.generation);
-            if run.cancel.is_some() {
+            if run.rare.cancel.is_some() {
                 self.cancelling.insert(id);
             }
         }

@@ -10,16 +10,13 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{AttemptNo, FencingToken, Generation, RunId, ScheduleId, UnixMillis};
-use crate::params::Values;
-use crate::run::{
-    Cancellation, Ending, Endings, Lease, Reason, Repeated, Run, RunState, StateSet, Trigger, Verdict,
-};
+use crate::run::{Ending, Endings, Lease, RareBox, Reason, Run, RunState, StateSet, Trigger};
 
 /// Number of handles of a page: one for each bit of [`EndedPage::present`]. Larger pages would pack better.
 /// But the rows of one schedule lie in different pages, and its readers unpack each page whole.
 pub(crate) const SPAN: u64 = 8;
 
-/// Rows of neighbouring handles that are all over. A row takes some 30 bytes instead of 180.
+/// Rows of neighbouring handles that are all over. A row takes some 30 bytes instead of 168.
 #[derive(Clone)]
 pub(crate) struct EndedPage {
     /// Bit n: the n-th handle has a row.
@@ -48,14 +45,9 @@ struct PackedRun {
     window_start: i64,
     ended: i64,
     trigger: Trigger,
-    actor: ArcStr,
     merged_count: u32,
     attempt: AttemptNo,
-    beside: bool,
-    params: Values,
-    cancel: Option<Box<Cancellation>>,
-    resolution: Option<Box<Verdict>>,
-    repeats: Option<Box<Repeated>>,
+    rare: RareBox,
     ending: Ending,
     lease: Option<PackedLease>,
 }
@@ -201,14 +193,9 @@ impl PackedRun {
             window_start: after(run.window_start_at),
             ended: after(*at),
             trigger: run.trigger,
-            actor: run.actor.clone(),
             merged_count: run.merged_count,
             attempt: run.attempt,
-            beside: run.beside,
-            params: run.params.clone(),
-            cancel: run.cancel.clone(),
-            resolution: run.resolution.clone(),
-            repeats: run.repeats.clone(),
+            rare: run.rare.clone(),
             ending: *ending,
             lease,
         })
@@ -235,16 +222,11 @@ impl PackedRun {
             nominal_at: UnixMillis(nominal),
             scheduled_at: at(self.scheduled),
             trigger: self.trigger,
-            actor: self.actor,
             created_at: at(self.created),
             window_start_at: at(self.window_start),
             merged_count: self.merged_count,
             attempt: self.attempt,
-            beside: self.beside,
-            params: self.params,
-            cancel: self.cancel,
-            resolution: self.resolution,
-            repeats: self.repeats,
+            rare: self.rare,
             queued_at: None,
             state: RunState::Ended { ending: self.ending, at: at(self.ended), lease },
         }

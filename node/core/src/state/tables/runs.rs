@@ -216,7 +216,9 @@ mod tests {
 
     use super::*;
     use crate::ids::{AttemptNo, FencingToken, Generation, ScheduleId, UnixMillis};
-    use crate::run::{Cancellation, Ending, Lease, Reason, Repeated, RunState, Series, Trigger, Verdict};
+    use crate::run::{
+        Cancellation, Ending, Lease, Rare, RareBox, Reason, Repeated, RunState, Series, Trigger, Verdict,
+    };
 
     fn instant() -> impl Strategy<Value = UnixMillis> {
         prop_oneof![9 => 1_700_000_000_000..1_700_000_100_000i64, 1 => any::<i64>()].prop_map(UnixMillis)
@@ -270,26 +272,28 @@ mod tests {
                 nominal_at: instants.0,
                 scheduled_at: instants.1,
                 trigger,
-                actor: cancel.as_ref().map(|verdict| verdict.actor.clone()).unwrap_or_default(),
                 created_at: instants.2,
                 window_start_at: instants.3,
                 merged_count: numbers.2,
                 attempt: AttemptNo(numbers.3),
-                beside: numbers.4,
-                cancel: cancel
-                    .map(|verdict| Box::new(Cancellation { cause: Reason::CancelRequested, verdict })),
-                params: crate::params::Values(
-                    resolution.as_ref().map(|it| it.actor.clone()).unwrap_or_default(),
-                ),
                 queued_at: None,
-                repeats: resolution.as_ref().map(|verdict| {
-                    Box::new(Repeated {
-                        series: Series::Repeat(RunId(7)),
-                        reason: verdict.reason.clone(),
-                        is_guarded: true,
-                    })
+                rare: RareBox::from(Rare {
+                    actor: cancel.as_ref().map(|verdict| verdict.actor.clone()).unwrap_or_default(),
+                    beside: numbers.4,
+                    cancel: cancel
+                        .map(|verdict| Box::new(Cancellation { cause: Reason::CancelRequested, verdict })),
+                    params: crate::params::Values(
+                        resolution.as_ref().map(|it| it.actor.clone()).unwrap_or_default(),
+                    ),
+                    repeats: resolution.as_ref().map(|verdict| {
+                        Box::new(Repeated {
+                            series: Series::Repeat(RunId(7)),
+                            reason: verdict.reason.clone(),
+                            is_guarded: true,
+                        })
+                    }),
+                    resolution: resolution.map(Box::new),
                 }),
-                resolution: resolution.map(Box::new),
                 state,
             },
         )
@@ -364,17 +368,12 @@ mod tests {
             nominal_at: at(0),
             scheduled_at: at(0),
             trigger: Trigger::Timer,
-            actor: Default::default(),
             created_at: at(10),
             window_start_at: UnixMillis(at(0).0 - 3_600_000),
             merged_count: 0,
             attempt: AttemptNo(1),
-            beside: false,
-            cancel: None,
-            resolution: None,
-            params: Default::default(),
             queued_at: None,
-            repeats: None,
+            rare: RareBox::default(),
             state: RunState::Ended {
                 ending: Ending::Succeeded,
                 at: at(300 + id % 100),

@@ -201,7 +201,7 @@ impl State {
 /// Reports whether a run is one of those that follow each other.
 fn is_in_sequence(run: &Run) -> bool {
     match run.trigger {
-        Trigger::Timer | Trigger::CatchUp | Trigger::Manual | Trigger::Resume => !run.beside,
+        Trigger::Timer | Trigger::CatchUp | Trigger::Manual | Trigger::Resume => !run.rare.beside,
         Trigger::Backfill(_) | Trigger::Repeat => false,
     }
 }
