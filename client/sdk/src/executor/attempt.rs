@@ -17,7 +17,7 @@ use super::context::{RunContext, Told};
 use super::copy::OutputCopy;
 use super::ends;
 use super::handler::{Boxed, Outcome};
-use super::leases::{Lease, Offer};
+use super::leases::Lease;
 use super::observer::Observed;
 use super::output::OutputTail;
 use super::stop::Cancellation;
@@ -40,13 +40,13 @@ const MESSAGE_BYTES_MAX: usize = 1024;
 ///
 /// The future is small, because it is moved into its task. Most handlers of a storm end at their first poll.
 pub(super) async fn carry_out(lease: Lease, abort_after: Duration, span: Span) {
-    let (run_id, fencing_token) = (lease.offer.grant.run_id, lease.fencing_token);
-    let lease_duration = Duration::from_millis(lease.offer.grant.lease_duration_ms);
-    let (run, attempt) = (lease.offer.run.clone(), lease.offer.grant.attempt);
+    let (run_id, fencing_token) = (lease.offer.run_id, lease.fencing_token);
+    let lease_duration = Duration::from_millis(lease.offer.terms.grant.lease_duration_ms);
+    let (run, attempt) = (lease.offer.run.clone(), lease.offer.terms.grant.attempt);
     let told = Arc::clone(&lease.told);
-    let output = told.output.clone();
+    let output = &told.output;
     let observer = told.shared.observer.get();
-    let observed = observer.map(|observer| Observed::begin(observer, &lease.offer.grant.handler));
+    let observed = observer.map(|observer| Observed::begin(observer, &lease.offer.terms.grant.handler));
     let mut outcome = match told.stop.cancellation() {
         // EXEC-6: the cancel arrived together with the lease.
         Some(cancellation @ Cancellation::Requested { .. }) => {
@@ -55,9 +55,8 @@ pub(super) async fn carry_out(lease: Lease, abort_after: Duration, span: Span) {
         _ => {
             // Catch panics around everything (SHARED-1): dropping a future may panic, and so may
             // the log when the span ends.
-            let (told, output) = (&told, output.clone());
-            let attempt =
-                async move { within_its_time(lease, told, output, abort_after).instrument(span).await };
+            let told = &told;
+            let attempt = async move { within_its_time(lease, told, abort_after).instrument(span).await };
             AssertUnwindSafe(attempt).catch_unwind().await.unwrap_or_else(panicked)
         }
     };
@@ -80,7 +79,7 @@ pub(super) async fn carry_out(lease: Lease, abort_after: Duration, span: Span) {
         // The outcome is settled: a slow copy does not use up the time of the attempt.
         Box::pin(until_closed(copy, COPY_TIME_MAX.min(lease_duration / 2))).await;
     }
-    let mut completion = completion(run_id, fencing_token, outcome, &output);
+    let mut completion = completion(run_id, fencing_token, outcome, output);
     completion.set_detail(detail(completion.result(), told.detail()));
     if !told.is_left() {
         caught(|| ends::log(&run, attempt, &completion));
@@ -106,13 +105,13 @@ async fn until_closed(copy: Arc<dyn OutputCopy>, limit: Duration) {
     let _ = AssertUnwindSafe(closed).catch_unwind().await;
 }
 
-async fn within_its_time(lease: Lease, told: &Told, output: OutputTail, abort_after: Duration) -> Outcome {
+async fn within_its_time(lease: Lease, told: &Told, abort_after: Duration) -> Outcome {
     if told.stop.is_abandoned() {
         return Outcome::NotStarted { message: "the executor is gone".to_owned() };
     }
     let Lease { offer, fencing_token, told: own } = lease;
-    let Offer { run, handler, grant } = *offer;
-    let context = RunContext::of(run, grant, fencing_token, own, output, UnixMillis::now());
+    let handler = Arc::clone(&offer.terms.handler);
+    let context = RunContext::of(offer, fencing_token, own, UnixMillis::now());
     let mut user_code = handler.run_boxed(context);
     let ended = match poll!(&mut user_code) {
         Poll::Ready(outcome) => Some(outcome),
@@ -298,9 +297,9 @@ mod tests {
 
     use futures_util::future::BoxFuture;
 
-    use super::super::context::RunName;
     use super::super::handler::Handler;
     use super::super::observer::{Event, Observer};
+    use super::super::offer::Offer;
     use super::*;
 
     #[test]
@@ -365,9 +364,9 @@ mod tests {
     /// A lease of run 7 with the token 70, and the state that its attempt shares with the runtime.
     fn lease(handler: impl Handler) -> (Lease, Arc<Told>) {
         let told = Arc::new(Told::new(7, Instant::now(), Duration::from_secs(3600), Arc::default()));
-        let run = RunName::parse("namespaces/n/schedules/s/runs/r".to_owned()).unwrap();
-        let grant = pb::Grant { run_id: 7, attempt: 1, lease_duration_ms: 30_000, ..Default::default() };
-        let offer = Box::new(Offer { run, handler: Arc::new(handler), grant });
+        let run = "namespaces/n/schedules/s/runs/r".to_owned();
+        let grant = pb::Grant { run_id: 7, run, attempt: 1, lease_duration_ms: 30_000, ..Default::default() };
+        let offer = Offer::single(grant, Arc::new(handler)).unwrap();
         (Lease { offer, fencing_token: 70, told: Arc::clone(&told) }, told)
     }
 

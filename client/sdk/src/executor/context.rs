@@ -17,13 +17,13 @@ use super::claim::Claim;
 use super::deadline::Deadline;
 use super::handler::Outcome;
 use super::input;
+use super::offer::Offer;
 use super::output::OutputTail;
 use super::progress::Note;
 use super::reported::Reported;
 use super::result::NonRetryable;
 use super::shared::Shared;
 use super::stop::{Cancellation, Stop};
-use crate::pb;
 use crate::pb::completion::Detail;
 use crate::time::{UnixMillis, after};
 
@@ -285,35 +285,29 @@ impl RunContext {
     }
 
     /// The context of a granted run with its lease.
-    pub(super) fn of(
-        run: RunName,
-        grant: pb::Grant,
-        fencing_token: u64,
-        told: Arc<Told>,
-        output: OutputTail,
-        now: UnixMillis,
-    ) -> Self {
+    pub(super) fn of(offer: Offer, fencing_token: u64, told: Arc<Told>, now: UnixMillis) -> Self {
+        let grant = &offer.terms.grant;
         Self {
-            run,
-            nominal_time: UnixMillis(grant.nominal_unix_ms),
-            scheduled_time: UnixMillis(grant.scheduled_unix_ms),
-            window_start: UnixMillis(grant.window_start_unix_ms),
+            run: offer.run,
+            nominal_time: offer.nominal_time,
+            scheduled_time: offer.scheduled_time,
+            window_start: offer.window_start,
             merged_count: grant.merged_count,
-            item: Some(grant.item).filter(|item| !item.is_empty()),
+            item: (!grant.item.is_empty()).then(|| grant.item.clone()),
             attempt: grant.attempt,
             // A leader without retries sends 0.
             max_attempts: grant.max_attempts.max(grant.attempt),
-            idempotency_key: grant.idempotency_key,
+            idempotency_key: offer.idempotency_key,
             fencing_token,
             deadline: now.after(told.deadline.allowed()),
             lease: Duration::from_millis(grant.lease_duration_ms),
             manual: grant.manual,
             backfill: grant.backfill,
             alone: grant.alone,
-            trace_parent: grant.trace_parent,
-            payload: grant.payload,
-            params: grant.params,
-            output,
+            trace_parent: grant.trace_parent.clone(),
+            payload: grant.payload.clone(),
+            params: grant.params.clone(),
+            output: told.output.clone(),
             cancelled: told.stop.token(),
             told,
         }
@@ -594,8 +588,8 @@ mod tests {
 
     #[test]
     fn writes_all_variables() {
-        let name = RunName::parse("namespaces/n/schedules/s/runs/r".into()).unwrap();
-        let grant = pb::Grant {
+        let grant = crate::pb::Grant {
+            run: "namespaces/n/schedules/s/runs/r".into(),
             attempt: 2,
             max_attempts: 5,
             backfill: true,
@@ -609,7 +603,8 @@ mod tests {
         };
         let timeout = Duration::from_secs(60);
         let told = Arc::new(Told::new(0, Instant::now(), timeout, Arc::default()));
-        let run = RunContext::of(name, grant, 77, told, OutputTail::new(), UnixMillis(7_200_000));
+        let offer = Offer::single(grant, Arc::new(|_: RunContext| async { Outcome::Succeeded })).unwrap();
+        let run = RunContext::of(offer, 77, told, UnixMillis(7_200_000));
         let written: Vec<String> =
             run.environment().into_iter().map(|(name, value)| format!("{name}={value}")).collect();
         let expected = "BELFRY_RUN=namespaces/n/schedules/s/runs/r BELFRY_NAMESPACE=n BELFRY_SCHEDULE=s \

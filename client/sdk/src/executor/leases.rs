@@ -24,11 +24,11 @@ use std::time::Duration;
 use prost::Message as _;
 use tokio::time::Instant;
 
-use super::context::{RunName, Told};
+use super::context::Told;
 use super::deadline::attempt_timeout;
-use super::handler::AnyHandler;
 use super::held::{Held, Place};
 use super::line::one_line;
+use super::offer::Offer;
 use super::output::OutputTail;
 use super::recent::{Attempt, Recent};
 use super::reported::Listeners;
@@ -56,29 +56,16 @@ const REASON_BYTES_MAX: usize = 512;
 /// killed may leave output for a second.
 const LAST_WORDS: Duration = Duration::from_secs(2);
 
-/// An offer that this executor can carry out.
-pub(super) struct Offer {
-    pub(super) run: RunName,
-    pub(super) handler: Arc<dyn AnyHandler>,
-    pub(super) grant: pb::Grant,
-}
-
-impl Offer {
-    fn attempt(&self) -> Attempt {
-        Attempt::new(self.grant.run_id, &self.run, self.grant.attempt)
-    }
-}
-
 /// An offer that was taken, and the slot that it occupies.
 struct Taken {
-    offer: Box<Offer>,
+    offer: Offer,
     attempt: Attempt,
     slot: Option<HandlerSlot>,
 }
 
 /// The right to start user code, once.
 pub(super) struct Lease {
-    pub(super) offer: Box<Offer>,
+    pub(super) offer: Offer,
     pub(super) fencing_token: u64,
     pub(super) told: Arc<Told>,
 }
@@ -219,28 +206,30 @@ impl Leases {
 
     /// Takes an offer, or declines it.
     pub(super) fn offer(&mut self, offer: Offer) {
-        let run_id = offer.grant.run_id;
+        let run_id = offer.run_id;
         match self.held.find(run_id).and_then(|place| self.held.get(place)) {
-            Some(Phase::Offered { taken, .. }) if taken.offer.grant.attempt == offer.grant.attempt => {
+            Some(Phase::Offered { taken, .. })
+                if taken.offer.terms.grant.attempt == offer.terms.grant.attempt =>
+            {
                 // The offer came twice: its Begin is due or sent.
                 self.outstanding = self.outstanding.saturating_sub(1);
             }
             // Answers name only the run, so ask for one attempt of a run at a time.
             Some(_) => self.decline(run_id),
-            None if self.draining || self.holding_offers || self.is_full(&offer.grant.handler) => {
+            None if self.draining || self.holding_offers || self.is_full(&offer.terms.grant.handler) => {
                 self.decline(run_id)
             }
             None => {
                 let attempt = offer.attempt();
                 if self.started.contains(&attempt) {
-                    let (run, attempt) = (&offer.run, offer.grant.attempt);
+                    let (run, attempt) = (&offer.run, offer.terms.grant.attempt);
                     tracing::warn!(%run, attempt, "declined an attempt that was already started here");
                     return self.decline(run_id);
                 }
                 self.outstanding = self.outstanding.saturating_sub(1);
                 self.unanswered += 1;
-                let slot = self.handler_slots.take(&offer.grant.handler);
-                let taken = Taken { offer: Box::new(offer), attempt, slot };
+                let slot = self.handler_slots.take(&offer.terms.grant.handler);
+                let taken = Taken { offer, attempt, slot };
                 let (place, _) = self.held.insert(run_id, Phase::Offered { taken, question: None });
                 self.to_ask.push_back(place);
             }
@@ -308,11 +297,11 @@ impl Leases {
             return None;
         }
         assert!(self.started.insert(attempt), "EXEC-1: an attempt is started once");
-        let timeout = attempt_timeout(&offer.grant);
-        let told = Arc::new(Told::new(offer.grant.run_id, now, timeout, Arc::clone(&self.shared)));
+        let timeout = attempt_timeout(&offer.terms.grant);
+        let told = Arc::new(Told::new(offer.run_id, now, timeout, Arc::clone(&self.shared)));
         self.running += 1;
         let phase = Phase::Running { attempt, slot, fencing_token, told: Arc::clone(&told) };
-        self.held.insert(offer.grant.run_id, phase);
+        self.held.insert(offer.run_id, phase);
         Some(Lease { offer, fencing_token, told })
     }
 
@@ -324,13 +313,13 @@ impl Leases {
         timeout: Duration,
         now: Instant,
     ) -> Lease {
-        let (run_id, attempt) = (offer.grant.run_id, offer.attempt());
+        let (run_id, attempt) = (offer.run_id, offer.attempt());
         let told = Arc::new(Told::new(run_id, now, timeout, Arc::clone(&self.shared)));
         self.running += 1;
         self.started.insert(attempt);
         let phase = Phase::Running { attempt, slot: None, fencing_token, told: Arc::clone(&told) };
         self.held.insert(run_id, phase);
-        Lease { offer: Box::new(offer), fencing_token, told }
+        Lease { offer, fencing_token, told }
     }
 
     /// Forgets an attempt with which another process goes on.
@@ -345,7 +334,7 @@ impl Leases {
 
     /// Returns true if the run may begin. Hands its lease back if there is one and the run may not.
     fn may_begin(&mut self, offer: &Offer, fencing_token: u64, age: Duration, now: Instant) -> bool {
-        let run_id = offer.grant.run_id;
+        let run_id = offer.run_id;
         if fencing_token == 0 {
             return false;
         }
@@ -354,7 +343,7 @@ impl Leases {
             return false;
         }
         // This process or the leader stood still. The lease may be lost and the run UNKNOWN by now.
-        let lease_for = offer.grant.lease_duration_ms;
+        let lease_for = offer.terms.grant.lease_duration_ms;
         if lease_for > 0 && age >= Duration::from_millis(lease_for) {
             tracing::warn!(run = %offer.run, ?age, "handing a lease back: its answer took longer than the lease");
             self.hand_back(
@@ -605,7 +594,7 @@ impl Leases {
             if question.asked_at.is_none() {
                 question.first_asked_at.get_or_insert(now);
                 question.asked_at = Some(now);
-                begins.push(pb::Begin { run_id: place.run_id, attempt: taken.offer.grant.attempt });
+                begins.push(pb::Begin { run_id: place.run_id, attempt: taken.offer.terms.grant.attempt });
             }
         }
         (!begins.is_empty()).then_some(Message::Begins(pb::Begins { begins }))

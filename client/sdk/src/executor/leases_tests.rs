@@ -7,18 +7,21 @@ use tokio::time::Instant;
 
 use super::context::{RunContext, RunName};
 use super::handler::Outcome;
-use super::leases::{Leases, Offer};
+use super::leases::Leases;
+use super::offer::Offer;
 use super::slots::HandlerSlots;
 use super::stop::Cancellation;
 use crate::pb;
 use crate::pb::executor_message::Message;
 
 fn offer(run_id: u64, attempt: u32) -> Offer {
-    Offer {
-        run: RunName::parse(format!("namespaces/n/schedules/s/runs/{run_id}")).unwrap(),
-        handler: Arc::new(|_: RunContext| async { Outcome::Succeeded }),
-        grant: pb::Grant { run_id, attempt, ..Default::default() },
-    }
+    let run = format!("namespaces/n/schedules/s/runs/{run_id}");
+    let grant = pb::Grant { run_id, run, attempt, ..Default::default() };
+    Offer::single(grant, Arc::new(|_: RunContext| async { Outcome::Succeeded })).unwrap()
+}
+
+fn grant_of(offer: &mut Offer) -> &mut pb::Grant {
+    &mut Arc::get_mut(&mut offer.terms).unwrap().grant
 }
 
 fn answer(run_id: u64, fencing_token: u64) -> pb::BeginReply {
@@ -90,7 +93,7 @@ fn a_run_from_its_grant_to_its_acknowledgement() {
     leases.offer(offer(7, 1));
     assert_eq!(said(&mut leases), ["begin 7/1"]);
     let lease = leases.answer(answer(7, 70), Instant::now()).unwrap();
-    assert_eq!((lease.offer.grant.run_id, lease.fencing_token), (7, 70));
+    assert_eq!((lease.offer.run_id, lease.fencing_token), (7, 70));
     assert!(said(&mut leases).is_empty());
     leases.ended(success(7, 70), Instant::now());
     assert_eq!(said(&mut leases), ["credits 1", "end 7:70 SUCCEEDED"]);
@@ -183,7 +186,7 @@ fn another_attempt_of_a_run_that_is_asked_for_is_declined() {
     said(&mut leases);
     leases.offer(offer(7, 2));
     assert_eq!(said(&mut leases), ["credits 1", "decline [7]"]);
-    assert_eq!(leases.answer(answer(7, 70), Instant::now()).unwrap().offer.grant.attempt, 1);
+    assert_eq!(leases.answer(answer(7, 70), Instant::now()).unwrap().offer.terms.grant.attempt, 1);
 }
 
 #[test]
@@ -288,7 +291,7 @@ fn exec_5_a_lease_that_was_answered_too_late_is_handed_back() {
     let (start, lease) = (Instant::now(), Duration::from_secs(30));
     let with_lease = |run_id| {
         let mut offer = offer(run_id, 1);
-        offer.grant.lease_duration_ms = 30_000;
+        grant_of(&mut offer).lease_duration_ms = 30_000;
         offer
     };
     leases.offer(with_lease(7));
@@ -307,7 +310,7 @@ fn exec_5_a_lease_is_as_old_as_the_question_of_this_session() {
     let mut leases = two_slots();
     let (start, late) = (Instant::now(), Instant::now() + Duration::from_secs(60));
     let mut offer = offer(7, 1);
-    offer.grant.lease_duration_ms = 30_000;
+    grant_of(&mut offer).lease_duration_ms = 30_000;
     leases.offer(offer);
     leases.next_message(start);
     leases.reconnected(0);
@@ -496,7 +499,7 @@ fn a_late_cancel_changes_nothing() {
 
 fn offer_of(handler: &str, run_id: u64) -> Offer {
     let mut offer = offer(run_id, 1);
-    handler.clone_into(&mut offer.grant.handler);
+    handler.clone_into(&mut grant_of(&mut offer).handler);
     offer
 }
 
@@ -526,7 +529,7 @@ fn exec_4_whatever_ends_an_offer_frees_the_slot_of_its_handler() {
     let late = start + Duration::from_secs(60);
     let mut asked = |run_id: u64| {
         let mut offer = offer_of("import", run_id);
-        offer.grant.lease_duration_ms = 30_000;
+        grant_of(&mut offer).lease_duration_ms = 30_000;
         leases.offer(offer);
         assert_eq!(leases.next_message(start).map(line), Some(format!("begin {run_id}/1")));
         match run_id {

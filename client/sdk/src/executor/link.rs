@@ -361,6 +361,7 @@ fn hello(config: &Config, leases: &Leases) -> pb::Hello {
         labels: config.labels.clone(),
         handler_slots: config.handler_slots.clone(),
         takes_params: true,
+        takes_siblings: true,
         knows_items: true,
         has_fixed_name: config.has_fixed_name,
         sends_output: true,

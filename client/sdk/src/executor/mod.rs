@@ -39,6 +39,7 @@ mod line;
 mod link;
 mod mask;
 mod observer;
+mod offer;
 mod output;
 mod probe;
 mod progress;

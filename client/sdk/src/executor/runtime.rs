@@ -25,9 +25,9 @@ use tokio::time::{Instant, timeout};
 
 use super::attempt::carry_out;
 use super::claim::Claim;
-use super::context::RunName;
-use super::leases::{Lease, Leases, Offer};
+use super::leases::{Lease, Leases};
 use super::link::{Event, Link, Lost};
+use super::offer::{Offer, Terms, take_runs};
 use super::progress::Pace;
 use super::questions::Questions;
 use super::shared::{Ended, Shared};
@@ -288,27 +288,38 @@ impl Runtime {
     }
 
     fn granted(&mut self, mut grant: pb::Grant) {
+        let runs = take_runs(&mut grant);
         let Some(handler) = self.config.handlers.get(&grant.handler) else {
-            tracing::warn!(run = grant.run, handler = grant.handler, "declined: no such handler here");
-            return self.leases.decline(grant.run_id);
+            for own in runs {
+                tracing::warn!(run = own.run, handler = grant.handler, "declined: no such handler here");
+                self.leases.decline(own.run_id);
+            }
+            return;
         };
-        let run = match RunName::of(std::mem::take(&mut grant.run)) {
-            Ok(run) => run,
+        // Copy the payload. A slice would keep the whole message with all its grants in memory.
+        grant.payload = Bytes::copy_from_slice(&grant.payload);
+        let terms = Arc::new(Terms { handler: Arc::clone(handler), grant });
+        runs.for_each(|own| self.offered(own, Arc::clone(&terms)));
+    }
+
+    fn offered(&mut self, own: pb::Sibling, terms: Arc<Terms>) {
+        let run_id = own.run_id;
+        let offer = match Offer::new(own, terms) {
+            Ok(offer) => offer,
             Err(text) => {
                 tracing::warn!(run = text, "declined: this is not the name of a run");
-                return self.leases.decline(grant.run_id);
+                return self.leases.decline(run_id);
             }
         };
+        let run = &offer.run;
         // EXEC-8
         if !self.config.namespaces.is_empty() && !self.config.namespaces.contains(run.namespace()) {
             if !std::mem::replace(&mut self.has_declined_namespace, true) {
                 tracing::warn!(%run, "declined: the leader offers runs of other namespaces, so upgrade the nodes");
             }
-            return self.leases.decline(grant.run_id);
+            return self.leases.decline(run_id);
         }
-        // Copy the payload. A slice would keep the whole message with all its grants in memory.
-        grant.payload = Bytes::copy_from_slice(&grant.payload);
-        self.leases.offer(Offer { run, handler: Arc::clone(handler), grant });
+        self.leases.offer(offer);
     }
 
     fn start(&mut self, lease: Lease) {
@@ -326,7 +337,7 @@ impl Runtime {
             "run",
             %run,
             schedule = %format_args!("{}/{}", run.namespace(), run.schedule()),
-            attempt = lease.offer.grant.attempt,
+            attempt = lease.offer.terms.grant.attempt,
             fencing_token = lease.fencing_token,
         );
         // The task is not joined. It reports its end itself (SHARED-1), and ends with this runtime (STOP-3).
@@ -440,8 +451,7 @@ fn take_up(config: &Config, leases: &mut Leases) -> Vec<Lease> {
     leases.drain();
     let now = Instant::now();
     let go_on = |claim: &Claim| {
-        let (run, grant) = (claim.run.clone(), claim.grant.clone());
-        let offer = Offer { run, handler: Arc::clone(handler), grant };
+        let offer = Offer::single(claim.grant.clone(), Arc::clone(handler)).expect("a claim names its run");
         leases.take_up(offer, claim.fencing_token, claim.time_left().max(LOOK_AT_LEAST), now)
     };
     // Of several attempts of one run, only the latest counts.

@@ -273,6 +273,7 @@ fn grant(state: &State, schedule: &Schedule, run: &Run, ids: &mut RunIds) -> pb:
             && !matches!(schedule.definition.policies.overlap, OverlapPolicy::Allow { .. }),
         // The dispatch loop knows whether the cluster sends traces.
         trace_parent: String::new(),
+        siblings: Vec::new(),
     }
 }
 

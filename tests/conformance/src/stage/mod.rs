@@ -98,7 +98,7 @@ pub(crate) struct Stage {
 
 enum Happened {
     Dialled(Box<Stream>),
-    Said(Option<pb::ExecutorMessage>),
+    Said(Option<Box<pb::ExecutorMessage>>),
     Process(io::Result<Event>),
     Tick,
 }
@@ -402,13 +402,13 @@ impl Stage {
     async fn step(&mut self) -> Result<(), Breach> {
         let happened = tokio::select! {
             Some(stream) = self.dialled.recv() => Happened::Dialled(Box::new(stream)),
-            said = next_of(&mut self.stream) => Happened::Said(said),
+            said = next_of(&mut self.stream) => Happened::Said(said.map(Box::new)),
             event = self.subject.next(), if self.exit.is_none() => Happened::Process(event),
             _ = self.ticks.tick() => Happened::Tick,
         };
         match happened {
             Happened::Dialled(stream) => self.welcome(*stream),
-            Happened::Said(Some(message)) => self.hear(message),
+            Happened::Said(Some(message)) => self.hear(*message),
             Happened::Said(None) => {
                 self.note("← (the executor has ended the stream)".to_owned());
                 self.stream = None;

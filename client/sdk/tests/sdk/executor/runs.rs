@@ -269,3 +269,43 @@ async fn output_is_sent_while_a_run_is_running_if_the_leader_asks() {
     let completion = session.completion().await;
     assert_eq!((completion.output_tail.as_ref(), completion.output_bytes), (&b"one\ntwo\n"[..], 8));
 }
+
+#[tokio::test]
+async fn each_sibling_is_an_offer_of_its_own_with_the_terms_of_its_grant() {
+    let sibling = |run_id| {
+        let pb::Grant { run, idempotency_key, .. } = grant(run_id, "");
+        pb::Sibling {
+            run_id,
+            run,
+            idempotency_key,
+            nominal_unix_ms: 5,
+            scheduled_unix_ms: 6,
+            window_start_unix_ms: 0,
+        }
+    };
+    let mut leader = FakeLeader::start().await;
+    let mut subject = Subject::start(&leader);
+    let mut session = leader.welcomed().await;
+    assert!(session.hello.takes_siblings);
+    let nameless = pb::Sibling { run: "rubbish".into(), ..sibling(2) };
+    let played = pb::Grant {
+        attempt: 2,
+        payload: "p".into(),
+        params: [("dry".to_owned(), "yes".to_owned())].into(),
+        window_start_unix_ms: 1,
+        siblings: [nameless].into_iter().chain((3..=6).map(sibling)).collect(),
+        ..grant(1, "played")
+    };
+    session.grant([played, pb::Grant { siblings: vec![sibling(8)], ..grant(7, "nobody") }]).await;
+    assert_eq!(session.begins().await, [1, 3, 4, 5].map(|run_id| pb::Begin { run_id, attempt: 2 }));
+    assert_eq!(session.hear_work().await, Message::Declines(pb::Declines { run_ids: vec![2, 6, 7, 8] }));
+    session.answer(1, 0).await;
+    session.answer(4, 40).await;
+    let (run, _decide) = subject.next_start().await;
+    assert_eq!((run.run.as_str(), &*run.idempotency_key), ("namespaces/n/schedules/s/runs/4", "key-4"));
+    assert_eq!([run.nominal_time.0, run.scheduled_time.0, run.window_start.0], [5, 6, 0]);
+    assert_eq!(
+        (run.fencing_token, run.attempt, &*run.payload, &*run.params["dry"]),
+        (40, 2, &b"p"[..], "yes")
+    );
+}
