@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::dispatch::{Dispatch, Executor, Rate, ReadyRun, SessionId, Told};
 use super::frozen::Frozen;
+use super::grants::{self, Form, Offered};
 use super::ledger::{
     Ledgered, Needs, all_limits, blockers, freeze_of, namespace_limits, pool_limits, ready_run, recent_starts,
 };
@@ -247,9 +248,8 @@ impl DispatchLoop {
         let waiting = self.shared.replica.read(why)?;
         let need = self.dispatch.need_of(run)?;
         let name = |session: SessionId| {
-            let of_session = |(id, _): &(SessionId, &Executor)| *id == session;
-            let executor = self.dispatch.executors().find(of_session);
-            executor.map_or("an executor".to_owned(), |(_, executor)| executor.display_name.clone())
+            let executor = self.dispatch.executor(session);
+            executor.map_or("an executor".to_owned(), |executor| executor.display_name.clone())
         };
         Some(Told {
             text: waiting.in_words(need, now, name),
@@ -332,8 +332,11 @@ impl DispatchLoop {
         let room = |session: SessionId| outboxes.get(&session).map_or(0, Outbox::room);
         let (messages, frozen) = self.shared.replica.read(|state| {
             let ledger = Ledgered::new(state, &self.shared.timings, self.shared.clock.now(), &self.rolling);
-            let mut messages = self.dispatch.assign(Instant::now(), SLICE, &ledger, room);
-            self.shared.traces.set_parents(state, messages.iter_mut().flat_map(|(_, grants)| grants));
+            let assigned = self.dispatch.assign(Instant::now(), SLICE, &ledger, room);
+            let write = |(session, runs)| {
+                (session, grants_for(&self.shared, state, self.dispatch.executor(session), runs))
+            };
+            let messages: Vec<_> = assigned.into_iter().map(write).collect();
             (messages, ledger.into_frozen())
         });
         self.frozen.extend(frozen);
@@ -429,6 +432,20 @@ impl DispatchLoop {
         *report.lock().unwrap_or_else(PoisonError::into_inner) =
             pb::ListExecutorsResponse { executors: status, refused };
     }
+}
+
+/// The grants of one message, in the shortest form that its executor reads.
+fn grants_for(
+    shared: &Shared,
+    state: &State,
+    executor: Option<&Executor>,
+    runs: Vec<Offered<'_>>,
+) -> Vec<pb::Grant> {
+    // Each run has a trace of its own, which a sibling cannot name.
+    let may_share = executor.is_some_and(|executor| executor.takes_siblings) && !shared.traces.are_on();
+    let mut grants = grants::write(state, runs, if may_share { Form::Siblings } else { Form::Single });
+    shared.traces.set_parents(state, grants.iter_mut());
+    grants
 }
 
 /// The message that tells an executor to end a run, with the id of that executor. Returns `None` if the run

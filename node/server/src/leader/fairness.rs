@@ -17,6 +17,7 @@ use proptest::prelude::*;
 use tokio::time::Instant;
 
 use super::dispatch::{Dispatch, Executor, Rate, SessionId};
+use super::grants::{self, Form};
 use super::ledger::{Ledgered, Needs, all_limits, blockers, namespace_limits, pool_limits, ready_run};
 use super::rolling::Rolling;
 use crate::codec::testing::{defined, every, schedule};
@@ -156,7 +157,11 @@ impl World {
             .promote(&blockers(state, dispatch, &state.ready().iter().collect::<Vec<_>>()), Instant::now());
         let timings = Timings::default();
         let ledger = Ledgered::new(state, &timings, self.now, &self.rolling);
-        dispatch.assign(Instant::now(), usize::MAX, &ledger, |_| usize::MAX)
+        let assigned = dispatch.assign(Instant::now(), usize::MAX, &ledger, |_| usize::MAX);
+        assigned
+            .into_iter()
+            .map(|(session, runs)| (session, grants::write(state, runs, Form::Single)))
+            .collect()
     }
 
     fn start_runs(&mut self, lasts: u32) {

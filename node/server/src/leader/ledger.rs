@@ -1,5 +1,5 @@
-//! The dispatcher's view of the ledger: the runs that may begin, their needs, the limits of pools and
-//! namespaces, and the grants that executors receive.
+//! The dispatcher's view of the ledger: the runs that may begin, their needs, and the limits of pools and
+//! namespaces.
 
 use std::cell::RefCell;
 use std::cmp::Reverse;
@@ -8,20 +8,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arcstr::ArcStr;
-use belfry_core::definition::OverlapPolicy;
 use belfry_core::each::Taker;
 use belfry_core::object::{ObjectKind, ObjectName};
 use belfry_core::run::Trigger;
-use belfry_core::{Definition, Effect, Run, RunId, Schedule, State, UnixMillis};
-use belfry_proto::v1 as pb;
+use belfry_core::{Definition, Effect, Run, RunId, State, UnixMillis};
 use tokio::time::Instant;
 
 use super::dispatch::{
     Class, Dispatch, Extras, Ledger, NamespaceLimits, Need, PoolLimits, Priority, Rate, ReadyRun,
 };
+use super::grants::Offered;
 use super::rolling::Rolling;
 use crate::freeze::Freeze;
-use crate::names::RunIds;
 use crate::timings::Timings;
 
 /// A row made this long after its instant is recovery work. It goes after runs that are on time
@@ -35,9 +33,6 @@ const NEEDS_MAX: usize = 1024;
 /// Rows that a new leader searches for begins that still count towards a rate. The
 /// search takes some milliseconds.
 const RECENT_ROWS_MAX: usize = 16_384;
-
-/// Approximate size of a grant without its payload: names of up to 128 bytes, numbers, the idempotency key.
-const GRANT_BYTES: usize = 512;
 
 /// Returns true if a run of the timing counts against the catch-up budget.
 pub fn is_recovery(run: &Run) -> bool {
@@ -90,8 +85,6 @@ impl Needs {
 /// The ledger as the dispatcher reads it, under one lock.
 pub(super) struct Ledgered<'a> {
     state: &'a State,
-    /// Runs of one instant share their id: its text is written once.
-    ids: RefCell<RunIds>,
     timings: &'a Timings,
     now: UnixMillis,
     /// The runs that got no grant because a freeze holds them.
@@ -106,7 +99,7 @@ impl<'a> Ledgered<'a> {
         now: UnixMillis,
         rolling: &'a RefCell<Rolling>,
     ) -> Self {
-        Self { state, ids: RefCell::default(), timings, now, frozen: RefCell::default(), rolling }
+        Self { state, timings, now, frozen: RefCell::default(), rolling }
     }
 
     /// The runs that the dispatcher dropped because a freeze holds them.
@@ -115,14 +108,14 @@ impl<'a> Ledgered<'a> {
     }
 }
 
-impl Ledger for Ledgered<'_> {
-    type Grant = pb::Grant;
+impl<'a> Ledger for Ledgered<'a> {
+    type Grant = Offered<'a>;
 
     fn may_begin(&self, id: RunId) -> bool {
         self.state.ready().contains(&id)
     }
 
-    fn grant(&self, id: RunId) -> Option<(pb::Grant, usize)> {
+    fn grant(&self, id: RunId) -> Option<(Offered<'a>, usize)> {
         if !self.may_begin(id) {
             return None;
         }
@@ -137,10 +130,9 @@ impl Ledger for Ledgered<'_> {
         {
             return None;
         }
-        let grant = grant(self.state, schedule, run, &mut self.ids.borrow_mut());
-        let params: usize = grant.params.iter().map(|(name, value)| name.len() + value.len()).sum();
-        let bytes = grant.payload.len() + params + grant.handler.len() + GRANT_BYTES;
-        Some((grant, bytes))
+        let offered = Offered::new(schedule, run);
+        let bytes = offered.weight_bytes();
+        Some((offered, bytes))
     }
 
     fn running_in_pool(&self, pool: &str) -> u32 {
@@ -246,39 +238,6 @@ pub(super) fn blockers(state: &State, dispatch: &Dispatch, ready: &[RunId]) -> V
         dispatch.is_outranked(*id) && state.run(*id).is_some_and(|run| state.holds_up_timing(run))
     };
     ready.iter().copied().filter(blocks).collect()
-}
-
-/// The offer of a run to an executor. `ids` writes the names of runs that are granted together.
-fn grant(state: &State, schedule: &Schedule, run: &Run, ids: &mut RunIds) -> pb::Grant {
-    let definition = schedule.definition_of(run.generation);
-    pb::Grant {
-        run_id: run.id.0,
-        run: ids.name(&schedule.key, run),
-        attempt: run.attempt.next().0,
-        idempotency_key: ids.idempotency_key(schedule, run),
-        handler: definition.target.handler.clone(),
-        payload: definition.target.payload.clone(),
-        params: run.rare.params.by_name(&definition.params),
-        nominal_unix_ms: run.nominal_at.0,
-        scheduled_unix_ms: run.scheduled_at.0,
-        window_start_unix_ms: state.window_start_of(run).0,
-        merged_count: run.merged_count,
-        manual: matches!(run.trigger, Trigger::Manual),
-        attempt_timeout_ms: millis(definition.policies.attempt_timeout),
-        lease_duration_ms: millis(definition.policies.lease_duration),
-        backfill: matches!(run.trigger, Trigger::Backfill(_) | Trigger::Resume | Trigger::Repeat),
-        max_attempts: definition.policies.retry.max_attempts,
-        item: schedule.item().unwrap_or_default().to_owned(),
-        alone: !run.rare.beside
-            && !matches!(schedule.definition.policies.overlap, OverlapPolicy::Allow { .. }),
-        // The dispatch loop knows whether the cluster sends traces.
-        trace_parent: String::new(),
-        siblings: Vec::new(),
-    }
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

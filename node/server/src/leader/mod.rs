@@ -26,6 +26,7 @@ mod expiry;
 #[cfg(test)]
 mod fairness;
 mod frozen;
+mod grants;
 mod hello;
 mod housekeeping;
 mod inbox;

@@ -190,6 +190,7 @@ async fn hello(
         hello.handler_slots.into_iter().map(|(handler, slots)| (handler.into(), slots)).collect(),
     );
     executor.takes_params = hello.takes_params;
+    executor.takes_siblings = hello.takes_siblings;
     (executor.knows_items, executor.has_fixed_name) = (hello.knows_items, hello.has_fixed_name);
     Ok(Greeting { executor, held: hello.held, sends_output: hello.sends_output })
 }

@@ -167,3 +167,20 @@ async fn executors_are_listed_by_pool_and_in_order() {
     assert_eq!(fields(&listed("pools/web").await.unwrap_err()), ["pool"]);
     alone.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_an_executor_that_asks_for_siblings_gets_them() {
+    let alone = Alone::start().await;
+    let runs = trigger_beside(&alone, "invoices", 4).await;
+    let mut single = Hand::dial(&alone, "bill", 4).await;
+    assert!(single.take(4).await.iter().all(|grant| grant.siblings.is_empty()));
+    // A new stream of the executor puts all its offers back at once.
+    let (executor_id, handlers) = ("hand".into(), vec!["bill".into()]);
+    let hello = pb::Hello { executor_id, handlers, slots: 4, takes_siblings: true, ..Default::default() };
+    let mut hand = Hand::dial_with(alone.channel.clone(), hello).await;
+    hand.give_credit(4).await;
+    let grant = hand.next_grant().await;
+    let siblings: Vec<_> = grant.siblings.into_iter().map(|sibling| sibling.run).collect();
+    assert_eq!((&grant.run, &siblings[..]), (&runs[0], &runs[1..]));
+    alone.stop().await;
+}

@@ -27,6 +27,8 @@ pub(crate) struct Executor {
     pub(crate) labels: BTreeMap<ArcStr, ArcStr>,
     /// True if it passes parameters on to its handlers.
     pub(crate) takes_params: bool,
+    /// True if it reads the siblings of a grant.
+    pub(crate) takes_siblings: bool,
     /// The namespaces whose runs it takes. Empty: all.
     pub(crate) namespaces: Vec<ArcStr>,
     pub(crate) knows_items: bool,
@@ -68,6 +70,7 @@ impl Executor {
             handlers: handlers.into_iter().collect(),
             labels: BTreeMap::new(),
             takes_params: false,
+            takes_siblings: false,
             namespaces: Vec::new(),
             knows_items: false,
             has_fixed_name: false,

@@ -92,7 +92,7 @@ const IDLE_POOLS_SHOWN_MAX: usize = 1000;
 
 /// The ledger at one moment.
 pub(crate) trait Ledger {
-    /// The offer of a run, as its executor receives it.
+    /// The offer of a run.
     type Grant;
     /// True if a run may begin. It may not if it has begun, or was merged, expired or cancelled.
     fn may_begin(&self, run: RunId) -> bool;
@@ -520,6 +520,11 @@ impl Dispatch {
     /// The connected executors, for status and metrics.
     pub(crate) fn executors(&self) -> impl Iterator<Item = (SessionId, &Executor)> {
         self.executors.iter().map(|(session, executor)| (*session, executor))
+    }
+
+    /// The executor of a session, if it is connected.
+    pub(crate) fn executor(&self, session: SessionId) -> Option<&Executor> {
+        self.executors.get(&session)
     }
 
     /// True if a pool has an executor, or has had runs of late.
