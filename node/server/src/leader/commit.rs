@@ -216,36 +216,36 @@ async fn commit_completions(shared: &Shared, mut batch: Vec<CompletionBatch>, ha
     let _turns: Vec<_> = batch.iter_mut().filter_map(|batch| batch.turn.take()).collect();
     let now = shared.clock.now();
     let is_dated = shared.replica.read(|state| state.has(Feature::EndTimes));
-    let dated = |batch: CompletionBatch| {
-        let (mut completions, waited) = (batch.completions, now.since(batch.received_at));
+    let mut all = Vec::with_capacity(batch.iter().map(|batch| batch.completions.len()).sum());
+    let mut senders = Vec::with_capacity(batch.len());
+    for CompletionBatch { session, mut completions, received_at, outbox, .. } in batch {
+        let waited = now.since(received_at);
         for completion in &mut completions {
-            completion.ended_ago = if is_dated { completion.ended_ago + waited } else { Duration::ZERO };
-            completion.report.output_bytes = if is_dated { completion.report.output_bytes } else { 0 };
-            completion.report.output_file = completion.report.output_file.take().filter(|_| is_dated);
+            if is_dated {
+                completion.ended_ago += waited;
+            } else {
+                completion.ended_ago = Duration::ZERO;
+                (completion.report.output_bytes, completion.report.output_file) = (0, None);
+            }
         }
-        ((batch.session, batch.outbox), completions)
-    };
-    let (outboxes, completions): (Vec<_>, Vec<_>) = batch.into_iter().map(dated).unzip();
-    let sizes: Vec<_> = completions.iter().map(Vec::len).collect();
-    let all: Vec<_> = completions.into_iter().flatten().collect();
+        senders.push((session, outbox, completions.len()));
+        all.append(&mut completions);
+    }
     let what = |completion: &Completion| (completion.run, completion.token, now.minus(completion.ended_ago));
     let whats: Vec<_> = all.iter().map(what).collect();
     let command = Command { now, request: None, note: None, action: Action::Complete(all) };
     let Some(Outcome::Completed(results)) = shared.propose_with("complete", &command, haste).await else {
-        outboxes.iter().for_each(|(_, outbox)| outbox.end());
+        senders.iter().for_each(|(_, outbox, _)| outbox.end());
         return;
     };
     let mut ended_attempts = Vec::with_capacity(whats.len());
     let mut answers = whats.into_iter().zip(results);
     let mut replies = BTreeMap::new();
-    for ((session, outbox), size) in outboxes.into_iter().zip(sizes) {
+    for (session, outbox, size) in senders {
         let acks = answers.by_ref().take(size).map(|((run, token, ended_at), answer)| {
             let accepted = match answer {
                 CompletionResult::Accepted { ended } => {
                     ended_attempts.push(Ended { run, at: ended_at, ending: ended });
-                    if let Some(ending) = ended {
-                        shared.metrics.count_runs_ended(ending.name(), 1);
-                    }
                     true
                 }
                 CompletionResult::Repeated => true,
@@ -255,6 +255,7 @@ async fn commit_completions(shared: &Shared, mut batch: Vec<CompletionBatch>, ha
         });
         replies.entry(session).or_insert_with(|| (outbox, Vec::new())).1.extend(acks);
     }
+    endings::count(shared, &ended_attempts);
     for (outbox, acks) in replies.into_values() {
         outbox.send(pb::executor_reply::Message::CompletionAcks(pb::CompletionAcks { acks }));
     }

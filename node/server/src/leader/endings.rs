@@ -30,6 +30,15 @@ impl Ended {
     }
 }
 
+/// Counts the runs that are over, by their state.
+pub(super) fn count(shared: &Shared, ended: &[Ended]) {
+    for alike in ended.chunk_by(|one, next| one.ending == next.ending) {
+        if let Some(ending) = alike[0].ending {
+            shared.metrics.count_runs_ended(ending.name(), alike.len() as u64);
+        }
+    }
+}
+
 /// Tells of runs with an attempt that ended. Those that are over are counted by namespace and state, and timed by
 /// pool.
 pub(super) fn tell(shared: &Shared, ended: &[Ended]) {
@@ -58,17 +67,23 @@ struct Figures {
 
 impl Figures {
     fn of(state: &State, rows: &[(&Run, UnixMillis)]) -> Self {
+        let over = rows.iter().filter_map(|(run, _)| {
+            let RunState::Ended { ending, at, lease } = &run.state else { return None };
+            let schedule = state.schedule(run.schedule)?;
+            let labels = (&schedule.key.namespace, *ending, &schedule.definition_of(run.generation).pool);
+            Some((labels, lease.as_ref().map(|lease| at.since(lease.begun_at))))
+        });
+        let over: Vec<_> = over.collect();
         let mut figures = Self::default();
-        for (run, _) in rows {
-            let RunState::Ended { ending, at, lease } = &run.state else { continue };
-            let Some(schedule) = state.schedule(run.schedule) else { continue };
-            *figures.ended.entry((schedule.key.namespace.clone(), ending.name())).or_default() += 1;
-            let Some(lease) = lease else { continue };
-            let pool = &schedule.definition_of(run.generation).pool;
-            let taken = at.since(lease.begun_at);
+        // Runs that end together mostly have the same labels.
+        for alike in over.chunk_by(|(one, _), (next, _)| one == next) {
+            let ((namespace, ending, pool), _) = alike[0];
+            *figures.ended.entry((namespace.clone(), ending.name())).or_default() += alike.len() as u64;
+            let taken = alike.iter().filter_map(|(_, taken)| *taken);
             match figures.taken.get_mut(pool) {
-                Some(all) => all.push(taken),
-                None => _ = figures.taken.insert(pool.clone(), vec![taken]),
+                Some(all) => all.extend(taken),
+                None if alike.iter().all(|(_, taken)| taken.is_none()) => {}
+                None => _ = figures.taken.insert(pool.clone(), taken.collect()),
             }
         }
         figures

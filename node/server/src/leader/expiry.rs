@@ -162,8 +162,7 @@ pub(super) async fn lose(shared: &Shared, now: UnixMillis, losses: Vec<LeaseLoss
     if let Some(Outcome::Lost(lost)) = shared.propose("expire", &command).await {
         let ended: Vec<_> = lost.into_iter().map(|(run, ending)| Ended { run, at: now, ending }).collect();
         say_lost(shared, &ended, &reasons);
-        let endings = ended.iter().filter_map(|ended| ended.ending);
-        endings.for_each(|ending| shared.metrics.count_runs_ended(ending.name(), 1));
+        endings::count(shared, &ended);
         endings::tell(shared, &ended);
     }
 }

@@ -17,6 +17,7 @@ use belfry_core::run::{AttemptResult, OutputFile, Report};
 use belfry_core::{AttemptNo, Feature, FencingToken, RunId, State, UnixMillis};
 use belfry_proto::v1 as pb;
 use belfry_proto::v1::executor_service_server::ExecutorService;
+use bytes::Bytes;
 use futures_util::{FutureExt as _, Stream, StreamExt};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -461,12 +462,15 @@ async fn handle(
                 return None;
             }
             let received_at = reign.shared.clock.now();
-            let mut completions = completions.completions;
-            let is_detailed = completions.iter().any(|completion| completion.detail != 0);
+            let mut sent = completions.completions;
+            let is_detailed = sent.iter().any(|completion| completion.detail != 0);
             if is_detailed && !reign.shared.replica.read(|state| state.has(Feature::AttemptDetails)) {
-                completions.iter_mut().for_each(|completion| completion.detail = 0);
+                sent.iter_mut().for_each(|completion| completion.detail = 0);
             }
-            let mut completions = completions.into_iter().map(completion).collect::<Option<Vec<_>>>()?;
+            let mut completions = Vec::with_capacity(sent.len());
+            for sent in sent {
+                completions.push(completion(sent)?);
+            }
             let refused = mandate.keep_own(reign, executor, &mut completions, |completion| completion.run);
             refuse_completions(outbox, &refused);
             let runs: Vec<_> = completions.iter().map(|completion| completion.run).collect();
@@ -569,22 +573,22 @@ fn extended_until(
 
 /// Splits completions into parts that each fit a log entry. An entry that is refused for its size
 /// would be refused on every retry.
-fn in_parts(completions: Vec<Completion>) -> Vec<Vec<Completion>> {
-    let mut parts = Vec::<Vec<Completion>>::new();
-    let mut bytes = 0;
-    for completion in completions {
-        let weight = usize::try_from(completion.report.weight_bytes()).unwrap_or(usize::MAX);
-        match parts.last_mut() {
-            Some(part) if bytes + weight <= ENTRY_BYTES_MAX => {
-                bytes += weight;
-                part.push(completion);
-            }
-            Some(_) | None => {
-                bytes = weight;
-                parts.push(vec![completion]);
-            }
+fn in_parts(mut completions: Vec<Completion>) -> Vec<Vec<Completion>> {
+    let (mut cuts, mut bytes) = (Vec::new(), 0);
+    for (at, completion) in completions.iter().enumerate() {
+        let weight = completion.report.weight_bytes();
+        if at > 0 && bytes + weight > ENTRY_BYTES_MAX as u64 {
+            cuts.push(at);
+            bytes = 0;
         }
+        bytes += weight;
     }
+    // Cut from the end, so that the first part stays where it is. Most messages have no other.
+    let mut parts: Vec<_> = cuts.into_iter().rev().map(|at| completions.split_off(at)).collect();
+    if !completions.is_empty() {
+        parts.push(completions);
+    }
+    parts.reverse();
     parts
 }
 
@@ -615,12 +619,12 @@ fn completion(completion: pb::Completion) -> Option<Completion> {
         report: Report {
             exit_code: completion.exit_code,
             message: clipped(completion.message, MESSAGE_BYTES_MAX),
-            output_tail: output.slice(tail_from..),
+            // Copy the output. A slice would keep the whole message in memory.
+            output_tail: Bytes::copy_from_slice(&output[tail_from..]),
             output_bytes: completion.output_bytes,
             output_file: completion.output_file.and_then(|file| output_file(*file)),
             ..Report::default()
-        }
-        .detached(),
+        },
     })
 }
 
