@@ -28,6 +28,7 @@ use crate::state::tables::Lane;
 impl Step<'_> {
     // ---- begins
 
+    #[inline(never)] // tests/bench/counts finds this stage by its name.
     pub(super) fn begin(&mut self, groups: Vec<BeginGroup>) -> Outcome {
         let mut results = Vec::with_capacity(groups.iter().map(|group| group.begins.len()).sum());
         for group in groups {
@@ -153,6 +154,7 @@ impl Step<'_> {
 
     // ---- completions
 
+    #[inline(never)] // tests/bench/counts finds this stage by its name.
     pub(super) fn complete(&mut self, completions: Vec<Completion>) -> Outcome {
         Outcome::Completed(completions.into_iter().map(|completion| self.complete_one(completion)).collect())
     }

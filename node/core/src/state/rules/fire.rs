@@ -28,6 +28,7 @@ pub(in crate::state) const APART_MAX: usize = 100;
 
 impl Step<'_> {
     /// Makes the rows of instants that have come.
+    #[inline(never)] // tests/bench/counts finds this stage by its name.
     pub(super) fn fire(&mut self, groups: Vec<FireGroup>) -> Outcome {
         let mut tally = FireTally::default();
         for group in groups {
