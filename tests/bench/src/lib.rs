@@ -3,7 +3,7 @@
 //! ```text
 //!   bin/report ──► scenarios ──► `belfry bench … -o json`, on clusters of real processes
 //!             ├──► postgres      the design that people use today, on a server of its own
-//!             └──► page          the table of these figures, as a pure function
+//!             └──► page, chart   the table and the picture of these figures, as pure functions
 //! ```
 //!
 //! - FIGURES-1: a scenario with a missed or a doubled run has failed, whatever its speed.
@@ -11,6 +11,7 @@
 //! - FIGURES-3: the page says which figures could not be measured. It never takes a figure from an earlier
 //!   time.
 
+pub mod chart;
 pub mod machine;
 pub mod page;
 pub mod postgres;

@@ -110,7 +110,7 @@ fn line(row: &Row) -> String {
 }
 
 /// Formats a number with three digits, or as a whole one with blanks between thousands.
-fn number(value: f64) -> String {
+pub(crate) fn number(value: f64) -> String {
     if value.abs() < 100.0 {
         let digits = if value.abs() < 10.0 { 2 } else { 1 };
         let text = format!("{value:.digits$}");

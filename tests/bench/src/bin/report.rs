@@ -4,11 +4,12 @@
 //! cargo build --profile dist && cargo run --profile dist -p belfry-bench --bin report -- --quick --page /tmp/performance.md
 //! ```
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 use anyhow::ensure;
+use belfry_bench::chart::bars;
 use belfry_bench::machine::{Machine, said_by};
 use belfry_bench::page::{Asked, Report, Row, figures, median};
 use belfry_bench::postgres::{Server, Storm};
@@ -56,7 +57,7 @@ struct Options {
     /// Small sizes: some minutes.
     #[arg(long)]
     quick: bool,
-    /// The file that gets the figures.
+    /// The file that gets the figures. The chart gets the same name with `.svg`.
     #[arg(long, value_name = "FILE", default_value = "target/performance.md")]
     page: PathBuf,
     /// Only these groups; separate several by commas.
@@ -93,6 +94,7 @@ async fn main() -> anyhow::Result<()> {
         sizes: if options.quick { "quick".into() } else { "full".into() },
         ..Report::default()
     };
+    let chart = options.page.with_extension("svg");
     use Group::{
         Beside, Change, ColdStart, Crud, Failover, Growth, History, Idle, Steady, Storm, Tenants, Tenfold,
     };
@@ -107,7 +109,7 @@ async fn main() -> anyhow::Result<()> {
         match group {
             Storm => storms(&cluster, &sizes, rows).await?,
             Tenants => tenants(&cluster, &sizes, rows).await?,
-            Beside => report.baseline = beside(&cluster, &sizes, rows).await?,
+            Beside => report.baseline = beside(&cluster, &sizes, &chart, rows).await?,
             Steady => steady(&cluster, &sizes, rows).await?,
             Crud => crud(&cluster, &sizes, rows).await?,
             Failover => failover(&mut cluster, &sizes, rows).await?,
@@ -214,8 +216,13 @@ async fn tenants(cluster: &Cluster, sizes: &Sizes, rows: &mut Vec<Row>) -> anyho
     Ok(())
 }
 
-/// Measures Belfry and PostgreSQL in turn, and returns a description of the baseline.
-async fn beside(cluster: &Cluster, sizes: &Sizes, rows: &mut Vec<Row>) -> anyhow::Result<String> {
+/// Measures Belfry and PostgreSQL in turn, draws the chart, and returns a description of the baseline.
+async fn beside(
+    cluster: &Cluster,
+    sizes: &Sizes,
+    chart: &Path,
+    rows: &mut Vec<Row>,
+) -> anyhow::Result<String> {
     let Some(server) = Server::start().await? else {
         return Ok("none: PostgreSQL is not installed here (apt-get install postgresql)".to_owned());
     };
@@ -239,6 +246,18 @@ async fn beside(cluster: &Cluster, sizes: &Sizes, rows: &mut Vec<Row>) -> anyhow
     }
     let version = server.version().to_owned();
     server.stop().await?;
+    let rates: [(&str, &[f64]); 3] = [
+        ("Belfry, 3 nodes", &ours),
+        ("PostgreSQL in batches", &theirs),
+        ("PostgreSQL one by one", &theirs_single),
+    ];
+    // FIGURES-1.
+    if problem.is_none()
+        && let Some(svg) = bars("Runs completed per second, when all are due at once", &rates)
+    {
+        std::fs::write(chart, svg)?;
+        eprintln!("   chart written to {}", chart.display());
+    }
     let name = format!("storm of {due}, median of {} rounds", sizes.rounds);
     let ratio = |of: &[f64], to: &[f64]| Some(median(of)? / median(to)?);
     rows.extend([
