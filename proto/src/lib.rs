@@ -18,6 +18,9 @@ pub const LEVEL: u32 = 8;
 /// The header in which a client states the feature level of its contract.
 pub const LEVEL_HEADER: &str = "belfry-level";
 
+/// The header in the answer to a watch of health: the milliseconds since the node found its leader, or lost it.
+pub const LEADER_AGE_HEADER: &str = "belfry-leader-age-ms";
+
 /// The public API, `belfry.v1`.
 #[allow(missing_docs, clippy::all)]
 pub mod v1 {

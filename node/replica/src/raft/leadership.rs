@@ -63,6 +63,7 @@ pub(super) struct LeadershipWatch {
     pub(super) belongs: Belongs,
     pub(super) rivals: Rivals,
     pub(super) published: watch::Sender<Leadership>,
+    pub(super) changed_at: watch::Sender<Instant>,
 }
 
 /// Time between two questions whether openraft's core is still there.
@@ -101,6 +102,9 @@ impl LeadershipWatch {
             let leadership = self.judge(seen).await;
             let changed = self.published.send_if_modified(|published| {
                 let changed = *published != leadership;
+                if changed {
+                    self.changed_at.send_replace(Instant::now());
+                }
                 *published = leadership.clone();
                 changed
             });

@@ -150,6 +150,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
         stopping: stopping.clone(),
     });
     let (published, leadership) = watch::channel(Leadership::Follower { leader: None });
+    let (changed_at, leadership_changed_at) = watch::channel(tokio::time::Instant::now());
     let (barriers, asked) = mpsc::channel(BARRIERS_WAITING_MAX);
     let (own_proposals, of_leader) = mpsc::channel(proposer::WAITING_MAX);
     let (proposals, of_callers) = mpsc::channel(proposer::WAITING_MAX);
@@ -166,6 +167,7 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
         log: log.clone(),
         network: network.clone(),
         leadership,
+        leadership_changed_at,
         answers: answers.clone(),
         ports,
         progress: progress.clone(),
@@ -212,8 +214,18 @@ pub async fn start(config: RaftConfig, stores: Stores) -> Result<RaftNode, Start
     let by_itself = !config.join.is_empty();
     let pulse = Pulse { raft: raft.clone(), config: config.clone(), heard: heard.clone() };
     let owner = owner(faults.clone(), stopping.clone());
-    let watch =
-        LeadershipWatch { raft, config, faults, heard, answers, confirmations, belongs, rivals, published };
+    let watch = LeadershipWatch {
+        raft,
+        config,
+        faults,
+        heard,
+        answers,
+        confirmations,
+        belongs,
+        rivals,
+        published,
+        changed_at,
+    };
 
     let replica = Replica { inner: inner.clone() };
     let membership = async move {

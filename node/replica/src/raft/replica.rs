@@ -62,6 +62,7 @@ pub(super) struct Inner {
     pub(super) log: RaftLog,
     pub(super) network: Network,
     pub(super) leadership: watch::Receiver<Leadership>,
+    pub(super) leadership_changed_at: watch::Receiver<Instant>,
     /// Answers of the other members to this node's questions.
     pub(super) answers: Answers,
     pub(super) ports: Ports,
@@ -310,6 +311,11 @@ impl Replica {
     /// The leadership, as this node knows it, and every change of it.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.inner.leadership.clone()
+    }
+
+    /// The time of the last change of [`Self::leadership`]. It is set before that change shows.
+    pub fn leadership_changed_at(&self) -> watch::Receiver<Instant> {
+        self.inner.leadership_changed_at.clone()
     }
 
     /// The position up to which this node has applied the log, and every change of it.

@@ -1,9 +1,13 @@
 //! `grpc.health.v1`: each service is SERVING while this node knows a leader and is not stopping.
 //!
 //! Each answer reads the current leadership; no copy of it could lag behind.
+//!
+//! The SDKs learn of elections from a watch (LOOKOUT-1). So it repeats SERVING for each new leader, and a header has the
+//! age of the first one.
 
 use std::pin::Pin;
 
+use belfry_proto::LEADER_AGE_HEADER;
 use futures_util::{Stream, StreamExt as _};
 use tokio_stream::wrappers::WatchStream;
 use tokio_util::sync::CancellationToken;
@@ -13,6 +17,7 @@ use tonic_health::pb::health_server::Health;
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::raft::Leadership;
 
@@ -29,12 +34,17 @@ const SERVICES: [&str; 5] = [
 #[derive(Clone, Debug)]
 pub(super) struct NodeHealth {
     leadership: watch::Receiver<Leadership>,
+    changed_at: watch::Receiver<Instant>,
     stop: CancellationToken,
 }
 
 impl NodeHealth {
-    pub(super) fn new(leadership: watch::Receiver<Leadership>, stop: CancellationToken) -> Self {
-        Self { leadership, stop }
+    pub(super) fn new(
+        leadership: watch::Receiver<Leadership>,
+        changed_at: watch::Receiver<Instant>,
+        stop: CancellationToken,
+    ) -> Self {
+        Self { leadership, changed_at, stop }
     }
 }
 
@@ -78,13 +88,39 @@ impl Health for NodeHealth {
             return Ok(Response::new(Box::pin(unknown.chain(tokio_stream::pending()))));
         }
         let stop = self.stop.clone();
-        let mut last = None;
-        let changes = WatchStream::new(self.leadership.clone())
-            .map(move |leadership| status(&leadership, &stop))
-            .filter(move |status| std::future::ready(last.replace(*status) != Some(*status)));
+        let mut leadership = self.leadership.clone();
+        // Read the status before the age, so that no election falls between the header and the stream.
+        let first = status(&leadership.borrow_and_update(), &stop);
+        let age_ms = u64::try_from(self.changed_at.borrow().elapsed().as_millis()).unwrap_or(u64::MAX);
+        let later = WatchStream::from_changes(leadership).map(move |leadership| status(&leadership, &stop));
+        let changes = tokio_stream::once(first).chain(later);
         let stopped = self.stop.clone();
         let stopping = futures_util::stream::once(async { response(ServingStatus::NotServing) });
         let watched = changes.map(response).take_until(stopped.cancelled_owned()).chain(stopping);
-        Ok(Response::new(Box::pin(watched.map(Ok))))
+        let mut answer = Response::<Self::WatchStream>::new(Box::pin(watched.map(Ok)));
+        answer.metadata_mut().insert(LEADER_AGE_HEADER, age_ms.into());
+        Ok(answer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::raft::{Member, NodeId};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_watch_tells_the_age_of_the_leader_and_each_new_one() {
+        let led_by = |id| Leadership::Follower { leader: Some((NodeId(id), Member::default())) };
+        let (leadership, watched) = watch::channel(led_by(1));
+        let health = NodeHealth::new(watched, watch::channel(Instant::now()).1, CancellationToken::new());
+        tokio::time::advance(Duration::from_secs(7)).await;
+        let answer = health.watch(Request::new(HealthCheckRequest::default())).await.unwrap();
+        assert_eq!(answer.metadata().get(LEADER_AGE_HEADER).unwrap(), "7000");
+        leadership.send_replace(led_by(2));
+        drop(leadership);
+        let statuses: Vec<_> = answer.into_inner().map(|it| it.unwrap().status()).collect().await;
+        assert_eq!(statuses, [ServingStatus::Serving, ServingStatus::Serving, ServingStatus::NotServing]);
     }
 }

@@ -176,7 +176,11 @@ pub(crate) fn server<E: ExecutorService>(parts: ApiParts<E>, window_bytes: u32) 
 
 fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> Routes {
     let max = parts.limits.message_bytes_max;
-    let health = NodeHealth::new(parts.replica.leadership(), parts.stop.clone());
+    let health = NodeHealth::new(
+        parts.replica.leadership(),
+        parts.replica.leadership_changed_at(),
+        parts.stop.clone(),
+    );
     let room = room::Room::new(parts.quota, parts.limits.request_ids_max);
     let ApiParts {
         replica,
