@@ -7,6 +7,8 @@
 //! - FWD-3: a failure before anything was sent is NOT_LEADER; after that it is FORWARDING_FAILED.
 //! - FWD-4: executor streams have a connection of their own, so that the leader reads them without reading
 //!   calls.
+//! - FWD-5: a forwarded call fails when its leader is replaced and silent. A leader that has handed over still
+//!   finishes its calls.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -17,11 +19,13 @@ use std::time::Duration;
 
 use http::{HeaderMap, HeaderValue, Request, Response};
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{ConnectError, TimeoutExpired};
+use tonic_health::pb::HealthCheckRequest;
+use tonic_health::pb::health_client::HealthClient;
 use tower::{Service as _, ServiceExt as _};
 
 use super::body;
@@ -44,6 +48,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A leader that vanished is noticed within these seconds. By then another one is elected.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time for a replaced leader to show that it is alive: more than the longest round trip that elections allow by default.
+const LAST_CHANCE: Duration = Duration::from_millis(300);
 /// HTTP/2 window. The default of 64 KiB would slow down the batches of a storm.
 const WINDOW_BYTES: u32 = 2 * 1024 * 1024;
 /// The largest window of HTTP/2. Streams whose readers have stalled must leave room for all others on the connection.
@@ -148,7 +154,15 @@ impl Forward {
             let channel = channel.ready().await?;
             channel.call(request).await
         };
-        match answered.await {
+        let answered = tokio::select! {
+            biased;
+            answered = answered => answered,
+            () = self.replaced_and_silent(&leader, lane) => {
+                let (address, cause) = (leader.1.api_address.clone(), "it is silent, and another node leads".to_owned());
+                return ApiError::ForwardingFailed { address, cause }.status().into_http();
+            }
+        };
+        match answered {
             Ok(mut response) => {
                 response.extensions_mut().insert(FromLeader);
                 match kind {
@@ -160,6 +174,26 @@ impl Forward {
             }
             Err(error) => failure(leader, &error).status().into_http(),
         }
+    }
+
+    /// Completes when another node leads, and the former leader does not answer a check of its health (FWD-5).
+    async fn replaced_and_silent(&self, (former, member): &Leader, lane: Lane) {
+        let is_replaced = |now: &Leadership| match now {
+            Leadership::Leader { .. } => true,
+            Leadership::Follower { leader } => leader.as_ref().is_some_and(|(id, _)| id != former),
+        };
+        let mut leadership = self.leadership.clone();
+        while leadership.wait_for(is_replaced).await.is_ok() {
+            let Some(channel) = self.channel(lane, &member.api_address) else { break };
+            // Box this rare part, or every call would carry its size.
+            let check =
+                Box::pin(async { HealthClient::new(channel).check(HealthCheckRequest::default()).await });
+            if timeout(LAST_CHANCE, check).await.is_err() {
+                return;
+            }
+            sleep(PROBE_INTERVAL).await;
+        }
+        std::future::pending().await
     }
 
     /// Completes when `leader` loses leadership or this node stops.

@@ -291,6 +291,36 @@ async fn fwd_2_a_stream_ends_when_leadership_moves_or_the_node_stops() {
 }
 
 #[tokio::test]
+async fn fwd_5_a_call_fails_when_its_silent_leader_is_replaced() {
+    let follower = Site::start(1, "follower").await;
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    follower.leadership.send_replace(leader_at(2, &silent.local_addr().unwrap().to_string()));
+    let election = async {
+        let connection = silent.accept().await.unwrap();
+        follower.leadership.send_replace(Leadership::Leader { term: 2 });
+        connection
+    };
+    let (answer, _connection) = tokio::join!(follower.get(named("x")), election);
+    let failed = answer.unwrap_err();
+    assert_eq!(told(&failed), (Code::Unavailable, "FORWARDING_FAILED".into()));
+    assert!(failed.message().contains("another node leads"), "{failed}");
+}
+
+#[tokio::test]
+async fn fwd_5_a_leader_that_has_handed_over_finishes_its_calls() {
+    let (follower, leader) = pair().await;
+    let hand_over = async {
+        leader.stand_in.held.notified().await;
+        follower.leadership.send_replace(Leadership::Leader { term: 2 });
+        // The call takes longer than a silent leader would get.
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        leader.stand_in.released.notify_one();
+    };
+    let (answer, ()) = tokio::join!(follower.get(named("hold")), hand_over);
+    assert_eq!(answer.unwrap().executor, "leader");
+}
+
+#[tokio::test]
 async fn fwd_4_executors_are_passed_on_by_a_connection_of_their_own() {
     let (follower, leader) = pair().await;
     follower.get(named("x")).await.unwrap();
