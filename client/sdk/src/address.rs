@@ -142,15 +142,20 @@ impl Directory {
         }
     }
 
+    /// Makes a node the target, also one that is not listed.
+    pub(crate) fn turn_to(&mut self, address: Address) {
+        match self.nodes.iter().position(|node| node == &address) {
+            Some(position) => (self.current, self.hint) = (position, None),
+            None => self.hint = Some(address),
+        }
+    }
+
     /// Follows a hint that the node `teller` gave. Returns whether the hint names another node.
     pub(crate) fn follow(&mut self, teller: &Address, leader: &str) -> bool {
         // The hint has no scheme: the leader is spoken to like the node that named it.
         match Address::parse(leader, teller.is_secured()) {
             Ok(leader) if &leader != teller => {
-                match self.nodes.iter().position(|node| node == &leader) {
-                    Some(position) => (self.current, self.hint) = (position, None),
-                    None => self.hint = Some(leader),
-                }
+                self.turn_to(leader);
                 true
             }
             Ok(_) | Err(_) => false,

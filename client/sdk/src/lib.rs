@@ -61,6 +61,7 @@ mod client;
 mod credentials;
 mod error;
 pub mod executor;
+mod lookout;
 pub mod names;
 pub mod random;
 mod run;

@@ -11,10 +11,13 @@
 //! Only a call that was UNAVAILABLE or got no answer is tried again. A mutation keeps its request id (SDK-1).
 //! If it runs out of time, one lost try is enough to call its outcome unknown (SDK-2).
 //!
+//! A try that may be repeated is also lost when the cluster has gone on without its node (LOOKOUT-1).
+//!
 //! A node that asks for patience (RESOURCE_EXHAUSTED with a delay) refuses the call, unless a try was lost
 //! before: then asking again is the way to learn what became of that try.
 
 use std::error::Error as _;
+use std::pin::pin;
 use std::time::Duration;
 
 use belfry_proto::methods::Mutation;
@@ -25,6 +28,7 @@ use super::Client;
 use crate::address::Address;
 use crate::backoff::Backoff;
 use crate::error::{ClientError, Refusal, innermost};
+use crate::lookout::{RECENT, ago};
 use crate::random;
 use crate::time::after;
 use crate::transport::Link;
@@ -90,21 +94,40 @@ impl Client {
         let options = &self.shared.options;
         let deadline = after(Instant::now(), options.timeout);
         let mut progress = Progress::new();
+        let lookout = &self.shared.lookout;
+        let mut since = ago(RECENT);
         loop {
             let address = self.target();
             let limit = self.try_limit(&repeat, deadline);
-            let fault = match self.connection(&address, limit).await {
-                Ok(connection) => {
+            let mut detour = None;
+            let connected =
+                lookout.guard(&address, None, since, pin!(self.connection(&address, limit))).await;
+            let fault = match connected {
+                Ok(Ok(connection)) => {
                     let mut attempt = Request::new(request.clone());
                     let limit = self.try_limit(&repeat, deadline);
                     attempt.set_timeout(limit);
-                    match timeout(limit, send(connection, attempt)).await {
-                        Ok(Ok(response)) => return Ok(response.into_inner()),
-                        Ok(Err(status)) => Fault::of(status),
-                        Err(_) => Fault::Silent,
+                    let answer = pin!(timeout(limit, send(connection.clone(), attempt)));
+                    let answer = if repeat == Repeat::UntilSent {
+                        Ok(answer.await)
+                    } else {
+                        lookout.guard(&address, Some(&connection), since, answer).await
+                    };
+                    match answer {
+                        Ok(Ok(Ok(response))) => return Ok(response.into_inner()),
+                        Ok(Ok(Err(status))) => Fault::of(status),
+                        Ok(Err(_elapsed)) => Fault::Silent,
+                        Err(found) => {
+                            detour = Some(found);
+                            Fault::Silent
+                        }
                     }
                 }
-                Err(not_connected) => {
+                Err(found) => {
+                    detour = Some(found);
+                    Fault::NotConnected("not connected in time".to_owned())
+                }
+                Ok(Err(not_connected)) => {
                     progress.foreign = if not_connected.is_final { progress.foreign + 1 } else { 0 };
                     Fault::NotConnected(not_connected.cause)
                 }
@@ -125,7 +148,15 @@ impl Client {
                 }
             };
             tracing::debug!(call = name, %address, cause = fault.cause(), "a try failed");
-            let wait = self.turn(&address, &fault, &mut progress);
+            let wait = match detour {
+                Some(detour) => {
+                    self.take_detour(&address, *detour);
+                    // One election moves a call once.
+                    since = Instant::now();
+                    Duration::ZERO
+                }
+                None => self.turn(&address, &fault, &mut progress),
+            };
             progress.record(fault);
             let over = deadline.saturating_duration_since(Instant::now()) <= wait + TRY_MIN;
             // All nodes are of another cluster: that does not change within a call.

@@ -33,6 +33,7 @@ pub use self::watch::Watch;
 use crate::address::{Address, Directory, from_env, parse_all};
 use crate::credentials::Credentials;
 use crate::error::ClientError;
+use crate::lookout::{Detour, Lookout};
 use crate::pb;
 use crate::transport::{Dialer, Link, NotConnected};
 
@@ -111,6 +112,7 @@ pub struct Client {
 struct Shared {
     options: ClientOptions,
     state: Mutex<State>,
+    lookout: Lookout,
     /// The highest feature level that the cluster has shown.
     level: AtomicU32,
 }
@@ -126,8 +128,9 @@ impl Client {
     pub fn connect(options: ClientOptions) -> Result<Self, ClientError> {
         let nodes = parse_all(&options.endpoints, options.dialer.has_credentials())?;
         let directory = Directory::new(nodes).ok_or(ClientError::NoEndpoints)?;
+        let lookout = Lookout::new(options.dialer.clone(), directory.nodes());
         let state = Mutex::new(State { directory, connections: BTreeMap::new() });
-        let shared = Shared { options, state, level: AtomicU32::new(0) };
+        let shared = Shared { options, state, lookout, level: AtomicU32::new(0) };
         Ok(Self { shared: Arc::new(shared), namespace: NAMESPACE.into() })
     }
 
@@ -186,6 +189,16 @@ impl Client {
             state.connections.insert(address.clone(), connection.clone());
         });
         Ok(connection)
+    }
+
+    /// Sends further calls by a detour, instead of to a silent node.
+    fn take_detour(&self, silent: &Address, detour: Detour) {
+        tracing::debug!(%silent, next = %detour.address, "another node knows a new leader");
+        self.with_state(|state| {
+            state.connections.remove(silent);
+            state.connections.insert(detour.address.clone(), detour.connection);
+            state.directory.turn_to(detour.address);
+        });
     }
 
     /// Returns true if a node refused a token that has been replaced in its file. The next call connects afresh.

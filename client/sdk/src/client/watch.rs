@@ -17,6 +17,7 @@ use super::{ANSWER_BYTES_MAX, Client};
 use crate::address::Address;
 use crate::backoff::Backoff;
 use crate::error::{ClientError, Refusal};
+use crate::lookout::{Detour, RECENT, ago};
 use crate::pb;
 use crate::pb::run_service_client::RunServiceClient;
 use crate::pb::schedule_service_client::ScheduleServiceClient;
@@ -98,9 +99,11 @@ impl Client {
         let follow = Follow {
             client: self.clone(),
             request,
+            address: self.target(),
             stream: None,
             backoff: Backoff::new(BACKOFF_FIRST, BACKOFF_CAP),
             heard_at: Instant::now(),
+            since: ago(RECENT),
         };
         Watch(Box::pin(futures_util::stream::unfold(Some(follow), |follow| async {
             let mut follow = follow?;
@@ -169,60 +172,83 @@ impl Watched for pb::TailRunRequest {
 struct Follow<R: Watched> {
     client: Client,
     request: R,
-    stream: Option<(Address, Streaming<R::Response>)>,
+    /// The node of the stream, or of the last try to open one.
+    address: Address,
+    stream: Option<(Link, Streaming<R::Response>)>,
     backoff: Backoff,
     /// The time of the last response.
     heard_at: Instant,
+    /// Elections after this time can move the watch.
+    since: Instant,
+}
+
+/// The reason why a node gives no further response.
+enum Break {
+    Refused(Status),
+    Failed(String),
+    Replaced(Box<Detour>),
 }
 
 impl<R: Watched> Follow<R> {
     async fn next(&mut self) -> Result<R::Response, ClientError> {
         loop {
-            let (address, fault) = match &mut self.stream {
-                None => match self.open().await? {
-                    None => continue,
-                    Some(fault) => fault,
-                },
-                Some((address, stream)) => match timeout(SILENCE_MAX, stream.message()).await {
-                    Ok(Ok(Some(response))) => {
-                        self.request.go_on_after(&response);
-                        self.backoff.reset();
-                        self.heard_at = Instant::now();
-                        return Ok(response);
-                    }
-                    Ok(Ok(None)) => (address.clone(), "the stream ended".to_owned()),
-                    Ok(Err(status)) => (address.clone(), self.client.last_word(address, status)?),
-                    Err(_) => (address.clone(), "nothing was heard for a while".to_owned()),
-                },
+            let cause = match self.read().await {
+                Ok(response) => {
+                    self.request.go_on_after(&response);
+                    self.backoff.reset();
+                    self.heard_at = Instant::now();
+                    self.since = self.heard_at;
+                    return Ok(response);
+                }
+                Err(Break::Replaced(detour)) => {
+                    self.client.take_detour(&self.address, *detour);
+                    self.since = Instant::now();
+                    continue;
+                }
+                Err(Break::Refused(status)) => self.client.last_word(&self.address, status)?,
+                Err(Break::Failed(cause)) => cause,
             };
-            self.stream = None;
-            self.turn(&address, &fault).await?;
+            self.turn(&cause).await?;
         }
     }
 
-    /// Opens a stream. Returns the node and the cause if it failed and another node may do better.
-    async fn open(&mut self) -> Result<Option<(Address, String)>, ClientError> {
-        let address = self.client.target();
-        let connection = match self.client.connection(&address, self.client.shared.options.try_timeout).await
-        {
-            Ok(connection) => connection,
-            Err(not_connected) => return Ok(Some((address, not_connected.cause))),
+    /// Reads one response, from a new stream if there is none. Keeps the stream only if that succeeds.
+    async fn read(&mut self) -> Result<R::Response, Break> {
+        let (connection, mut stream) = match self.stream.take() {
+            Some(open) => open,
+            None => self.open().await?,
         };
-        match timeout(OPEN_TIMEOUT, self.request.clone().open(connection)).await {
-            Ok(Ok(stream)) => {
-                self.stream = Some((address, stream));
-                Ok(None)
+        let message = timeout(SILENCE_MAX, stream.message());
+        let message =
+            self.client.shared.lookout.guard(&self.address, Some(&connection), self.since, message).await;
+        match message.map_err(Break::Replaced)? {
+            Ok(Ok(Some(response))) => {
+                self.stream = Some((connection, stream));
+                Ok(response)
             }
-            Ok(Err(status)) => {
-                let cause = self.client.last_word(&address, status)?;
-                Ok(Some((address, cause)))
-            }
-            Err(_) => Ok(Some((address, "no answer in time".to_owned()))),
+            Ok(Ok(None)) => Err(Break::Failed("the stream ended".to_owned())),
+            Ok(Err(status)) => Err(Break::Refused(status)),
+            Err(_) => Err(Break::Failed("nothing was heard for a while".to_owned())),
+        }
+    }
+
+    async fn open(&mut self) -> Result<(Link, Streaming<R::Response>), Break> {
+        self.address = self.client.target();
+        let shared = &self.client.shared;
+        let connected = self.client.connection(&self.address, shared.options.try_timeout);
+        let connected = shared.lookout.guard(&self.address, None, self.since, connected).await;
+        let connection = connected.map_err(Break::Replaced)?.map_err(|it| Break::Failed(it.cause))?;
+        let opened = timeout(OPEN_TIMEOUT, self.request.clone().open(connection.clone()));
+        let opened = shared.lookout.guard(&self.address, Some(&connection), self.since, opened).await;
+        match opened.map_err(Break::Replaced)? {
+            Ok(stream) => Ok((connection, stream.map_err(Break::Refused)?)),
+            Err(_) => Err(Break::Failed("no answer in time".to_owned())),
         }
     }
 
     /// Turns to the next node and waits, unless no node has answered for too long.
-    async fn turn(&mut self, address: &Address, cause: &str) -> Result<(), ClientError> {
+    async fn turn(&mut self, cause: &str) -> Result<(), ClientError> {
+        let address = &self.address;
         tracing::debug!(%address, cause, "a watch was interrupted");
         self.client.with_state(|state| {
             // The next call to this node connects afresh.
