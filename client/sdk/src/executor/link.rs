@@ -1,8 +1,10 @@
 //! The connection to the leader. It dials with patience, listens, and notices silence. It holds no runs.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::{BoxFuture, OptionFuture};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -13,11 +15,12 @@ use super::leases::Leases;
 use crate::address::{Address, Directory};
 use crate::backoff::Backoff;
 use crate::error::Refusal;
+use crate::lookout::{Detour, Lookout, RECENT, ago};
 use crate::pb;
 use crate::pb::executor_message::Message;
 use crate::pb::executor_reply::Message as Reply;
 use crate::pb::executor_service_client::ExecutorServiceClient;
-use crate::transport::Dialer;
+use crate::transport::{self, Dialer};
 
 /// Most messages under way to the connection. A small number lets the others gather into
 /// larger batches in `Leases`.
@@ -69,12 +72,17 @@ pub(super) enum Event {
 pub(super) struct Lost {
     address: Address,
     status: Status,
+    /// The way to a new leader, if the node was left for it.
+    detour: Option<Box<Detour>>,
 }
 
 type Dial = Pin<Box<dyn Future<Output = Result<Session, Lost>> + Send>>;
 
 pub(super) struct Link {
     directory: Directory,
+    lookout: Arc<Lookout>,
+    /// Elections after this time can end a dial.
+    since: Instant,
     backoff: Backoff,
     /// True if a hint was followed since the last welcome. Only the first hint is followed without a wait.
     followed: bool,
@@ -114,8 +122,18 @@ enum LinkState {
     Up(Box<Session>),
 }
 
+/// The node of one dial.
+struct Route {
+    address: Address,
+    /// The connection of a detour. A new one might lead to the silent node again, through a load balancer.
+    connection: Option<transport::Link>,
+    lookout: Arc<Lookout>,
+    since: Instant,
+}
+
 struct Session {
     address: Address,
+    connection: transport::Link,
     outbound: mpsc::Sender<pb::ExecutorMessage>,
     inbound: Streaming<pb::ExecutorReply>,
     /// The longest time that an attempt may take in all.
@@ -127,15 +145,23 @@ struct Session {
     keep_alive: Interval,
     /// Keep-alive intervals since the last message of the leader.
     silent_intervals: u32,
+    /// The search for a new leader, while a keep-alive has no answer.
+    detour: Option<BoxFuture<'static, Box<Detour>>>,
 }
 
 impl Link {
     /// A link that dials at once.
     pub(super) fn new(config: &Config, directory: Directory, leases: &Leases) -> Self {
-        let first = dial(config, directory.target().clone(), leases, Duration::ZERO);
+        let lookout = Arc::new(Lookout::new(config.dialer.clone(), directory.nodes()));
+        let since = Instant::now();
+        let route =
+            Route { address: directory.target().clone(), connection: None, lookout: lookout.clone(), since };
+        let first = dial(config, route, leases, Duration::ZERO);
         let nodes = directory.nodes().len();
         Self {
             directory,
+            lookout,
+            since,
             backoff: Backoff::new(BACKOFF_FIRST, BACKOFF_CAP).in_rounds_of(nodes),
             followed: false,
             outage: Some(Outage::new(Instant::now())),
@@ -171,7 +197,7 @@ impl Link {
                 }
                 Err(lost) => Event::Lost(lost),
             },
-            LinkState::Up(session) => session.next().await,
+            LinkState::Up(session) => session.next(&self.lookout).await,
         }
     }
 
@@ -183,12 +209,19 @@ impl Link {
         }
     }
 
-    /// Dials again after a loss: the leader that a hint in it names, or else the next node.
+    /// Dials again after a loss: by its detour, or the leader that a hint in it names, or else the next node.
     pub(super) fn redial(&mut self, config: &Config, leases: &Leases, lost: &Lost) {
         let refusal = Refusal::of(&lost.status);
         let hinted =
             refusal.leader_address().is_some_and(|leader| self.directory.follow(&lost.address, leader));
-        if !hinted {
+        if self.outage.is_none() {
+            self.since = ago(RECENT);
+        }
+        if let Some(detour) = &lost.detour {
+            self.directory.turn_to(detour.address.clone());
+            // One election moves an executor once.
+            self.since = Instant::now();
+        } else if !hinted {
             self.directory.failed(&lost.address);
         }
         let delay = if hinted && !self.followed { Duration::ZERO } else { self.backoff.delay() };
@@ -208,7 +241,9 @@ impl Link {
                 "no node accepts this executor: it begins no runs; it keeps trying"
             );
         }
-        self.state = LinkState::Dialling(dial(config, target, leases, delay));
+        let connection = lost.detour.as_ref().map(|detour| detour.connection.clone());
+        let route = Route { address: target, connection, lookout: self.lookout.clone(), since: self.since };
+        self.state = LinkState::Dialling(dial(config, route, leases, delay));
     }
 }
 
@@ -228,6 +263,15 @@ impl Outage {
 }
 
 impl Lost {
+    fn new(address: &Address, status: Status) -> Self {
+        Self { address: address.clone(), status, detour: None }
+    }
+
+    fn replaced(address: &Address, detour: Box<Detour>) -> Self {
+        let status = Status::unavailable("the node is silent, and another one knows a new leader");
+        Self { address: address.clone(), status, detour: Some(detour) }
+    }
+
     /// Returns true if another try cannot change the refusal.
     pub(super) fn is_final(&self) -> bool {
         matches!(self.status.code(), Code::InvalidArgument | Code::PermissionDenied | Code::Unauthenticated)
@@ -243,12 +287,13 @@ impl Lost {
 }
 
 impl Session {
-    async fn next(&mut self) -> Event {
+    async fn next(&mut self, lookout: &Arc<Lookout>) -> Event {
         loop {
             tokio::select! {
                 biased;
                 message = self.inbound.message() => {
                     self.silent_intervals = 0;
+                    self.detour = None;
                     return match message {
                         Ok(Some(pb::ExecutorReply { message: Some(reply) })) => Event::Said(reply),
                         // A later release has added this kind of message.
@@ -257,10 +302,17 @@ impl Session {
                         Err(status) => self.lost(status),
                     };
                 }
+                Some(detour) = OptionFuture::from(self.detour.as_mut()) => {
+                    self.detour = None;
+                    return Event::Lost(Lost::replaced(&self.address, detour));
+                }
                 _ = self.keep_alive.tick() => {
                     self.silent_intervals += 1;
                     if self.silent_intervals > SILENT_INTERVALS_MAX {
                         return self.lost(Status::unavailable("the leader is silent"));
+                    }
+                    if self.detour.is_none() {
+                        self.look_out(lookout.clone());
                     }
                     return Event::KeepAliveDue { patience: self.keep_alive.period() * SILENT_INTERVALS_MAX };
                 }
@@ -268,22 +320,27 @@ impl Session {
         }
     }
 
+    /// Begins the search for a leader that was elected after the last keep-alive.
+    fn look_out(&mut self, lookout: Arc<Lookout>) {
+        let (address, connection) = (self.address.clone(), self.connection.clone());
+        let since = ago(self.keep_alive.period());
+        self.detour = Some(Box::pin(async move { lookout.detour(&address, Some(&connection), since).await }));
+    }
+
     fn lost(&self, status: Status) -> Event {
-        Event::Lost(Lost { address: self.address.clone(), status })
+        Event::Lost(Lost::new(&self.address, status))
     }
 }
 
 /// Waits, connects, sends Hello, and completes with the welcome.
-fn dial(config: &Config, address: Address, leases: &Leases, delay: Duration) -> Dial {
+fn dial(config: &Config, route: Route, leases: &Leases, delay: Duration) -> Dial {
     let hello = hello(config, leases);
     let (limit, dialer) = (config.connect_timeout, config.dialer.clone());
     Box::pin(async move {
         sleep(delay).await;
-        let opened = match timeout(limit, open(&address, &dialer, hello, limit)).await {
-            Ok(opened) => opened,
-            Err(_) => Err(Status::unavailable(format!("not welcomed within {limit:?}"))),
-        };
-        opened.map_err(|status| Lost { address, status: explained(status) })
+        timeout(limit, open(&route, &dialer, hello, limit)).await.unwrap_or_else(|_| {
+            Err(Lost::new(&route.address, Status::unavailable(format!("not welcomed within {limit:?}"))))
+        })
     })
 }
 
@@ -298,20 +355,34 @@ fn explained(status: Status) -> Status {
     Status::unimplemented(words)
 }
 
-async fn open(
-    address: &Address,
-    dialer: &Dialer,
-    hello: pb::Hello,
-    limit: Duration,
-) -> Result<Session, Status> {
-    let connection = match timeout(CONNECT_MAX, dialer.connect(address, limit)).await {
+async fn open(route: &Route, dialer: &Dialer, hello: pb::Hello, limit: Duration) -> Result<Session, Lost> {
+    let Route { address, connection, lookout, since } = route;
+    let replaced = |detour| Lost::replaced(address, detour);
+    let failed = |status| Lost::new(address, explained(status));
+    let connection = match connection {
+        Some(connection) => connection.clone(),
+        None => {
+            let connected = lookout.guard(address, None, *since, connect(address, dialer, limit)).await;
+            connected.map_err(replaced)?.map_err(failed)?
+        }
+    };
+    let greeted = greet(address, connection.clone(), hello);
+    lookout.guard(address, Some(&connection), *since, greeted).await.map_err(replaced)?.map_err(failed)
+}
+
+async fn connect(address: &Address, dialer: &Dialer, limit: Duration) -> Result<transport::Link, Status> {
+    match timeout(CONNECT_MAX, dialer.connect(address, limit)).await {
         Ok(connection) => connection.map_err(|not_connected| match not_connected.is_final {
             true => Status::unauthenticated(not_connected.cause),
             false => Status::unavailable(not_connected.cause),
-        })?,
-        Err(_) => return Err(Status::unavailable(format!("not connected within {CONNECT_MAX:?}"))),
-    };
-    let mut client = ExecutorServiceClient::new(connection).max_decoding_message_size(REPLY_BYTES_MAX);
+        }),
+        Err(_) => Err(Status::unavailable(format!("not connected within {CONNECT_MAX:?}"))),
+    }
+}
+
+async fn greet(address: &Address, connection: transport::Link, hello: pb::Hello) -> Result<Session, Status> {
+    let mut client =
+        ExecutorServiceClient::new(connection.clone()).max_decoding_message_size(REPLY_BYTES_MAX);
     let (outbound, messages) = mpsc::channel(OUTBOUND_MAX);
     // Send Hello before the call: a node may want to read it before it answers.
     let hello = pb::ExecutorMessage { message: Some(Message::Hello(hello)) };
@@ -338,6 +409,7 @@ async fn open(
     let attempt_max_ms = welcome.attempt_max_ms;
     Ok(Session {
         address: address.clone(),
+        connection,
         outbound,
         inbound,
         attempt_max_ms,
@@ -346,6 +418,7 @@ async fn open(
         lineage: Lineage { origin: welcome.origin_cluster_id, restored_unix_ms: welcome.restored_unix_ms },
         keep_alive,
         silent_intervals: 0,
+        detour: None,
     })
 }
 
@@ -371,8 +444,6 @@ fn hello(config: &Config, leases: &Leases) -> pb::Hello {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use super::*;
 
     #[tokio::test(start_paused = true)]
@@ -380,7 +451,7 @@ mod tests {
         let dialer = Dialer::by(Arc::new(|_| Box::pin(std::future::pending())));
         let address = Address::parse("gone:7400", false).expect("it is one");
         let began = Instant::now();
-        let Err(status) = open(&address, &dialer, pb::Hello::default(), Duration::from_secs(5)).await else {
+        let Err(status) = connect(&address, &dialer, Duration::from_secs(5)).await else {
             panic!("nobody is there");
         };
         assert_eq!((began.elapsed(), status.message()), (CONNECT_MAX, "not connected within 2s"));

@@ -11,8 +11,11 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_stream::Stream;
 use tokio_stream::wrappers::TcpListenerStream;
+use tonic::service::Routes;
 use tonic::{Request, Response, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
+
+use crate::fake_health::FakeHealth;
 
 /// The reaction of a node to a call.
 #[derive(Clone, Debug)]
@@ -36,6 +39,9 @@ pub(crate) fn status(code: tonic::Code, reason: &str, metadata: &[(&str, &str)])
 
 pub(crate) struct FakeNode {
     pub(crate) endpoint: String,
+    pub(crate) health: FakeHealth,
+    /// Its services, for connections in memory.
+    pub(crate) routes: Routes,
     book: Arc<Mutex<Book>>,
     server: JoinHandle<()>,
 }
@@ -57,15 +63,19 @@ impl FakeNode {
         let plays: VecDeque<Play> = plays.into_iter().collect();
         let book = Arc::new(Mutex::new(Book { ever_after: plays.back().cloned(), plays, calls: Vec::new() }));
         let (schedules, cluster) = (Node(Arc::clone(&book)), Node(Arc::clone(&book)));
+        let health = FakeHealth::default();
+        let routes = Routes::new(ScheduleServiceServer::new(schedules))
+            .add_service(ClusterServiceServer::new(cluster))
+            .add_service(health.service());
+        let served = routes.clone();
         let server = tokio::spawn(async move {
             tonic::transport::Server::builder()
-                .add_service(ScheduleServiceServer::new(schedules))
-                .add_service(ClusterServiceServer::new(cluster))
+                .add_routes(served)
                 .serve_with_incoming(TcpListenerStream::new(listener))
                 .await
                 .unwrap();
         });
-        Self { endpoint, book, server }
+        Self { endpoint, health, routes, book, server }
     }
 
     /// The calls that arrived: name and request id.

@@ -11,10 +11,16 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
+use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
+
+use crate::fake_health::FakeHealth;
 
 pub(crate) struct FakeLeader {
     pub(crate) endpoint: String,
+    pub(crate) health: FakeHealth,
+    /// Its services, for connections in memory.
+    pub(crate) routes: Routes,
     refusals: Arc<Mutex<VecDeque<Status>>>,
     sessions: mpsc::Receiver<FakeSession>,
     server: JoinHandle<()>,
@@ -34,15 +40,18 @@ impl FakeLeader {
         let refusals = Arc::new(Mutex::new(VecDeque::new()));
         let (opened, sessions) = mpsc::channel(16);
         let service = ExecutorServiceServer::new(Service { refusals: Arc::clone(&refusals), opened });
+        let health = FakeHealth::default();
+        let routes = Routes::new(service).add_service(health.service());
+        let served = routes.clone();
         let server = tokio::spawn(async move {
             let incoming = TcpListenerStream::new(listener);
             tonic::transport::Server::builder()
-                .add_service(service)
+                .add_routes(served)
                 .serve_with_incoming(incoming)
                 .await
                 .unwrap();
         });
-        Self { endpoint, refusals, sessions, server }
+        Self { endpoint, health, routes, refusals, sessions, server }
     }
 
     /// Refuses the next session with this status.

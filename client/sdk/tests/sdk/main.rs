@@ -5,5 +5,7 @@
 mod client;
 mod executor;
 mod fake_api;
+mod fake_health;
 mod fake_leader;
 mod schedules;
+mod silence;
