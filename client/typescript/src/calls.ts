@@ -9,6 +9,7 @@ import type * as api from "./contract.js";
 import { LEVEL } from "./contract.js";
 import * as errors from "./errors.js";
 import { newestPart, OLDEST_LEVEL, type Part } from "./level.js";
+import { closeLater, Detour, Lookout, RECENT_MS } from "./lookout.js";
 import { type Address, backoff, type Cluster, connect, proofOf } from "./nodes.js";
 import { invalid, type Refusal, refusalOf } from "./refusal.js";
 import { type Responses, watchRuns } from "./watch.js";
@@ -43,13 +44,29 @@ interface Status {
 /** The way from a client to its cluster, or to the memory of a fake. */
 export type Transport = Pick<Caller, "call" | "batch" | "watch" | "close">;
 
+/** The terms of one try. */
+interface Try {
+  node: Address;
+  limitMs: number;
+  /** Elections after this time can end the try. */
+  since: number;
+  /** True if the call may be sent a second time. */
+  mayMove: boolean;
+}
+
+/** The end of a try. `hasMoved` says that a detour has chosen the next node. */
+type Failure = Refusal & { hasMoved?: boolean };
+
 export class Caller {
   #turn = 0;
   /** The highest feature level that the cluster has shown. */
   #level = OLDEST_LEVEL;
   readonly #connections = new Map<string, Promise<grpc.Client>>();
+  readonly #lookout: Lookout;
 
-  constructor(private readonly cluster: Cluster, private readonly timeoutMs: number) {}
+  constructor(private readonly cluster: Cluster, private readonly timeoutMs: number) {
+    this.#lookout = new Lookout(cluster);
+  }
 
   /** Upholds SDK-6: each request has an id of its own, so the whole batch is sent again if a part of it was UNAVAILABLE. */
   async batch(name: BatchCall, requests: object[]): Promise<BatchResult[]> {
@@ -72,18 +89,22 @@ export class Caller {
     const path = `/belfry.v1.${method.parent?.name ?? ""}/${name}`;
     const [{ nodes }, deadline] = [this.cluster, performance.now() + this.timeoutMs];
     let [mayBeDone, foreign, leaderless] = [false, 0, undefined as errors.BelfryError | undefined];
+    const mayMove = isRepeatable || !isChange;
+    let since = performance.now() - RECENT_MS;
     for (let tries = 1; ; tries++) {
       const turn = this.#turn;
       const left = deadline - performance.now();
-      const limit = nodes.length > 1 && (isRepeatable || !isChange) ? Math.min(left, TRY_MS) : left;
-      let answer = await this.#try(nodes[turn % nodes.length] as Address, path, bytes, limit);
+      const limitMs = nodes.length > 1 && mayMove ? Math.min(left, TRY_MS) : left;
+      let answer = await this.#try({ node: nodes[turn % nodes.length] as Address, limitMs, since, mayMove }, path, bytes);
       if (answer instanceof Buffer) {
         const message = decode(answered, answer);
         const unavailable = isBatch && unavailableIn(message as api.BatchSchedulesResponse);
         if (!unavailable) return message;
         answer = { error: new errors.OutcomeUnknown(unavailable.message), retryAfter: 0 };
       }
-      const { error, retryAfter } = answer as Refusal;
+      const { error, retryAfter, hasMoved } = answer as Failure;
+      // One election moves a call once.
+      if (hasMoved) since = performance.now();
       const is = (kind: typeof errors.BelfryError) => error instanceof kind;
       if (FINAL.some(is)) throw error;
       mayBeDone ||= isChange && is(errors.OutcomeUnknown);
@@ -93,7 +114,7 @@ export class Caller {
       const wait = Math.max(retryAfter, backoff(tries, nodes.length, BACKOFF_MAX_MS));
       const mayPass = mayBeDone ? isRepeatable && (PASSING.some(is) || retryAfter > 0) : PASSING.some(is);
       // Calls that fail together move on by one node.
-      if (PASSING.some(is) && turn === this.#turn) this.#turn++;
+      if (PASSING.some(is) && !hasMoved && turn === this.#turn) this.#turn++;
       if (!mayPass || foreign >= nodes.length || performance.now() + wait + TRY_MIN_MS >= deadline) {
         if (mayBeDone) throw new errors.OutcomeUnknown(`the change may have been made: ${error.message}`);
         if (is(errors.OutcomeUnknown) || is(errors.Unreachable)) throw leaderless ?? new errors.Unreachable(error.message);
@@ -108,6 +129,7 @@ export class Caller {
   }
 
   close(): void {
+    this.#lookout.close();
     for (const [key, connection] of this.#connections) this.#drop(key, connection);
   }
 
@@ -127,40 +149,63 @@ export class Caller {
     }
   }
 
-  async #try(node: Address, path: string, request: Buffer, limitMs: number): Promise<Buffer | Refusal> {
+  async #try({ node, limitMs, since, mayMove }: Try, path: string, request: Buffer): Promise<Buffer | Failure> {
     const { metadata, keys } = proofOf(this.cluster);
     metadata.set("belfry-level", String(LEVEL));
-    const key = [node.text, ...keys].join();
+    const key = keyOf(node, keys);
     const connection = this.#connections.get(key) ?? connect(node, keys);
     this.#connections.set(key, connection);
     let client;
     try {
-      client = await connection;
+      client = await this.#lookout.guard({ node, since }, connection);
       // A call on a broken connection would count as lost, although it was never sent.
       if (client.getChannel().getConnectivityState(false) !== grpc.connectivityState.READY) {
         throw new errors.Unreachable(`the connection to ${node.text} has ended`);
       }
     } catch (error) {
       this.#drop(key, connection);
+      if (error instanceof Detour) return this.#take(error, keys, new errors.Unreachable(error.message));
       if (error instanceof errors.BelfryError) return { error, retryAfter: 0 };
       throw error;
     }
     return new Promise((resolve) => {
       const same = (bytes: Buffer) => bytes;
-      client.makeUnaryRequest(path, same, same, request, metadata, { deadline: Date.now() + limitMs }, (error, answer) => {
+      const deadline = Date.now() + limitMs;
+      const call = client.makeUnaryRequest(path, same, same, request, metadata, { deadline }, (error, answer) => {
+        stopLooking?.();
         const refusal = error && refusalOf(error);
         if (refusal?.error instanceof errors.OutcomeUnknown) this.#drop(key, connection);
         resolve(refusal ?? answer ?? Buffer.alloc(0));
       });
+      const leave = (detour: Detour) => {
+        this.#drop(key, connection);
+        resolve(this.#take(detour, keys, new errors.OutcomeUnknown(detour.message)));
+        call.cancel();
+      };
+      const stopLooking = mayMove ? this.#lookout.begin({ node, client, since }, leave) : undefined;
     });
+  }
+
+  /** Sends further calls by a detour. */
+  #take({ node, connection }: Detour, keys: string[], error: errors.BelfryError): Failure {
+    const key = keyOf(node, keys);
+    const former = this.#connections.get(key);
+    if (former && former !== connection) closeLater(former);
+    this.#connections.set(key, connection);
+    this.#turn = this.cluster.nodes.indexOf(node);
+    return { error, retryAfter: 0, hasMoved: true };
   }
 
   /** Calls under way go on after the close. */
   #drop(key: string, connection: Promise<grpc.Client>): void {
     if (this.#connections.get(key) !== connection) return;
     this.#connections.delete(key);
-    connection.then((client) => { client.close(); }, () => undefined);
+    closeLater(connection);
   }
+}
+
+function keyOf(node: Address, keys: string[]): string {
+  return [node.text, ...keys].join();
 }
 
 function unavailableIn({ results }: api.BatchSchedulesResponse): Status | undefined {

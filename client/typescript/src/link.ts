@@ -7,8 +7,9 @@ import { contract, decode, encode, type Given } from "./codec.js";
 import type * as api from "./contract.js";
 import { InvalidArgument, OtherCluster, PermissionDenied, Unauthenticated, Unreachable } from "./errors.js";
 import { Leases } from "./leases.js";
-import { type Address, backoff, connect, proofOf } from "./nodes.js";
-import { type Refusal, refusalOf } from "./refusal.js";
+import { Detour, Lookout, RECENT_MS } from "./lookout.js";
+import { type Address, backoff, proofOf } from "./nodes.js";
+import { refusalOf } from "./refusal.js";
 import { type LinkData, now, type ToLink, type ToMain } from "./threads.js";
 
 /** Times and counts of docs/protocol.md. */
@@ -26,6 +27,7 @@ const { cluster, hello, graceMs } = workerData as LinkData;
 const [MESSAGE, REPLY] = [contract.lookupType("belfry.v1.ExecutorMessage"), contract.lookupType("belfry.v1.ExecutorReply")];
 const tellMain = (message: ToMain) => { parentPort?.postMessage(message); };
 const leases = new Leases(hello, tellMain);
+const lookout = new Lookout(cluster);
 /** The last Welcome that was accepted. */
 let served: api.Welcome | undefined;
 const complainedAt = { warn: -Infinity, error: -Infinity };
@@ -45,10 +47,16 @@ function isReplaced({ originClusterId: origin, restoredUnixMs }: api.Welcome): b
   return !!served && restoredUnixMs < served.restoredUnixMs && ["", served.originClusterId].includes(origin);
 }
 
+interface End {
+  error: Error;
+  retryAfter: number;
+  wasWelcomed?: boolean;
+}
+
 /** Serves one stream to its end. Returns the cause of the end, and whether a leader had taken the stream. */
-async function session(node: Address): Promise<Refusal & { wasWelcomed?: boolean }> {
+async function session(node: Address, since: number, detour?: Detour): Promise<End> {
   const { metadata, keys } = proofOf(cluster);
-  const client = await connect(node, keys);
+  const client = await (detour?.connection ?? lookout.connect({ node, since }, keys));
   const call = client.makeBidiStreamRequest(
     "/belfry.v1.ExecutorService/Session",
     (message: Given<api.ExecutorMessage>) => encode(MESSAGE, message),
@@ -60,10 +68,11 @@ async function session(node: Address): Promise<Refusal & { wasWelcomed?: boolean
     let [wasWelcomed, isOver, silent] = [false, false, 0];
     /** The times of the KeepAlives without an answer. The leader answers each, in order (ALIVE-2). */
     const unanswered: number[] = [];
-    const close = (refusal: Refusal | string) => {
+    const close = (refusal: End | string) => {
       if (isOver) return;
       isOver = true;
       clearTimeout(timer);
+      stopLooking();
       leases.disconnected();
       call.cancel();
       client.close();
@@ -71,6 +80,8 @@ async function session(node: Address): Promise<Refusal & { wasWelcomed?: boolean
       resolve({ ...cause, wasWelcomed });
     };
     let timer = setTimeout(close, WELCOME_MS, "does not answer");
+    const leave = (error: Detour) => { close({ error, retryAfter: 0 }); };
+    let stopLooking = lookout.begin({ node, client, since }, leave);
     const welcomed = (welcome: api.Welcome) => {
       [served, wasWelcomed] = [welcome, true];
       clearTimeout(timer);
@@ -79,6 +90,7 @@ async function session(node: Address): Promise<Refusal & { wasWelcomed?: boolean
         if (++silent > SILENT_INTERVALS_MAX || leases.longestWait() > ANSWER_MS) {
           close("has stopped answering");
         } else {
+          if (silent === 1) stopLooking = lookout.begin({ node, client, since: performance.now() - welcome.keepAliveMs }, leave);
           unanswered.push(now());
           call.write({ keepAlive: {} });
         }
@@ -92,6 +104,7 @@ async function session(node: Address): Promise<Refusal & { wasWelcomed?: boolean
     call.on("end", () => { close("has ended the stream"); });
     call.on("data", (reply: api.ExecutorReply) => {
       silent = 0;
+      stopLooking();
       if (isOver) return;
       if (reply.keepAlive) leases.renewed(unanswered.shift() ?? 0);
       if (wasWelcomed) leases.heard(reply);
@@ -104,14 +117,22 @@ async function session(node: Address): Promise<Refusal & { wasWelcomed?: boolean
 
 async function dial(): Promise<void> {
   let [failures, foreign, lostAt] = [0, 0, performance.now()];
+  let since = lostAt;
+  let detour: Detour | undefined;
   for (let turn = 0; ; turn++) {
-    const { error, retryAfter, wasWelcomed } = await session(cluster.nodes[turn % cluster.nodes.length] as Address).catch(
+    if (detour) turn = cluster.nodes.indexOf(detour.node);
+    const node = cluster.nodes[turn % cluster.nodes.length] as Address;
+    const { error, retryAfter, wasWelcomed }: End = await session(node, since, detour).catch(
       (error: unknown) => ({ error: error as Error, retryAfter: 0, wasWelcomed: false }),
     );
     if (wasWelcomed) {
       [failures, lostAt] = [0, performance.now()];
+      since = lostAt - RECENT_MS;
       tellMain({ kind: "connected", is: false });
     }
+    detour = error instanceof Detour ? error : undefined;
+    // One election moves an executor once.
+    if (detour) since = performance.now();
     foreign = error instanceof OtherCluster ? foreign + 1 : 0;
     const isRefused = [InvalidArgument, PermissionDenied, Unauthenticated].some((kind) => error instanceof kind);
     if (isRefused || foreign >= cluster.nodes.length) {

@@ -7,7 +7,8 @@ import { contract, decode, encode, type Given } from "./codec.js";
 import type * as api from "./contract.js";
 import { LEVEL } from "./contract.js";
 import * as errors from "./errors.js";
-import { type Address, backoff, type Cluster, connect, proofOf } from "./nodes.js";
+import { Detour, Lookout, RECENT_MS } from "./lookout.js";
+import { type Address, backoff, type Cluster, proofOf } from "./nodes.js";
 import { refusalOf } from "./refusal.js";
 
 /** Nodes send a response every few seconds, also without changes. */
@@ -27,15 +28,19 @@ export async function* watchRuns(
   let startRevision = request.startRevision ?? 0;
   let failures = 0;
   let deadline = Infinity;
+  let detour: Detour | undefined;
   for (let turn = 0; ; turn++) {
+    if (detour) turn = nodes.indexOf(detour.node);
     try {
       const node = nodes[turn % nodes.length] as Address;
-      for await (const response of atNode(cluster, node, { ...request, startRevision }, signal)) {
+      for await (const response of atNode(cluster, node, detour, { ...request, startRevision }, signal)) {
         startRevision = Math.max(startRevision, response.revision);
         failures = 0;
         yield response;
       }
     } catch (error) {
+      detour = error instanceof Detour ? error : undefined;
+      if (detour) continue;
       signal?.throwIfAborted();
       if (++failures === 1) deadline = performance.now() + timeoutMs;
       // The token may have been replaced since the stream began.
@@ -49,11 +54,16 @@ export async function* watchRuns(
   }
 }
 
-async function* atNode(cluster: Cluster, node: Address, request: object, signal?: AbortSignal): Responses {
+async function* atNode(
+  cluster: Cluster, node: Address, detour: Detour | undefined, request: object, signal?: AbortSignal,
+): Responses {
   const bytes = encode(contract.lookupType("belfry.v1.WatchRunsRequest"), request);
   const { metadata, keys } = proofOf(cluster);
   metadata.set("belfry-level", String(LEVEL));
-  const client = await connect(node, keys);
+  const lookout = new Lookout(cluster);
+  // One election moves a watch once.
+  let since = performance.now() - (detour ? 0 : RECENT_MS);
+  const client = await (detour?.connection ?? lookout.connect({ node, since }, keys).finally(() => { lookout.close(); }));
   const same = (bytes: Buffer) => bytes;
   const stream = client.makeServerStreamRequest("/belfry.v1.RunService/WatchRuns", same, same, bytes, metadata);
   // The cancel below causes an error after the last read.
@@ -65,9 +75,9 @@ async function* atNode(cluster: Cluster, node: Address, request: object, signal?
     for (;;) {
       signal?.throwIfAborted();
       const silence = setTimeout(cancel, SILENCE_MAX_MS);
-      const next = await messages.next()
-        .catch((status: unknown) => { throw refusalOf(status as grpc.StatusObject).error; })
-        .finally(() => { clearTimeout(silence); });
+      const message = messages.next().catch((status: unknown) => { throw refusalOf(status as grpc.StatusObject).error; });
+      const next = await lookout.guard({ node, client, since }, message).finally(() => { clearTimeout(silence); });
+      since = performance.now();
       if (next.done) throw new errors.Unreachable(`${node.text} has ended the watch`);
       yield decode(contract.lookupType("belfry.v1.WatchRunsResponse"), next.value) as api.WatchRunsResponse;
     }
@@ -75,5 +85,6 @@ async function* atNode(cluster: Cluster, node: Address, request: object, signal?
     signal?.removeEventListener("abort", cancel);
     cancel();
     client.close();
+    lookout.close();
   }
 }

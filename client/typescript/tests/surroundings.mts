@@ -104,6 +104,10 @@ export class Cluster {
     await once(child, "exit");
   }
 
+  signal(id: number, signal: NodeJS.Signals): void {
+    this.#processes.get(id)?.kill(signal);
+  }
+
   /** The output of a command, once the cluster can carry it out. */
   async command(...words: string[]): Promise<string> {
     const flags = ["--endpoint", this.endpoints, ...(this.hasKey ? ["--key-file", "cluster.key"] : []), ...words];
