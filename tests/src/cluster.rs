@@ -217,7 +217,8 @@ impl Cluster {
         self.key.as_ref().expect("this cluster was started with a key")
     }
 
-    fn shown_key(&self) -> Option<&Key> {
+    /// The key, if clients and executors show it.
+    pub fn shown_key(&self) -> Option<&Key> {
         self.key.as_ref().filter(|_| self.is_key_shown)
     }
 

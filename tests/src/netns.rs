@@ -136,6 +136,12 @@ impl Network {
         self.block(those, these)
     }
 
+    /// Drops all packets to and from a place, also those of this machine.
+    pub fn unplug(&self, place: &str) -> anyhow::Result<()> {
+        self.filter(place, &["-A", "OUTPUT", "-o", "eth0", "-j", "DROP"])?;
+        self.filter(place, &["-A", "INPUT", "-i", "eth0", "-j", "DROP"])
+    }
+
     /// Drops all packets to one port of a place.
     pub fn close_port(&self, place: &str, port: u16) -> anyhow::Result<()> {
         self.filter(place, &["-A", "INPUT", "-p", "tcp", "--dport", &port.to_string(), "-j", "DROP"])
@@ -157,7 +163,7 @@ impl Network {
             let count =
                 |line: &str| line.split_whitespace().next().and_then(|count| count.parse::<u64>().ok());
             dropped += counts.filter_map(count).sum::<u64>();
-            self.filter(place, &["-F", "INPUT"])?;
+            self.filter(place, &["-F"])?;
         }
         Ok(dropped)
     }

@@ -14,17 +14,20 @@ use belfry_bench::machine::{Machine, said_by};
 use belfry_bench::page::{Asked, Report, Row, figures, median};
 use belfry_bench::postgres::{Server, Storm};
 use belfry_bench::scenarios::{
-    Bench, ColdStart, Figures, Interval, Kill, Sizes, cold_start, kill_the_leader, restart,
+    Bench, ColdStart, Failure, Figures, Interval, Kill, Sizes, cold_start, kill_the_leader, restart,
     storm_beside_others,
 };
 use belfry_tests::binary;
-use belfry_tests::cluster::Cluster;
+use belfry_tests::cluster::{Cluster, Setup};
+use belfry_tests::netns::Network;
 use clap::{Parser, ValueEnum};
 
 /// Nodes of a cluster: as many as most have.
 const NODES: u64 = 3;
 /// Moments at which the leader is killed, in milliseconds after the instant.
 const KILLS_MS: [i64; 4] = [-300, 0, 20, 100];
+/// The moment at which the leader falls silent: early enough for the rules of the firewall to be in place.
+const SILENCE_MS: i64 = -100;
 /// Days of history beside a storm; rows are kept for thirty.
 const DAYS: [u64; 3] = [1, 10, 30];
 /// Repetitions of storms and small changes whose costs are compared. Some of them coincide with the writing
@@ -377,7 +380,8 @@ async fn failover(cluster: &mut Cluster, sizes: &Sizes, rows: &mut Vec<Row>) -> 
         let (mut first, mut last, mut problem) = (Vec::new(), Vec::new(), None);
         for repeat in 1..=repeats {
             eprintln!("   SIGKILL at {offset_ms} ms, {repeat} of {repeats}");
-            let Kill { figures, .. } = kill_the_leader(cluster, NODES, due, offset_ms, created).await?;
+            let Kill { figures, .. } =
+                kill_the_leader(cluster, NODES, Failure::Killed, due, offset_ms, created).await?;
             first.extend(figures.number("/first_begin_ms"));
             last.extend(figures.number("/last_begin_ms"));
             problem = problem.or(figures.problem);
@@ -387,7 +391,42 @@ async fn failover(cluster: &mut Cluster, sizes: &Sizes, rows: &mut Vec<Row>) -> 
             computed(&name, "last begin, worst", ("ms", Asked::AtMost(2500.0)), (worst(last), &problem)),
         ]);
     }
+    rows.extend(silence(cluster, sizes, (Failure::Hangs, "hangs"), created).await?);
+    match Network::create() {
+        Ok(network) => {
+            let mut cluster = Setup::new(NODES).network(network).start().await?;
+            cluster.wait_for_level().await?;
+            rows.extend(silence(&mut cluster, sizes, (Failure::CutOff, "cut off"), created).await?);
+        }
+        Err(error) => eprintln!("   no leader is cut off: {error:#}"),
+    }
     Ok(())
+}
+
+/// Storms whose leader falls silent just before their instant.
+async fn silence(
+    cluster: &mut Cluster,
+    sizes: &Sizes,
+    (failure, words): (Failure, &str),
+    created_per_second: f64,
+) -> anyhow::Result<[Row; 2]> {
+    let (due, repeats) = sizes.failover;
+    let name = format!("{due} due, leader {words} at T{SILENCE_MS:+} ms, {repeats} times");
+    let (mut first, mut last, mut problem) = (Vec::new(), Vec::new(), None);
+    for repeat in 1..=repeats {
+        eprintln!("   leader {words}, {repeat} of {repeats}");
+        // Clients turn to the first node, and notice a failure latest if they talk to the leader directly.
+        cluster.lead(1).await?;
+        let Kill { figures, .. } =
+            kill_the_leader(cluster, NODES, failure, due, SILENCE_MS, created_per_second).await?;
+        first.extend(figures.number("/first_begin_ms"));
+        last.extend(figures.number("/last_begin_ms"));
+        problem = problem.or(figures.problem);
+    }
+    Ok([
+        computed(&name, "first begin, worst", ("ms", Asked::AtMost(1500.0)), (worst(first), &problem)),
+        computed(&name, "last begin, worst", ("ms", Asked::AtMost(2500.0)), (worst(last), &problem)),
+    ])
 }
 
 async fn changes(cluster: &Cluster, sizes: &Sizes, rows: &mut Vec<Row>) -> anyhow::Result<()> {
@@ -576,7 +615,8 @@ async fn cold(cluster: &mut Cluster, sizes: &Sizes, rows: &mut Vec<Row>) -> anyh
     let (mut idle, mut problem) = (Vec::new(), None);
     for repeat in 1..=REPEATS {
         eprintln!("   SIGKILL at {offset_ms} ms, {repeat} of {REPEATS}");
-        let kill = kill_the_leader(cluster, NODES, due, offset_ms, created_per_second).await?;
+        let kill =
+            kill_the_leader(cluster, NODES, Failure::Killed, due, offset_ms, created_per_second).await?;
         idle.extend(kill.idle_leader_ms);
         problem = problem.or(kill.figures.problem);
     }

@@ -1,11 +1,13 @@
 //! Runs `belfry bench … -o json` against a cluster of the harness.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::Stdio;
 
 use anyhow::Context as _;
 use belfry_tests::binary;
 use belfry_tests::cluster::Cluster;
+use belfry_tests::secured::Key;
 use serde_json::Value;
 use tokio::process::{Child, Command};
 
@@ -14,6 +16,8 @@ pub struct Bench {
     belfry: PathBuf,
     endpoints: String,
     admin: Option<String>,
+    /// The variables that show the cluster key, if there is one.
+    credentials: Vec<(&'static str, OsString)>,
 }
 
 /// The output of a benchmark.
@@ -39,10 +43,12 @@ impl Bench {
     /// The command for a cluster, with the usage of all its nodes.
     pub fn of(cluster: &Cluster, nodes: u64) -> anyhow::Result<Self> {
         let admin: Vec<_> = (1..=nodes).map(|id| cluster.admin(id)).collect();
+        let credentials = cluster.shown_key().into_iter().flat_map(Key::environment);
         Ok(Self {
             belfry: binary::belfry()?,
             endpoints: cluster.endpoints().join(","),
             admin: Some(admin.join(",")),
+            credentials: credentials.map(|(name, value)| (name, value.to_owned())).collect(),
         })
     }
 
@@ -56,6 +62,7 @@ impl Bench {
         let mut command = Command::new(&self.belfry);
         command.arg("bench").args(arguments).args(["--output", "json", "--yes"]);
         command.env("BELFRY_ENDPOINT", &self.endpoints).env("BELFRY_TIMEOUT", "60s");
+        command.envs(self.credentials.iter().cloned());
         if let Some(admin) = &self.admin {
             command.env("BELFRY_ADMIN", admin);
         }

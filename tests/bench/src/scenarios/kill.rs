@@ -1,8 +1,8 @@
-//! A storm, and a leader that is killed around its instant.
+//! A storm, and a leader that is killed, hangs or is cut off around its instant.
 
 use std::time::Duration;
 
-use belfry_tests::cluster::Cluster;
+use belfry_tests::cluster::{Cluster, place};
 
 use super::instant::{instant_ms, now_ms, rfc_3339};
 use super::{Bench, Figures};
@@ -16,12 +16,24 @@ pub struct Kill {
     pub idle_leader_ms: Option<f64>,
 }
 
-/// Kills the leader with SIGKILL `offset_ms` milliseconds after the instant at which `due` runs are due
-/// (negative: before it), and starts it again at the end. `created_per_second` determines the earliest
+/// The way in which a leader fails.
+#[derive(Clone, Copy, Debug)]
+pub enum Failure {
+    /// SIGKILL, which closes its connections.
+    Killed,
+    /// SIGSTOP: its machine still accepts connections.
+    Hangs,
+    /// All its packets are lost. The cluster must have a network of its own.
+    CutOff,
+}
+
+/// Makes the leader fail `offset_ms` milliseconds after the instant at which `due` runs are due
+/// (negative: before it), and brings it back at the end. `created_per_second` determines the earliest
 /// possible instant.
 pub async fn kill_the_leader(
     cluster: &mut Cluster,
     nodes: u64,
+    failure: Failure,
     due: u64,
     offset_ms: i64,
     created_per_second: f64,
@@ -33,7 +45,11 @@ pub async fn kill_the_leader(
     let wait_ms = (due_ms + offset_ms - now_ms()).max(0);
     tokio::time::sleep(Duration::from_millis(wait_ms.unsigned_abs())).await;
     let killed_ms = now_ms();
-    cluster.kill_node(leader).await?;
+    match failure {
+        Failure::Killed => cluster.kill_node(leader).await?,
+        Failure::Hangs => cluster.stall_node(leader).await?,
+        Failure::CutOff => cluster.network().unplug(&place(leader))?,
+    }
     let mut figures = Bench::finish(storm).await?;
     let last_begin_ms = figures.number("/last_begin_ms");
     figures.problem = figures.problem.or_else(|| shows_nothing(offset_ms, last_begin_ms));
@@ -41,7 +57,11 @@ pub async fn kill_the_leader(
     let led_ms = logs.iter().filter_map(|log| leadership_after_ms(log, killed_ms)).min();
     let first_begin_ms = figures.number("/first_begin_ms");
     let idle_leader_ms = first_begin_ms.zip(led_ms).map(|(first, led)| first - (led - due_ms).max(0) as f64);
-    cluster.start_node(leader)?;
+    match failure {
+        Failure::Killed => cluster.start_node(leader)?,
+        Failure::Hangs => cluster.wake_node(leader)?,
+        Failure::CutOff => anyhow::ensure!(cluster.network().heal()? > 0, "no packet was dropped"),
+    }
     cluster.wait_until_ready(leader).await?;
     Ok(Kill { figures, idle_leader_ms })
 }

@@ -10,7 +10,7 @@ mod tenfold;
 
 pub use bench::{Bench, Figures, Interval};
 pub use cold_start::{ColdStart, cold_start, restart};
-pub use kill::{Kill, kill_the_leader};
+pub use kill::{Failure, Kill, kill_the_leader};
 pub use tenants::{Tenants, storm_beside_others};
 pub use tenfold::Thing;
 
