@@ -1,9 +1,12 @@
 //! Changes of callers, and the notes that commands carry of them.
 
+use std::net::IpAddr;
+
 use arcstr::ArcStr;
 use belfry_core::change::{Change, Former, Note};
 use belfry_core::{Generation, Revision, ScheduleId, UnixMillis};
 use belfry_internal as pb;
+use bytes::Bytes;
 use prost::Message as _;
 
 use super::definition::{DefinitionDecoder, DefinitionEncoder, Stored};
@@ -14,6 +17,7 @@ pub(super) fn encode_change(
     sequence: u64,
     change: &Change,
     definitions: &mut DefinitionEncoder,
+    notes: &mut NoteEncoder,
 ) -> pb::Change {
     let former = change.former.as_ref();
     let stored = former.map(|former| definitions.encode(&former.definition).fields());
@@ -22,8 +26,8 @@ pub(super) fn encode_change(
         sequence,
         at_unix_ms: change.at.0,
         revision: change.revision.0,
-        request_id: change.request.as_ref().map_or_else(String::new, ToString::to_string),
-        note: Some(encode_note(&change.note)),
+        request_id: change.request.as_ref().map_or_else(String::new, |id| id.with_text(str::to_owned)),
+        note: Some(notes.encode(&change.note)),
         actor: change.actor.to_string(),
         reason: change.reason.to_string(),
         former_generation: former.map_or(0, |former| former.generation.0),
@@ -35,16 +39,30 @@ pub(super) fn encode_change(
     }
 }
 
-pub(super) fn encode_note(note: &Note) -> pb::Note {
-    pb::Note {
-        caller: note.caller.to_string(),
-        token: note.token.to_string(),
-        subject: note.subject.to_string(),
-        person: note.person.to_string(),
-        address: note.address.map_or_else(String::new, |address| address.to_string()),
-        method: note.method.to_string(),
-        resource: note.resource.to_string(),
-        dropped: note.dropped.to_string(),
+/// Encodes a sequence of notes in the memory of one message.
+#[derive(Default)]
+pub(super) struct NoteEncoder {
+    message: pb::Note,
+    /// The address whose text the message has.
+    address: Option<IpAddr>,
+}
+
+impl NoteEncoder {
+    pub(super) fn encode(&mut self, note: &Note) -> Bytes {
+        let pb::Note { caller, token, subject, person, address, method, resource, dropped } =
+            &mut self.message;
+        note.caller.as_str().clone_into(caller);
+        note.token.as_str().clone_into(token);
+        note.subject.as_str().clone_into(subject);
+        note.person.as_str().clone_into(person);
+        note.method.as_str().clone_into(method);
+        note.resource.as_str().clone_into(resource);
+        note.dropped.as_str().clone_into(dropped);
+        if self.address != note.address {
+            self.address = note.address;
+            *address = note.address.map_or_else(String::new, |address| address.to_string());
+        }
+        self.message.encode_to_vec().into()
     }
 }
 
@@ -53,11 +71,13 @@ pub(super) fn encode_note(note: &Note) -> pb::Note {
 pub(super) struct NoteDecoder {
     /// The last note, without its resource.
     last: Note,
+    /// The text of its address.
+    address: String,
 }
 
 /// The texts of a note.
 #[derive(Clone, Copy, Default)]
-pub(super) struct NoteTexts<'a> {
+struct NoteTexts<'a> {
     caller: &'a str,
     token: &'a str,
     subject: &'a str,
@@ -68,18 +88,12 @@ pub(super) struct NoteTexts<'a> {
     dropped: &'a str,
 }
 
-impl<'a> From<&'a pb::Note> for NoteTexts<'a> {
-    fn from(
-        pb::Note { caller, token, subject, person, address, method, resource, dropped }: &'a pb::Note,
-    ) -> Self {
-        Self { caller, token, subject, person, address, method, resource, dropped }
-    }
-}
-
 impl NoteDecoder {
-    pub(super) fn decode(&mut self, texts: NoteTexts<'_>) -> Note {
+    pub(super) fn decode(&mut self, message: &[u8]) -> Result<Note, CodecError> {
+        let texts = read_note(message)?;
         let share = |last: &mut ArcStr, text: &str| {
-            if *last != *text {
+            // Most texts are empty, and `memcmp` is slow for the dangling pointer of an empty one.
+            if last.len() != text.len() || (!text.is_empty() && *last != *text) {
                 *last = text.into();
             }
         };
@@ -89,9 +103,12 @@ impl NoteDecoder {
         share(&mut self.last.person, texts.person);
         share(&mut self.last.dropped, texts.dropped);
         share(&mut self.last.method, texts.method);
-        // A text that is no address has none.
-        self.last.address = texts.address.parse().ok();
-        Note { resource: texts.resource.into(), ..self.last.clone() }
+        if self.address != texts.address {
+            texts.address.clone_into(&mut self.address);
+            // A text that is no address has none.
+            self.last.address = texts.address.parse().ok();
+        }
+        Ok(Note { resource: texts.resource.into(), ..self.last.clone() })
     }
 }
 
@@ -102,7 +119,7 @@ pub(super) struct StoredChange<'a> {
     at_unix_ms: i64,
     revision: u64,
     request_id: &'a str,
-    note: Option<NoteTexts<'a>>,
+    note: Option<&'a [u8]>,
     former_generation: u64,
     former_definition: &'a [u8],
     former_declared: &'a [u8],
@@ -122,7 +139,7 @@ impl<'a> StoredChange<'a> {
                 2 => read.at_unix_ms = field.signed()?,
                 3 => read.revision = field.unsigned()?,
                 4 => read.request_id = field.text()?,
-                5 => read.note = Some(read_note(field.bytes()?)?),
+                5 => read.note = Some(field.bytes()?),
                 6 => read.former_generation = field.unsigned()?,
                 7 => read.former_definition = field.bytes()?,
                 8 => read.former_declared = field.bytes()?,
@@ -156,7 +173,7 @@ impl<'a> StoredChange<'a> {
             at: UnixMillis(self.at_unix_ms),
             revision: Revision(self.revision),
             request: (!self.request_id.is_empty()).then(|| self.request_id.into()),
-            note: notes.decode(required(self.note, "Change", "note")?),
+            note: notes.decode(required(self.note, "Change", "note")?)?,
             actor: self.actor.into(),
             reason: self.reason.into(),
             former,
@@ -183,4 +200,23 @@ fn read_note(message: &[u8]) -> Result<NoteTexts<'_>, CodecError> {
         }
     }
     Ok(read)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn codec_1_a_note_keeps_nothing_of_its_neighbour() {
+        let of = |name: &str, address: &str| Note {
+            caller: name.into(),
+            person: name.into(),
+            address: address.parse().ok(),
+            ..Note::default()
+        };
+        let (mut encoder, mut decoder) = (NoteEncoder::default(), NoteDecoder::default());
+        for note in [of("ann", "10.0.0.1"), of("bob", "10.0.0.1"), of("", ""), of("bob", "::1")] {
+            assert_eq!(decoder.decode(&encoder.encode(&note)).unwrap(), note);
+        }
+    }
 }

@@ -1,5 +1,6 @@
 //! Commands as log entries.
 
+use arcstr::ArcStr;
 use belfry_core::backfill::{BackfillRequest, BackfillVerb, LastInstants};
 use belfry_core::command::{
     Action, Command, LeaseLoss, Prune, RequestKey, ResumeMissed, Retime, Retimed, Rezoned, TriggerOverlap,
@@ -16,11 +17,11 @@ use belfry_internal::command::Action as Wire;
 use bytes::Bytes;
 use prost::Message;
 
-use super::changes::{NoteDecoder, encode_note};
+use super::changes::{NoteDecoder, NoteEncoder};
 use super::definition::{DefinitionDecoder, DefinitionEncoder, Stored};
 use super::packed::{BeginBlob, FireBlob};
-use super::records::{decode_pause, encode_pause};
-use super::{CodecError, objects, owners, packed, repairs, required};
+use super::records::encode_pause;
+use super::{CodecError, creation, objects, owners, packed, repairs, required};
 
 /// Encodes a command as a log entry.
 pub fn encode_command(command: &Command) -> Bytes {
@@ -36,20 +37,21 @@ pub fn decode_command(entry: &Bytes) -> Result<Command, CodecError> {
 #[derive(Default)]
 pub struct CommandEncoder {
     definitions: DefinitionEncoder,
+    notes: NoteEncoder,
 }
 
 impl CommandEncoder {
     /// Encodes a command as a log entry.
     pub fn encode(&mut self, command: &Command) -> Bytes {
         let (request_id, fingerprint) = match &command.request {
-            Some(request) => (request.id.to_string(), request.fingerprint),
+            Some(request) => (request.id.with_text(str::to_owned), request.fingerprint),
             None => Default::default(),
         };
         let message = pb::Command {
             now_unix_ms: command.now.0,
             request_id,
             fingerprint,
-            note: command.note.as_ref().map(encode_note),
+            note: command.note.as_ref().map(|note| self.notes.encode(note)),
             action: Some(encode_action(&command.action, &mut self.definitions)),
         };
         message.encode_to_vec().into()
@@ -61,6 +63,7 @@ impl CommandEncoder {
 pub struct CommandDecoder {
     definitions: DefinitionDecoder,
     notes: NoteDecoder,
+    namespace: ArcStr,
 }
 
 impl CommandDecoder {
@@ -69,8 +72,8 @@ impl CommandDecoder {
         let message = pb::Command::decode(entry.clone())?;
         let request = (!message.request_id.is_empty())
             .then(|| RequestKey { id: message.request_id.into(), fingerprint: message.fingerprint });
-        let action = decode_action(required(message.action, "Command", "action")?, &mut self.definitions)?;
-        let note = message.note.as_ref().map(|note| self.notes.decode(note.into()));
+        let action = decode_action(required(message.action, "Command", "action")?, self)?;
+        let note = message.note.map(|note| self.notes.decode(&note)).transpose()?;
         Ok(Command { now: UnixMillis(message.now_unix_ms), request, note, action })
     }
 }
@@ -79,15 +82,16 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
     match action {
         Action::CreateSchedule { key, uid, definition, next_fire_at, calendars, pause } => {
             let (definition, declared) = definitions.encode(definition).fields();
-            Wire::CreateSchedule(pb::CreateSchedule {
+            let create = pb::CreateSchedule {
                 key: encode_key(key),
-                uid: uid.to_string(),
+                uid: uid.with_text(str::to_owned),
                 definition,
                 declared,
                 next_fire_unix_ms: next_fire_at.map(|at| at.0),
                 pause: pause.as_ref().map(encode_pause),
                 calendars_revision: calendars.0,
-            })
+            };
+            Wire::CreateSchedule(create.encode_to_vec().into())
         }
         Action::UpdateSchedule { key, expected, definition, retime, calendars } => {
             let (retime, next) = match retime {
@@ -302,26 +306,20 @@ fn encode_action(action: &Action, definitions: &mut DefinitionEncoder) -> Wire {
     }
 }
 
-fn decode_action(action: Wire, definitions: &mut DefinitionDecoder) -> Result<Action, CodecError> {
+fn decode_action(action: Wire, decoder: &mut CommandDecoder) -> Result<Action, CodecError> {
     let is_downstream = matches!(
         action,
         Wire::TriggerSchedule(pb::TriggerSchedule { downstream: true, .. })
             | Wire::CreateBackfill(pb::CreateBackfill { downstream: true, .. })
     );
-    let action = decode_alone(action, definitions)?;
+    let action = decode_alone(action, decoder)?;
     Ok(if is_downstream { Action::Downstream(Box::new(action)) } else { action })
 }
 
-fn decode_alone(action: Wire, definitions: &mut DefinitionDecoder) -> Result<Action, CodecError> {
+fn decode_alone(action: Wire, decoder: &mut CommandDecoder) -> Result<Action, CodecError> {
+    let definitions = &mut decoder.definitions;
     Ok(match action {
-        Wire::CreateSchedule(create) => Action::CreateSchedule {
-            key: decode_key(create.key)?,
-            uid: create.uid.into(),
-            definition: definitions.decode(&Stored::of(&create.definition, &create.declared))?,
-            next_fire_at: create.next_fire_unix_ms.map(UnixMillis),
-            calendars: Revision(create.calendars_revision),
-            pause: create.pause.map(decode_pause),
-        },
+        Wire::CreateSchedule(create) => creation::decode(&create, &mut decoder.namespace, definitions)?,
         Wire::UpdateSchedule(update) => Action::UpdateSchedule {
             key: decode_key(update.key)?,
             expected: update.expected_revision.map(Revision),
@@ -552,7 +550,7 @@ fn decode_name(name: pb::delete_object::Name) -> Result<ObjectName, CodecError> 
 }
 
 fn encode_key(key: &ScheduleKey) -> Option<pb::ScheduleKey> {
-    Some(pb::ScheduleKey { namespace: key.namespace.to_string(), name: key.name.to_string() })
+    Some(pb::ScheduleKey { namespace: key.namespace.as_str().into(), name: key.name.as_str().into() })
 }
 
 fn decode_key(key: Option<pb::ScheduleKey>) -> Result<ScheduleKey, CodecError> {

@@ -11,6 +11,7 @@ mod command;
 #[cfg(test)]
 mod compat;
 mod coverage;
+mod creation;
 pub mod definition;
 mod fields;
 mod level_5;
@@ -851,6 +852,7 @@ mod tests {
         else {
             unreachable!("it was just made")
         };
+        let create = pb::CreateSchedule::decode(create).unwrap();
         let damaged =
             pb::Schedule { declared: create.declared, counters: Some(counters), ..Default::default() };
         let damaged = pb::Block { schedules: vec![damaged], ..Default::default() }.encode_to_vec();

@@ -24,7 +24,7 @@ use bytes::Bytes;
 use lz4_flex::block::DecompressError;
 use prost::Message as _;
 
-use super::changes::{NoteDecoder, StoredChange, encode_change};
+use super::changes::{NoteDecoder, NoteEncoder, StoredChange, encode_change};
 use super::definition::{DefinitionDecoder, DefinitionEncoder, Stored};
 use super::fields::Fields;
 use super::{CodecError, chains, coverage, objects, owners, required};
@@ -46,6 +46,7 @@ pub fn encode_block(records: &[Record]) -> Bytes {
         None => pb::Block::default(),
     };
     let mut definitions = DefinitionEncoder::default();
+    let mut notes = NoteEncoder::default();
     for record in records {
         match record {
             Record::Totals(totals) => block.totals = Some(encode_totals(totals)),
@@ -55,7 +56,7 @@ pub fn encode_block(records: &[Record]) -> Bytes {
             Record::Answer(sequence, answer) => block.answers.push(encode_answer(*sequence, answer)),
             Record::Object(object) => block.objects.push(objects::encode(object)),
             Record::Change(sequence, change) => {
-                block.changes.push(encode_change(*sequence, change, &mut definitions));
+                block.changes.push(encode_change(*sequence, change, &mut definitions, &mut notes));
             }
         }
     }

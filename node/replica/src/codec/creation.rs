@@ -1,0 +1,56 @@
+//! Reads the creation of a schedule in place. Every node reads one for each item of a batch.
+
+use arcstr::ArcStr;
+use belfry_core::{Action, Revision, ScheduleKey, UnixMillis};
+
+use super::definition::{DefinitionDecoder, Stored};
+use super::fields::Fields;
+use super::records::decode_pause;
+use super::{CodecError, required};
+
+/// Decodes a `CreateSchedule`. `namespace` is that of the last one, and neighbours share its text.
+pub(super) fn decode(
+    message: &[u8],
+    namespace: &mut ArcStr,
+    definitions: &mut DefinitionDecoder,
+) -> Result<Action, CodecError> {
+    let (mut key, mut uid, mut next_fire_at, mut pause, mut calendars) = (None, "", None, None, 0);
+    let (mut definition, mut declared): (&[u8], &[u8]) = (&[], &[]);
+    let mut fields = Fields::of("CreateSchedule", message);
+    while let Some(field) = fields.next()? {
+        match field.number {
+            1 => key = Some(decode_key(field.bytes()?, namespace)?),
+            2 => uid = field.text()?,
+            3 => definition = field.bytes()?,
+            4 => next_fire_at = Some(UnixMillis(field.signed()?)),
+            5 => pause = Some(decode_pause(field.message()?)),
+            6 => calendars = field.unsigned()?,
+            7 => declared = field.bytes()?,
+            _ => {}
+        }
+    }
+    Ok(Action::CreateSchedule {
+        key: required(key, "Command", "key")?,
+        uid: uid.into(),
+        definition: definitions.decode(&Stored::of(definition, declared))?,
+        next_fire_at,
+        calendars: Revision(calendars),
+        pause,
+    })
+}
+
+fn decode_key(message: &[u8], last: &mut ArcStr) -> Result<ScheduleKey, CodecError> {
+    let (mut namespace, mut name) = ("", "");
+    let mut fields = Fields::of("ScheduleKey", message);
+    while let Some(field) = fields.next()? {
+        match field.number {
+            1 => namespace = field.text()?,
+            2 => name = field.text()?,
+            _ => {}
+        }
+    }
+    if *last != namespace {
+        *last = namespace.into();
+    }
+    Ok(ScheduleKey::new(last.clone(), name))
+}
