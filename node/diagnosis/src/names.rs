@@ -168,7 +168,7 @@ pub fn parse_run(text: &str, max: usize) -> Result<(ScheduleKey, RunKey), NameEr
 
 /// The name of a schedule.
 pub fn schedule_name(key: &ScheduleKey) -> String {
-    format!("namespaces/{}/schedules/{}", key.namespace, key.name)
+    ["namespaces/", &key.namespace, "/schedules/", &key.name].concat()
 }
 
 /// The name of a calendar.

@@ -1,5 +1,6 @@
 //! The policies of a schedule.
 
+use std::fmt::{self, Display};
 use std::time::Duration;
 
 use belfry_proto::v1 as pb;
@@ -19,8 +20,8 @@ const MILLISECOND: Duration = Duration::from_millis(1);
 const ATTEMPTS_MAX: u32 = 100;
 const CODES_MAX: usize = 64;
 
-fn field(name: &str) -> String {
-    format!("schedule.policies.{name}")
+fn field(name: &str) -> impl Display {
+    fmt::from_fn(move |f| write!(f, "schedule.policies.{name}"))
 }
 
 impl Reader<'_> {
@@ -84,28 +85,28 @@ impl Reader<'_> {
 
 fn read_choices(policies: &mut pb::Policies, found: &mut Violations) {
     choose(
-        &field("overlap_policy"),
+        field("overlap_policy"),
         &mut policies.overlap_policy,
         POLICIES.overlap_policy(),
         "HOLD_ONE, SKIP, BUFFER_ALL, ALLOW and CANCEL_RUNNING",
         found,
     );
     choose(
-        &field("misfire_policy"),
+        field("misfire_policy"),
         &mut policies.misfire_policy,
         POLICIES.misfire_policy(),
         "COALESCE, SKIP and FIRE_ALL",
         found,
     );
     choose(
-        &field("unknown_outcome_policy"),
+        field("unknown_outcome_policy"),
         &mut policies.unknown_outcome_policy,
         POLICIES.unknown_outcome_policy(),
         "HOLD, RETRY, PAUSE and FAIL",
         found,
     );
     choose(
-        &field("window_policy"),
+        field("window_policy"),
         &mut policies.window_policy,
         POLICIES.window_policy(),
         "SINCE_INSTANT and SINCE_SUCCESS",

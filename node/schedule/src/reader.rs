@@ -1,6 +1,7 @@
 //! Reads schedules: gives back the same message in normal form.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::time::Duration;
 
 use belfry_proto::v1 as pb;
@@ -176,7 +177,7 @@ impl Reader<'_> {
 
 /// Fills in a choice that was not made, and notes one that this release does not know.
 pub(crate) fn choose<T: TryFrom<i32> + Into<i32>>(
-    field: &str,
+    field: impl Display,
     value: &mut i32,
     default: T,
     known: &str,

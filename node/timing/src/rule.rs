@@ -1,8 +1,11 @@
 //! The kinds of rules. Each of them answers two questions: the next fire, and the previous one.
 
+use std::sync::OnceLock;
+
 use crate::{
     HORIZON_UNIX_MILLIS,
     calendar_rule::CalendarRule,
+    clock_text::format_time,
     composition::Composed,
     cron::Expression,
     interval::Interval,
@@ -12,8 +15,8 @@ use crate::{
 
 /// The meaning of a timing. All timings with this meaning share it.
 pub(crate) struct Rule {
-    /// A text that identifies the meaning.
-    pub(crate) canonical: String,
+    /// The text of [`Rule::canonical`]. A single instant gets it on demand, because few need it.
+    canonical: OnceLock<String>,
     pub(crate) kind: Kind,
 }
 
@@ -48,6 +51,23 @@ pub(crate) struct LocalTime {
 }
 
 impl Rule {
+    pub(crate) fn new(canonical: String, kind: Kind) -> Rule {
+        Rule { canonical: canonical.into(), kind }
+    }
+
+    /// The rule of a single instant.
+    pub(crate) fn at(unix_millis: i64) -> Rule {
+        Rule { canonical: OnceLock::new(), kind: Kind::At(unix_millis) }
+    }
+
+    /// A text that identifies the meaning.
+    pub(crate) fn canonical(&self) -> &str {
+        self.canonical.get_or_init(|| {
+            let Kind::At(at) = self.kind else { unreachable!("other rules are made with their text") };
+            format!("@at {}", format_time(at))
+        })
+    }
+
     /// The first fire strictly after `after`, in milliseconds like every instant here.
     pub(crate) fn next(&self, after: i64) -> Option<i64> {
         match &self.kind {

@@ -13,7 +13,7 @@ use crate::{
     composition::{Composed, Composition, CompositionError},
     cron::{self, CronError, Expression, HashSeed, NeverFiring, Parsed},
     duration_text::format_duration,
-    format_time, intern,
+    intern,
     interval::{Interval, TimingError},
     mark::Mark,
     rule::{Calendar, Cron, Kind, LocalTime, Rule},
@@ -67,7 +67,7 @@ impl Timing {
     fn of_expression(parsed: Expression, zone: &TimeZone, never: NeverFiring) -> Result<Timing, CronError> {
         let cron = || Cron { expression: parsed.clone(), rule: parsed.in_zone(zone.clone()) };
         let kind = || Kind::Cron(Box::new(cron()));
-        let rule = intern::rule(format!("{parsed} {zone}"), |canonical| Rule { canonical, kind: kind() });
+        let rule = intern::rule(format!("{parsed} {zone}"), |canonical| Rule::new(canonical, kind()));
         let mut warnings = parsed.warnings;
         if rule.next(i64::MIN).is_none() {
             match never {
@@ -82,12 +82,12 @@ impl Timing {
     pub fn every(every: Duration, phase: Duration) -> Result<Timing, TimingError> {
         let interval = Interval::new(every, phase)?;
         let canonical = format!("@every {} +{}", format_duration(every), format_duration(phase));
-        Ok(Timing::plain(canonical, Kind::Every(interval)))
+        Ok(Timing::plain(Rule::new(canonical, Kind::Every(interval))))
     }
 
     /// Fires once.
     pub fn at(unix_millis: i64) -> Timing {
-        Timing::plain(format!("@at {}", format_time(unix_millis)), Kind::At(unix_millis))
+        Timing::plain(Rule::at(unix_millis))
     }
 
     /// Fires once, when the clocks of `zone` show a civil time: `2026-12-24T18:00` or `2026-12-24T18:00:30`.
@@ -101,10 +101,10 @@ impl Timing {
             return Err(TimeError::BeforeEpoch { text: civil_time.to_owned() });
         }
         let canonical = format!("@at {} {zone}", format_wall(wall));
-        Ok(Timing::plain(
+        Ok(Timing::plain(Rule::new(
             canonical,
             Kind::AtLocal(LocalTime { wall, zone: zone.clone(), at: seconds * 1000 }),
-        ))
+        )))
     }
 
     /// Fires by a structured calendar rule.
@@ -117,9 +117,8 @@ impl Timing {
     ) -> Result<Timing, CalendarRuleError> {
         let written = rule.checked()?;
         let kind = || Calendar { rule: written.in_zone(zone.clone()), written: written.clone() };
-        let rule = intern::rule(format!("@calendar {written} {zone}"), |canonical| Rule {
-            canonical,
-            kind: Kind::Calendar(Box::new(kind())),
+        let rule = intern::rule(format!("@calendar {written} {zone}"), |canonical| {
+            Rule::new(canonical, Kind::Calendar(Box::new(kind())))
         });
         let mut warnings = Vec::new();
         // The working days depend on the composition that the rule becomes part of.
@@ -146,7 +145,7 @@ impl Timing {
         let composed = Composed::new(composition);
         let canonical = composed.canonical();
         let rule =
-            intern::rule(canonical, |canonical| Rule { canonical, kind: Kind::Composed(Box::new(composed)) });
+            intern::rule(canonical, |canonical| Rule::new(canonical, Kind::Composed(Box::new(composed))));
         let of_rules = composition.include.iter().flat_map(|timing| timing.warnings());
         // The other warnings are about fires, which an exclusion does not have.
         let of_exclusions = composition.exclude.iter().flat_map(|timing| timing.warnings());
@@ -158,13 +157,8 @@ impl Timing {
         Ok(Timing { rule, resolved: None, warnings, searched: Some(Arc::default()) })
     }
 
-    fn plain(canonical: String, kind: Kind) -> Timing {
-        Timing {
-            rule: Arc::new(Rule { canonical, kind }),
-            resolved: None,
-            warnings: Arc::new([]),
-            searched: None,
-        }
+    fn plain(rule: Rule) -> Timing {
+        Timing { rule: Arc::new(rule), resolved: None, warnings: Arc::default(), searched: None }
     }
 
     /// The first fire strictly after `after_unix_millis`, or `None` if there is none before the horizon.
@@ -258,7 +252,7 @@ impl Timing {
     /// A text for keys of caches, not for people. Timings with equal meanings have equal texts, and `==`
     /// compares these.
     pub fn canonical(&self) -> &str {
-        &self.rule.canonical
+        self.rule.canonical()
     }
 }
 

@@ -200,9 +200,8 @@ impl Composed {
 
     /// A text that identifies the meaning.
     pub(crate) fn canonical(&self) -> String {
-        let rules = |rules: &[Arc<Rule>]| {
-            rules.iter().map(|rule| rule.canonical.as_str()).collect::<Vec<_>>().join(" | ")
-        };
+        let rules =
+            |rules: &[Arc<Rule>]| rules.iter().map(|rule| rule.canonical()).collect::<Vec<_>>().join(" | ");
         let calendars: Vec<&str> = self.calendars.iter().map(|used| used.canonical.as_str()).collect();
         let end = |at: Option<i64>| at.map_or_else(|| "..".to_owned(), format_time);
         let working = self.workweek.map(|week| format!(" working {week} {:?}", self.on_holiday));
@@ -251,13 +250,13 @@ fn on_working_days(rule: &Arc<Rule>, working: &Arc<Working>, on_holiday: Option<
         })),
         Kind::Every(_) | Kind::At(_) | Kind::AtLocal(_) | Kind::Composed(_) => return rule.clone(),
     };
-    Arc::new(Rule { canonical: rule.canonical.clone(), kind })
+    Arc::new(Rule::new(rule.canonical().to_owned(), kind))
 }
 
 /// The rules sorted and without repetitions, because their order has no meaning.
 fn rules(timings: &[Timing]) -> Vec<Arc<Rule>> {
     let mut rules: Vec<Arc<Rule>> = timings.iter().map(|timing| timing.rule().clone()).collect();
-    rules.sort_by(|one, other| one.canonical.cmp(&other.canonical));
-    rules.dedup_by(|one, other| one.canonical == other.canonical);
+    rules.sort_by(|one, other| one.canonical().cmp(other.canonical()));
+    rules.dedup_by(|one, other| one.canonical() == other.canonical());
     rules
 }
