@@ -5,7 +5,7 @@ use std::cell::Cell;
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::UNIX_EPOCH;
 
-use ring::rand::{SystemRandom, generate};
+use ring::rand::{SecureRandom as _, SystemRandom};
 use ulid::Ulid;
 
 thread_local! {
@@ -24,14 +24,18 @@ pub(crate) fn fraction() -> f64 {
 
 /// A new unique id. Its timestamp is random on a seeded thread.
 pub(crate) fn ulid() -> Ulid {
-    match SEED.get() {
-        Some(_) => Ulid(u128::from(number()) << 64 | u128::from(number())),
-        None => {
-            let random = generate(&SystemRandom::new()).expect("the system gives random numbers");
-            let millis = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
-            Ulid::from_parts(millis, u128::from_le_bytes(random.expose()))
-        }
+    ulids(1)[0]
+}
+
+/// Many ids for one system call. None is kept for later, because a forked process would use it again.
+pub(crate) fn ulids(count: usize) -> Vec<Ulid> {
+    if SEED.get().is_some() {
+        return (0..count).map(|_| Ulid(u128::from(number()) << 64 | u128::from(number()))).collect();
     }
+    let mut random = vec![[0; 16]; count];
+    SystemRandom::new().fill(random.as_flattened_mut()).expect("the system gives random numbers");
+    let millis = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+    random.into_iter().map(|random| Ulid::from_parts(millis, u128::from_le_bytes(random))).collect()
 }
 
 fn number() -> u64 {
@@ -58,7 +62,7 @@ mod tests {
 
     #[test]
     fn ids_differ_and_begin_with_the_time() {
-        let ids: std::collections::BTreeSet<_> = (0..1000).map(|_| ulid()).collect();
+        let ids: std::collections::BTreeSet<_> = (0..500).map(|_| ulid()).chain(ulids(500)).collect();
         assert_eq!(ids.len(), 1000);
         let in_2025 = 1_750_000_000_000;
         assert!(ids.iter().all(|id| (in_2025..2 * in_2025).contains(&id.timestamp_ms())));

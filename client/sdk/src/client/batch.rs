@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use belfry_proto::methods::Mutation;
 use belfry_proto::v1::batch_schedules_response::result::Result as Item;
+use belfry_schedule::level;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, stream};
 use prost::Message as _;
@@ -20,6 +21,7 @@ use tonic::{Code, Status, Streaming};
 use tonic_types::pb as rpc;
 
 use super::call::Repeat;
+use super::level::take_too_new;
 use super::unary::Method;
 use super::{ANSWER_BYTES_MAX, Call, Client};
 use crate::backoff::Backoff;
@@ -68,20 +70,9 @@ macro_rules! batches {
     ($($(#[$doc:meta])* $name:ident($item:ident, $request:ident) -> $answer:ty, $read:ident;)+) => {
         impl Client {$(
             $(#[$doc])*
-            pub fn $name(&self, mut requests: Vec<pb::$item>) -> Call<'_, Vec<ItemResult<$answer>>> {
-                Box::pin(async move {
-                    let too_new = self.take_too_new(stringify!($item), &mut requests).await?;
-                    if requests.is_empty() && !too_new.is_empty() {
-                        return Ok(with_refusals(Vec::new(), too_new));
-                    }
-                    let (requests, repeat) = repeatable(requests);
-                    let count = requests.len();
-                    let method = Method { service: SERVICE, name: stringify!($name) };
-                    let answer = self.unary_checked(method, &pb::$request { requests }, None, repeat, settled);
-                    let response = answer.await?;
-                    let results: Vec<_> = response.results.into_iter().map(|it| $read(it.result)).collect();
-                    Ok(with_refusals(complete(results, count)?, too_new))
-                })
+            pub fn $name(&self, requests: Vec<pb::$item>) -> Call<'_, Vec<ItemResult<$answer>>> {
+                let method = Method { service: SERVICE, name: stringify!($name) };
+                Box::pin(self.change_all(method, stringify!($request), requests, $read))
             }
         )+}
     };
@@ -134,10 +125,45 @@ impl Client {
         }
         Box::pin(async move {
             let method = Method { service: SERVICE, name: "batch_delete_schedules" };
-            let request = pb::BatchDeleteSchedulesRequest { requests };
-            let response = self.unary_checked(method, &request, None, Repeat::Always, settled).await?;
+            let response = self.send_batch(method, encode(&requests), requests.len(), Repeat::Always).await?;
             Ok(response.results.into_iter().filter_map(|result| Some(*result.consequences?)).collect())
         })
+    }
+
+    /// Sends changes in a batch of the type `message`, except those that the cluster is too old for.
+    async fn change_all<T: Mutation, A>(
+        &self,
+        method: Method,
+        message: &str,
+        mut requests: Vec<T>,
+        read: impl Fn(Option<Item>) -> ItemResult<A>,
+    ) -> Result<Vec<ItemResult<A>>, ClientError> {
+        give_ids(&mut requests);
+        let mut batch = encode(&requests);
+        let mut too_new = Vec::new();
+        if let Some(part) = level::newest(message, &batch)
+            && let Some(level) = self.level_below(part.needed).await?
+        {
+            too_new = take_too_new(&mut requests, level);
+            if requests.is_empty() {
+                return Ok(with_refusals(Vec::new(), too_new));
+            }
+            batch = encode(&requests);
+        }
+        let count = requests.len();
+        let response = self.send_batch(method, batch, count, repeat_of(requests)).await?;
+        let results = response.results.into_iter().map(|it| read(it.result)).collect();
+        Ok(with_refusals(complete(results, count)?, too_new))
+    }
+
+    fn send_batch(
+        &self,
+        method: Method,
+        batch: Vec<u8>,
+        count: usize,
+        repeat: Repeat,
+    ) -> Call<'_, pb::BatchSchedulesResponse> {
+        self.unary_checked(method, batch, None, repeat, move |answer| settled(answer, count))
     }
 
     async fn get_in_batches(&self, names: Vec<String>) -> Result<Vec<ItemResult<pb::Schedule>>, ClientError> {
@@ -238,10 +264,19 @@ impl Listing {
     }
 }
 
+/// Encodes a batch. Its items are its only field, and have the number 1.
+fn encode(requests: &[impl Mutation]) -> Vec<u8> {
+    let mut batch = Vec::new();
+    prost::encoding::message::encode_repeated(1, requests, &mut batch);
+    batch
+}
+
 /// The answer to a batch, or the error of its first item that was UNAVAILABLE: the whole batch is repeated
 /// then.
-fn settled(answer: Bytes) -> Result<pb::BatchSchedulesResponse, Status> {
-    let response: pb::BatchSchedulesResponse = belfry_proto::decode(answer)?;
+fn settled(answer: Bytes, count: usize) -> Result<pb::BatchSchedulesResponse, Status> {
+    // Items are large, so a growing list would copy megabytes.
+    let mut response = pb::BatchSchedulesResponse { results: Vec::with_capacity(count) };
+    response.merge(answer).map_err(|error| Status::internal(error.to_string()))?;
     let unavailable = response.results.iter().find_map(|result| match &result.result {
         Some(Item::Error(status)) if Code::from_i32(status.code) == Code::Unavailable => Some(status),
         _ => None,
@@ -259,16 +294,20 @@ fn is_broken(status: &Status) -> bool {
 }
 
 /// Gives each item a request id unless the caller chose one (SDK-6).
-fn repeatable<T: Mutation>(mut requests: Vec<T>) -> (Vec<T>, Repeat) {
-    for request in requests.iter_mut().filter(|request| !request.validate_only()) {
-        if request.request_id().is_empty() {
-            *request.request_id() = random::ulid().to_string();
-        }
+fn give_ids(requests: &mut [impl Mutation]) {
+    let changing = requests.iter_mut().filter(|request| !request.validate_only());
+    let missing: Vec<_> = changing.map(Mutation::request_id).filter(|id| id.is_empty()).collect();
+    for (drawn, id) in random::ulids(missing.len()).into_iter().zip(missing) {
+        *id = drawn.to_string();
     }
-    let changing = requests.iter_mut().find(|request| !request.validate_only());
-    let repeat = changing
-        .map_or(Repeat::Always, |request| Repeat::Deduplicated { request_id: request.request_id().clone() });
-    (requests, repeat)
+}
+
+/// The way to repeat a batch: by the id of its first change.
+fn repeat_of(requests: Vec<impl Mutation>) -> Repeat {
+    let changing = requests.into_iter().find(|request| !request.validate_only());
+    changing.map_or(Repeat::Always, |mut request| Repeat::Deduplicated {
+        request_id: request.request_id().clone(),
+    })
 }
 
 fn schedule(item: Option<Item>) -> ItemResult<pb::Schedule> {

@@ -5,8 +5,8 @@
 
 use std::sync::atomic::Ordering;
 
+use belfry_proto::methods::Mutation;
 use belfry_schedule::level::{self, Part};
-use prost::Message;
 
 use super::Client;
 use crate::error::ClientError;
@@ -25,6 +25,20 @@ fn refusal(what: &str, needed: u32, level: u32, or_else: &str) -> ClientError {
     ClientError::precondition("FEATURE_LEVEL", why)
 }
 
+/// Takes the items out of a batch that a cluster of this level is too old for. Returns their places and refusals, in order.
+pub(super) fn take_too_new<T: Mutation>(items: &mut Vec<T>, level: u32) -> Vec<(usize, ClientError)> {
+    let mut refusals = Vec::new();
+    for (place, item) in std::mem::take(items).into_iter().enumerate() {
+        match level::newest(T::NAME, &item.encode_to_vec()) {
+            Some(Part { name, needed, .. }) if needed > level => {
+                refusals.push((place, refusal(name, needed, level, "")))
+            }
+            Some(_) | None => items.push(item),
+        }
+    }
+    refusals
+}
+
 impl Client {
     /// Refuses `what` unless the cluster has the `needed` feature level. `or_else` is appended to the advice.
     pub(super) async fn needs_level(
@@ -34,27 +48,6 @@ impl Client {
         or_else: &str,
     ) -> Result<(), ClientError> {
         self.level_below(needed).await?.map_or(Ok(()), |level| Err(refusal(what, needed, level, or_else)))
-    }
-
-    /// Takes the items out of a batch that the cluster is too old for. Returns their places and refusals, in order.
-    pub(super) async fn take_too_new(
-        &self,
-        message: &str,
-        items: &mut Vec<impl Message>,
-    ) -> Result<Vec<(usize, ClientError)>, ClientError> {
-        let parts: Vec<_> = items.iter().map(|item| level::newest(message, &item.encode_to_vec())).collect();
-        let highest = parts.iter().flatten().map(|part| part.needed).max().unwrap_or_default();
-        let Some(level) = self.level_below(highest).await? else { return Ok(Vec::new()) };
-        let mut refusals = Vec::new();
-        for (place, (item, part)) in std::mem::take(items).into_iter().zip(parts).enumerate() {
-            match part {
-                Some(Part { name, needed, .. }) if needed > level => {
-                    refusals.push((place, refusal(name, needed, level, "")))
-                }
-                Some(_) | None => items.push(item),
-            }
-        }
-        Ok(refusals)
     }
 
     /// The level in force, if it is below `needed`. A level never falls, so a client that has seen enough asks no more.

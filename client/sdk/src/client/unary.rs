@@ -62,21 +62,21 @@ impl Client {
         change: Option<&str>,
         repeat: Repeat,
     ) -> Call<'_, A> {
-        self.unary_checked(method, request, change, repeat, belfry_proto::decode)
+        let request = request.encode_to_vec();
+        let new_part = change.and_then(|message| level::newest(message, &request));
+        self.unary_checked(method, request, new_part, repeat, belfry_proto::decode)
     }
 
     /// Makes a call whose answer `read` decodes. If that fails, the try has failed.
     pub(super) fn unary_checked<A: Send + 'static>(
         &self,
         method: Method,
-        request: &impl Message,
-        change: Option<&str>,
+        request: Vec<u8>,
+        new_part: Option<Part>,
         repeat: Repeat,
-        read: fn(Bytes) -> Result<A, Status>,
+        read: impl Fn(Bytes) -> Result<A, Status> + Send + Sync + 'static,
     ) -> Call<'_, A> {
         let read = Box::new(move |answer| Ok(Box::new(read(answer)?) as Answer));
-        let request = request.encode_to_vec();
-        let new_part = change.and_then(|message| level::newest(message, &request));
         let answer = self.tries(method, request.into(), new_part, repeat, read);
         Box::pin(async { Ok(*answer.await?.downcast().expect("`read` has made it")) })
     }
