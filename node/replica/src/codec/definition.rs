@@ -119,6 +119,11 @@ pub fn declared_timing(timing: &Timing) -> pb::Timing {
     pb::Timing::decode(timing.declared.clone()).expect(READ)
 }
 
+/// The target as it was declared.
+pub fn declared_target(definition: &Definition) -> pb::Target {
+    pb::Target::decode(part(&definition.declaration.bytes, TARGET)).expect(READ)
+}
+
 const READ: &str = "it was read when the definition was made";
 
 /// Finds the rules of a schedule by which the cluster decides.

@@ -7,7 +7,7 @@
 //!   carry only their name, uid, etag and generation, and a batch of reads stops. Schedules that were created
 //!   or updated show one next time, as in lists: computing ten would take as long as creating them.
 
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 
 use belfry_core::account::Right;
 use belfry_core::command::{Command, Outcome};
@@ -17,6 +17,7 @@ use belfry_schedule::Violations;
 use futures_util::future::{BoxFuture, FutureExt as _, join};
 use futures_util::{Stream, StreamExt as _, stream};
 use prost::Message as _;
+use prost::encoding::{self, WireType};
 use tokio::time::Instant;
 use tonic::Status;
 use tonic_types::pb as rpc;
@@ -44,6 +45,10 @@ const PROPOSED_TOGETHER_MAX: usize = 128;
 const _: () = assert!(PROPOSED_TOGETHER_MAX <= PROPOSALS_MAX && PROPOSED_TOGETHER_MAX <= TOGETHER_MAX);
 /// Bytes after which such a part takes no further item. The writes of other callers wait behind it.
 const PROPOSED_BYTES_MAX: usize = 1 << 20;
+
+/// The numbers of `results` in an answer, and of `schedule` in a result.
+const RESULTS: u32 = 1;
+const SCHEDULE: u32 = 1;
 
 /// An item that is one proposal in most cases.
 pub(super) trait Single: Send + Sync {
@@ -91,26 +96,27 @@ impl Api {
         Ok(pb::BatchSchedulesResponse { results })
     }
 
+    /// Takes each request with its encoded size, and returns an encoded `BatchSchedulesResponse`.
     pub(super) async fn batch_create(
         &self,
         caller: &Caller,
-        request: pb::BatchCreateSchedulesRequest,
-    ) -> Result<pb::BatchSchedulesResponse, ApiError> {
+        requests: Vec<(usize, Box<pb::CreateScheduleRequest>)>,
+    ) -> Result<Vec<u8>, ApiError> {
         let name = |item: &pb::CreateScheduleRequest| match item.schedule_id.as_str() {
             "" => String::new(),
-            id => format!("{}/schedules/{id}", item.parent),
+            id => [item.parent.as_str(), "/schedules/", id].concat(),
         };
-        let names: Vec<_> = request.requests.iter().map(name).collect();
+        let names: Vec<_> = requests.iter().map(|(_, item)| name(item)).collect();
         check("requests", names.iter().map(String::as_str))?;
-        let parts = parts(request.requests, |request| self.read_item(caller, request));
+        drop(names);
+        let parts = parts(requests, |(bytes, request)| (bytes, self.read_item(caller, request)));
         let parts = parts.map(|part| self.create_together(part));
         let done: Vec<_> = parts.buffered(UNDER_WAY_MAX / PROPOSED_TOGETHER_MAX).collect().await;
-        let done = done.into_iter().flatten();
-        Ok(answer(names.len(), done.map(|done| item(done.map(|schedule| Item::Schedule(*schedule))))))
+        Ok(encoded_answer(done.into_iter().flatten().collect()))
     }
 
     /// Reads a creation. Its parsed form takes less memory than the request.
-    fn read_item(&self, caller: &Caller, request: pb::CreateScheduleRequest) -> NewItem {
+    fn read_item(&self, caller: &Caller, request: Box<pb::CreateScheduleRequest>) -> NewItem {
         match self.read_creation(caller, request) {
             Ok(creation) if !creation.validate_only => NewItem::Plain(self.creation_command(creation)),
             read => NewItem::Other(read),
@@ -118,31 +124,29 @@ impl Api {
     }
 
     /// Proposes the plain creations together. Requests that need more than a proposal run separately.
-    async fn create_together(&self, items: Vec<NewItem>) -> Vec<Result<Box<pb::Schedule>, ApiError>> {
-        let (mut commands, mut others) = (Vec::with_capacity(items.len()), Vec::new());
-        for (index, item) in items.into_iter().enumerate() {
+    async fn create_together(&self, items: Vec<NewItem>) -> Vec<Result<Vec<u8>, ApiError>> {
+        let mut done = Vec::with_capacity(items.len());
+        let mut commands = Vec::with_capacity(items.len());
+        let (mut other_places, mut others) = (Vec::new(), Vec::new());
+        for (place, item) in items.into_iter().enumerate() {
             match item {
-                NewItem::Plain(command) => commands.push((index, command)),
-                NewItem::Other(read) => others.push((index, read)),
+                NewItem::Plain(command) => commands.push(command),
+                NewItem::Other(read) => {
+                    other_places.push(place);
+                    // On the heap, because these futures are large and rare.
+                    others.push(Box::pin(self.make_or_repeat(read, NEXT_TIMES_IN_LIST)));
+                }
             }
         }
-        let (places, commands): (Vec<_>, Vec<_>) = commands.into_iter().unzip();
-        let (other_places, others): (Vec<_>, Vec<_>) = others.into_iter().unzip();
-        // On the heap, because these futures are large and rare.
-        let others = others.into_iter().map(|read| Box::pin(self.make_or_repeat(read, NEXT_TIMES_IN_LIST)));
-        let (proposed, others) = join(self.propose_together(commands), all(others)).await;
-        // On the heap, because schedules are large, and are moved several times from here.
-        let mut done: Vec<_> =
-            other_places.into_iter().zip(others.into_iter().map(|it| it.map(Box::new))).collect();
-        for (index, outcome) in places.into_iter().zip(proposed) {
+        let (proposed, others) = join(self.propose_together(commands), all(others.into_iter())).await;
+        for outcome in proposed {
             breathe().await;
-            done.push((
-                index,
-                outcome.and_then(|it| self.encode_outcome(it, NEXT_TIMES_IN_LIST)).map(Box::new),
-            ));
+            done.push(outcome.and_then(|it| self.outcome_bytes(it, NEXT_TIMES_IN_LIST)));
         }
-        done.sort_unstable_by_key(|(index, _)| *index);
-        done.into_iter().map(|(_, done)| done).collect()
+        for (place, other) in other_places.into_iter().zip(others) {
+            done.insert(place, other.map(|schedule| schedule.encode_to_vec()));
+        }
+        done
     }
 
     pub(super) async fn batch_update(
@@ -184,7 +188,9 @@ impl Api {
         read: impl Fn(R) -> Result<I, ApiError> + Send + Sync,
     ) -> Vec<Result<I::Answer, ApiError>> {
         let deadline = Instant::now() + BATCH_FORECASTS_FOR;
-        let read = move |request: R| read(request).map(|item| item.with_forecast_deadline(deadline));
+        let read = move |request: R| {
+            (request.encoded_len(), read(request).map(|item| item.with_forecast_deadline(deadline)))
+        };
         let parts = parts(requests, read).map(|part| self.together(part));
         let done: Vec<_> = parts.buffered(UNDER_WAY_MAX / PROPOSED_TOGETHER_MAX).collect().await;
         done.into_iter().flatten().collect()
@@ -254,18 +260,19 @@ enum NewItem {
     Other(Result<Creation, NoCreation>),
 }
 
-/// Reads the items of a batch, in the parts that are proposed together.
-fn parts<'a, R: prost::Message + 'a, I: Send + 'a>(
+/// Reads the items of a batch, in the parts that are proposed together. `read` also gives the size of a request.
+fn parts<'a, R: Send + 'a, I: Send + 'a>(
     requests: Vec<R>,
-    read: impl Fn(R) -> I + Send + 'a,
+    read: impl Fn(R) -> (usize, I) + Send + 'a,
 ) -> BoxStream<'a, Vec<I>> {
     let parts = stream::unfold((requests.into_iter(), read), |(mut requests, read)| async move {
         let (mut part, mut bytes) = (Vec::with_capacity(requests.len().min(PROPOSED_TOGETHER_MAX)), 0);
         while part.len() < PROPOSED_TOGETHER_MAX && bytes < PROPOSED_BYTES_MAX {
             breathe().await;
             let Some(request) = requests.next() else { break };
-            bytes += request.encoded_len();
-            part.push(read(request));
+            let (size, item) = read(request);
+            bytes += size;
+            part.push(item);
         }
         (!part.is_empty()).then_some((part, (requests, read)))
     });
@@ -290,7 +297,7 @@ fn check<'a>(field: &str, names: impl ExactSizeIterator<Item = &'a str>) -> Resu
     if names.len() == 0 {
         found.add(field, "is empty: name at least one schedule");
     }
-    let mut seen = BTreeSet::new();
+    let mut seen = HashSet::with_capacity(names.len().min(ITEMS_MAX));
     for (index, name) in names.enumerate() {
         if !name.is_empty() && !seen.insert(name) {
             let why = format!("names {name}, as does another item: send them separately");
@@ -320,6 +327,28 @@ fn answer(count: usize, done: impl Iterator<Item = ItemResult>) -> pb::BatchSche
         full
     }));
     pb::BatchSchedulesResponse { results }
+}
+
+/// The bytes of [`answer`] for encoded schedules.
+fn encoded_answer(done: Vec<Result<Vec<u8>, ApiError>>) -> Vec<u8> {
+    let (mut answer, mut bytes) = (Vec::new(), 0);
+    for done in done {
+        let fits = bytes <= PAGE_BYTES_MAX;
+        if fits && let Ok(schedule) = &done {
+            let length = encoding::bytes::encoded_len(SCHEDULE, schedule);
+            encoding::encode_key(RESULTS, WireType::LengthDelimited, &mut answer);
+            encoding::encode_varint(length as u64, &mut answer);
+            encoding::bytes::encode(SCHEDULE, schedule, &mut answer);
+            bytes += length;
+        } else {
+            let decode =
+                |schedule: Vec<u8>| pb::Schedule::decode(&schedule[..]).expect("this node encoded it");
+            let full = item(done.map(decode).map(Item::Schedule));
+            bytes += full.encoded_len();
+            encoding::message::encode(RESULTS, &if fits { full } else { shorten(full) }, &mut answer);
+        }
+    }
+    answer
 }
 
 fn shorten(full: ItemResult) -> ItemResult {
@@ -377,5 +406,13 @@ mod tests {
         assert_eq!(*first, schedule(0));
         assert_eq!((second.name.as_str(), second.etag.as_str(), second.description.as_str()), ("1", "7", ""));
         assert_ne!(error.code, 0);
+
+        let done = || {
+            [None, Some(0), Some(1), None]
+                .into_iter()
+                .map(|it| it.map(schedule).ok_or(ApiError::WrongOutcome))
+        };
+        let encoded = encoded_answer(done().map(|it| it.map(|it| it.encode_to_vec())).collect());
+        assert!(encoded == answer(4, done().map(|it| item(it.map(Item::Schedule)))).encode_to_vec());
     }
 }

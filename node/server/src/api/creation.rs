@@ -15,6 +15,7 @@ use belfry_schedule::names::check_segment;
 use belfry_schedule::{INVALID_FIELD, Reader, Violations, is_one_off};
 use belfry_timing::Budget;
 use pb::rule::Rule;
+use prost::Message as _;
 
 use super::encode::{self, NEXT_TIMES, ScheduleView};
 use super::propose::request_key;
@@ -84,18 +85,34 @@ pub(super) enum NoCreation {
 }
 
 impl Api {
+    /// Creates a schedule, and returns it encoded.
     pub(super) async fn create(
         &self,
         caller: &Caller,
-        request: pb::CreateScheduleRequest,
-    ) -> Result<pb::Schedule, ApiError> {
+        request: Box<pb::CreateScheduleRequest>,
+    ) -> Result<Vec<u8>, ApiError> {
         let creation = self.read_creation(caller, request);
         let notes = creation.as_ref().map_or_else(|_| Vec::new(), |creation| self.creation_notes(creation));
+        match creation {
+            Ok(creation) if notes.is_empty() && !creation.validate_only => {
+                let (permit, command) = self.creation_command(creation)?;
+                self.outcome_bytes(self.propose_command(permit, command).await?, NEXT_TIMES)
+            }
+            // On the heap, because this future is large and rare.
+            other => Box::pin(self.create_with_notes(other, notes)).await,
+        }
+    }
+
+    async fn create_with_notes(
+        &self,
+        creation: Result<Creation, NoCreation>,
+        notes: Vec<String>,
+    ) -> Result<Vec<u8>, ApiError> {
         let mut made = self.make_or_repeat(creation, NEXT_TIMES).await?;
         let warnings = &mut made.status.get_or_insert_default().warnings;
         warnings.retain(|warning| !notes.contains(warning));
         warnings.extend(notes);
-        Ok(made)
+        Ok(made.encode_to_vec())
     }
 
     /// The notes on a new schedule. Only one with links or with a deleted namesake can have any.
@@ -131,7 +148,7 @@ impl Api {
     pub(super) fn read_creation(
         &self,
         caller: &Caller,
-        mut request: pb::CreateScheduleRequest,
+        mut request: Box<pb::CreateScheduleRequest>,
     ) -> Result<Creation, NoCreation> {
         let mut found = Violations::default();
         let max = self.name_max();
@@ -153,7 +170,7 @@ impl Api {
                 None => found.add("after_time", "is not a time"),
             }
         }
-        let request_key = request_key(&mut request, caller, &mut found);
+        let request_key = request_key(&mut *request, caller, &mut found);
         let assumed = self.read_assumed(request.assumed_calendars, request.validate_only, &mut found);
         let assumed_schedules =
             read_assumed_schedules(request.assumed_schedules, request.validate_only, &mut found);
@@ -440,8 +457,6 @@ fn preview(
 
 #[cfg(test)]
 mod tests {
-    use prost::Message as _;
-
     use super::*;
 
     #[test]

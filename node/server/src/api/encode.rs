@@ -10,6 +10,7 @@ use belfry_core::{Definition, Run, Schedule, ScheduleId, State, UnixMillis};
 use belfry_diagnosis::dropped::Dropped;
 use belfry_proto::v1 as pb;
 use belfry_timing::{Budget, Occurrences};
+use prost::Message as _;
 
 use crate::codec::definition;
 pub(super) use crate::codec::normal::{duration, timestamp};
@@ -24,6 +25,9 @@ pub(super) const NEXT_TIMES_IN_LIST: usize = 1;
 
 /// Schedules that the status of a schedule names as its dependents.
 const DEPENDENTS_SHOWN: usize = 100;
+
+/// Room for the encoded fields that a cluster fills in. A usual name and ten next times fit.
+const FILLED_IN_BYTES: usize = 320;
 
 /// A schedule with its counts from the ledger. It is read under the lock and encoded outside.
 #[derive(Clone, Debug)]
@@ -214,37 +218,66 @@ fn no_job(target: &pb::target::Target) -> Option<String> {
 }
 
 pub(super) fn schedule(view: &ScheduleView, now: UnixMillis, next_times: usize) -> pb::Schedule {
-    let ScheduleView { schedule, .. } = view;
-    let declared = definition::declared(&schedule.definition);
-    let target = declared.target.as_ref().and_then(|target| target.target.as_ref());
-    let mut status = status(view, now, next_times);
-    status.warnings.extend(target.into_iter().flat_map(belfry_schedule::plain_secrets));
-    status.warnings.extend(target.and_then(no_job));
-    if let Some(Err(error)) = target.and_then(belfry_schedule::SignedTarget::of) {
-        status.warnings.push(error.to_string());
-    }
-    status.warnings.extend(view.dropped.iter().filter(|it| it.is_recent(now)).map(|it| it.warning()));
-    status.warnings.extend(view.contradiction.clone());
-    // SENDER-2.
-    let has_newer =
-        belfry_schedule::level::newest("Schedule", &schedule.definition.declaration.bytes).is_some();
-    let mut encoded = pb::Schedule {
-        name: names::schedule_name(&schedule.key),
-        uid: schedule.uid.to_string(),
-        etag: schedule.revision.to_string(),
-        generation: schedule.generation.0,
-        state: schedule_state(schedule, schedule.next_fire_at).into(),
-        pause: schedule.pause.as_deref().map(pause),
-        create_time: Some(timestamp(schedule.created_at)),
-        update_time: Some(timestamp(schedule.updated_at)),
-        status: Some(status),
-        ..declared
-    };
-    if has_newer {
+    let mut encoded = definition::declared(&view.schedule.definition);
+    let warnings = encoded.target.as_ref().map(target_warnings).unwrap_or_default();
+    fill_in(&mut encoded, view, warnings, now, next_times);
+    if needs_words(&view.schedule.definition) {
         let words = Box::new(belfry_schedule::words::of(&encoded));
         encoded.status.get_or_insert_default().words = Some(words);
     }
     encoded
+}
+
+/// An encoding of [`schedule`]: the declaration as it is stored, and then the other fields. Protobuf allows any order.
+pub(super) fn schedule_bytes(view: &ScheduleView, now: UnixMillis, next_times: usize) -> Vec<u8> {
+    let definition = &view.schedule.definition;
+    if needs_words(definition) {
+        return schedule(view, now, next_times).encode_to_vec();
+    }
+    let mut rest = pb::Schedule::default();
+    fill_in(&mut rest, view, target_warnings(&definition::declared_target(definition)), now, next_times);
+    let mut bytes = Vec::with_capacity(definition.declaration.bytes.len() + FILLED_IN_BYTES);
+    bytes.extend_from_slice(&definition.declaration.bytes);
+    rest.encode_raw(&mut bytes);
+    bytes
+}
+
+/// Returns true if a definition has a newer setting (SENDER-2).
+fn needs_words(definition: &Definition) -> bool {
+    belfry_schedule::level::newest("Schedule", &definition.declaration.bytes).is_some()
+}
+
+fn target_warnings(target: &pb::Target) -> Vec<String> {
+    let Some(target) = &target.target else { return Vec::new() };
+    let mut warnings = belfry_schedule::plain_secrets(target);
+    warnings.extend(no_job(target));
+    if let Some(Err(error)) = belfry_schedule::SignedTarget::of(target) {
+        warnings.push(error.to_string());
+    }
+    warnings
+}
+
+/// Sets the fields that no declaration has.
+fn fill_in(
+    encoded: &mut pb::Schedule,
+    view: &ScheduleView,
+    warnings: Vec<String>,
+    now: UnixMillis,
+    next_times: usize,
+) {
+    let ScheduleView { schedule, .. } = view;
+    encoded.name = names::schedule_name(&schedule.key);
+    encoded.uid = schedule.uid.with_text(str::to_owned);
+    encoded.etag = schedule.revision.0.to_string();
+    encoded.generation = schedule.generation.0;
+    encoded.state = schedule_state(schedule, schedule.next_fire_at).into();
+    encoded.pause = schedule.pause.as_deref().map(pause);
+    encoded.create_time = Some(timestamp(schedule.created_at));
+    encoded.update_time = Some(timestamp(schedule.updated_at));
+    let status = encoded.status.insert(status(view, now, next_times));
+    status.warnings.extend(warnings);
+    status.warnings.extend(view.dropped.iter().filter(|it| it.is_recent(now)).map(|it| it.warning()));
+    status.warnings.extend(view.contradiction.clone());
 }
 
 /// Fills in `status.words`, if they are wanted.

@@ -28,6 +28,7 @@ mod downstream;
 mod edge;
 mod edit_notes;
 mod encode;
+mod encoded;
 mod executors;
 mod explain;
 mod failures;
@@ -82,7 +83,6 @@ use belfry_proto::v1::owner_service_server::OwnerServiceServer;
 use belfry_proto::v1::pool_service_server::PoolServiceServer;
 use belfry_proto::v1::repair_service_server::RepairServiceServer;
 use belfry_proto::v1::run_service_server::RunServiceServer;
-use belfry_proto::v1::schedule_service_server::ScheduleServiceServer;
 use belfry_schedule::Reader;
 use belfry_timing::HashSeed;
 use http::HeaderMap;
@@ -219,7 +219,7 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> Rou
         notifier,
     };
     let api = Api(Arc::new(shared));
-    let schedules = ScheduleServiceServer::new(api.clone());
+    let schedules = encoded::Schedules::new(api.clone());
     let runs = RunServiceServer::new(api.clone());
     let calendars = CalendarServiceServer::new(api.clone());
     let channels = ChannelServiceServer::new(api.clone());
@@ -233,7 +233,7 @@ fn routes<E: ExecutorService>(parts: ApiParts<E>, clients: RecentClients) -> Rou
     let changes = AuditServiceServer::new(api.clone());
     let cluster = ClusterServiceServer::new(api);
     let executors = ExecutorServiceServer::new(executors);
-    let routes = Routes::new(schedules.max_decoding_message_size(max).max_encoding_message_size(max))
+    let routes = Routes::new(schedules)
         .add_service(runs.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(calendars.max_decoding_message_size(max).max_encoding_message_size(max))
         .add_service(channels.max_decoding_message_size(max).max_encoding_message_size(max))

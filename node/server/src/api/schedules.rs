@@ -16,7 +16,7 @@ use super::batch::Single as _;
 use super::delegate::delegate;
 use super::encode::{self, NEXT_TIMES, ScheduleView};
 use super::watch::Changes;
-use super::{Api, Freshness};
+use super::{Api, Freshness, encoded};
 use crate::access::{Caller, Permit};
 use crate::errors::ApiError;
 use crate::names;
@@ -41,16 +41,19 @@ impl ScheduleService for Api {
         read preview_timing(PreviewTimingRequest) -> pb::TimingPreview = preview_timing_of;
         call watch_schedules(WatchSchedulesRequest) -> Self::WatchSchedulesStream = watch_schedules_from;
         read batch_get_schedules(BatchGetSchedulesRequest) -> pb::BatchSchedulesResponse = batch_get;
-        call batch_create_schedules(BatchCreateSchedulesRequest) -> pb::BatchSchedulesResponse = batch_create;
         call batch_update_schedules(BatchUpdateSchedulesRequest) -> pb::BatchSchedulesResponse = batch_update;
         call batch_delete_schedules(BatchDeleteSchedulesRequest) -> pb::BatchSchedulesResponse = batch_delete;
     }
 
     async fn create_schedule(&self, request: Request<pb::CreateScheduleRequest>) -> Answer<pb::Schedule> {
-        let (caller, span) = (Caller::of(&request), CallSpan::of(&request));
-        let schedule = self.create(&caller, request.into_inner()).await?;
-        note_schedule(span, &schedule);
-        Ok(Response::new(schedule))
+        encoded::typed(encoded::create, self, request).await
+    }
+
+    async fn batch_create_schedules(
+        &self,
+        request: Request<pb::BatchCreateSchedulesRequest>,
+    ) -> Answer<pb::BatchSchedulesResponse> {
+        encoded::typed(encoded::batch_create, self, request).await
     }
 
     async fn update_schedule(&self, request: Request<pb::UpdateScheduleRequest>) -> Answer<pb::Schedule> {
@@ -93,7 +96,7 @@ impl ScheduleService for Api {
 }
 
 /// Names a schedule in the span of the call that made or changed it.
-fn note_schedule(span: Option<CallSpan>, schedule: &pb::Schedule) {
+pub(super) fn note_schedule(span: Option<CallSpan>, schedule: &pb::Schedule) {
     let Some(span) = span else { return };
     if let Ok(key) = names::parse_schedule(&schedule.name, usize::MAX) {
         span.note_schedule(&key, schedule.generation);
@@ -205,10 +208,18 @@ impl Api {
         outcome: Outcome,
         next_times: usize,
     ) -> Result<pb::Schedule, ApiError> {
+        Ok(encode::schedule(&self.view_of(outcome)?, self.0.clock.now(), next_times))
+    }
+
+    /// The bytes of [`Api::encode_outcome`].
+    pub(super) fn outcome_bytes(&self, outcome: Outcome, next_times: usize) -> Result<Vec<u8>, ApiError> {
+        Ok(encode::schedule_bytes(&self.view_of(outcome)?, self.0.clock.now(), next_times))
+    }
+
+    fn view_of(&self, outcome: Outcome) -> Result<ScheduleView, ApiError> {
         let (Outcome::Schedule(schedule) | Outcome::Deleted { schedule, .. }) = outcome else {
             return Err(ApiError::WrongOutcome);
         };
-        let view = self.0.replica.read(|state| ScheduleView::of(state, &self.0.timings, *schedule));
-        Ok(encode::schedule(&view, self.0.clock.now(), next_times))
+        Ok(self.0.replica.read(|state| ScheduleView::of(state, &self.0.timings, *schedule)))
     }
 }

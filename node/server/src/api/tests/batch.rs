@@ -347,3 +347,25 @@ async fn a_streamed_list_ends_with_its_node_and_says_so() {
     assert_eq!(told(&refusal), (Code::Unavailable, "NODE_STOPPING".to_owned()));
     stopped.await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn batch_1_a_created_schedule_is_answered_in_its_place_and_as_it_is_read() {
+    let alone = Alone::start().await;
+    let mut requests = ["a", "b", "c", "d"].map(|id| creation("team", id));
+    requests[0].validate_only = true;
+    requests[2].validate_only = true;
+    let no_job = pb::HandlerTarget { handler: "job".into(), payload: "{}".into() };
+    requests[1].schedule.as_mut().unwrap().target =
+        Some(pb::Target { target: Some(pb::target::Target::Handler(no_job)) });
+    let request = pb::BatchCreateSchedulesRequest { requests: requests.into() };
+    let answer = alone.schedules().batch_create_schedules(request).await.unwrap().into_inner();
+    let Some(Item::Schedule(mut created)) = answer.results[1].result.clone() else { panic!("{answer:?}") };
+    assert_eq!(said(answer), ["a", "b", "c", "d"].map(|id| Ok(name(id))));
+
+    let request = pb::GetScheduleRequest { name: name("b") };
+    let mut read = alone.schedules().get_schedule(request).await.unwrap().into_inner();
+    let warnings = created.status.take().unwrap().warnings;
+    assert!(warnings.iter().any(|it| it.contains("not the manifest of a Job")), "{warnings:?}");
+    assert_eq!(warnings, read.status.take().unwrap().warnings);
+    assert_eq!(created, read);
+}
