@@ -43,15 +43,20 @@ impl State {
         if let Action::Declare(declare) = action {
             return self.demand_of_set(declare);
         }
+        if let Action::CreateSchedule { key, definition, pause, .. } = action {
+            let bytes = self.creation_bytes(key, definition, pause.as_ref());
+            return Demand {
+                namespace: key.namespace.clone(),
+                bytes,
+                reach: reach_of_new(listed(definition).len()),
+            };
+        }
         let Some(key) = self.key_of(action) else { return Demand::default() };
         let (bytes, reach) = match (action, self.schedule_named(key)) {
             (Action::PutObject { declared, .. }, _) => {
                 let former = self.object(&declared.name()).map_or(0, |object| object.kind.weight_bytes());
                 let bytes = ObjectKind::from(declared.clone()).weight_bytes().saturating_sub(former);
                 (bytes, self.calendar_users.get(key).map_or(0, BTreeSet::len))
-            }
-            (Action::CreateSchedule { definition, pause, .. }, _) => {
-                (self.creation_bytes(key, definition, pause.as_ref()), reach_of_new(listed(definition).len()))
             }
             (Action::UpdateSchedule { definition, .. }, Some(former)) => {
                 let links = if self.is_named(former.id) && relinks(&former.definition, definition) {

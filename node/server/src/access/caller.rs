@@ -248,6 +248,9 @@ impl Caller {
     /// A request id that the caller chose, as the cluster keeps it. Accounts have ids of their own, so that nobody learns
     /// or uses those of another. The new ids of a person with several accounts belong to that person.
     pub(crate) fn own_id(&self, id: String) -> String {
+        if self.holder().is_none() {
+            return id;
+        }
         let of_person = || format!(":{:016x}/{id}", xxhash_rust::xxh3::xxh3_64(self.name().as_bytes()));
         let is_answered = |state: &State, id: &str| state.has_answered(&id.into());
         let own = self
@@ -256,7 +259,6 @@ impl Caller {
             .and_then(|it| Some(of_person()).filter(|id| it.read(|state| is_answered(state, id))));
         let known = own.or_else(|| self.id_in_use(&id, is_answered));
         known.unwrap_or_else(|| match self.accounts() {
-            [] => id.clone(),
             [account] => format!("{}/{id}", account.name),
             _several => of_person(),
         })

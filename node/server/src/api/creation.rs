@@ -322,6 +322,9 @@ impl Api {
         key: &ScheduleKey,
         definition: &Definition,
     ) -> Result<(), ApiError> {
+        if !permit.is_limited() {
+            return Ok(());
+        }
         Ok(self.0.replica.read(|state| permit.may_use(state, &key.namespace, &definition.pool))?)
     }
 
@@ -354,6 +357,10 @@ impl Api {
         assumed: &Assumed,
     ) -> Result<(Option<UnixMillis>, Calendars), ApiError> {
         let timings = &self.0.timings;
+        if timing.calendars.is_empty() {
+            let none = Calendars::default();
+            return Ok((timings.first(timing, &none, after)?, none));
+        }
         let calendars = self.0.replica.read(|state| {
             for calendar in &timing.calendars {
                 let calendar = ScheduleKey::new(key.namespace.clone(), calendar.as_str());

@@ -25,6 +25,9 @@ use crate::shares::pace;
 /// The etag that matches every revision of a resource that exists. A change with it creates nothing.
 pub(crate) const ANY_ETAG: &str = "*";
 
+/// Room in which most requests can be encoded without being measured first.
+const USUAL_REQUEST_BYTES: usize = 512;
+
 /// Takes the id out of a request, and returns its identity: the id and a fingerprint of the rest. `None`
 /// without an id.
 pub(super) fn request_key<M: Mutation>(
@@ -38,8 +41,9 @@ pub(super) fn request_key<M: Mutation>(
         return None;
     }
     // Maps are encoded in order, so equal requests have equal bytes.
-    let mut bytes = M::NAME.as_bytes().to_vec();
-    bytes.extend(request.encode_to_vec());
+    let mut bytes = Vec::with_capacity(USUAL_REQUEST_BYTES);
+    bytes.extend_from_slice(M::NAME.as_bytes());
+    request.encode_raw(&mut bytes);
     Some(RequestKey { id: caller.own_id(id).into(), fingerprint: xxh3_64(&bytes) })
 }
 
