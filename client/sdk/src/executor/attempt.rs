@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures_util::{FutureExt as _, poll};
 use tokio::time::{Instant, timeout};
+use tokio_util::task::TaskTracker;
 use tracing::{Instrument as _, Span};
 
 use super::caught::{caught, message_of};
@@ -38,7 +39,7 @@ const MESSAGE_BYTES_MAX: usize = 1024;
 
 /// Carries a lease out and tells the runtime the result.
 ///
-/// The future is small, because it is moved into its task. Most handlers of a storm end at their first poll.
+/// Waits have boxes of their own, because most handlers of a storm end at their first poll.
 pub(super) async fn carry_out(lease: Lease, abort_after: Duration, span: Span) {
     let (run_id, fencing_token) = (lease.offer.run_id, lease.fencing_token);
     let lease_duration = Duration::from_millis(lease.offer.terms.grant.lease_duration_ms);
@@ -61,12 +62,7 @@ pub(super) async fn carry_out(lease: Lease, abort_after: Duration, span: Span) {
         }
     };
     if let Some(at_work) = told.at_work.get() {
-        at_work.close();
-        tokio::select! {
-            () = at_work.wait() => {}
-            // The end of the process ends that code, too.
-            () = told.stop.executor_ends() => {}
-        }
+        Box::pin(until_idle(at_work, &told)).await;
         // RESULT-8. A handler is dropped at 9:01, and at 9:02 its thread finds that the bank never answered.
         if told.detail() == Detail::Unknown
             && let Outcome::TimedOut { message } | Outcome::Cancelled { message, .. } = &outcome
@@ -95,6 +91,16 @@ pub(super) async fn carry_out(lease: Lease, abort_after: Duration, span: Span) {
     told.shared.end(completion, ended_at, told.is_left());
 }
 
+/// Waits for the code that goes on without the future of its handler.
+async fn until_idle(at_work: &TaskTracker, told: &Told) {
+    at_work.close();
+    tokio::select! {
+        () = at_work.wait() => {}
+        // The end of the process ends that code, too.
+        () = told.stop.executor_ends() => {}
+    }
+}
+
 async fn until_closed(copy: Arc<dyn OutputCopy>, limit: Duration) {
     let closed = async move {
         if timeout(limit, copy.closed()).await.is_err() {
@@ -111,7 +117,7 @@ async fn within_its_time(lease: Lease, told: &Told, abort_after: Duration) -> Ou
     }
     let Lease { offer, fencing_token, told: own } = lease;
     let handler = Arc::clone(&offer.terms.handler);
-    let context = RunContext::of(offer, fencing_token, own, UnixMillis::now());
+    let context = RunContext::of(*offer, fencing_token, own, UnixMillis::now());
     let mut user_code = handler.run_boxed(context);
     let ended = match poll!(&mut user_code) {
         Poll::Ready(outcome) => Some(outcome),
@@ -366,7 +372,7 @@ mod tests {
         let told = Arc::new(Told::new(7, Instant::now(), Duration::from_secs(3600), Arc::default()));
         let run = "namespaces/n/schedules/s/runs/r".to_owned();
         let grant = pb::Grant { run_id: 7, run, attempt: 1, lease_duration_ms: 30_000, ..Default::default() };
-        let offer = Offer::single(grant, Arc::new(handler)).unwrap();
+        let offer = Box::new(Offer::single(grant, Arc::new(handler)).unwrap());
         (Lease { offer, fencing_token: 70, told: Arc::clone(&told) }, told)
     }
 

@@ -53,18 +53,19 @@ impl RunName {
     /// The namespace of the run.
     #[must_use]
     pub fn namespace(&self) -> &str {
-        self.part(1)
+        first_segment(&self.0["namespaces/".len()..])
     }
 
     /// The schedule of the run, without its namespace. That of an item is `SCHEDULE@ITEM`.
     #[must_use]
     pub fn schedule(&self) -> &str {
-        self.part(3)
+        first_segment(&self.0["namespaces/".len() + self.namespace().len() + "/schedules/".len()..])
     }
+}
 
-    fn part(&self, index: usize) -> &str {
-        self.0.split('/').nth(index).expect("a run's name has six parts")
-    }
+/// The text before the first slash. For a few bytes a plain loop is faster than `split`.
+fn first_segment(text: &str) -> &str {
+    &text[..text.bytes().position(|byte| byte == b'/').unwrap_or(text.len())]
 }
 
 impl fmt::Display for RunName {

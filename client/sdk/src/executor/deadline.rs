@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
+use super::lazy::Lazy;
 use super::watched::Watched;
 use crate::pb;
 use crate::time::after;
@@ -50,21 +51,20 @@ impl AttemptMax {
 pub(super) struct Deadline {
     begun_at: Instant,
     timeout: Duration,
-    moves: Watched<Moved>,
+    /// The last extension, if there is one.
+    moves: Lazy<Watched<Option<Moved>>>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Moved {
     at: Instant,
-    extended: bool,
     is_new: bool,
 }
 
 impl Deadline {
     /// The deadline of an attempt that begins now.
     pub(super) fn new(begun_at: Instant, timeout: Duration) -> Self {
-        let moved = Moved { at: after(begun_at, timeout), extended: false, is_new: false };
-        Self { begun_at, timeout, moves: Watched::new(moved) }
+        Self { begun_at, timeout, moves: Lazy::default() }
     }
 
     /// Extends the deadline, but to no more than `max` after the start of the
@@ -72,11 +72,12 @@ impl Deadline {
     pub(super) fn extend(&self, now: Instant, max: Duration) -> bool {
         // TIME-1, TIME-2
         let wanted = after(now, self.timeout).min(after(self.begun_at, max));
-        self.moves.change(|moved| {
+        self.moves.force().change(|moved| {
+            let at = self.after(*moved);
             // TIME-3
-            let moves = now < moved.at && wanted > moved.at;
+            let moves = now < at && wanted > at;
             if moves {
-                *moved = Moved { at: wanted, extended: true, is_new: true };
+                *moved = Some(Moved { at: wanted, is_new: true });
             }
             moves
         })
@@ -84,18 +85,14 @@ impl Deadline {
 
     /// The present deadline.
     pub(super) fn at(&self) -> Instant {
-        self.moves.lock().at
+        self.after(self.moved())
     }
 
     /// The time that the attempt may take in all, by the present deadline.
     pub(super) fn allowed(&self) -> Duration {
-        let moved = *self.moves.lock();
+        let Some(moved) = self.moved() else { return self.timeout };
         let millis = moved.at.saturating_duration_since(self.begun_at).as_millis();
-        if moved.extended {
-            Duration::from_millis(u64::try_from(millis).unwrap_or(u64::MAX))
-        } else {
-            self.timeout
-        }
+        Duration::from_millis(u64::try_from(millis).unwrap_or(u64::MAX))
     }
 
     /// Completes when the deadline has passed. Only one task may wait.
@@ -104,7 +101,7 @@ impl Deadline {
             let at = self.at();
             tokio::select! {
                 biased;
-                () = self.moves.changed() => {}
+                () = self.moves.force().changed() => {}
                 () = sleep_until(at) => return,
             }
         }
@@ -112,20 +109,28 @@ impl Deadline {
 
     /// Returns true if the leader has not been told of an extension.
     pub(super) fn is_new(&self) -> bool {
-        self.moves.lock().is_new
+        self.moved().is_some_and(|moved| moved.is_new)
     }
 
     /// The milliseconds to tell the leader, or `None` if it has been told.
     pub(super) fn take_new(&self, now: Instant) -> Option<u64> {
-        let is_new = std::mem::take(&mut self.moves.lock().is_new);
+        let is_new = std::mem::take(&mut self.moves.get()?.lock().as_mut()?.is_new);
         is_new.then(|| self.extended_for_ms(now)).filter(|millis| *millis > 0)
     }
 
     /// The milliseconds until the deadline if it was extended, or else 0.
     pub(super) fn extended_for_ms(&self, now: Instant) -> u64 {
-        let moved = *self.moves.lock();
-        let left = moved.at.saturating_duration_since(now);
-        if moved.extended { u64::try_from(left.as_millis()).unwrap_or(u64::MAX) } else { 0 }
+        let Some(moved) = self.moved() else { return 0 };
+        u64::try_from(moved.at.saturating_duration_since(now).as_millis()).unwrap_or(u64::MAX)
+    }
+
+    fn moved(&self) -> Option<Moved> {
+        *self.moves.get()?.lock()
+    }
+
+    /// The deadline after an extension, or the first one.
+    fn after(&self, moved: Option<Moved>) -> Instant {
+        moved.map_or_else(|| after(self.begun_at, self.timeout), |moved| moved.at)
     }
 }
 

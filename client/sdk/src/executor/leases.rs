@@ -21,12 +21,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use prost::Message as _;
 use tokio::time::Instant;
 
 use super::context::Told;
 use super::deadline::attempt_timeout;
 use super::held::{Held, Place};
+use super::kept::Kept;
 use super::line::one_line;
 use super::offer::Offer;
 use super::output::OutputTail;
@@ -58,14 +58,14 @@ const LAST_WORDS: Duration = Duration::from_secs(2);
 
 /// An offer that was taken, and the slot that it occupies.
 struct Taken {
-    offer: Offer,
+    offer: Box<Offer>,
     attempt: Attempt,
     slot: Option<HandlerSlot>,
 }
 
 /// The right to start user code, once.
 pub(super) struct Lease {
-    pub(super) offer: Offer,
+    pub(super) offer: Box<Offer>,
     pub(super) fencing_token: u64,
     pub(super) told: Arc<Told>,
 }
@@ -94,7 +94,7 @@ enum Phase {
     /// The attempt is over and not acknowledged. `sent_at` is `None` while the
     /// completion waits to be sent (again).
     Ended {
-        completion: pb::Completion,
+        completion: Kept,
         ended_at: Instant,
         bytes: usize,
         sent_at: Option<Instant>,
@@ -229,7 +229,7 @@ impl Leases {
                 self.outstanding = self.outstanding.saturating_sub(1);
                 self.unanswered += 1;
                 let slot = self.handler_slots.take(&offer.terms.grant.handler);
-                let taken = Taken { offer, attempt, slot };
+                let taken = Taken { offer: Box::new(offer), attempt, slot };
                 let (place, _) = self.held.insert(run_id, Phase::Offered { taken, question: None });
                 self.to_ask.push_back(place);
             }
@@ -319,7 +319,7 @@ impl Leases {
         self.started.insert(attempt);
         let phase = Phase::Running { attempt, slot: None, fencing_token, told: Arc::clone(&told) };
         self.held.insert(run_id, phase);
-        Lease { offer, fencing_token, told }
+        Lease { offer: Box::new(offer), fencing_token, told }
     }
 
     /// Forgets an attempt with which another process goes on.
@@ -405,7 +405,9 @@ impl Leases {
 
     /// Keeps a completion until it is acknowledged. Returns the former state of its run.
     fn keep(&mut self, completion: pb::Completion, ended_at: Instant) -> Option<Phase> {
-        let (run_id, bytes) = (completion.run_id, completion.encoded_len());
+        let run_id = completion.run_id;
+        let completion = Kept::new(completion);
+        let bytes = completion.weight_bytes();
         self.ended_bytes += bytes;
         let listeners = Listeners::default();
         let phase = Phase::Ended { completion, ended_at, bytes, sent_at: None, listeners };
@@ -585,7 +587,7 @@ impl Leases {
     }
 
     fn next_begins(&mut self, now: Instant) -> Option<Message> {
-        let mut begins = Vec::new();
+        let mut begins = Vec::with_capacity(self.to_ask.len().min(BATCH_MAX));
         while begins.len() < BATCH_MAX
             && let Some(place) = self.to_ask.pop_front()
         {
@@ -607,7 +609,7 @@ impl Leases {
     }
 
     fn next_completions(&mut self, now: Instant) -> Option<Message> {
-        let mut completions = Vec::new();
+        let mut completions = Vec::with_capacity(self.to_complete.len().min(BATCH_MAX));
         let mut bytes = 0;
         while completions.len() < BATCH_MAX
             && bytes < BATCH_BYTES_MAX
@@ -621,7 +623,7 @@ impl Leases {
                 bytes += *encoded;
                 let ended_ago = now.saturating_duration_since(*ended_at);
                 let ended_ago_ms = u64::try_from(ended_ago.as_millis()).unwrap_or(u64::MAX);
-                completions.push(pb::Completion { ended_ago_ms, ..completion.clone() });
+                completions.push(pb::Completion { ended_ago_ms, ..completion.completion(place.run_id) });
             }
         }
         (!completions.is_empty()).then_some(Message::Completions(pb::Completions { completions }))

@@ -32,6 +32,8 @@ mod error;
 mod handler;
 mod held;
 mod input;
+mod kept;
+mod lazy;
 mod leases;
 #[cfg(test)]
 mod leases_tests;

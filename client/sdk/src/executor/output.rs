@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use super::caught::caught;
 use super::copy::OutputCopy;
+use super::lazy::Lazy;
 use super::mask::Mask;
 use crate::pb;
 
@@ -21,7 +22,7 @@ const CHARACTER_REST: usize = 3;
 /// cheap and write to the same tail.
 #[derive(Clone, Debug, Default)]
 pub struct OutputTail {
-    tail: Arc<Mutex<Tail>>,
+    tail: Arc<Lazy<Mutex<Tail>>>,
 }
 
 #[derive(Debug, Default)]
@@ -76,7 +77,8 @@ impl OutputTail {
     /// A text with the names of the hidden secrets in place of their values. Use it for lines of your own log.
     #[must_use]
     pub fn masked<'a>(&self, text: &'a str) -> Cow<'a, str> {
-        self.lock().mask.as_ref().map_or(text.into(), |mask| mask.text(text).into())
+        let Some(tail) = self.lock_if_used() else { return text.into() };
+        tail.mask.as_ref().map_or(text.into(), |mask| mask.text(text).into())
     }
 
     /// Appends a text and a line break in one piece.
@@ -103,14 +105,14 @@ impl OutputTail {
 
     /// Ends the copy, and returns it. The runtime does so when the attempt has ended.
     pub(super) fn end_copy(&self) -> Option<Arc<dyn OutputCopy>> {
-        let mut tail = self.lock();
+        let mut tail = self.lock_if_used()?;
         tail.end_copy();
         tail.copy.clone()
     }
 
     /// Ends the copy, and returns the bytes kept, the size of the whole output, and the place of the copy.
     pub(super) fn at_the_end(&self) -> (Bytes, u64, Option<Box<pb::OutputFile>>) {
-        let mut tail = self.lock();
+        let Some(mut tail) = self.lock_if_used() else { return (Bytes::new(), 0, None) };
         tail.end_copy();
         let file = tail.copy.as_ref().and_then(|copy| caught(|| copy.file())).map(Box::new);
         let (bytes, size) = tail.with_size();
@@ -145,9 +147,13 @@ impl OutputTail {
         (first + cut as u64, data.slice(cut..))
     }
 
+    fn lock_if_used(&self) -> Option<MutexGuard<'_, Tail>> {
+        self.tail.get().is_some().then(|| self.lock())
+    }
+
     fn lock(&self) -> MutexGuard<'_, Tail> {
         // A tail is valid after every operation, so a panic elsewhere does not spoil it.
-        self.tail.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tail.force().lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::lazy::Lazy;
 use super::line::one_line;
 
 /// Limit of a note in the contract.
@@ -18,7 +19,7 @@ const NOTES_PERIOD: Duration = Duration::from_secs(1);
 /// The note of one run.
 #[derive(Debug, Default)]
 pub(super) struct Note {
-    latest: Mutex<Latest>,
+    latest: Lazy<Mutex<Latest>>,
 }
 
 #[derive(Debug, Default)]
@@ -59,7 +60,7 @@ impl Note {
     }
 
     pub(super) fn is_new(&self) -> bool {
-        self.lock().is_new
+        self.latest.get().is_some() && self.lock().is_new
     }
 
     /// The text, or `None` if it was taken already.
@@ -76,7 +77,7 @@ impl Note {
 
     fn lock(&self) -> MutexGuard<'_, Latest> {
         // A note is valid after every operation, so a panic elsewhere does not spoil it.
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
+        self.latest.force().lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

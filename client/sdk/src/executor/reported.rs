@@ -4,10 +4,12 @@ use std::sync::{Mutex, PoisonError};
 
 use tokio::sync::oneshot;
 
+use super::lazy::Lazy;
+
 /// The listeners of a running attempt. Without listeners it takes no memory on the heap.
 #[derive(Debug, Default)]
 pub(super) struct Reported {
-    listeners: Mutex<Listeners>,
+    listeners: Lazy<Mutex<Listeners>>,
 }
 
 /// The listeners of an attempt that has ended.
@@ -19,12 +21,13 @@ impl Reported {
     pub(super) fn listen(&self) -> impl Future<Output = bool> + Send + 'static {
         let (tell, told) = oneshot::channel();
         // A list is valid after every operation, so a panic elsewhere does not spoil it.
-        self.listeners.lock().unwrap_or_else(PoisonError::into_inner).0.push(tell);
+        self.listeners.force().lock().unwrap_or_else(PoisonError::into_inner).0.push(tell);
         async move { told.await.unwrap_or(false) }
     }
 
     pub(super) fn take(&self) -> Listeners {
-        std::mem::take(&mut *self.listeners.lock().unwrap_or_else(PoisonError::into_inner))
+        let Some(listeners) = self.listeners.get() else { return Listeners::default() };
+        std::mem::take(&mut *listeners.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 

@@ -340,8 +340,10 @@ impl Runtime {
             attempt = lease.offer.terms.grant.attempt,
             fencing_token = lease.fencing_token,
         );
+        let abort_after = self.config.abort_after;
         // The task is not joined. It reports its end itself (SHARED-1), and ends with this runtime (STOP-3).
-        tokio::spawn(carry_out(lease, self.config.abort_after, span));
+        // It makes its large future when its turn comes, in memory that the attempt before it has just freed.
+        tokio::spawn(async move { Box::pin(carry_out(lease, abort_after, span)).await });
     }
 
     fn take_ended(&mut self) {

@@ -16,6 +16,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::lazy::Lazy;
 use super::watched::Watched;
 use crate::time::at;
 
@@ -55,7 +56,7 @@ impl fmt::Display for Cancellation {
 pub(super) struct Stop {
     token: CancellationToken,
     abandoned: AtomicBool,
-    asked: Watched<Option<Asked>>,
+    asked: Lazy<Watched<Option<Asked>>>,
 }
 
 #[derive(Clone, Debug)]
@@ -66,7 +67,7 @@ struct Asked {
 
 impl Stop {
     pub(super) fn new() -> Self {
-        Self { token: CancellationToken::new(), abandoned: AtomicBool::new(false), asked: Watched::new(None) }
+        Self { token: CancellationToken::new(), abandoned: AtomicBool::new(false), asked: Lazy::default() }
     }
 
     /// The token that user code watches. It fires after the reason is set.
@@ -81,7 +82,7 @@ impl Stop {
 
     /// Tells the attempt to end. Its code is dropped at `drop_at`.
     pub(super) fn ask(&self, cancellation: Cancellation, drop_at: Instant) {
-        self.asked.change(|asked| {
+        self.asked.force().change(|asked| {
             match asked {
                 None => *asked = Some(Asked { cancellation, drop_at }),
                 Some(asked) => {
@@ -99,7 +100,7 @@ impl Stop {
 
     /// The reason, if the attempt was told to end.
     pub(super) fn cancellation(&self) -> Option<Cancellation> {
-        self.asked.lock().as_ref().map(|asked| asked.cancellation.clone())
+        self.asked.get()?.lock().as_ref().map(|asked| asked.cancellation.clone())
     }
 
     /// Gives the attempt up because its executor is gone. Its code is dropped where it waits,
@@ -107,7 +108,7 @@ impl Stop {
     pub(super) fn abandon(&self) {
         self.abandoned.store(true, Ordering::Release);
         // Wake the task.
-        self.asked.change(|_| true);
+        self.asked.force().change(|_| true);
     }
 
     /// Returns true if the attempt was given up.
@@ -124,17 +125,17 @@ impl Stop {
     /// Completes when the executor ends, and the process with it. Only one task may wait.
     pub(super) async fn executor_ends(&self) {
         while !self.is_abandoned() && self.cancellation() != Some(Cancellation::Draining) {
-            self.asked.changed().await;
+            self.asked.force().changed().await;
         }
     }
 
     /// Completes when the attempt has not ended in time or was given up. Only one task may wait.
     pub(super) async fn overdue(&self) {
         while !self.is_abandoned() {
-            let drop_at = self.asked.lock().as_ref().map(|asked| asked.drop_at);
+            let drop_at = self.asked.force().lock().as_ref().map(|asked| asked.drop_at);
             tokio::select! {
                 () = at(drop_at) => return,
-                () = self.asked.changed() => {}
+                () = self.asked.force().changed() => {}
             }
         }
     }
@@ -163,7 +164,7 @@ mod tests {
     #[test]
     fn stop_1_being_told_again_never_prolongs_it() {
         let (stop, start) = (Stop::new(), Instant::now());
-        let drop_at = || stop.asked.lock().as_ref().unwrap().drop_at - start;
+        let drop_at = || stop.asked.force().lock().as_ref().unwrap().drop_at - start;
         let seconds = Duration::from_secs;
         assert!(stop.cancellation().is_none());
         stop.ask(requested(), start + seconds(10));

@@ -18,11 +18,6 @@ pub(super) struct Watched<T> {
 }
 
 impl<T> Watched<T> {
-    /// Starts with this value, without an announcement.
-    pub(super) fn new(value: T) -> Self {
-        Self { value: Mutex::new(value), changed: Notify::new() }
-    }
-
     /// The value. It cannot change while the guard exists.
     pub(super) fn lock(&self) -> MutexGuard<'_, T> {
         // Every change is a single step, so a panic elsewhere does not spoil it.
@@ -50,7 +45,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn watched_1_a_change_wakes_whoever_waits_also_when_it_comes_before() {
-        let (watched, seconds) = (std::sync::Arc::new(Watched::new(0)), std::time::Duration::from_secs);
+        let (watched, seconds) =
+            (std::sync::Arc::new(Watched::<u8>::default()), std::time::Duration::from_secs);
         let waits = || tokio::time::timeout(seconds(1), watched.changed());
         assert!(waits().await.is_err());
         watched.change(|value| {
