@@ -37,14 +37,14 @@ use crate::feature::Feature;
 use crate::ids::{
     BackfillId, FencingToken, LogPosition, ObjectId, Revision, RunId, ScheduleId, ScheduleKey, UnixMillis,
 };
-use crate::object::{Object, ObjectName};
+use crate::object::Object;
 use crate::run::{Census, Report, Run, RunState, Series, StateSet};
 use crate::schedule::Schedule;
 
 use crate::answer::{Answer, Subject};
 use step::Step;
 use stored::DirtyBlocks;
-use tables::{ALL_RUNS, Answers, Counts, Definitions, NameIndex, RowIndex, Runs, Slot, Table};
+use tables::{ALL_RUNS, Answers, Counts, Definitions, NameIndex, ObjectNames, RowIndex, Runs, Slot, Table};
 use usage::Usage;
 
 pub use damage::RestoreError;
@@ -76,7 +76,7 @@ pub struct State {
     objects: BTreeMap<ObjectId, Object>,
 
     // Everything from here on follows from the records above.
-    object_ids: BTreeMap<ObjectName, ObjectId>,
+    object_ids: ObjectNames,
     /// Tokens by the hash that a caller shows.
     tokens: BTreeMap<TokenHash, ObjectId>,
     /// Schedules by the calendars that they use.

@@ -8,7 +8,7 @@ use crate::account::{Account, TOKENS_MAX, Token, TokenHash};
 use crate::command::{Effect, Outcome, Rejection, Retimed};
 use crate::definition::Definition;
 use crate::feature::Feature;
-use crate::ids::{Generation, Revision, ScheduleId, ScheduleKey, UnixMillis};
+use crate::ids::{Generation, ObjectId, Revision, ScheduleId, ScheduleKey, UnixMillis};
 use crate::object::{Calendar, Closed, Declared, Namespace, Object, ObjectKind, ObjectName, Pool};
 use crate::run::{Ending, Reason, Run, Series};
 use crate::state::step::Step;
@@ -234,13 +234,13 @@ impl State {
     /// Reports whether pool and namespace have room for a run. Judged inside the log entry, so limits hold
     /// across leaders.
     pub(super) fn has_room(&self, namespace: &str, pool: &str) -> bool {
-        self.object_ids.is_empty() || self.no_room(namespace, pool).is_none()
+        self.no_room(namespace, pool).is_none()
     }
 
     /// The reason why pool and namespace take no more runs, if they do not.
     fn no_room(&self, namespace: &str, pool: &str) -> Option<Reason> {
-        let closed = |name| self.object(&name).and_then(|object| self.closed_by(&object.kind));
-        closed(ObjectName::Pool(pool.into())).or_else(|| closed(ObjectName::Namespace(namespace.into())))
+        let closed = |id: Option<&ObjectId>| self.closed_by(&self.objects.get(id?)?.kind);
+        closed(self.object_ids.pool(pool)).or_else(|| closed(self.object_ids.namespace(namespace)))
     }
 
     /// The reason why an object that is declared like this takes no more runs, if it does not.
@@ -271,13 +271,13 @@ impl State {
             return usual;
         }
         let (namespace, pool) = (&schedule.key.namespace, &schedule.definition_of(run.generation).pool);
-        let was_closed = |name: ObjectName| {
-            let closed = self.object(&name).and_then(|object| object.closed);
+        let was_closed = |id: Option<&ObjectId>| {
+            let closed = self.objects.get(id?)?.closed;
             closed.filter(|closed| closed.until > run.expected_at()).map(|closed| closed.reason)
         };
         self.no_room(namespace, pool)
-            .or_else(|| was_closed(ObjectName::Pool(pool.as_str().into())))
-            .or_else(|| was_closed(ObjectName::Namespace(namespace.clone())))
+            .or_else(|| was_closed(self.object_ids.pool(pool)))
+            .or_else(|| was_closed(self.object_ids.namespace(namespace)))
             .or_else(|| self.waited_in_freeze(run).then_some(Reason::Blackout))
             .unwrap_or(usual)
     }
@@ -343,10 +343,7 @@ impl State {
 
     /// A pool, if a user declared it.
     pub fn pool(&self, name: &str) -> Option<&Pool> {
-        if self.object_ids.is_empty() {
-            return None;
-        }
-        match self.object(&ObjectName::Pool(name.into())) {
+        match self.objects.get(self.object_ids.pool(name)?) {
             Some(Object { kind: ObjectKind::Pool(pool), .. }) => Some(pool),
             Some(_) | None => None,
         }
@@ -354,11 +351,7 @@ impl State {
 
     /// A namespace, if a user declared it.
     pub fn namespace(&self, name: &str) -> Option<&Namespace> {
-        // Each fire asks for its namespace. Without any declared object there is nothing to look up.
-        if self.object_ids.is_empty() {
-            return None;
-        }
-        match self.object(&ObjectName::Namespace(name.into())) {
+        match self.objects.get(self.object_ids.namespace(name)?) {
             Some(Object { kind: ObjectKind::Namespace(namespace), .. }) => Some(namespace),
             Some(_) | None => None,
         }

@@ -5,7 +5,7 @@
 //!   records by handle     table ◄── runs ◄── ended (packed)     answers · definitions · noted
 //!   schedules             slot (with its lanes) · names · due
 //!   sets of handles       bitset ◄── run_id_set · handle_set    run_set (a few)
-//!   other indexes         rows · leases · outputs · counts · item_definitions
+//!   other indexes         rows · leases · outputs · counts · item_definitions · object_names
 //! ```
 
 mod answers;
@@ -19,6 +19,7 @@ mod item_definitions;
 mod leases;
 mod names;
 mod noted;
+mod object_names;
 mod outputs;
 mod rows;
 mod run_id_set;
@@ -33,6 +34,7 @@ pub(super) use definitions::{ByDefinition, Definitions};
 pub(super) use item_definitions::ItemDefinitions;
 pub(super) use names::{NameIndex, NameList};
 pub(crate) use noted::{Noted, Part};
+pub(super) use object_names::ObjectNames;
 pub(crate) use outputs::{Outputs, Reports};
 pub(super) use rows::{RowIndex, identity_of};
 pub(super) use run_set::RunSet;
