@@ -52,6 +52,7 @@ impl Runs {
         self.open.get(id).or_else(|| self.get_ended(*id))
     }
 
+    #[cold]
     fn get_ended(&self, id: RunId) -> Option<&Run> {
         let page = self.ended.get(&page_of(id)).filter(|page| page.contains(id))?;
         self.rows(page_of(id), page).find(|run| run.id == id)
@@ -71,16 +72,22 @@ impl Runs {
         page.rows(number, &|| self.read.lock().unwrap_or_else(PoisonError::into_inner).push(number))
     }
 
+    #[inline]
     pub(crate) fn get_mut(&mut self, id: &RunId) -> Option<&mut Run> {
-        if !self.open.contains_key(id)
-            && let Some(page) = self.ended.remove(&page_of(*id))
-        {
-            self.ended_len -= page.len();
-            for run in page.copies(page_of(*id)) {
-                self.open.insert(run.id, run);
-            }
+        if !self.open.contains_key(id) {
+            self.reopen(page_of(*id));
         }
         self.open.get_mut(id)
+    }
+
+    /// Unpacks a page, if it is packed, so that its rows can change.
+    #[cold]
+    fn reopen(&mut self, number: u64) {
+        let Some(page) = self.ended.remove(&number) else { return };
+        self.ended_len -= page.len();
+        for run in page.copies(number) {
+            self.open.insert(run.id, run);
+        }
     }
 
     pub(crate) fn contains_key(&self, id: &RunId) -> bool {
@@ -89,7 +96,7 @@ impl Runs {
 
     /// Adds a row with a handle above all others.
     pub(crate) fn insert(&mut self, id: RunId, run: Run) {
-        let newest_ended = self.ended.keys().next_back();
+        let newest_ended = self.ended.last_key();
         assert!(newest_ended.is_none_or(|newest| newest < page_of(id)), "RUNS-1: run {id}");
         self.open.insert(id, run);
     }
@@ -111,7 +118,7 @@ impl Runs {
     /// Packs some pages whose rows are all over, from a handle on. Gives the handle to go on from, or `None`
     /// at the end.
     pub(crate) fn pack(&mut self, from: RunId) -> Option<RunId> {
-        let newest = page_of(self.open.keys().next_back()?);
+        let newest = page_of(self.open.last_key()?);
         let mut number = page_of(from);
         for _ in 0..PACKED_AT_ONCE {
             // Go to the next page that has rows. Gaps cost nothing.

@@ -106,15 +106,26 @@ impl<T> Page<T> {
         self.present & (1 << place) != 0
     }
 
+    /// The index of the item of a place, if there is one. A run looks up some fifty records on its way.
+    #[inline]
+    fn find(&self, place: u32) -> Option<usize> {
+        if place < self.present.trailing_ones() { Some(place as usize) } else { self.find_behind_gap(place) }
+    }
+
+    #[cold]
+    fn find_behind_gap(&self, place: u32) -> Option<usize> {
+        self.holds(place).then(|| self.index(place))
+    }
+
     #[inline]
     fn get(&self, place: u32) -> Option<&T> {
-        if self.holds(place) { self.items.get(self.index(place)) } else { None }
+        self.items.get(self.find(place)?)
     }
 
     #[inline]
     fn get_mut(&mut self, place: u32) -> Option<&mut T> {
-        let index = self.index(place);
-        if self.holds(place) { self.items.get_mut(index) } else { None }
+        let index = self.find(place)?;
+        self.items.get_mut(index)
     }
 
     fn get_or_insert_with(&mut self, place: u32, item: impl FnOnce() -> T) -> &mut T {
@@ -254,8 +265,14 @@ impl<H: Handle, T> Table<H, T> {
         let guess = (self.groups.len() as u64).wrapping_add(group).wrapping_sub(*last).wrapping_sub(1);
         match usize::try_from(guess).ok().and_then(|guess| Some((guess, self.groups.get(guess)?.0))) {
             Some((guess, number)) if number == group => Ok(guess),
-            _ => self.groups.binary_search_by_key(&group, |(number, _)| *number),
+            _ => self.search(group),
         }
+    }
+
+    /// Finds a group among gaps. It stays out of line, so that each look-up is short.
+    #[cold]
+    fn search(&self, group: u64) -> Result<usize, usize> {
+        self.groups.binary_search_by_key(&group, |(number, _)| *number)
     }
 
     #[inline]
@@ -327,6 +344,13 @@ impl<H: Handle, T> Table<H, T> {
 
     pub(crate) fn len(&self) -> usize {
         self.len
+    }
+
+    /// The greatest handle. It costs far less than an iterator.
+    pub(crate) fn last_key(&self) -> Option<H> {
+        let (group, pages) = self.groups.last()?;
+        let records = pages.items.last()?;
+        Some(H::of_number(number_of(*group, pages.present.ilog2(), records.present.ilog2())))
     }
 
     pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = (H, &T)> {
@@ -407,6 +431,7 @@ mod tests {
                 prop_assert_eq!(table.get(&id), map.get(&id));
                 prop_assert_eq!(table.get_mut(&id), map.get_mut(&id));
                 prop_assert_eq!(table.len(), map.len());
+                prop_assert_eq!(table.last_key(), map.keys().next_back().copied());
             }
             let owned = |(id, record): (RunId, &u8)| (id, *record);
             let of_map = |(id, record): (&RunId, &u8)| (*id, *record);
