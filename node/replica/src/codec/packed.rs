@@ -233,7 +233,7 @@ pub fn decode_complete(blob: &Bytes) -> Result<Vec<Completion>, CodecError> {
         }
         if word & HAS_OUTPUT != 0 {
             // Copy the output. A slice would keep the whole log entry in memory.
-            report.output_tail = Bytes::copy_from_slice(&input.bytes()?);
+            report.output_tail = Bytes::copy_from_slice(input.bytes()?);
         }
         let ended_ago = if word & ENDED_AGO == 0 { 0 } else { input.number()? };
         let ended_ago = Duration::from_millis(ended_ago);
@@ -319,15 +319,15 @@ impl Writer {
     }
 }
 
-struct Reader {
+struct Reader<'a> {
     what: &'static str,
     whole: usize,
-    rest: Bytes,
+    rest: &'a [u8],
 }
 
-impl Reader {
-    fn new(what: &'static str, blob: &Bytes) -> Result<Self, CodecError> {
-        let mut reader = Self { what, whole: blob.len(), rest: blob.clone() };
+impl<'a> Reader<'a> {
+    fn new(what: &'static str, blob: &'a [u8]) -> Result<Self, CodecError> {
+        let mut reader = Self { what, whole: blob.len(), rest: blob };
         match reader.number()? {
             VERSION => Ok(reader),
             value => Err(CodecError::Unknown { field: what, value }),
@@ -338,7 +338,13 @@ impl Reader {
         CodecError::Packed { what: self.what, at: self.whole - self.rest.len() }
     }
 
+    #[inline]
     fn number(&mut self) -> Result<u64, CodecError> {
+        // Nearly all numbers of a batch have one byte.
+        if let [byte @ 0..MORE, rest @ ..] = self.rest {
+            self.rest = rest;
+            return Ok(u64::from(*byte));
+        }
         decode_varint(&mut self.rest).map_err(|_| self.malformed())
     }
 
@@ -355,12 +361,9 @@ impl Reader {
         Ok(*former)
     }
 
-    fn bytes(&mut self) -> Result<Bytes, CodecError> {
+    fn bytes(&mut self) -> Result<&'a [u8], CodecError> {
         let length = usize::try_from(self.number()?).map_err(|_| self.malformed())?;
-        if length > self.rest.len() {
-            return Err(self.malformed());
-        }
-        Ok(self.rest.split_to(length))
+        self.rest.split_off(..length).ok_or_else(|| self.malformed())
     }
 
     fn text(&mut self) -> Result<String, CodecError> {
