@@ -137,6 +137,11 @@ impl Schedule {
         self.rare.as_deref().unwrap_or(NOTHING)
     }
 
+    /// Reports whether it has any [rare data](Self::rare).
+    pub(crate) fn has_rare(&self) -> bool {
+        self.rare.is_some()
+    }
+
     /// Changes the data that few schedules have.
     pub fn change_rare(&mut self, change: impl FnOnce(&mut Rare)) {
         let mut rare = self.rare.take().unwrap_or_default();

@@ -80,11 +80,14 @@ pub(crate) fn of_waiting_rows(definition: &Definition) -> u64 {
 /// A row that a caller asked for counts whole until it is over. Of any other row, only long texts count.
 #[inline]
 pub(crate) fn of_row(run: &Run) -> u64 {
+    let is_asked_for = matches!(run.trigger, Trigger::Manual | Trigger::Resume | Trigger::Repeat);
+    if !is_asked_for && run.rare.is_empty() {
+        return 0;
+    }
     let texts = run.rare.params.0.len()
         + run.rare.repeats.as_ref().map_or(0, |repeated| repeated.reason.len())
         + run.rare.cancel.as_ref().map_or(0, |cancel| cancel.verdict.reason.len())
         + run.rare.resolution.as_ref().map_or(0, |verdict| verdict.reason.len());
-    let is_asked_for = matches!(run.trigger, Trigger::Manual | Trigger::Resume | Trigger::Repeat);
     if is_asked_for && run.state.ended_at().is_none() {
         ROW_BYTES + texts as u64
     } else {

@@ -50,7 +50,19 @@ pub struct OutputFile {
 impl Report {
     /// Reports whether there is nothing to keep.
     pub fn is_empty(&self) -> bool {
-        *self == Self::default()
+        matches!(
+            self,
+            Self {
+                exit_code: None,
+                message,
+                output_tail,
+                output_dropped: false,
+                output_bytes: 0,
+                output_file: None,
+                is_unknown: false,
+                blocked: None,
+            } if message.is_empty() && output_tail.is_empty()
+        )
     }
 
     /// The wait of the run, if its work could not begin.

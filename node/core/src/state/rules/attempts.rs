@@ -155,40 +155,40 @@ impl Step<'_> {
     // ---- completions
 
     #[inline(never)] // tests/bench/counts finds this stage by its name.
-    pub(super) fn complete(&mut self, completions: Vec<Completion>) -> Outcome {
-        Outcome::Completed(completions.into_iter().map(|completion| self.complete_one(completion)).collect())
+    pub(super) fn complete(&mut self, mut completions: Vec<Completion>) -> Outcome {
+        Outcome::Completed(completions.iter_mut().map(|completion| self.complete_one(completion)).collect())
     }
 
-    fn complete_one(&mut self, completion: Completion) -> CompletionResult {
+    fn complete_one(&mut self, completion: &mut Completion) -> CompletionResult {
         let id = completion.run;
         let Some(run) = self.state.runs.get(&id) else { return CompletionResult::Refused };
         let (schedule, generation) = (run.schedule, run.generation);
         let unknown_since = unknown_since(&run.state);
         let held = held_lease(&run.state);
-        if is_repetition(&run.state, &completion) {
+        if is_repetition(&run.state, completion) {
             return CompletionResult::Repeated;
         }
         // The attempt may have ended long ago, while there was no leader to report to.
         let begun_at = run.state.lease().map_or(self.now, |lease| lease.begun_at);
         let ended_at = self.now.minus(completion.ended_ago).max(begun_at).min(self.now);
-        let completion = self.weigh(run, ended_at, completion);
+        self.weigh(run, ended_at, completion);
         if completion.result.is_unknown() && unknown_since.is_some() {
             // The row stays UNKNOWN, and gets the words of its executor.
             if run.state.lease().is_none_or(|lease| lease.token != completion.token) {
                 return CompletionResult::Refused;
             }
             self.state.drop_report(id);
-            self.state.keep_report(id, completion.report.detached());
+            self.state.keep_report(id, std::mem::take(&mut completion.report).detached());
             return CompletionResult::Repeated;
         }
-        let event = self.completion_event(ended_at, run, &completion);
+        let event = self.completion_event(ended_at, run, completion);
         if self.transition_at(id, &event, ended_at).is_err() {
             return CompletionResult::Refused;
         }
         // A report from the hand-back of an earlier lease says nothing of this one.
         self.state.drop_report(id);
         if !completion.report.is_empty() {
-            self.state.keep_report(id, completion.report.detached());
+            self.state.keep_report(id, std::mem::take(&mut completion.report).detached());
         }
         if let Some(lease) = held {
             self.end_lease(id, &lease, schedule, generation);

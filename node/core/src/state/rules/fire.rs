@@ -111,10 +111,8 @@ impl Step<'_> {
             self.state.due.insert(next, fire.schedule);
         }
         self.state.touch(BlockId::of_schedule(fire.schedule));
-        if fire.next_fire_at.is_none() && self.state.slots[&fire.schedule].schedule.next_fire_at.is_some() {
-            self.tell_of(fire.schedule, ScheduleChange::Changed);
-        }
         let schedule = &mut self.state.slot_mut(fire.schedule).schedule;
+        let is_last = fire.next_fire_at.is_none() && schedule.next_fire_at.is_some();
         schedule.next_fire_at = fire.next_fire_at;
         schedule.catching_up = fire.next_fire_at.is_some_and(|next| next <= self.now);
         schedule.watermark = nominal_at;
@@ -130,6 +128,9 @@ impl Step<'_> {
             self.state.stale.insert(fire.schedule);
         } else if has_occurrences {
             schedule.change_rare(|rare| rare.occurrences = Vec::new());
+        }
+        if is_last {
+            self.tell_of(fire.schedule, ScheduleChange::Changed);
         }
         start
     }

@@ -14,6 +14,7 @@ use crate::definition::{Definition, WindowPolicy};
 use crate::feature::Feature;
 use crate::ids::{RunId, ScheduleId, UnixMillis};
 use crate::run::{Reason, Run, RunEvent, RunState, Series};
+use crate::schedule::Schedule;
 use crate::state::step::Step;
 use crate::state::tables::{Alone, Ready, RunSet, Slot};
 use crate::state::usage::Sign;
@@ -39,14 +40,23 @@ impl Step<'_> {
 
     /// Draws the consequences of an attempt that ended at `ended_at`. A fixed delay counts from then on.
     pub(super) fn settle_after(&mut self, schedule: ScheduleId, ended_at: UnixMillis) {
-        let declared = &self.state.slots[&schedule].schedule;
+        let slot = &self.state.slots[&schedule];
+        let declared = &slot.schedule;
+        if self.state.is_plain(declared) {
+            if slot.is_active() {
+                self.enqueue_ready(schedule);
+            } else if declared.next_fire_at.is_none() {
+                self.after_last_run(schedule, ended_at);
+            }
+            return;
+        }
         if declared.definition.chain.is_some() || !declared.rare().judgements.is_empty() {
             self.judge_anew(schedule);
         }
         self.settle_judged(schedule, ended_at);
     }
 
-    /// Settles a schedule whose guard has decided.
+    /// Settles a schedule whose guard has decided. A step for a further feature needs its line in [`State::is_plain`].
     pub(super) fn settle_judged(&mut self, schedule: ScheduleId, ended_at: UnixMillis) {
         if self.state.open_repair(schedule).is_some() {
             self.advance_repair(schedule);
@@ -81,7 +91,9 @@ impl Step<'_> {
             && slot.schedule.definition.chain.is_none()
             && (!alone.is_open || self.state.is_running(alone.run))
         {
-            return self.offer_alone(schedule, alone);
+            let running_max = slot.schedule.definition.policies.overlap.running_max();
+            let held = if alone.is_open { None } else { held_back(slot, running_max) };
+            return self.offer_alone(schedule, alone, held);
         }
         let Turn { ready, behind, held } = self.state.turn_of(slot);
         for id in behind.into_iter().flatten() {
@@ -92,14 +104,11 @@ impl Step<'_> {
 
     /// Decides about a run that is alone and not between two attempts, as nearly all are. It needs no
     /// [`Turn`].
-    fn offer_alone(&mut self, schedule: ScheduleId, alone: Alone) {
+    fn offer_alone(&mut self, schedule: ScheduleId, alone: Alone, held: Option<Reason>) {
         let Alone { run: id, is_open, is_ready } = alone;
-        let slot = &self.state.slots[&schedule];
-        let running_max = slot.schedule.definition.policies.overlap.running_max();
-        let held = if is_open { None } else { held_back(slot, running_max) };
         let may_begin = !is_open && held.is_none();
         debug_assert_eq!(
-            self.state.turn_of(slot).ready.contains(&id),
+            self.state.turn_of(&self.state.slots[&schedule]).ready.contains(&id),
             may_begin,
             "run {id} as if it had lanes"
         );
@@ -151,6 +160,16 @@ fn held_back(slot: &Slot, free: usize) -> Option<Reason> {
 }
 
 impl State {
+    /// Reports whether a schedule uses no feature that has a step of its own in [`Step::settle_judged`].
+    fn is_plain(&self, schedule: &Schedule) -> bool {
+        let definition = &schedule.definition;
+        !schedule.has_rare()
+            && definition.chain.is_none()
+            && definition.timing.fixed_delay.is_none()
+            && definition.policies.window != WindowPolicy::SinceSuccess
+            && self.open_repair(schedule.id).is_none()
+    }
+
     fn turn_of(&self, slot: &Slot) -> Turn {
         let lanes = slot.lanes();
         let released = if slot.schedule.definition.chain.is_some() && self.has(Feature::Chores) {

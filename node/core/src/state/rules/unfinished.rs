@@ -30,8 +30,8 @@ const SIGNED_HTTP: &str = "belfry.http";
 const EARLIER_UNKNOWN: &str = "an earlier attempt may have done the work; this one: ";
 
 impl Step<'_> {
-    /// The completion as the ledger takes it. A blocked try becomes a hand-back, or the end of its attempt.
-    pub(super) fn weigh(&self, run: &Run, ended_at: UnixMillis, mut completion: Completion) -> Completion {
+    /// Turns a completion into the one that the ledger takes. A blocked try becomes a hand-back, or the end of its attempt.
+    pub(super) fn weigh(&self, run: &Run, ended_at: UnixMillis, completion: &mut Completion) {
         let report = &mut completion.report;
         match (completion.result, &run.state) {
             (AttemptResult::Blocked | AttemptResult::BlockedHere, RunState::Running(lease)) => {
@@ -79,7 +79,6 @@ impl Step<'_> {
             }
             (result, _) => report.is_unknown = result.is_unknown(),
         }
-        completion
     }
 
     /// The event for a completion whose result is unknown.

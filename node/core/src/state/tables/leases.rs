@@ -45,7 +45,10 @@ impl Held {
 
 impl LeaseIndex {
     pub(crate) fn insert(&mut self, run: RunId, lease: &Lease, policies: &Policies) {
-        let held = self.by_executor.entry(lease.executor.clone()).or_default();
+        let held = match self.by_executor.get_mut(&lease.executor) {
+            Some(held) => held,
+            None => self.by_executor.entry(lease.executor.clone()).or_default(),
+        };
         held.insert(run, policies.lease_duration);
         let is_new = self.by_end.entry(end_of(lease, policies)).or_default().insert(run);
         self.len += usize::from(is_new);
