@@ -29,6 +29,7 @@ mod disk_space;
 mod error;
 mod files;
 mod folder;
+mod held;
 mod memory;
 mod offload;
 mod view;

@@ -6,6 +6,7 @@
 
 use std::collections::VecDeque;
 
+use super::held::Held;
 use super::{LogEntry, LogId, LogState, StoreError, Vote};
 
 /// One change of the log.
@@ -52,6 +53,9 @@ const ENTRY_OVERHEAD_BYTES: u64 = 56;
 /// Room for entries that is always kept: a quarter of a megabyte.
 const ROOM_MIN: usize = 4096;
 
+/// Number of the newest entries that stay as they came. A healthy cluster has sent and applied the older ones.
+const RECENT: usize = 128;
+
 fn entry_bytes(entry: &LogEntry) -> u64 {
     entry.payload.len() as u64 + ENTRY_OVERHEAD_BYTES
 }
@@ -62,7 +66,7 @@ pub(super) struct LogView {
     committed: Option<LogId>,
     purged: Option<LogId>,
     floor: Option<LogId>,
-    entries: VecDeque<LogEntry>,
+    entries: VecDeque<Held>,
     bytes: u64,
 }
 
@@ -126,8 +130,14 @@ impl LogView {
             last = Some(entry.id);
         }
         self.bytes += entries.iter().map(entry_bytes).sum::<u64>();
-        self.entries.extend(entries.iter().cloned());
+        self.entries.extend(entries.iter().map(Held::new));
         Ok(if entries.is_empty() { Effect::Nothing } else { Effect::Changed })
+    }
+
+    /// Shrinks the entries that are not among the recent ones any more, after `appended` new ones.
+    pub(super) fn shrink_older(&mut self, appended: usize) {
+        let end = self.entries.len().saturating_sub(RECENT);
+        self.entries.range_mut(end.saturating_sub(appended)..end).for_each(Held::shrink);
     }
 
     fn truncate_all(&mut self) -> Result<Effect, StoreError> {
@@ -155,7 +165,7 @@ impl LogView {
             return Ok(Effect::Nothing);
         }
         while let Some(entry) = self.entries.pop_back_if(|entry| entry.id.index > last.index) {
-            self.bytes -= entry_bytes(&entry);
+            self.bytes -= entry.payload_bytes() as u64 + ENTRY_OVERHEAD_BYTES;
         }
         // Only a recovery gets here with entries that are not at hand. They lie in a segment that
         // was purged later.
@@ -170,7 +180,7 @@ impl LogView {
             return Effect::Nothing;
         }
         while let Some(entry) = self.entries.pop_front_if(|entry| entry.id.index <= upto.index) {
-            self.bytes -= entry_bytes(&entry);
+            self.bytes -= entry.payload_bytes() as u64 + ENTRY_OVERHEAD_BYTES;
         }
         self.purged = Some(upto);
         if self.floor.is_none_or(|floor| floor.index < upto.index) {
@@ -214,12 +224,12 @@ impl LogView {
         let mut bytes = 0_usize;
         let mut taken = Vec::new();
         for entry in self.entries.range(skip..) {
-            bytes = bytes.saturating_add(entry.payload.len());
+            bytes = bytes.saturating_add(entry.payload_bytes());
             let full = bytes > bytes_max && !taken.is_empty();
             if entry.id.index >= to_exclusive || full {
                 break;
             }
-            taken.push(entry.clone());
+            taken.push(entry.entry());
         }
         taken
     }
@@ -234,6 +244,31 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
+
+    #[test]
+    fn older_entries_are_compressed_and_read_as_they_were_appended() {
+        let id = |index| LogId { term: 1, node: 1, index };
+        let noise: Vec<_> =
+            (0..500_u32).flat_map(|n| crc32c::crc32c(&n.to_le_bytes()).to_le_bytes()).collect();
+        let payloads = [vec![7; 2000], noise, vec![7; 10], Vec::new(), vec![7; 100_000]].map(Bytes::from);
+        let entry = |(index, payload)| LogEntry { id: id(index), payload };
+        let entries: Vec<_> = (0..).zip(payloads.into_iter().cycle()).map(entry).take(RECENT + 10).collect();
+        let mut log = LogView::default();
+        log.append(&entries).unwrap();
+        log.shrink_older(entries.len());
+        // After a truncation, entries leave the recent ones for a second time.
+        log.truncate_after(id(2)).unwrap();
+        for some in entries[3..].chunks(4) {
+            log.append(some).unwrap();
+            log.shrink_older(some.len());
+        }
+        let compressed = log.entries.iter().filter(|held| held.is_compressed()).map(|held| held.id.index);
+        assert_eq!(compressed.collect::<Vec<_>>(), [0, 5]);
+        assert_eq!(log.read(0, u64::MAX, usize::MAX), entries);
+        assert_eq!(log.read(0, u64::MAX, 3999), entries[..1]);
+        log.purge(id(1000));
+        assert_eq!(log.state().retained_bytes, 0);
+    }
 
     #[test]
     fn what_is_purged_leaves_no_room_behind() {

@@ -6,7 +6,7 @@
 //!                                     └────── changes that queue up meanwhile: the next batch (group commit)
 //!   log/durable-end   log/00000000000000000007.wal   log/00000000000000000008.wal
 //! ```
-//! All entries that are not purged are also held in memory, and are read from there. The caller limits them
+//! All entries that are not purged are also held in memory (see `held`), and are read from there. The caller limits them
 //! by purging when [`LogState::retained_bytes`](super::LogState) grows. In addition at most `queue_bytes_max`
 //! wait, and one batch is being written. After a restart entries are slices of the segments that they were
 //! read from. So up to one more segment stays in memory until its last entry is purged.
@@ -295,6 +295,9 @@ impl Shared {
             Ok(effect) => effect,
             Err(error) => return Err(Refused { error, durable }),
         };
+        if let Change::Append(entries) = &change {
+            inner.view.shrink_older(entries.len());
+        }
         let carry = inner.view.carry();
         inner.queue_bytes += bytes;
         inner.queue.push_back(Queued { change, effect, carry, durable });
