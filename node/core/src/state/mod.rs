@@ -87,6 +87,8 @@ pub struct State {
     failure_links: BTreeSet<(ScheduleId, ScheduleId)>,
     /// The pairs of `dependents` whose downstream schedule needs every upstream period.
     strict_links: BTreeSet<(ScheduleId, ScheduleId)>,
+    /// Absent while a command is applied.
+    needs: Option<rules::NeedsCache>,
     /// The facts that each follower takes from its leaders.
     lineages: BTreeMap<ScheduleId, rules::Lineage>,
     /// Schedules whose calendars changed since their next instant was computed.
@@ -167,6 +169,7 @@ impl State {
         if let Some(error) = step.left_out {
             outcome = Err(error);
         }
+        step.state.needs = Some(Default::default());
         Applied { outcome, effects: step.effects, changes: step.changes, noted: step.noted }
     }
 

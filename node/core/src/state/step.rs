@@ -61,6 +61,7 @@ pub(super) enum Edit {
 
 impl<'a> Step<'a> {
     pub(super) fn new(state: &'a mut State, at: LogPosition, now: UnixMillis) -> Self {
+        state.needs = None;
         Self {
             state,
             at,

@@ -1,11 +1,10 @@
 //! The guard of a chain, and its other readers. The invariants are those of [`crate::chain`].
 
 use std::cell::Cell;
-use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 use crate::chain::{Judgement, Obstacle, Ruling, Wait, When};
-use crate::coverage::{Kind, Periods, Stretch, Window};
+use crate::coverage::{Kind, Periods, Window};
 use crate::definition::Owes;
 use crate::feature::Feature;
 use crate::ids::{ScheduleId, ScheduleKey, UnixMillis};
@@ -15,10 +14,6 @@ use crate::state::State;
 
 /// Number of rows among which to look for one near an instant. The others are triggers and remedies.
 pub(super) const NEAR_MAX: usize = 256;
-
-/// Number of downstream schedules whose backfills make a debt press. Each item asks, so it is small. The backfill of a
-/// further one is reported once its run is overdue.
-const BACKFILLS_ASKED_MAX: usize = 16;
 
 /// The schedules that one schedule names, with their accounts.
 pub(super) struct Guard<'a> {
@@ -330,58 +325,6 @@ impl State {
             }
             rulings.contains(&Ruling::Go) && !rulings.iter().any(|it| matches!(it, Ruling::Wait(_)))
         })
-    }
-
-    /// The time of a schedule that downstream runs wait for in full, or will: their next ones, and their repairs.
-    ///
-    /// The daily `rates` fails on 1 June and succeeds on 2 June. The monthly `close --owes each` will wait for 1 June on
-    /// 30 June, so that debt needs a person from the start.
-    pub(super) fn awaited_time(&self, upstream: &Schedule) -> BTreeSet<Window> {
-        let named = self.declared(upstream.id);
-        let just_before = |at: UnixMillis| UnixMillis(at.0.saturating_sub(1));
-        let mut awaited = BTreeSet::new();
-        // A backfill waits for each period, whatever the schedules owe.
-        let asked = if self.backfills.is_empty() { 0 } else { BACKFILLS_ASKED_MAX };
-        let downstream = self.links_to(named).take(asked).filter(|(_, when)| *when == When::Succeeded);
-        for schedule in downstream.flat_map(|(it, _)| self.with_items(it)).take(asked) {
-            let Some(backfill) = self.open_backfill(schedule.id).and_then(|id| self.backfill(id)) else {
-                continue;
-            };
-            let row = self.active_runs(schedule.id).find(|run| run.trigger == Trigger::Backfill(backfill.id));
-            let mut start = row.map_or(backfill.cursor, |run| run.window_start_at);
-            if let Some(newest) = row.and_then(|run| schedule.awaited(run.id, named)) {
-                start = start.min(just_before(newest));
-            }
-            awaited.insert(Window::new(start, just_before(backfill.until_at)));
-        }
-        let mut owed_instants = BTreeSet::new();
-        for dependent in linked_to(&self.strict_links, named).map(|id| &self.slots[&id].schedule) {
-            if self.goes_on(dependent) {
-                awaited.insert(Window::new(dependent.handed_until, Window::ALL.end));
-            }
-            for schedule in self.with_items(dependent) {
-                // A repair replaces a stranded trigger by a run that waits for its input.
-                let will_wait =
-                    |run: &Run| run.is_guarded() || (self.is_stranded(run) && !run.window().is_empty());
-                let waits = |run: &&Run| will_wait(run) && matches!(run.state, RunState::Due { .. });
-                for run in self.active_runs(schedule.id).filter(waits) {
-                    let newest = schedule.awaited(run.id, named).unwrap_or(run.nominal_at);
-                    awaited.insert(Window::new(self.own_start(run).min(just_before(newest)), newest));
-                }
-                let stored = schedule.coverage().into_iter().flat_map(|coverage| &coverage.stretches);
-                for debt in stored.filter(|stretch| stretch.kind.is_owed()) {
-                    awaited.insert(Stretch::window(debt));
-                    owed_instants.insert(debt.first);
-                }
-                awaited.extend(schedule.stale_windows());
-            }
-        }
-        // The repair of the hourly run of 05:00 will wait for the daily run of 00:00, which lies before its window.
-        for instant in owed_instants {
-            let newest = self.newest_instant(upstream, instant, &OnceCell::new());
-            awaited.insert(Window::new(just_before(newest), newest));
-        }
-        awaited
     }
 
     /// The schedules that name a schedule, each with the result that it waits for.

@@ -4,6 +4,7 @@
 //! self` carry them out.
 
 mod attempts;
+mod awaited;
 mod backfills;
 mod bookings;
 mod chains;
@@ -53,6 +54,7 @@ use crate::run::Verdict;
 use crate::schedule::Hold;
 use crate::state::step::Step;
 
+pub(super) use awaited::NeedsCache;
 pub use bookings::UNKNOWN_KEPT_MAX;
 pub(super) use fire::APART_MAX;
 pub use items::ItemChanges;

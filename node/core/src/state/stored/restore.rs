@@ -92,6 +92,7 @@ impl State {
         // The clock of this step counts for nothing: rows that wait have their reasons already.
         let mut step = Step::new(&mut state, LogPosition::default(), UnixMillis::default());
         active.into_iter().for_each(|id| step.offer_ready(id));
+        state.needs = Some(Default::default());
         state.dirty = DirtyBlocks::default();
         Ok(state)
     }
