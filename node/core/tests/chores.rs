@@ -60,3 +60,29 @@ fn the_items_owe_one_window_before_the_next_is_queued() {
         assert!(account.contains("owed=6 "), "{account}");
     }
 }
+
+#[test]
+fn only_the_last_handler_of_a_failure_wakes_the_repairs_of_the_items() {
+    // The last handler ends, loses its link, or is deleted.
+    for last in ["14 complete #RUN t6 succeeded", "14 update last next=90", "14 delete last"] {
+        let mut world = World::default();
+        world.step("0 raise 8");
+        world.step("0 create up next=10 each=a,b,c,d");
+        world.step("0 create last after=up:failed");
+        world.step("0 create first after=up:failed");
+        world.fire_due(10, 20);
+        for run in world.queue("up") {
+            world.execute(10, run, "failed");
+        }
+        let handlers = ["first", "last"].map(|name| world.queue(name)[0]);
+        world.step(&format!("11 begin A #{}.1 #{}.1", handlers[0], handlers[1]));
+        world.step("12 repair up");
+        world.step("12 chores 4096");
+        world.step("12 chores 1");
+        assert!(world.step(&format!("13 complete #{} t5 succeeded", handlers[0])).contains("SUCCEEDED"));
+        assert!(world.state.chores().is_empty() && world.queue("up").is_empty());
+        world.step(&last.replace("RUN", &handlers[1].to_string()));
+        world.step("14 chores 4096");
+        assert_eq!(world.queue("up").len(), 4, "{last}");
+    }
+}

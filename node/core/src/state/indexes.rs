@@ -105,6 +105,9 @@ impl State {
         if definition.each.is_some() {
             self.running_by_group.add(&schedule.key.declared().to_string(), 1);
         }
+        if schedule.definition.chain.is_some() {
+            self.index_undoing(Sign::Plus, schedule.id, id);
+        }
     }
 
     /// Takes back [`State::watch_lease`].
@@ -122,6 +125,9 @@ impl State {
         self.running_by_namespace.take_away(&schedule.key.namespace, 1);
         if definition.each.is_some() {
             self.running_by_group.take_away(&schedule.key.declared().to_string(), 1);
+        }
+        if schedule.definition.chain.is_some() {
+            self.index_undoing(Sign::Minus, schedule.id, id);
         }
     }
 

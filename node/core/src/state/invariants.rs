@@ -76,6 +76,9 @@ impl State {
         if leases != self.leases.len() {
             say("RUN-4", format!("{leases} runs are RUNNING and {} leases are watched", self.leases.len()));
         }
+        if !self.knows_running_handlers() {
+            say("UNDO-1", "the running handlers of failures are not those of the index".to_owned());
+        }
         self.check_counts(&mut say);
         for (id, slot) in self.slots.iter() {
             self.check_schedule(id, slot, &mut say);

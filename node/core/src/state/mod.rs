@@ -83,8 +83,10 @@ pub struct State {
     calendar_users: BTreeMap<ScheduleKey, BTreeSet<ScheduleId>>,
     /// Schedules that others name in their chains, each with one of those.
     dependents: BTreeSet<(ScheduleId, ScheduleId)>,
-    /// The pairs of `dependents` whose link waits for a failure. Each item asks for those of its group.
+    /// The pairs of `dependents` whose link waits for a failure.
     failure_links: BTreeSet<(ScheduleId, ScheduleId)>,
+    /// Running runs, by the schedules whose failure they handle. Each item asks for those of its group.
+    undoing_runs: BTreeSet<(ScheduleId, RunId)>,
     /// The pairs of `dependents` whose downstream schedule needs every upstream period.
     strict_links: BTreeSet<(ScheduleId, ScheduleId)>,
     /// Absent while a command is applied.

@@ -351,8 +351,8 @@ impl Step<'_> {
     fn end_lease(&mut self, id: RunId, lease: &Lease, schedule: ScheduleId, generation: Generation) {
         self.state.cancelling.remove(&id);
         self.note_full(schedule, generation);
-        self.wake_repairs_above(schedule);
         self.state.unwatch_lease(id, lease, schedule, generation);
+        self.wake_repairs_above(schedule, Some(id));
     }
 }
 

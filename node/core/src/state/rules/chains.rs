@@ -21,6 +21,7 @@ use crate::state::rules::chores::READS_PER_ROW;
 use crate::state::rules::guard::{input_of, needs_each_period};
 use crate::state::step::Step;
 use crate::state::tables::Slot;
+use crate::state::usage::Sign;
 
 /// Number of upstream coverages that one chore reads for excuses. Further periods become debts, and the guard skips their runs.
 const EXCUSES_READ_MAX: usize = 1024;
@@ -187,7 +188,8 @@ impl Step<'_> {
 
     /// Takes back [`State::watch_links`]. A named schedule may have waited for that to delete itself.
     pub(super) fn unwatch_links(&mut self, id: ScheduleId) {
-        self.wake_repairs_above(id);
+        self.state.index_handler(Sign::Minus, id);
+        self.wake_repairs_above(id, None);
         self.state.lineages.remove(&id);
         let named = self.state.named_by(&self.state.slots[&id].schedule);
         for other in named.map(|(other, _)| other.id).collect::<Vec<_>>() {
@@ -292,6 +294,7 @@ impl State {
 
     /// Notes the schedules that a schedule names.
     pub(in crate::state) fn watch_links(&mut self, id: ScheduleId) {
+        self.index_handler(Sign::Plus, id);
         if self.slots[&id].schedule.item().is_some() {
             return;
         }
