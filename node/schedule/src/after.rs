@@ -1,6 +1,6 @@
 //! The schedules that a schedule runs after.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use belfry_proto::v1 as pb;
 use pb::after::When;
@@ -60,18 +60,44 @@ pub fn named(schedule: &pb::Schedule) -> impl Iterator<Item = String> {
 /// Splits items into rounds. Each schedule is in a later round than those of the others that it names, so the schedules
 /// of one round can be written side by side. Those on or behind a circle come last, and a cluster refuses them.
 pub fn in_rounds<T>(items: Vec<T>, schedule: impl Fn(&T) -> Option<&pb::Schedule>) -> Vec<Vec<T>> {
-    let (mut rounds, mut left) = (Vec::new(), items);
-    while left.iter().filter_map(&schedule).any(|it| !it.after.is_empty()) {
-        let names: BTreeSet<_> = left.iter().filter_map(&schedule).map(|it| it.name.clone()).collect();
-        let is_free = |item: &T| schedule(item).is_none_or(|it| !named(it).any(|name| names.contains(&name)));
-        let free;
-        (free, left) = left.into_iter().partition::<Vec<_>, _>(is_free);
-        if free.is_empty() {
-            break;
-        }
-        rounds.push(free);
+    if items.iter().filter_map(&schedule).all(|it| it.after.is_empty()) {
+        return if items.is_empty() { Vec::new() } else { vec![items] };
     }
-    rounds.extend((!left.is_empty()).then_some(left));
+    let rounds = places_in_rounds(&items.iter().map(&schedule).collect::<Vec<_>>());
+    let mut items: Vec<_> = items.into_iter().map(Some).collect();
+    rounds.iter().map(|round| round.iter().filter_map(|place| items[*place].take()).collect()).collect()
+}
+
+/// Kahn's algorithm, which follows each link once. A name may have several places.
+fn places_in_rounds(all: &[Option<&pb::Schedule>]) -> Vec<Vec<usize>> {
+    let schedules = || all.iter().enumerate().filter_map(|(place, it)| Some((place, (*it)?)));
+    let mut places = BTreeMap::<&str, Vec<usize>>::new();
+    for (place, schedule) in schedules() {
+        places.entry(&schedule.name).or_default().push(place);
+    }
+    let mut downstream = vec![Vec::new(); all.len()];
+    let mut waits = vec![0_usize; all.len()];
+    for (place, schedule) in schedules() {
+        for upstream in named(schedule).filter_map(|name| places.get(name.as_str())).flatten() {
+            downstream[*upstream].push(place);
+            waits[place] += 1;
+        }
+    }
+    let mut rounds = Vec::new();
+    let mut free: Vec<_> = (0..all.len()).filter(|place| waits[*place] == 0).collect();
+    while !free.is_empty() {
+        let round = std::mem::take(&mut free);
+        for &place in round.iter().flat_map(|done| &downstream[*done]) {
+            waits[place] -= 1;
+            if waits[place] == 0 {
+                free.push(place);
+            }
+        }
+        free.sort_unstable();
+        rounds.push(round);
+    }
+    let stuck: Vec<_> = (0..all.len()).filter(|place| waits[*place] > 0).collect();
+    rounds.extend((!stuck.is_empty()).then_some(stuck));
     rounds
 }
 
@@ -154,6 +180,19 @@ mod tests {
         };
         let rounds: Vec<_> = in_rounds(all, |it| Some(it)).iter().map(short).collect();
         assert_eq!(rounds, ["extract rates", "load", "join"]);
+    }
+
+    #[test]
+    fn a_long_chain_is_not_read_again_for_each_round() {
+        let names: Vec<_> = (0..=100).map(|number| format!("s{number}")).collect();
+        let links: Vec<_> = names.windows(2).map(|pair| (&*pair[0], &*pair[1])).collect();
+        let reads = std::cell::Cell::new(0);
+        let rounds = in_rounds(schedules(&links), |it| {
+            reads.set(reads.get() + 1);
+            Some(it)
+        });
+        assert!(rounds.iter().map(|round| names::last(&round[0].name)).eq(links.iter().rev().map(|it| it.0)));
+        assert!(reads.get() <= 2 * links.len(), "{reads:?}");
     }
 
     #[test]
