@@ -14,7 +14,7 @@ use belfry_bench::machine::{Machine, said_by};
 use belfry_bench::page::{Asked, Report, Row, figures, median};
 use belfry_bench::postgres::{Server, Storm};
 use belfry_bench::scenarios::{
-    Bench, ColdStart, Failure, Figures, Interval, Kill, Sizes, cold_start, kill_the_leader, restart,
+    Bench, ColdStart, Failure, Figures, Interval, Kill, Sizes, Thing, cold_start, kill_the_leader, restart,
     storm_beside_others,
 };
 use belfry_tests::binary;
@@ -44,6 +44,8 @@ const ANSWERS_FOR: Duration = Duration::from_secs(120);
 const FORGOTTEN: Duration = Duration::from_secs(2 * ANSWERS_FOR.as_secs() + 60);
 /// The factor by which ten times as many things may cost more.
 const TENFOLD_MAX: f64 = 11.0;
+/// That factor for chains and items, which look each other up by name in ordered indexes.
+const CHAINED_TENFOLD_MAX: f64 = 12.0;
 /// The factor by which a run may cost more beside many sleeping schedules or rows than beside few.
 const BESIDE_MAX: f64 = 1.5;
 /// Path of the cost per item in the figures of a benchmark.
@@ -66,6 +68,12 @@ struct Options {
     /// Only these groups; separate several by commas.
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Group>,
+    /// In the group `tenfold`, only the things whose names begin with these words: `links,items`.
+    #[arg(long, value_delimiter = ',')]
+    things: Vec<String>,
+    /// Rounds of the groups `beside` and `tenfold`.
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
+    rounds: Option<u32>,
 }
 
 /// The measurements that share a cluster, in the order of the page.
@@ -88,7 +96,12 @@ enum Group {
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let options = Options::parse();
-    let sizes = if options.quick { Sizes::quick() } else { Sizes::full() };
+    let mut sizes = if options.quick { Sizes::quick() } else { Sizes::full() };
+    sizes.rounds = options.rounds.unwrap_or(sizes.rounds);
+    if !options.things.is_empty() {
+        sizes.tenfold.retain(|(thing, _)| options.things.iter().any(|word| thing.plural().starts_with(word)));
+        ensure!(!sizes.tenfold.is_empty(), "--things names nothing that the group `tenfold` measures");
+    }
     // Look at the machine before anything is started: its load then comes from other programs.
     let machine = Machine::here(&binary::belfry()?, &std::env::temp_dir());
     let mut report = Report {
@@ -556,7 +569,9 @@ async fn tenfold(cluster: &mut Cluster, sizes: &Sizes, rows: &mut Vec<Row>) -> a
         let [one, of_few, of_many] = costs.map(|(_, costs)| median(&costs));
         let ratio = || Some((of_many? - one?) / (of_few? - one?));
         let name = format!("{} {} by {few}", 10 * few, thing.plural());
-        rows.push(computed(&name, "CPU of all", ("x", Asked::AtMost(TENFOLD_MAX)), (ratio(), &problem)));
+        let is_chained = matches!(thing, Thing::Link | Thing::Item | Thing::Repair | Thing::Declared);
+        let max = if is_chained { CHAINED_TENFOLD_MAX } else { TENFOLD_MAX };
+        rows.push(computed(&name, "CPU of all", ("x", Asked::AtMost(max)), (ratio(), &problem)));
     }
     Ok(())
 }

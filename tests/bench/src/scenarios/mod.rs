@@ -2,6 +2,7 @@
 //! processes: they kill a node or restart the cluster.
 
 mod bench;
+mod chains;
 mod cold_start;
 mod instant;
 mod kill;
@@ -15,7 +16,7 @@ pub use tenants::{Tenants, storm_beside_others};
 pub use tenfold::Thing;
 
 /// The smaller numbers of things in a comparison with ten times as many. Each costs about a second of CPU.
-const TENFOLD: [(Thing, u64); 7] = [
+const TENFOLD: [(Thing, u64); 11] = [
     (Thing::Schedule, 10_000),
     (Thing::Executor { slots: 1, runs: 30 }, 100),
     (Thing::Executor { slots: 16, runs: 100 }, 100),
@@ -23,6 +24,11 @@ const TENFOLD: [(Thing, u64); 7] = [
     (Thing::Calendar, 1_000),
     (Thing::Pool, 1_000),
     (Thing::Line, 5_000),
+    // Ten times these are the limits: of the schedules after one schedule, of its items, and of a set.
+    (Thing::Link, 1_000),
+    (Thing::Item, 1_000),
+    (Thing::Repair, 1_000),
+    (Thing::Declared, 25),
 ];
 
 /// The sizes of all scenarios.

@@ -1,11 +1,11 @@
 //! Measures the CPU that a number of things costs, so that ten times as many can be compared with it.
 
-use std::path::Path;
-
 use anyhow::Context as _;
 use belfry_tests::cluster::Cluster;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike as _;
+
+use super::chains::Chains;
 
 /// A kind of thing of which a cluster may have many.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -27,6 +27,14 @@ pub enum Thing {
     Pool,
     /// A line of a crontab that is imported. Half of the lines were imported before.
     Line,
+    /// A link of a chain that is created and runs once.
+    Link,
+    /// An item that is edited and runs, and that other schedules wait for.
+    Item,
+    /// An item that fails and is repaired.
+    Repair,
+    /// A schedule in a set that an owner declares.
+    Declared,
 }
 
 impl Thing {
@@ -39,6 +47,10 @@ impl Thing {
             Self::Calendar => "calendars",
             Self::Pool => "pools",
             Self::Line => "lines of an import",
+            Self::Link => "links",
+            Self::Item => "items",
+            Self::Repair => "repaired items",
+            Self::Declared => "declared schedules",
         };
         name.to_owned()
     }
@@ -48,14 +60,11 @@ impl Thing {
     /// The nodes are stopped at the end, so that the cost always has the checkpoint of all changes.
     pub async fn cost(self, count: u64, mut cluster: Cluster, nodes: u64) -> anyhow::Result<f64> {
         let nodes: Vec<_> = (1..=nodes).collect();
-        let commands = self.prepare(count, cluster.folder())?;
         let mut before = cpu_of_ended_children()?;
         for id in &nodes {
             before += cluster.metric(*id, "process_cpu_seconds_total").await.context("a node is silent")?;
         }
-        for arguments in commands {
-            cluster.cli(&nodes, &arguments.iter().map(String::as_str).collect::<Vec<_>>()).await?.ok()?;
-        }
+        self.make(count, &cluster, &nodes).await?;
         for id in &nodes {
             cluster.stop_node(*id).await?;
         }
@@ -64,17 +73,23 @@ impl Thing {
         Ok(cost)
     }
 
-    /// Returns the arguments of the commands that make `count` of these. Writes the files that they read into `folder`.
-    fn prepare(self, count: u64, folder: &Path) -> std::io::Result<Vec<Vec<String>>> {
+    /// Makes `count` of these, and uses them.
+    async fn make(self, count: u64, cluster: &Cluster, nodes: &[u64]) -> anyhow::Result<()> {
+        let chains = Chains { cluster, nodes };
         let words = |line: &str| line.split(' ').map(str::to_owned).collect::<Vec<_>>();
-        let reading = |command: &str, count: u64, entry: &dyn Fn(u64) -> String| {
-            let file = folder.join(format!("input-{count}"));
-            std::fs::write(&file, (0..count).map(entry).collect::<String>())?;
-            Ok([words(command), vec![file.display().to_string()]].concat())
-        };
+        let reading =
+            |command: &str, count: u64, entry: &dyn Fn(u64) -> String| -> std::io::Result<Vec<String>> {
+                let file = cluster.folder().join(format!("input-{count}"));
+                std::fs::write(&file, (0..count).map(entry).collect::<String>())?;
+                Ok([words(command), vec![file.display().to_string()]].concat())
+            };
         let applying =
             |entry: &dyn Fn(u64) -> String| reading("apply --file", count, entry).map(|apply| vec![apply]);
-        match self {
+        let commands = match self {
+            Self::Link => return chains.links(count).await,
+            Self::Item => return chains.items(count).await,
+            Self::Repair => return chains.repair(count).await,
+            Self::Declared => return chains.declare(count).await,
             Self::Schedule => Ok(vec![words(&format!("bench storm --due {count}"))]),
             Self::Executor { slots, runs } => {
                 let due = count * runs;
@@ -98,7 +113,11 @@ impl Thing {
                 let import = |count| reading("import crontab --tz UTC --apply", count, &line);
                 [count.div_ceil(2), count].into_iter().map(import).collect()
             }
+        };
+        for arguments in commands? {
+            cluster.cli(nodes, &arguments.iter().map(String::as_str).collect::<Vec<_>>()).await?.ok()?;
         }
+        Ok(())
     }
 }
 
