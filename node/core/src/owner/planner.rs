@@ -2,7 +2,7 @@
 //!
 //! The proposer adds the edits and the next instants, because the core reads neither declarations nor time zones.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arcstr::ArcStr;
@@ -96,14 +96,18 @@ impl Plan {
             }
             pairs.push(pair);
         }
+        let renamed: BTreeMap<_, _> =
+            members.iter().filter_map(|it| Some((it.formerly.as_deref()?, &it.name))).collect();
+        // The first member that names each stored schedule.
+        let mut awaited = BTreeMap::new();
         for member in members {
             for link in member.definition.links() {
                 let present = match stored(state, owner, &link.schedule, None) {
-                    Some(upstream) => taken.get(&upstream.id).copied(),
-                    None => members
-                        .iter()
-                        .find(|it| it.formerly.as_deref() == Some(&link.schedule))
-                        .map(|it| &it.name),
+                    Some(upstream) => {
+                        awaited.entry(upstream.id).or_insert(&member.name);
+                        taken.get(&upstream.id).copied()
+                    }
+                    None => renamed.get(link.schedule.as_str()).copied(),
                 };
                 if let Some(present) = present
                     && *present != link.schedule
@@ -123,15 +127,7 @@ impl Plan {
                 let is_own = state.ownership(it).is_some_and(|ownership| ownership.owner == owner.name);
                 !is_own && !taken.contains_key(&it.id) && !is_retired(state, it) && it.item().is_none()
             });
-            let inside = members.iter().find(|member| {
-                let mut named = member
-                    .definition
-                    .links()
-                    .iter()
-                    .filter_map(|link| stored(state, owner, &link.schedule, None));
-                named.any(|it| it.id == upstream.id)
-            });
-            if let Some(name) = outside.map(|it| &it.key.name).or(inside.map(|it| &it.name)) {
+            if let Some(name) = outside.map(|it| &it.key.name).or(awaited.get(&upstream.id).copied()) {
                 return Err(Refusal::Awaited(upstream.key.name.clone(), name.clone()));
             }
         }
@@ -191,17 +187,29 @@ fn is_retired(state: &State, schedule: &Schedule) -> bool {
 }
 
 /// Members on a circle come last, and the state machine rejects them.
-fn upstream_first(mut left: Vec<Pair>) -> Vec<Pair> {
-    let mut ordered = Vec::new();
-    loop {
-        let names: BTreeSet<_> = left.iter().map(|pair| pair.member.name.clone()).collect();
-        let waits = |pair: &Pair| {
-            pair.member.definition.links().iter().any(|link| names.contains(link.schedule.as_str()))
-        };
-        ordered.extend(left.extract_if(.., |pair| !waits(pair)));
-        if left.len() >= names.len() {
-            ordered.append(&mut left);
-            return ordered;
+fn upstream_first(pairs: Vec<Pair>) -> Vec<Pair> {
+    let places: BTreeMap<_, _> =
+        pairs.iter().enumerate().map(|(place, it)| (it.member.name.as_str(), place)).collect();
+    let upstream_of = |pair: &Pair| -> Vec<usize> {
+        pair.member
+            .definition
+            .links()
+            .iter()
+            .filter_map(|link| places.get(link.schedule.as_str()))
+            .copied()
+            .collect()
+    };
+    let upstream: Vec<_> = pairs.iter().map(upstream_of).collect();
+    // The rounds compare only numbers, so even the deepest set takes less time than reading it.
+    let mut rounds = vec![usize::MAX; pairs.len()];
+    for round in 0..pairs.len() {
+        for (place, named) in upstream.iter().enumerate() {
+            if rounds[place] > round && named.iter().all(|other| rounds[*other] < round) {
+                rounds[place] = round;
+            }
         }
     }
+    let mut ordered: Vec<_> = rounds.into_iter().zip(pairs).collect();
+    ordered.sort_by_cached_key(|(round, _)| *round);
+    ordered.into_iter().map(|(_, pair)| pair).collect()
 }

@@ -187,6 +187,10 @@ struct Links<'a> {
     new_names: BTreeMap<ScheduleId, &'a str>,
     /// The members that exist so far, with their definitions so far.
     members: BTreeMap<&'a str, &'a Definition>,
+    /// The members that have yet to get their new definitions.
+    pending: BTreeSet<&'a str>,
+    /// Schedules that wait for no pending member, directly or not. No later circle can pass through them.
+    cleared: BTreeSet<&'a str>,
 }
 
 impl<'a> Links<'a> {
@@ -194,13 +198,15 @@ impl<'a> Links<'a> {
         let new_names: BTreeMap<_, _> = declare.stored().map(|(id, put)| (id, put.name.as_str())).collect();
         let members =
             new_names.iter().map(|(id, name)| (*name, &*state.slots[id].schedule.definition)).collect();
-        Self { state, declare, new_names, members }
+        let pending = declare.puts.iter().map(|put| put.name.as_str()).collect();
+        Self { state, declare, new_names, members, pending, cleared: BTreeSet::new() }
     }
 
     fn check(mut self) -> Result<(), Rejection> {
         let declare = self.declare;
         for put in &declare.puts {
             let former = self.members.insert(&put.name, &put.definition);
+            self.pending.remove(put.name.as_str());
             let problem = self.problem_of(put, former);
             if let Some(problem) = problem {
                 // On a circle, a member comes before a new upstream schedule, which then seems to be missing.
@@ -237,7 +243,7 @@ impl<'a> Links<'a> {
         Ok(())
     }
 
-    fn problem_of(&self, put: &'a Put, former: Option<&Definition>) -> Option<ChainProblem> {
+    fn problem_of(&mut self, put: &'a Put, former: Option<&Definition>) -> Option<ChainProblem> {
         put.definition.chain.as_ref()?;
         if put.definition.policies.overlap == OverlapPolicy::CancelRunning {
             return Some(ChainProblem::CancelsRunning);
@@ -251,7 +257,15 @@ impl<'a> Links<'a> {
         if former.is_some_and(|former| former.chain == put.definition.chain) {
             return None;
         }
-        self.circle(&put.name).map(ChainProblem::Circle)
+        let upstream = match self.search_upstream(&put.name) {
+            Ok(upstream) => upstream,
+            Err(path) => return Some(ChainProblem::Circle(path)),
+        };
+        if !upstream.iter().any(|name| self.pending.contains(name)) {
+            self.cleared.extend(upstream);
+            self.cleared.insert(&put.name);
+        }
+        None
     }
 
     /// The rejection for a circle that the whole set would have.
@@ -259,13 +273,13 @@ impl<'a> Links<'a> {
         let declare = self.declare;
         self.members.extend(declare.puts.iter().map(|put| (put.name.as_str(), &*put.definition)));
         declare.puts.iter().find_map(|put| {
-            let problem = ChainProblem::Circle(self.circle(&put.name)?);
+            let problem = ChainProblem::Circle(self.search_upstream(&put.name).err()?);
             Some(Rejection::Chain { key: declare.key_of(put), problem })
         })
     }
 
-    /// The path by which a schedule waits for itself.
-    fn circle(&self, own: &'a str) -> Option<Vec<String>> {
+    /// The schedules that one waits for, without the cleared ones. The error is a path by which it waits for itself.
+    fn search_upstream(&self, own: &'a str) -> Result<Vec<&'a str>, Vec<String>> {
         // Each schedule that was reached, with the one that names it.
         let mut reached = BTreeMap::new();
         let mut next = vec![own];
@@ -275,15 +289,17 @@ impl<'a> Links<'a> {
                     let back = std::iter::successors(Some(name), |name| reached.get(name).copied());
                     let mut path: Vec<_> = [own].into_iter().chain(back).map(str::to_owned).collect();
                     path.reverse();
-                    return Some(path);
+                    return Err(path);
                 }
-                if let Entry::Vacant(place) = reached.entry(upstream) {
+                if !self.cleared.contains(upstream)
+                    && let Entry::Vacant(place) = reached.entry(upstream)
+                {
                     place.insert(name);
                     next.push(upstream);
                 }
             }
         }
-        None
+        Ok(reached.into_keys().collect())
     }
 
     fn upstream_of(&self, name: &str) -> Vec<&'a str> {
