@@ -38,6 +38,8 @@ const SAVED_MAX: Duration = Duration::from_millis(200);
 const DEBT_MAX: Duration = Duration::from_secs(5);
 /// Time after which [`breathe`] ends a step.
 const STEP: Duration = Duration::from_millis(1);
+/// The time of a step aside. It holds up no other caller, and each one hands the tasks of its thread to another thread.
+const STEP_ASIDE: Duration = Duration::from_millis(4);
 /// A step of this length could not breathe. The steps of its caller count as long for [`SLOW_FOR`].
 const SLOW_STEP: Duration = Duration::from_millis(10);
 const SLOW_FOR: Duration = Duration::from_secs(60);
@@ -101,7 +103,14 @@ struct Step {
     /// Work that it has handed to other tasks.
     caused: Duration,
     may_be_held: bool,
+    is_aside: bool,
     has_breathed: bool,
+}
+
+impl Step {
+    fn is_over(&self) -> bool {
+        self.begun_at.elapsed() + self.caused >= if self.is_aside { STEP_ASIDE } else { STEP }
+    }
 }
 
 thread_local! {
@@ -247,10 +256,11 @@ impl Pacer {
             None => None,
         };
         self.waiting = None;
-        if is_long { aside(|| self.measure(|| step(cx))) } else { self.measure(|| step(cx)) }
+        let measured = || self.measure(is_long, || step(cx));
+        if is_long { aside(measured) } else { measured() }
     }
 
-    fn measure<T>(&mut self, step: impl FnOnce() -> T) -> T {
+    fn measure<T>(&mut self, is_aside: bool, step: impl FnOnce() -> T) -> T {
         /// Ends the step, also after a panic.
         struct Running;
         impl Drop for Running {
@@ -260,8 +270,13 @@ impl Pacer {
         }
         let may_be_held = self.purse.is_charged();
         let before = may_be_held.then(thread_time);
-        let begun =
-            Step { begun_at: Instant::now(), caused: Duration::ZERO, may_be_held, has_breathed: false };
+        let begun = Step {
+            begun_at: Instant::now(),
+            caused: Duration::ZERO,
+            may_be_held,
+            is_aside,
+            has_breathed: false,
+        };
         RUNNING.set(Some(begun));
         let _running = Running;
         let result = step();
@@ -278,7 +293,7 @@ impl Pacer {
 /// the threads that serve calls (CPU-2).
 pub(crate) async fn breathe() {
     poll_fn(|cx| match RUNNING.get() {
-        Some(step) if step.begun_at.elapsed() + step.caused >= STEP => {
+        Some(step) if step.is_over() => {
             RUNNING.set(Some(Step { has_breathed: true, ..step }));
             cx.waker().wake_by_ref();
             Poll::Pending
@@ -308,7 +323,7 @@ pub(crate) fn charge_command(bytes: usize) {
 
 /// Runs work that holds something which other callers need. It goes on while its caller waits for a turn.
 pub(crate) async fn unpaced<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> T {
-    if !RUNNING.get().is_some_and(|step| step.may_be_held) {
+    if !RUNNING.get().is_some_and(|step| step.may_be_held || step.is_aside) {
         return work.await;
     }
     match tokio_util::task::AbortOnDropHandle::new(tokio::spawn(work)).await {
@@ -400,6 +415,14 @@ mod tests {
         };
         purse.pace(false, long(compute)).await;
         assert!(purse.standing(begun_at).1);
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn unpaced_work_takes_no_steps_of_a_long_call() {
+        let purse = Purses::default().open(&Party::Anybody);
+        let is_in_a_step = || unpaced(async { RUNNING.get().is_some() });
+        assert!(purse.pace(false, is_in_a_step()).await);
+        assert!(!purse.pace(true, is_in_a_step()).await);
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
