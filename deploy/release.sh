@@ -4,13 +4,14 @@
 #   deploy/release.sh [--binary FILE] [--static FILE] [--image NAME] [--to FOLDER] [--fast] [PART...]
 #
 #   PART           packages (tarball and .deb), cli-wheel, sdk-wheel, npm, crates, chart or image; without one, all
-#   --binary FILE  the program, built from this checkout; without it cargo builds one with the profile `dist`
+#   --binary FILE  the program, built from this checkout; without it release/program.sh trains and builds one
 #   --static FILE  the same program linked statically, for the image: see image/build.sh
 #   --image NAME   the repository of the image, which the chart names too: belfry
 #   --to FOLDER    an empty folder for the files; without it they replace target/publish
 #   --fast         hardly compress, and do not optimise the Python SDK: for tests
 #
 # It needs Python with venv, npm, helm and docker (or DOCKER=podman). The tools of release/requirements.txt go below target/.
+# Building the program also needs `rustup component add llvm-tools`, or micromamba.
 set -euo pipefail
 umask 022
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -23,7 +24,7 @@ fail() {
 }
 
 all=(crates chart npm packages cli-wheel image sdk-wheel)
-binary='' static='' image=belfry to='' fast='' parts=()
+binary='' static='' image=belfry to='' fast='' trained='' parts=()
 while [ $# -gt 0 ]; do
     case $1 in
     --binary | --static | --image | --to)
@@ -42,7 +43,7 @@ done
 [ ${#parts[@]} -gt 0 ] || parts=("${all[@]}")
 wanted() { [[ " ${parts[*]} " = *" $1 "* ]]; }
 
-# Refuse now, not after half an hour of compiling.
+# Refuse now, not after an hour of compiling.
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' "$root/Cargo.toml" | head -1)
 for program in ${binary:+"$binary"} ${static:+"$static"}; do
     [ -x "$program" ] || fail "there is no program $program"
@@ -59,6 +60,9 @@ if wanted image; then
     [ -z "$binary" ] || [ -n "$static" ] || fail "the image needs a static program: add --static FILE to --binary, or name only the other parts"
     "${DOCKER:=docker}" info >/dev/null 2>&1 || fail "\`$DOCKER info\` fails: start docker, set DOCKER=podman, or name only the parts other than image"
 fi
+if [ -z "$binary" ] && { wanted packages || wanted cli-wheel || { wanted image && [ -z "$static" ]; }; }; then
+    "$root/deploy/release/program.sh" tools
+fi
 
 binary=${binary:+$(realpath "$binary")} static=${static:+$(realpath "$static")} to=${to:+$(realpath -m "$to")}
 cd "$root"
@@ -69,26 +73,18 @@ trap 'rm -rf "$work"' EXIT
 out=$work/out
 mkdir "$out"
 
-install_tools() {
-    local pinned
-    pinned=$(cat deploy/release/requirements.txt client/python/requirements.txt)
-    [ "$(cat "$tools/installed" 2>/dev/null)" != "$pinned" ] || return 0
-    python3 -m venv --clear "$tools"
-    "$tools/bin/pip" install -q --no-compile --disable-pip-version-check -r deploy/release/requirements.txt
-    echo "$pinned" >"$tools/installed"
+# Leaves the profile in target/guided, for both links of the program.
+train() {
+    [ -n "$trained" ] || deploy/release/program.sh instrument train
+    trained=yes
 }
 
-# Sets `binary`. Zig compiles the C code and links, because it has the symbols of an old glibc. image/build.sh inherits the
-# target and CC, so it finds all libraries compiled, and only builds the last crate again to link it statically.
+# Sets `binary`.
 build_program() {
     [ -z "$binary" ] || return 0
-    install_tools
-    export CARGO_BUILD_TARGET=$machine-unknown-linux-gnu CC=$tools/bin/cc-glibc-$glibc
-    printf '#!/bin/sh\nexec cargo-zigbuild zig cc -- -target %s "$@"\n' "$machine-linux-gnu.$glibc" >"$CC"
-    chmod +x "$CC"
-    cargo rustc --profile dist --locked -p belfry-cli --bin belfry -- "-Clinker=$CC"
-    binary=$work/belfry
-    cp "${CARGO_TARGET_DIR:-target}/$CARGO_BUILD_TARGET/dist/belfry" "$binary"
+    train
+    deploy/release/program.sh dynamic
+    binary=$root/target/guided/belfry
     policy=manylinux_${glibc/./_}_$machine
 }
 
@@ -110,7 +106,7 @@ make_packages() {
 
 make_cli-wheel() {
     local name
-    install_tools
+    deploy/release/tools.sh
     build_program
     # Python spells 1.0.0-rc.1 as 1.0.0rc1.
     name=belfry_cli-$(python -c 'import sys, packaging.version as v; print(v.Version(sys.argv[1]))' "$version")
@@ -126,7 +122,7 @@ make_cli-wheel() {
 make_sdk-wheel() {
     local profile=dist
     [ -z "$fast" ] || profile=dev
-    install_tools
+    deploy/release/tools.sh
     env -u CC -u CARGO_BUILD_TARGET maturin build --locked --zig --compatibility "manylinux_${glibc/./_}" --profile "$profile" \
         --strip --manifest-path client/python/Cargo.toml --target-dir target/sdk-wheel --out "$work/maturin"
     wheel unpack --dest "$work" "$work"/maturin/*.whl >/dev/null
@@ -158,8 +154,12 @@ make_chart() {
 }
 
 make_image() {
-    [ -n "$static" ] || build_program
-    DOCKER=$DOCKER deploy/image/build.sh "$image:$version" ${static:+"$static"}
+    if [ -z "$static" ]; then
+        train
+        deploy/release/program.sh static
+        static=$root/target/guided/belfry-static
+    fi
+    DOCKER=$DOCKER deploy/image/build.sh "$image:$version" "$static"
     "$DOCKER" save "$image:$version" >"$out/belfry-image-$version-$machine.tar"
 }
 

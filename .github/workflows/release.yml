@@ -15,7 +15,7 @@ defaults:
 jobs:
   build:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v4
         with:
@@ -25,6 +25,7 @@ jobs:
       - name: Install the tools
         run: |
           rustup default "$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)"
+          rustup component add llvm-tools
           sudo apt-get update -q
           sudo apt-get install -y -q debootstrap debian-archive-keyring
       - run: deploy/release.sh --image "ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/belfry"
