@@ -15,7 +15,7 @@ pub use kill::{Failure, Kill, kill_the_leader};
 pub use tenants::{Tenants, storm_beside_others};
 pub use tenfold::Thing;
 
-/// The smaller numbers of things in a comparison with ten times as many. Each costs about a second of CPU.
+/// The smaller numbers of things in a comparison with ten times as many. Most cost about a second of CPU.
 const TENFOLD: [(Thing, u64); 11] = [
     (Thing::Schedule, 10_000),
     (Thing::Executor { slots: 1, runs: 30 }, 100),
