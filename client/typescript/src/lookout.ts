@@ -19,6 +19,8 @@ const ANSWER_MS = 1000;
 const SINGLE_ANSWER_MS = 250;
 /** A load balancer chooses the same one of three nodes for all these dials once in 27 times. */
 const DIALS_MAX = 3;
+/** The rest after a round of dials that found no node. */
+const REST_MS = 10_000;
 /** A grpc.health.v1.HealthCheckResponse of a node that knows a leader. */
 const SERVING = Buffer.from([8, 1]);
 
@@ -43,6 +45,7 @@ export function closeLater(connection: Promise<grpc.Client>): void {
 export class Lookout {
   /** All waits share this connection. It is kept, so that a slow leader causes no further dials. */
   #other: Detour | undefined;
+  #restsUntil = 0;
 
   constructor(private readonly cluster: Cluster) {}
 
@@ -82,6 +85,16 @@ export class Lookout {
   }
 
   async #search(wait: Wait, found: (detour: Detour) => void, signal: AbortSignal): Promise<void> {
+    for (;;) {
+      const restMs = this.#restsUntil - performance.now();
+      if (restMs > 0) await sleep(restMs, undefined, { signal, ref: false }).catch(() => undefined);
+      if (signal.aborted || (await this.#round(wait, found, signal))) return;
+      this.#restsUntil = performance.now() + REST_MS;
+    }
+  }
+
+  /** Asks the other nodes in turn. Returns true if the search is over. */
+  async #round(wait: Wait, found: (detour: Detour) => void, signal: AbortSignal): Promise<boolean> {
     const { nodes } = this.cluster;
     const position = nodes.indexOf(wait.node);
     const isSingle = nodes.length === 1;
@@ -90,16 +103,16 @@ export class Lookout {
     if (!isSingle && this.#other?.node === wait.node) this.close();
     for (const node of others.slice(0, DIALS_MAX)) {
       const other = (this.#other ??= new Detour(node, this.#dial(node)));
-      // A failed search leaves the wait to its timeout.
       const isReplaced = await this.#isReplaced(wait, other, signal).catch(() => false);
-      if (signal.aborted) return;
+      if (signal.aborted) return true;
       if (isReplaced) {
         if (this.#other === other) this.#other = undefined;
         found(other);
-        return;
+        return true;
       }
       if (this.#other === other) this.close();
     }
+    return false;
   }
 
   async #dial(node: Address): Promise<grpc.Client> {

@@ -1,0 +1,37 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer, type ServerHttp2Stream } from "node:http2";
+import type { AddressInfo } from "node:net";
+import { test, type TestContext } from "node:test";
+import { Client } from "belfry-sdk";
+import { HOST } from "./surroundings.mjs";
+
+const GRPC = { "content-type": "application/grpc" };
+
+/** An address whose first connection is silent. `answer` gets the calls of the others, which count from 1. */
+async function silentAtFirst(t: TestContext, answer?: (stream: ServerHttp2Stream, path: string, dial: number) => void) {
+  let dials = 0;
+  const server = createServer().on("session", (session) => {
+    const dial = dials++;
+    t.after(() => { session.destroy(); });
+    session.on("stream", (stream, headers) => {
+      stream.on("error", () => undefined).resume();
+      if (dial > 0 && !stream.closed) answer?.(stream, headers[":path"] ?? "", dial);
+    });
+  });
+  await once(server.listen(0, HOST).unref(), "listening");
+  return `${HOST}:${(server.address() as AddressInfo).port}`;
+}
+
+test("a search goes on after three dials that found no node", async (t) => {
+  const endpoints = await silentAtFirst(t, (stream, path, dial) => {
+    if (dial <= 3) return;
+    if (path.endsWith("Health/Watch")) {
+      stream.respond({ ...GRPC, "belfry-leader-age-ms": "0" });
+      stream.write(Buffer.from([0, 0, 0, 0, 2, 8, 1]));
+    } else {
+      stream.respond({ ...GRPC, "grpc-status": "5", "grpc-message": "moved" }, { endStream: true });
+    }
+  });
+  await assert.rejects(new Client({ endpoints, timeout: "120s" }).call("GetClusterStatus", {}), /moved/);
+});
