@@ -2,6 +2,8 @@
 //
 // Upholds LOOKOUT-1: a late node is left only after another node has found a leader, and only if it does not serve itself.
 import type * as grpc from "@grpc/grpc-js";
+import { once } from "node:events";
+import { createConnection } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Address, type Cluster, connect, proofOf } from "./nodes.js";
 
@@ -116,6 +118,7 @@ export class Lookout {
   }
 
   async #dial(node: Address): Promise<grpc.Client> {
+    if (!node.isSecured && this.cluster.nodes.length > 1) await reach(node);
     return connect(node, proofOf(this.cluster).keys);
   }
 
@@ -177,6 +180,19 @@ class Health {
     if (!this.#isFirst) this.changedAt = performance.now();
     this.#isFirst = false;
     return SERVING.equals(next.value);
+  }
+}
+
+/**
+ * Throws unless a host takes connections. gRPC cannot give up a dial, so a host that is gone would keep the process
+ * alive for minutes. A secured connection begins with such a socket anyway.
+ */
+async function reach({ host, port }: Address): Promise<void> {
+  const socket = createConnection({ host, port });
+  try {
+    await once(socket, "connect", { signal: AbortSignal.timeout(ANSWER_MS) });
+  } finally {
+    socket.destroy();
   }
 }
 

@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer, type ServerHttp2Stream } from "node:http2";
-import type { AddressInfo } from "node:net";
+import { type AddressInfo, connect } from "node:net";
 import { test, type TestContext } from "node:test";
+import { Worker } from "node:worker_threads";
 import { Client } from "belfry-sdk";
-import { HOST } from "./surroundings.mjs";
+import { HOST, until } from "./surroundings.mjs";
 
 const GRPC = { "content-type": "application/grpc" };
 
@@ -34,4 +35,19 @@ test("a search goes on after three dials that found no node", async (t) => {
     }
   });
   await assert.rejects(new Client({ endpoints, timeout: "120s" }).call("GetClusterStatus", {}), /moved/);
+});
+
+test("a search at a host that is gone does not keep the process alive", async (t) => {
+  // A listener whose backlog is full answers no dial.
+  const listener = new Worker(`
+    const server = require("node:net").createServer().listen({ host: "${HOST}", port: 0, backlog: 1 }, () => {
+      require("node:worker_threads").parentPort.postMessage(server.address().port);
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
+    });`, { eval: true });
+  t.after(() => listener.terminate());
+  const [port] = (await once(listener, "message")) as [number];
+  for (let queued = 0; queued < 2; queued++) await once(connect(port, HOST).unref().on("error", () => undefined), "connect");
+  const client = new Client({ endpoints: `${await silentAtFirst(t)},${HOST}:${port}`, timeout: "1s" });
+  await assert.rejects(client.call("GetClusterStatus", {}));
+  await until("no dial is under way", () => !process.getActiveResourcesInfo().includes("ConnectWrap"));
 });
