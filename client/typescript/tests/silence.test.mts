@@ -34,6 +34,9 @@ test("a call and an executor with one address leave a leader that hangs, and the
   const before = await client.trigger("once");
   await until("the executor works", () => started.length > 0);
 
+  // A busy machine may have had an election by now, and a silent follower is not left.
+  const handOver = () => direct.call("TransferLeadership", { toNodeId: String(leader) }).catch(() => undefined);
+  await until("that node still leads", async () => Number((await handOver())?.leaderId) === leader);
   cluster.signal(leader, "SIGSTOP");
   const after = await client.trigger("once");
   await until("the executor works again", () => started.length > 1);
