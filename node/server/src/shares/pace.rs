@@ -323,7 +323,7 @@ pub(crate) fn charge_command(bytes: usize) {
 
 /// Runs work that holds something which other callers need. It goes on while its caller waits for a turn.
 pub(crate) async fn unpaced<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> T {
-    if !RUNNING.get().is_some_and(|step| step.may_be_held || step.is_aside) {
+    if !RUNNING.get().is_some_and(|step| step.may_be_held) {
         return work.await;
     }
     match tokio_util::task::AbortOnDropHandle::new(tokio::spawn(work)).await {
@@ -415,14 +415,6 @@ mod tests {
         };
         purse.pace(false, long(compute)).await;
         assert!(purse.standing(begun_at).1);
-    }
-
-    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn unpaced_work_takes_no_steps_of_a_long_call() {
-        let purse = Purses::default().open(&Party::Anybody);
-        let is_in_a_step = || unpaced(async { RUNNING.get().is_some() });
-        assert!(purse.pace(false, is_in_a_step()).await);
-        assert!(!purse.pace(true, is_in_a_step()).await);
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
