@@ -35,11 +35,11 @@ const LAST_CHANCE: Duration = Duration::from_millis(150);
 /// A leader that is cut off from the other nodes notices that within this time.
 const STEP_DOWN: Duration = Duration::from_secs(1);
 /// Time for another node's first answer. A single address may be a load balancer that has chosen the silent node
-/// again, so it gets less.
+/// again, so it gets less. The time grows with each dial of a round, for nodes that are busy or far away.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 const SINGLE_ANSWER_TIMEOUT: Duration = Duration::from_millis(250);
-/// Dials before a rest. A load balancer chooses the same one of three nodes for all of them once in 27 times.
-const DIALS_MAX: usize = 3;
+/// Dials before a rest. A load balancer chooses the same one of three nodes for all of them once in 243 times.
+const DIALS_MAX: usize = 5;
 /// The rest between rounds of dials, and the least life of a stream. A slow leader causes few connections.
 const REST: Duration = Duration::from_secs(10);
 /// The value of `grpc.health.v1.HealthCheckResponse.status`, which is that message's only field.
@@ -143,8 +143,8 @@ impl Lookout {
             };
             let gather = async {
                 loop {
-                    for address in &others {
-                        relay(&dialer, address, limit, &sender).await;
+                    for (number, address) in (1_u32..).zip(&others) {
+                        relay(&dialer, address, limit * number, &sender).await;
                         sender.send_replace(None);
                     }
                     sleep(REST).await;

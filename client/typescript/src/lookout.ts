@@ -15,12 +15,12 @@ const LATE_MS = 200;
 const LAST_CHANCE_MS = 150;
 /** A leader that is cut off from the other nodes notices that within this time. */
 const STEP_DOWN_MS = 1000;
-/** The time for another node's first answer. */
+/** The time for another node's first answer. It grows with each dial, for nodes that are busy or far away. */
 const ANSWER_MS = 1000;
 /** A single address may be a load balancer that has chosen the silent node again, so it gets less time. */
 const SINGLE_ANSWER_MS = 250;
-/** A load balancer chooses the same one of three nodes for all these dials once in 27 times. */
-const DIALS_MAX = 3;
+/** A load balancer chooses the same one of three nodes for all these dials once in 243 times. */
+const DIALS_MAX = 5;
 /** The rest after a round of dials that found no node. */
 const REST_MS = 10_000;
 /** A grpc.health.v1.HealthCheckResponse of a node that knows a leader. */
@@ -103,9 +103,10 @@ export class Lookout {
     const others = isSingle ? Array<Address>(DIALS_MAX).fill(wait.node)
       : [...nodes.slice(position + 1), ...nodes.slice(0, position)];
     if (!isSingle && this.#other?.node === wait.node) this.close();
-    for (const node of others.slice(0, DIALS_MAX)) {
+    for (const [index, node] of others.slice(0, DIALS_MAX).entries()) {
+      const limitMs = (isSingle ? SINGLE_ANSWER_MS : ANSWER_MS) * (index + 1);
       const other = (this.#other ??= new Detour(node, this.#dial(node)));
-      const isReplaced = await this.#isReplaced(wait, other, signal).catch(() => false);
+      const isReplaced = await this.#isReplaced(wait, other, limitMs, signal).catch(() => false);
       if (signal.aborted) return true;
       if (isReplaced) {
         if (this.#other === other) this.#other = undefined;
@@ -123,8 +124,7 @@ export class Lookout {
   }
 
   /** Follows the health of another node. Returns false if that node does not answer. */
-  async #isReplaced({ client, since }: Wait, other: Detour, signal: AbortSignal): Promise<boolean> {
-    const limitMs = this.cluster.nodes.length === 1 ? SINGLE_ANSWER_MS : ANSWER_MS;
+  async #isReplaced({ client, since }: Wait, other: Detour, limitMs: number, signal: AbortSignal): Promise<boolean> {
     const watched = await within(limitMs, other.connection);
     if (!watched) return false;
     const health = new Health(this.cluster, watched, signal);

@@ -46,7 +46,9 @@ async fn pause(client: &Client) -> Result<pb::Schedule, ClientError> {
 async fn lookout_2_calls_share_one_watch_and_move_with_their_request_ids() {
     let (silent, other) = (FakeNode::start([Play::Answer, Play::Hang]).await, FakeNode::start([]).await);
     other.health.knows_old_leader();
-    let client = client(&[&silent.routes, &silent.routes, &other.routes], PATIENCE);
+    let mut nodes = vec![&silent.routes; 5];
+    nodes.push(&other.routes);
+    let client = client(&nodes, PATIENCE);
     pause(&client).await.unwrap();
     let election = async {
         other.health.watched().await;
