@@ -149,6 +149,8 @@ impl Forward {
         let own = HeaderValue::from(self.own.0);
         request.headers_mut().insert(FORWARDED_BY, own);
         caller.and_then(|caller| request.headers_mut().insert(FORWARDED_FOR, caller));
+        // A hand-over replaces the leader itself, and its caller cannot repeat it.
+        let is_hand_over = request.uri().path() == "/belfry.v1.ClusterService/TransferLeadership";
         let answered = async {
             // An error here means that the connection has ended before anything was sent.
             let channel = channel.ready().await?;
@@ -157,7 +159,7 @@ impl Forward {
         let answered = tokio::select! {
             biased;
             answered = answered => answered,
-            () = self.replaced_and_silent(&leader, lane) => {
+            () = self.replaced_and_silent(&leader, lane), if !is_hand_over => {
                 let (address, cause) = (leader.1.api_address.clone(), "it is silent, and another node leads".to_owned());
                 return ApiError::ForwardingFailed { address, cause }.status().into_http();
             }
