@@ -46,6 +46,8 @@ const FORGOTTEN: Duration = Duration::from_secs(2 * ANSWERS_FOR.as_secs() + 60);
 const TENFOLD_MAX: f64 = 11.0;
 /// That factor for chains and items, which look each other up by name in ordered indexes.
 const CHAINED_TENFOLD_MAX: f64 = 12.0;
+/// At the default pace, the repair of 10 000 items takes minutes in which the nodes mostly wait.
+const UNPACED: &str = "[dispatch]\ncatch_up_starts_per_second = 10000\n";
 /// The factor by which a run may cost more beside many sleeping schedules or rows than beside few.
 const BESIDE_MAX: f64 = 1.5;
 /// Path of the cost per item in the figures of a benchmark.
@@ -559,7 +561,7 @@ async fn tenfold(cluster: &mut Cluster, sizes: &Sizes, rows: &mut Vec<Row>) -> a
         let (mut costs, mut problem) = ([1, few, 10 * few].map(|count| (count, Vec::new())), None);
         for _ in 0..sizes.rounds {
             for (count, costs) in &mut costs {
-                match thing.cost(*count, start("").await?, NODES).await {
+                match thing.cost(*count, start(UNPACED).await?, NODES).await {
                     Ok(cost) => costs.push(cost),
                     Err(error) => problem = Some(format!("{error:#}")),
                 }
