@@ -9,7 +9,7 @@
 //!
 //! - LOOKOUT-1: a late node is left only after another node has found a leader, and only if it does not serve itself.
 //! - LOOKOUT-2: all waits for one node share one stream, and its connection carries the work after a move. Nothing
-//!   is dialled while answers come in time.
+//!   is dialled while answers come in time, but a quiet watch counts as late.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
