@@ -1,7 +1,8 @@
 //! Tests of whole systems: real processes and real faults, judged by the lines that the executed commands
 //! write.
 //!
-//! - [`binary`] finds the `belfry` under test, [`needs`] checks the requirements of a test on the machine.
+//! - [`binary`] builds the programs under test, and gives the test a [`deadline`].
+//! - [`commands`] runs the CLI.
 //! - [`cluster`] starts, stalls, kills and restarts nodes and executors, each ended by its own process id.
 //! - [`netns`] is a network of namespaces that can be cut and made to lose packets, [`proxy`] one that
 //!   delays.
@@ -24,7 +25,9 @@ pub mod browser;
 pub mod by_hand;
 pub mod chain;
 pub mod cluster;
+pub mod commands;
 pub mod creation;
+pub mod deadline;
 pub mod disk;
 pub mod executor;
 pub mod history;
@@ -33,7 +36,6 @@ pub mod judge;
 pub mod kubernetes;
 pub mod ledger;
 pub mod limits;
-pub mod needs;
 pub mod netns;
 pub mod prefix;
 pub mod provider;

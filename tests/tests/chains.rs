@@ -8,9 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use belfry_sdk::executor::{Executor, Outcome, RunContext};
 use belfry_sdk::{Schedule, UnixMillis};
 use belfry_tests::cluster::{Cluster, Setup};
+use belfry_tests::commands::{cli, until};
 use tokio_util::sync::{CancellationToken, DropGuard};
-
-use crate::items::{cli, until};
 
 /// Starts the only executor of a link. It writes each result into the witness file. The first run of `extract` fails.
 fn serve(cluster: &Cluster, link: &'static str) -> DropGuard {

@@ -8,7 +8,6 @@
 //! | `<!-- run -->` | is run and succeeds |
 //! | `<!-- run: exit 2 -->` | is run and ends with this exit code |
 //! | `<!-- run: goes on -->` | is one command that prints something and goes on until it is ended |
-//! | `<!-- run if curl -->` | is run where this program is installed |
 //! | `<!-- run on Kubernetes -->` | is run by tests/kubernetes/test_manual.py, and not here |
 //! | `<!-- not run: … -->` | is not run, for this reason |
 //! | `<!-- output -->` | is the exact output of the block before it |
@@ -258,9 +257,6 @@ impl Run {
             ("run:", "goes on") => Some(Self::GoesOn),
             ("run:", rest) => Some(Self::Ends { code: rest.strip_prefix("exit ").unwrap().parse().unwrap() }),
             ("run", place) if place.starts_with("on Kubernetes") => None,
-            ("run", rest) => {
-                is_installed(rest.strip_prefix("if ").unwrap()).then_some(Self::Ends { code: 0 })
-            }
             ("not", why) if why.len() > "run: ".len() => None,
             _ => panic!("{}: DOCS-1: mark the block as `run`, or as `not run: why`", page.at(block)),
         }
@@ -281,10 +277,6 @@ impl Run {
             ),
         }
     }
-}
-
-fn is_installed(program: &str) -> bool {
-    std::env::split_paths(&std::env::var_os("PATH").unwrap()).any(|folder| folder.join(program).is_file())
 }
 
 /// The names of metrics in a text.

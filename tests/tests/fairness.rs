@@ -6,8 +6,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use belfry_tests::cluster::{Cluster, PATIENCE};
-
-use crate::items::cli;
+use belfry_tests::commands::cli;
 
 /// The limits at which runs queue. Each has a namespace, a pool and a witness file of this name.
 const LIMITS: [&str; 4] = ["pool", "executor", "namespace", "items"];

@@ -1,30 +1,21 @@
-//! Whole systems. All files are one program: it is linked once, and its tests run side by side.
+//! Whole systems that need neither root nor a browser. All files are one program: it is linked once, and its tests run side by side.
 
 mod access;
 mod audit;
-mod backlog;
 mod business_days;
-mod calm;
-mod causes;
 mod chains;
 mod channel_commands;
 mod comments;
 mod crash;
 mod docs;
-mod endings;
 mod executor_access;
 mod failover;
 mod fairness;
 mod faults;
 mod items;
 mod jobs;
-mod limits;
-mod logins;
 mod membership;
-mod notify;
 mod owner_commands;
-mod page;
-mod receivers;
 mod recovery;
 mod releases;
 mod repair;
@@ -32,7 +23,5 @@ mod requests;
 mod rest;
 mod service;
 mod slow_link;
-mod strangers;
-mod timers;
 mod traces;
 mod watchers;

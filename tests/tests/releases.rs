@@ -7,8 +7,7 @@
 use std::path::Path;
 
 use belfry_tests::cluster::{Cluster, Setup};
-
-use crate::items::until_at;
+use belfry_tests::commands::until_at;
 
 const RELEASES: [&str; 1] = ["6f31d2e9"];
 

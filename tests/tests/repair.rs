@@ -3,9 +3,9 @@
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 
 use belfry_tests::cluster::{Cluster, Setup};
+use belfry_tests::commands::{cli, until};
 
 use crate::chains::kill_the_leader;
-use crate::items::{cli, until};
 
 /// Creates a schedule whose runs fail until the file `up` exists, and then wait for the file `go`.
 async fn create(cluster: &Cluster, name: &str, flags: &str) {

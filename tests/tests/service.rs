@@ -2,11 +2,10 @@
 
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 
-use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::{Duration, Instant, SystemTime};
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use belfry_sdk::executor::{ExecutorError, Probe, Summary};
 use belfry_sdk::{
     Client, ClientError, Executor, NonRetryable, Rule, RunContext, RunState, Schedule, ScheduleState, pb,
@@ -228,13 +227,9 @@ async fn reminders_are_moved_and_forgotten_also_by_the_thousand() {
     assert!(client.find_schedule("many-0").await.unwrap().is_none());
 }
 
-/// An example of the SDK, built with all others before the first test runs.
+/// An example of the SDK.
 fn example(cluster: &Cluster, name: &str) -> anyhow::Result<Command> {
-    let test = std::env::current_exe()?;
-    let folder = test.ancestors().nth(2).context("it lies in target/PROFILE/deps")?;
-    let program: PathBuf = folder.join("examples").join(name);
-    ensure!(program.exists(), "build {} first: cargo build --workspace --examples", program.display());
-    let mut command = Command::new(program);
+    let mut command = Command::new(belfry_tests::binary::example(name)?);
     command.env("BELFRY_ENDPOINT", cluster.endpoints().join(",")).stdin(Stdio::null()).kill_on_drop(true);
     Ok(command)
 }

@@ -228,25 +228,6 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_error_tells_nothing_of_folders_that_the_user_cannot_enter() {
-        // Only a privileged process may change its user.
-        if !nix::unistd::Uid::effective().is_root() {
-            return;
-        }
-        let closed = tempfile::tempdir().unwrap();
-        std::fs::set_permissions(closed.path(), std::fs::Permissions::from_mode(0o700)).unwrap();
-        std::fs::create_dir(closed.path().join("folder")).unwrap();
-        std::fs::write(closed.path().join("file"), "").unwrap();
-        for name in ["folder", "file", "absent"] {
-            let working_directory = closed.path().join(name).display().to_string();
-            let target =
-                pb::CommandTarget { user: "nobody".to_owned(), working_directory, ..command("true") };
-            let (_, output) = outcome(&CommandHandler::new(), target.encode_to_vec()).await;
-            assert!(output.starts_with("cannot enter") && output.contains("Permission denied"), "{output}");
-        }
-    }
-
-    #[tokio::test]
     async fn commands_run_as_the_users_of_the_host_alone() {
         let own = nix::unistd::User::from_uid(nix::unistd::Uid::effective()).unwrap().unwrap().name;
         let of = |users: &[&str]| OfHost {

@@ -1,7 +1,7 @@
 //! A long rolling deploy under load: every node restarted, round after round, with figures of what a user
 //! sees.
 //!
-//! `cargo build --release && cargo run --release -p belfry-tests --bin rolling -- --rounds 20 --schedules
+//! `cargo run --release -p belfry-tests --bin rolling -- --rounds 20 --schedules
 //! 1000`; across releases: `tests/upgrade.sh COMMIT`.
 
 use std::path::PathBuf;

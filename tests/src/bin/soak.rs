@@ -1,7 +1,7 @@
 //! Breaks a cluster in every way, one fault after the other, for as long as you like. Counts its runs, and
 //! measures its processes.
 //!
-//! `cargo build --release && cargo run --release -p belfry-tests --bin soak -- 30` soaks for thirty minutes.
+//! `cargo run --release -p belfry-tests --bin soak -- 30` soaks for thirty minutes.
 //! As root, with iproute2 and iptables, it also cuts the network; otherwise it says that it does not. It ends
 //! with an error at the first lost or doubled run.
 
@@ -13,7 +13,6 @@ use belfry_sdk::pb::run::State;
 use belfry_tests::cluster::{Cluster, Setup, place};
 use belfry_tests::executor::{self, ExecutorOptions};
 use belfry_tests::history;
-use belfry_tests::needs::or_not_run;
 use belfry_tests::netns::Network;
 use belfry_tests::scenario::{Carrier, LEASE, Scenario, now_ms};
 use belfry_tests::usage::{self, Usage};
@@ -97,7 +96,9 @@ async fn main() -> anyhow::Result<()> {
 }
 
 async fn soak(options: &Options) -> anyhow::Result<()> {
-    let network = or_not_run("partitions and lost packets", Network::create());
+    let network = Network::create()
+        .inspect_err(|cause| println!("without partitions and lost packets: {cause:#}"))
+        .ok();
     let mut faults = WITHOUT_NETWORK.to_vec();
     let mut setup = Setup::new(3).config(CONFIG);
     if let Some(network) = network {

@@ -2,19 +2,11 @@
 //!
 //! No run may be lost or doubled in any of them. The tests compare the file that the commands wrote with the
 //! ledger (`belfry_tests::judge`), and check the history of reads and writes (`belfry_tests::history`). Each
-//! test shows that its fault really happened. A test that needs root says so when it does not run
-//! (`belfry_tests::needs`).
+//! test shows that its fault really happened. The faults that need root are in `tests/machine`.
 
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
-mod checkpoint;
-mod clock;
-mod disk;
 mod kill;
 mod log;
-mod partition;
-mod power;
-mod rolling;
-mod securing;
 mod slow;
 mod stall;

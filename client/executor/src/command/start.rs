@@ -92,11 +92,8 @@ fn take_groups(_: &Identity) -> io::Result<()> {
 mod tests {
     use std::io::{PipeReader, Read as _, pipe};
     use std::os::unix::process::CommandExt as _;
-    use std::path::PathBuf;
     use std::pin::pin;
     use std::task::{Context, Poll, Waker};
-
-    use nix::unistd::Uid;
 
     use super::*;
 
@@ -107,24 +104,6 @@ mod tests {
         command.process_group(0);
         command.args(["-c", text]).stdout(written);
         (command, output)
-    }
-
-    #[tokio::test]
-    async fn a_command_gets_the_groups_of_its_user_and_no_others() {
-        // Only a privileged process may change its user.
-        if !Uid::effective().is_root() {
-            return;
-        }
-        let (name, home, login) = (String::new(), PathBuf::new(), PathBuf::new());
-        let groups = vec![4712, 4713, 4714];
-        let identity = Identity { name, uid: 4711, gid: 4712, groups, home, shell: login };
-        let (mut command, mut output) = shell("id -u; id -g; id -G; grep ^CapEff /proc/self/status");
-        identity.assume(&mut command);
-        let (mut child, _group) = start(command, Some(&identity)).await.unwrap();
-        assert!(child.wait().await.unwrap().success());
-        let mut text = String::new();
-        output.read_to_string(&mut text).unwrap();
-        assert_eq!(text, "4711\n4712\n4712 4713 4714\nCapEff:\t0000000000000000\n");
     }
 
     /// CHILD-1.

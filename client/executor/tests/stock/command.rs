@@ -125,19 +125,6 @@ async fn bad_targets_fail_with_a_clear_message() {
 }
 
 #[tokio::test]
-async fn a_privileged_executor_becomes_the_user() {
-    // Only root may become another user, and some images do not have this one.
-    if !Uid::effective().is_root() || User::from_name("nobody").unwrap().is_none() {
-        return;
-    }
-    let target = pb::CommandTarget {
-        user: "nobody".to_owned(),
-        ..shell("id -un; id -G | wc -w; echo $USER $LOGNAME")
-    };
-    assert_eq!(outcome(&target).await, (SUCCESS, "nobody\n1\nnobody nobody\n".to_owned()));
-}
-
-#[tokio::test]
 async fn a_tilde_is_the_home_of_whoever_the_command_runs_as() {
     let pwd = |user: &str, folder: &str| {
         let (user, working_directory) = (user.to_owned(), folder.to_owned());
@@ -150,12 +137,6 @@ async fn a_tilde_is_the_home_of_whoever_the_command_runs_as() {
     let Outcome::Failed { message, .. } = outcome(&pwd("", "~/no/such folder")).await.0 else { panic!() };
     let folder = own.dir.join("no/such folder");
     assert!(message.starts_with(&format!("cannot enter the working folder {folder:?}")), "{message}");
-    // Every Debian has this user, whose home it may enter.
-    if let Some(mail) =
-        User::from_name("mail").unwrap().filter(|user| Uid::effective().is_root() && user.dir.is_dir())
-    {
-        assert_eq!(outcome(&pwd("mail", "~")).await, (SUCCESS, format!("{}\n", mail.dir.display())));
-    }
 }
 
 #[tokio::test]

@@ -4,11 +4,11 @@
 //! gives no time, or if waiting runs take more and more memory.
 //!
 //! ```text
-//! cargo build --release && cargo run --release -p belfry-tests --bin overload -- flood
-//! cargo build --release && cargo run --release -p belfry-tests --bin overload -- backlog
-//! cargo build --release && cargo run --release -p belfry-tests --bin overload -- teams
-//! cargo build --release && cargo run --release -p belfry-tests --bin overload -- limits
-//! cargo build --release && cargo run --release -p belfry-tests --bin overload -- repair
+//! cargo run --release -p belfry-tests --bin overload -- flood
+//! cargo run --release -p belfry-tests --bin overload -- backlog
+//! cargo run --release -p belfry-tests --bin overload -- teams
+//! cargo run --release -p belfry-tests --bin overload -- limits
+//! cargo run --release -p belfry-tests --bin overload -- repair
 //! ```
 
 mod backlog;

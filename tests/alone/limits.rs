@@ -1,39 +1,30 @@
 //! The small form of `overload limits`. It judges refusals, runs and sizes. Times need an idle machine.
 
-#![allow(clippy::unwrap_used, reason = "this is a test")]
-
 use belfry_tests::limits::{self, Scale, Trial};
 
 async fn check(trial: Trial) {
-    crate::calm::wait_to_flood().await;
     let figures = Box::pin(limits::run(trial, Scale::SMALL)).await.unwrap();
     assert!(figures.accepted > 0 && figures.refused > 0 && figures.runs > 0, "{figures:?}");
     assert!(figures.snapshot_bytes < Scale::SMALL.memory_bytes() / 2, "{figures:?}");
 }
 
-#[tokio::test]
-async fn items_times_size() {
+pub(crate) async fn items_times_size() {
     check(Trial::ItemsSize).await;
 }
 
-#[tokio::test]
-async fn items_times_links() {
+pub(crate) async fn items_times_links() {
     check(Trial::ItemsLinks).await;
 }
 
-#[tokio::test]
-async fn depth_times_width() {
+pub(crate) async fn depth_times_width() {
     check(Trial::DepthWidth).await;
 }
 
-#[tokio::test]
-async fn parameters_times_triggers() {
+pub(crate) async fn parameters_times_triggers() {
     check(Trial::ParamsTriggers).await;
 }
 
-#[tokio::test]
-async fn repair_of_items_times_links() {
-    crate::calm::wait_to_flood().await;
+pub(crate) async fn repair_of_items_times_links() {
     let figures = Box::pin(limits::run(Trial::Repair, Scale::SMALL)).await.unwrap();
     assert_eq!((figures.refused, figures.runs), (0, 2 * 40 + 4));
 }

@@ -13,7 +13,6 @@ use belfry_tests::cluster::{Cluster, Setup};
 use belfry_tests::creation::noise;
 use belfry_tests::disk::{FailingDisk, SmallDisk, cut, flip_a_bit};
 use belfry_tests::history;
-use belfry_tests::needs::{not_run, or_not_run};
 use belfry_tests::scenario::{Carrier, Scenario};
 use belfry_tests::writes::{Manner, Writes, read_all};
 use tokio_util::sync::CancellationToken;
@@ -56,9 +55,7 @@ async fn write_until_it_ends(cluster: &mut Cluster, victim: u64) -> ExitStatus {
 /// that the node comes back once there is room.
 async fn check_full_disk(part: &str) {
     let what = format!("no room for the {part} of a leader");
-    if or_not_run(&what, SmallDisk::possible()).is_none() {
-        return;
-    }
+    SmallDisk::possible().unwrap();
     let mut cluster = Setup::new(3).config(CONFIG).start().await.unwrap();
     cluster.start_executor("one", 32).unwrap();
     let mut scenario = Scenario::begin(cluster, 10, Carrier::Command).await.unwrap();
@@ -120,10 +117,7 @@ async fn a_leader_whose_state_has_no_room_ends_and_comes_back_whole() {
 /// STORE-3: after a failed write the next process does not take cached data for written.
 #[test]
 fn after_a_failed_write_a_start_reads_what_the_disk_has() {
-    let disk = match FailingDisk::new() {
-        Ok(disk) => disk,
-        Err(cause) => return not_run("a disk that refuses a write", &cause),
-    };
+    let disk = FailingDisk::new().unwrap();
     let try_open = || {
         let identity = Identity { cluster_id: None, node_id: Some(1) };
         let folder = DataFolder::open(&disk.path().join("node"), identity).unwrap();

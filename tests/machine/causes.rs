@@ -1,14 +1,11 @@
 //! One judge: `report`, `why`, `describe`, REST at a follower and the dashboard name the same cause.
 
-#![allow(clippy::unwrap_used, reason = "this is a test")]
-
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use belfry_sdk::pb::concern::Cause;
 use belfry_tests::browser::{self, Browser};
 use belfry_tests::cluster::{Cluster, Setup};
-use belfry_tests::needs;
 use futures_util::future::join_all;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -167,16 +164,14 @@ async fn every_reader_names_the_same_cause() {
     }
 
     cluster.kill_node(third).await.unwrap();
-    if let Some(programs) = needs::or_not_run("the causes on the dashboard", browser::programs()) {
-        let browser = Browser::start(&programs).await.unwrap();
-        browser.open(&format!("http://{web}/")).await.unwrap();
-        for concern in attention["concerns"].as_array().unwrap() {
-            let cards = format!("[...document.querySelectorAll('[data-cause={}]')]", concern["cause"]);
-            for part in ["title", "state"] {
-                let text = &concern["card"][part];
-                assert!(text.is_string(), "{concern:#}");
-                browser.wait(&format!("{cards}.some(it => it.innerText.includes({text}))")).await.unwrap();
-            }
+    let browser = Browser::start(&browser::programs().unwrap()).await.unwrap();
+    browser.open(&format!("http://{web}/")).await.unwrap();
+    for concern in attention["concerns"].as_array().unwrap() {
+        let cards = format!("[...document.querySelectorAll('[data-cause={}]')]", concern["cause"]);
+        for part in ["title", "state"] {
+            let text = &concern["card"][part];
+            assert!(text.is_string(), "{concern:#}");
+            browser.wait(&format!("{cards}.some(it => it.innerText.includes({text}))")).await.unwrap();
         }
     }
 

@@ -1,18 +1,16 @@
 //! An ending says what happened: real executors against real HTTP servers and a real daemon of docker. The files that
 //! the work leaves behind are the judge.
 
-#![allow(clippy::unwrap_used, reason = "this is a test")]
-
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 use belfry_sdk::{Client, pb};
+use belfry_tests::binary;
 use belfry_tests::by_hand::{trigger, wait_for};
 use belfry_tests::cluster::{Cluster, PATIENCE};
-use belfry_tests::{binary, needs};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use pb::run::{Reason, State};
@@ -242,12 +240,9 @@ impl Docker {
         Ok(String::from_utf8(output.stdout)?)
     }
 
-    /// Starts a daemon that has the image `box`. `None` if this machine cannot, outside of the gate.
-    async fn for_test(what: &str, config: &str) -> Option<Self> {
-        needs::or_not_run(
-            what,
-            Self::install(config).await.context("it needs root, docker.io and busybox-static"),
-        )
+    /// Starts a daemon that has the image `box`.
+    async fn for_test(config: &str) -> Self {
+        Self::install(config).await.expect("it needs root, docker.io and busybox-static")
     }
 
     async fn install(config: &str) -> anyhow::Result<Self> {
@@ -332,7 +327,7 @@ async fn cause_an_event(folder: &Path) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn containers_of_a_real_daemon_get_the_options_that_their_executor_allows() {
-    let Some(mut docker) = Docker::for_test("options of containers", "{}").await else { return };
+    let mut docker = Docker::for_test("{}").await;
     let images = "docker tag box 127.0.0.1:1/box; docker network create shop";
     docker.shell(&format!("mkdir in out; echo order > in/file; {images}")).await.unwrap();
     let at = |name: &str| format!("{}/{name}", docker.folder.path().display());
@@ -385,7 +380,7 @@ async fn containers_of_a_real_daemon_get_the_options_that_their_executor_allows(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn containers_of_a_real_daemon_end_as_what_happened() {
-    let Some(mut docker) = Docker::for_test("containers of a real daemon", "{}").await else { return };
+    let mut docker = Docker::for_test("{}").await;
     let mut site = Site::start(1).await;
     let host = format!("DOCKER_HOST={}", docker.host());
     site.executor_by("one", &["env", "-u", "DOCKER_CONTEXT", &host], &["--container", "docker"]);
@@ -439,8 +434,8 @@ impl Payments {
         busybox hostname > /out/$BELFRY_SCHEDULE.id; say began
         until [ -e /out/go ]; do sleep 0.2; done; [ $stops ] || say paid";
 
-    async fn start(config: &str) -> Option<Self> {
-        let docker = Docker::for_test("containers on a busy host", config).await?;
+    async fn start(config: &str) -> Self {
+        let docker = Docker::for_test(config).await;
         let image = "docker commit $(docker create --stop-signal SIGUSR1 box sh) usr1";
         docker.shell(&format!("mkdir out; {image}")).await.unwrap();
         let mut site = Site::start(1).await;
@@ -451,7 +446,7 @@ impl Payments {
             &["env", "-u", "DOCKER_CONTEXT", &host],
             &["--container=docker", "--slots=8", &volume],
         );
-        Some(Self { docker, site })
+        Self { docker, site }
     }
 
     /// Returns the name of the run once its container is at work.
@@ -492,7 +487,7 @@ impl Payments {
 /// CONTAINER-5.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn containers_on_a_busy_host_succeed_once_unless_they_were_stopped() {
-    let Some(payments) = Payments::start("{}").await else { return };
+    let payments = Payments::start("{}").await;
     let retried = ["--image=box", "--on-unknown=retry", "--retries=1", "--retry-backoff=1s"];
     let mut runs = vec![payments.begin("long", &retried).await];
     for (name, image, call) in [
@@ -517,7 +512,7 @@ async fn containers_on_a_busy_host_succeed_once_unless_they_were_stopped() {
 /// CONTAINER-5.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn containers_that_outlive_their_daemon_succeed_unless_they_were_stopped() {
-    let Some(mut payments) = Payments::start(r#"{"live-restore": true}"#).await else { return };
+    let mut payments = Payments::start(r#"{"live-restore": true}"#).await;
     let runs =
         [payments.begin("long", &["--image=box"]).await, payments.begin("drain", &["--image=box"]).await];
     payments.docker.restart().await;

@@ -1,7 +1,5 @@
 //! Channels against their receivers, over restarts of all nodes.
 
-#![allow(clippy::unwrap_used, reason = "this is a test")]
-
 use std::io::Read as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -11,7 +9,6 @@ use belfry_sdk::pb;
 use belfry_tests::cluster::{Cluster, Setup};
 use belfry_tests::creation::{creation, handler};
 use belfry_tests::disk::SmallDisk;
-use belfry_tests::needs;
 use belfry_tests::receivers::{self, ROUTING_KEY, Real, Service, StandIn};
 use futures_util::StreamExt as _;
 use serde_json::Value;
@@ -80,9 +77,7 @@ fn each(messages: &[Value], pointer: &str) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dead_pool_is_one_message_and_its_recovery_one_more_and_restarts_lose_none() {
-    let Some(installed) = needs::or_not_run("channels with real receivers", receivers::installed()) else {
-        return;
-    };
+    let installed = receivers::installed().unwrap();
     let count = std::env::var("BELFRY_TEST_SCHEDULES").map_or(SCHEDULES, |count| count.parse().unwrap());
     let folder = tempfile::tempdir().unwrap();
     let (mailpit, smtp) = Real::mailpit(&installed, folder.path(), &[]).await.unwrap();
@@ -226,7 +221,7 @@ fn certify(folder: &Path) -> [String; 2] {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mail_takes_tls_and_a_password_and_never_falls_back() {
-    let Some(installed) = needs::or_not_run("mail with TLS", receivers::installed()) else { return };
+    let installed = receivers::installed().unwrap();
     let folder = tempfile::tempdir().unwrap();
     let [certificate, key] = certify(folder.path());
     let (users, password) = (folder.path().join("users"), folder.path().join("password"));
@@ -272,7 +267,7 @@ async fn mail_takes_tls_and_a_password_and_never_falls_back() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_leader_reports_the_nearly_full_disk_of_a_follower() {
-    let Some(()) = needs::or_not_run("a nearly full disk", SmallDisk::possible()) else { return };
+    SmallDisk::possible().unwrap();
     let mut cluster = Cluster::start(3, "").await.unwrap();
     let follower = cluster.wait_for_leader().await.unwrap() % 3 + 1;
     cluster.stop_node(follower).await.unwrap();

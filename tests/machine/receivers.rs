@@ -1,13 +1,10 @@
 //! Channels against receivers that are slow, refusing or doubled.
 
-#![allow(clippy::unwrap_used, reason = "this is a test")]
-
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use belfry_tests::cluster::Cluster;
-use belfry_tests::needs;
 use belfry_tests::receivers::{self, Real, Service, SmtpSink, StandIn};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -43,7 +40,7 @@ async fn run(cluster: &Cluster, name: &str, command: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_mail_server_that_scans_for_long_gets_the_mail_once() {
-    let Some(()) = needs::or_not_run("a slow mail server", SmtpSink::installed()) else { return };
+    SmtpSink::installed().unwrap();
     let sink = SmtpSink::start(&["-W", ".:16"]).await.unwrap();
     let cluster = start(Some(sink.address), &[]).await;
     belfry(&cluster, "channel set billing/mail --mail ops@example.org --every-run succeeded").await;
@@ -54,7 +51,7 @@ async fn a_mail_server_that_scans_for_long_gets_the_mail_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_silent_mail_server_holds_up_no_other_channel_no_test_and_no_shutdown() {
-    let Some(()) = needs::or_not_run("a silent mail server", SmtpSink::installed()) else { return };
+    SmtpSink::installed().unwrap();
     let sink = SmtpSink::start(&["-W", ".:3600"]).await.unwrap();
     let slack = StandIn::start(Service::Slack, &[]).await.unwrap();
     let mut cluster = start(Some(sink.address), &["127.0.0.1".to_owned()]).await;
@@ -70,7 +67,7 @@ async fn a_silent_mail_server_holds_up_no_other_channel_no_test_and_no_shutdown(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_mail_that_no_address_gets_keeps_waiting() {
-    let Some(()) = needs::or_not_run("a refusing mail server", SmtpSink::installed()) else { return };
+    SmtpSink::installed().unwrap();
     let sink = SmtpSink::start(&["-r", "RCPT"]).await.unwrap();
     let cluster = start(Some(sink.address), &[]).await;
     belfry(&cluster, "channel set billing/mail --mail a@example.org,b@example.org --every-run succeeded")
@@ -104,7 +101,7 @@ async fn greylist(mut client: TcpStream, sink: SocketAddr, defers: bool) -> Opti
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn resend_1_only_the_deferred_address_is_tried_again_also_after_a_restart() {
-    let Some(()) = needs::or_not_run("greylisting", SmtpSink::installed()) else { return };
+    SmtpSink::installed().unwrap();
     let sink = SmtpSink::start(&[]).await.unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut cluster = start(listener.local_addr().ok(), &[]).await;
@@ -146,7 +143,7 @@ async fn until_firing(peer: &Real, count: usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn resend_2_each_peer_gets_each_alert_and_a_missed_resolution() {
-    let Some(_) = needs::or_not_run("two Alertmanagers", receivers::installed()) else { return };
+    receivers::installed().unwrap();
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let mut first = Real::alertmanager(folders[0].path()).await.unwrap();
     let second = Real::alertmanager(folders[1].path()).await.unwrap();
@@ -178,9 +175,7 @@ async fn resend_2_each_peer_gets_each_alert_and_a_missed_resolution() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn teams_gets_a_card_that_the_parser_of_microsoft_accepts() {
-    let Some(parser) = needs::or_not_run("Adaptive Cards", receivers::tool("adaptivecards.js")) else {
-        return;
-    };
+    let parser = receivers::tool("adaptivecards.js").unwrap();
     let teams = StandIn::start(Service::Teams, &[]).await.unwrap();
     let cluster = start(None, &["127.0.0.1".to_owned()]).await;
     let shown =

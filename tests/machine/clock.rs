@@ -1,7 +1,6 @@
 //! A node whose clock is wrong. Needs libfaketime.
 
 use belfry_tests::cluster::Setup;
-use belfry_tests::needs::{libfaketime, or_not_run};
 use belfry_tests::scenario::{Carrier, Scenario, now_ms};
 
 /// Seconds by which the clocks are wrong.
@@ -9,7 +8,7 @@ const OFFSET: i64 = 4;
 
 async fn check_wrong_clock(offset: i64) {
     let what = format!("a clock that is {offset:+} s out");
-    let Some(library) = or_not_run(&what, libfaketime()) else { return };
+    let library = libfaketime();
     // Fake the wall time only: timers go on as they should on a machine with a wrong clock.
     let mut cluster = Setup::new(3)
         .environment(1, "LD_PRELOAD", library)
@@ -67,7 +66,7 @@ async fn a_leader_whose_clock_is_behind_loses_and_doubles_nothing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lone_node_whose_clock_was_ahead_for_a_moment_goes_on() {
     const YEAR: i64 = 365 * 86_400;
-    let Some(library) = or_not_run("a lone clock that jumps", libfaketime()) else { return };
+    let library = libfaketime();
     let folder = tempfile::tempdir().unwrap();
     let clock = folder.path().join("clock");
     let set = |offset: &str| std::fs::write(&clock, offset).unwrap();
@@ -94,4 +93,12 @@ async fn a_lone_node_whose_clock_was_ahead_for_a_moment_goes_on() {
     set("+0");
     cluster.wait_for_log(1, "this node's clock is back where it was").await.unwrap();
     assert_eq!(next_runs().await, before);
+}
+
+/// The library that shifts the clock of a program that is linked dynamically.
+fn libfaketime() -> std::path::PathBuf {
+    // Debian's place: /usr/lib/x86_64-linux-gnu/faketime.
+    let folders = std::fs::read_dir("/usr/lib").unwrap().flatten().map(|entry| entry.path());
+    let mut paths = folders.map(|folder| folder.join("faketime/libfaketimeMT.so.1"));
+    paths.find(|path| path.exists()).expect("libfaketime is missing: apt-get install libfaketime")
 }

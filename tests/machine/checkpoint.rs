@@ -13,7 +13,6 @@ use belfry_tests::by_hand::create;
 use belfry_tests::cluster::{Cluster, PATIENCE, Setup, place};
 use belfry_tests::creation::noise;
 use belfry_tests::disk::SmallDisk;
-use belfry_tests::needs::or_not_run;
 
 use super::disk::copy;
 
@@ -184,9 +183,7 @@ async fn a_node_without_memory_for_a_checkpoint_loses_nothing() {
 #[tokio::test]
 async fn a_node_without_room_for_a_checkpoint_loses_nothing() {
     let what = "no room for a checkpoint";
-    if or_not_run(what, SmallDisk::possible()).is_none() {
-        return;
-    }
+    SmallDisk::possible().unwrap();
     let mut alone = Alone::prepare().await;
     let mut failed = 0;
     for bytes in points(4 * STATE_BYTES) {

@@ -5,7 +5,7 @@ use super::*;
 /// Checks VERBATIM-1: the job prints its own instant, which the page shows in another zone elsewhere.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lists_show_states_and_waits_and_keep_messages_as_they_are() {
-    let Some(site) = Site::start("the dashboard's lists", 1).await else { return };
+    let site = Site::start(1).await;
     let command = "echo \"no file for $BELFRY_NOMINAL_TIME\"; exit 1";
     site.schedule("extract", &["--cron", "0 0 1 1 *", "--command", command]).await;
     site.schedule("load", &["--after", "extract", "--command", "true"]).await;

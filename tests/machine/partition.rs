@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use belfry_sdk::{Client, ClientOptions, pb};
 use belfry_tests::cluster::{PATIENCE, Setup, place};
 use belfry_tests::history;
-use belfry_tests::needs::or_not_run;
 use belfry_tests::netns::Network;
 use belfry_tests::scenario::{Carrier, Scenario};
 use belfry_tests::writes::{Manner, Writes, read_all};
@@ -15,13 +14,13 @@ const API_PORT: u16 = 7400;
 const HANDED_OVER: &str = "handed leadership over, because this node's API port cannot be reached";
 const EXECUTORS: [&str; 2] = ["executor-one", "executor-two"];
 
-/// Three nodes and two executors, each in its own namespace, or `None` if this machine cannot make them.
-async fn on_a_network(what: &str) -> Option<Scenario> {
-    let network = or_not_run(what, Network::create())?;
+/// Three nodes and two executors, each in its own namespace.
+async fn on_a_network() -> Scenario {
+    let network = Network::create().unwrap();
     let mut cluster = Setup::new(3).network(network).start().await.unwrap();
     cluster.start_executor("one", 32).unwrap();
     cluster.start_executor("two", 32).unwrap();
-    Some(Scenario::begin(cluster, 20, Carrier::Command).await.unwrap())
+    Scenario::begin(cluster, 20, Carrier::Command).await.unwrap()
 }
 
 /// The id of the leader, and those of the others.
@@ -54,7 +53,7 @@ fn clients_of_one_node(scenario: &Scenario) -> Vec<Client> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_isolated_leader_is_replaced_and_answers_nothing_that_is_old() {
     let what = "an isolated leader";
-    let Some(scenario) = on_a_network(what).await else { return };
+    let scenario = on_a_network().await;
     let manner = Manner { keys: 3, apart: false, pace: Duration::from_millis(10), seed: 1 };
     let clock = Instant::now();
     let writes = Writes::start(clients_of_one_node(&scenario), manner, clock);
@@ -81,7 +80,7 @@ async fn an_isolated_leader_is_replaced_and_answers_nothing_that_is_old() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_minority_with_an_executor_begins_nothing_that_the_majority_begins() {
     let what = "a minority with an executor";
-    let Some(scenario) = on_a_network(what).await else { return };
+    let scenario = on_a_network().await;
     let network = scenario.cluster.network();
     // First the minority is a follower, then it is the leader, each time with an executor.
     for with_leader in [false, true] {
@@ -102,7 +101,7 @@ async fn a_minority_with_an_executor_begins_nothing_that_the_majority_begins() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_majority_nothing_begins_and_afterwards_nothing_is_missing() {
     let what = "no majority";
-    let Some(scenario) = on_a_network(what).await else { return };
+    let scenario = on_a_network().await;
     let network = scenario.cluster.network();
     let nodes = [1, 2, 3].map(place);
     for (index, node) in nodes.iter().enumerate() {
@@ -129,7 +128,7 @@ async fn without_a_majority_nothing_begins_and_afterwards_nothing_is_missing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_isolated_executor_loses_its_runs_to_the_other_one() {
     let what = "an isolated executor";
-    let Some(scenario) = on_a_network(what).await else { return };
+    let scenario = on_a_network().await;
     let nodes = [1, 2, 3].map(place);
     for _ in 0..2 {
         scenario.cluster.network().cut(&[EXECUTORS[0]], &names(&nodes)).unwrap();
@@ -144,7 +143,7 @@ async fn an_isolated_executor_loses_its_runs_to_the_other_one() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn links_that_work_one_way_only_are_links_that_do_not_work() {
     let what = "one-way links";
-    let Some(scenario) = on_a_network(what).await else { return };
+    let scenario = on_a_network().await;
     let network = scenario.cluster.network();
     // First the messages of the leader are lost, then the messages to it.
     for leader_speaks in [false, true] {
@@ -178,7 +177,7 @@ async fn links_that_work_one_way_only_are_links_that_do_not_work() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_network_that_loses_packets_loses_no_runs() {
     let what = "lost packets";
-    let Some(scenario) = on_a_network(what).await else { return };
+    let scenario = on_a_network().await;
     let network = scenario.cluster.network();
     for share in [0.1, 0.2, 0.3] {
         for to in [1, 2, 3].map(place).iter().map(String::as_str).chain(EXECUTORS) {
@@ -195,7 +194,7 @@ async fn a_network_that_loses_packets_loses_no_runs() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_whose_api_port_is_closed_hands_over_to_the_node_with_an_open_one() {
     let what = "closed API ports";
-    let Some(scenario) = on_a_network(what).await else { return };
+    let scenario = on_a_network().await;
     let cluster = &scenario.cluster;
     let (leader, others) = sides(&scenario).await;
     let (open, closed) = (others[0], [others[1], leader]);
@@ -222,7 +221,7 @@ async fn a_leader_whose_api_port_is_closed_hands_over_to_the_node_with_an_open_o
 /// REACH-2, REACH-3.
 #[tokio::test]
 async fn a_leader_stays_if_all_api_ports_are_closed() {
-    let Some(network) = or_not_run("all API ports are closed", Network::create()) else { return };
+    let network = Network::create().unwrap();
     // A busy moment must not elect the node whose port is closed first.
     let config = "[raft]\nelection_min_ms = 20000\nelection_max_ms = 30000";
     let cluster = Setup::new(3).config(config).network(network).start().await.unwrap();

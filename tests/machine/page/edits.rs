@@ -31,7 +31,7 @@ impl Site {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_parameter_is_declared_in_the_form_and_given_in_the_dialog() {
-    let Some(site) = Site::start("the dashboard's parameters", 1).await else { return };
+    let site = Site::start(1).await;
     let params = ["--param", "region=eu", "--param", "actor=none", "--param-choices", "region=eu,us"];
     let rules = ["--cron", "30 2 1 1 *", "--command", "echo $BELFRY_PARAM_REGION/$BELFRY_PARAM_NOTE"];
     site.schedule("export", &[&params[..], &rules].concat()).await;
@@ -52,7 +52,7 @@ async fn a_parameter_is_declared_in_the_form_and_given_in_the_dialog() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_edit_keeps_the_rest_outlasts_a_conflict_and_is_taken_back() {
-    let Some(site) = Site::start("the dashboard's form", 1).await else { return };
+    let site = Site::start(1).await;
     let description = "see https://wiki.example/a?b=1, not javascript:alert(1)";
     let rules = ["--cron", "30 2 * * *", "--cron", "0 9 * * *", "--description", description];
     site.schedule("backup", &[&rules[..], &["--env", "A= x\ny", "--command", "true"]].concat()).await;
@@ -99,7 +99,7 @@ async fn an_edit_keeps_the_rest_outlasts_a_conflict_and_is_taken_back() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_schedule_fires_as_its_preview_says_and_the_form_has_every_field() {
-    let Some(site) = Site::start("the dashboard's new schedules", 1).await else { return };
+    let site = Site::start(1).await;
     site.open(1, "#/new").await;
     site.write("name", "shop/report").await;
     site.write("timing.include[0]", "H H * * *").await;
@@ -154,7 +154,7 @@ async fn a_new_schedule_fires_as_its_preview_says_and_the_form_has_every_field()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backfill_is_counted_and_steered_and_waits_for_its_paused_pool() {
-    let Some(site) = Site::start("the dashboard's pools and backfills", 1).await else { return };
+    let site = Site::start(1).await;
     site.cli(&["pool", "set", "default", "--slots", "3"]).await.ok().unwrap();
     site.schedule("dump", &["--cron", "0 3 1 1 *", "--command", &site.witnessed("dumps")]).await;
     site.open(1, "#/cluster").await;
@@ -195,7 +195,7 @@ async fn a_backfill_is_counted_and_steered_and_waits_for_its_paused_pool() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_run_that_did_nothing_is_run_with_its_verdict() {
-    let Some(mut site) = Site::start("the dashboard's verdict", 1).await else { return };
+    let mut site = Site::start(1).await;
     let command = format!("{} || sleep 600", site.witnessed("paid"));
     site.daily("payout", &["--lease", "2s", "--command", &command], "running").await;
     site.cluster.kill_executor("worker-1").await.unwrap();
@@ -218,7 +218,7 @@ async fn a_run_that_did_nothing_is_run_with_its_verdict() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cut_output_says_so_and_back_keeps_the_place() {
-    let Some(site) = Site::start("the dashboard's long output", 1).await else { return };
+    let site = Site::start(1).await;
     site.ran("talk", "seq -f 'line %g' 20000; exit 1").await;
     site.open(1, "#/namespaces/default/schedules/talk").await;
     site.see_in(".failure pre", "line 19999\nline 20000").await;
@@ -262,7 +262,7 @@ async fn cut_output_says_so_and_back_keeps_the_place() {
 /// Checks ACT-4.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_blue_button_does_not_redo_a_repair_that_came_in_between() {
-    let Some(site) = Site::start("the dashboard's outdated forecast", 1).await else { return };
+    let site = Site::start(1).await;
     site.daily("payout", &["--command", &site.witnessed("paid")], "failed").await;
     site.open(1, "#/namespaces/default/schedules/payout").await;
     site.press("Run now…").await;

@@ -1,7 +1,5 @@
 //! Logins on real nodes: single sign-on in a browser against a real provider, and the commands around tokens.
 
-#![allow(clippy::unwrap_used, reason = "this is a test")]
-
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -10,7 +8,7 @@ use belfry_tests::browser::{self, Browser};
 use belfry_tests::cluster::{Cluster, PATIENCE, Setup};
 use belfry_tests::prefix::PrefixProxy;
 use belfry_tests::provider::{self, Provider};
-use belfry_tests::{binary, needs, secured};
+use belfry_tests::{binary, secured};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
@@ -93,7 +91,7 @@ async fn sign_on(browser: &Browser, balancer: &PrefixProxy, nodes: [std::net::So
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_person_signs_on_at_a_real_provider_and_logs_out_everywhere() {
     let needed = browser::programs().and_then(|programs| Ok((programs, provider::installed()?)));
-    let Some((programs, folder)) = needs::or_not_run("single sign-on", needed) else { return };
+    let (programs, folder) = needed.unwrap();
     let balancer = PrefixProxy::without_nodes().await.unwrap();
     let groups = json!({ "anna": ["staff", "ops"], "guest": ["visitors"] });
     let setup = json!({ "page": balancer.page(), "secret": SECRET, "groups": groups });

@@ -4,7 +4,7 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_chain_is_drawn_run_and_changed() {
-    let Some(site) = Site::start("the dashboard's chains", 1).await else { return };
+    let site = Site::start(1).await;
     site.schedule("extract", &["--cron", "@yearly", "--command", "true"]).await;
     site.schedule("load", &["--after", "extract", "--command", "true"]).await;
     site.schedule("publish", &["--cron", "@yearly", "--command", "true"]).await;
@@ -30,7 +30,7 @@ async fn a_chain_is_drawn_run_and_changed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_downstream_page_warns_of_a_dismissal_and_records_work_done_by_hand() {
-    let Some(site) = Site::start("the dashboard's repair of a chain", 1).await else { return };
+    let site = Site::start(1).await;
     site.schedule("extract", &["--cron", "@yearly", "--command", "exit 1"]).await;
     site.schedule("load", &["--after", "extract", "--command", "true"]).await;
     let range = ["--from", "2024-01-01T00:00:00Z", "--to", "2024-01-02T00:00:00Z"];
@@ -69,7 +69,7 @@ async fn a_downstream_page_warns_of_a_dismissal_and_records_work_done_by_hand() 
 /// A channel links to a schedule or to Now, and a configured webhook to a run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_page_of_an_alert_is_one_tap_from_the_plan_on_a_phone() {
-    let Some(site) = Site::start("the way from an alert to a plan", 1).await else { return };
+    let site = Site::start(1).await;
     let run = site.daily("post", &["--command", "exit 1"], "failed").await;
     let phone = json!({ "width": 390, "height": 844, "deviceScaleFactor": 1, "mobile": true });
     site.browser.command("Emulation.setDeviceMetricsOverride", phone).await.unwrap();

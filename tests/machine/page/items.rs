@@ -4,7 +4,7 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn items_are_summed_up_listed_and_changed() {
-    let Some(site) = Site::start("the dashboard's items", 1).await else { return };
+    let site = Site::start(1).await;
     site.schedule("vacuum", &["--cron", "@yearly", "--each", "a,b,c", "--command", "test $BELFRY_ITEM != b"])
         .await;
     site.cli(&["schedule", "trigger", "vacuum", "--wait"]).await;

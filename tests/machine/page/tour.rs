@@ -91,9 +91,8 @@ impl Site {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_page_is_accessible_and_keeps_to_its_host_and_its_screen() {
-    let test = "the tour of the dashboard";
-    let Some(axe) = needs::or_not_run(test, axe()) else { return };
-    let Some(site) = Site::start_by(test, Setup::new(1).secured()).await else { return };
+    let axe = axe().unwrap();
+    let site = Site::start_by(Setup::new(1).secured()).await;
     let token = site.account("anna", &["--admin"]).await;
     site.browser.open(&format!("http://{}/", site.cluster.web(1).await.unwrap())).await.unwrap();
     site.see("Log in to Belfry").await;
@@ -140,7 +139,7 @@ async fn add_other_schedules(site: &Site) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_work_of_two_namespaces_is_repaired_once() {
     let setup = Setup::new(1).secured();
-    let Some(mut site) = Site::start_by("the dashboard's page Runs", setup).await else { return };
+    let mut site = Site::start_by(setup).await;
     let [owed, also_owed, served, foreign, payout] =
         ["owed", "also-owed", "served", "foreign", "payout"].map(|file| site.witnessed(file));
     let vanishes = format!("{payout} || sleep 600");
@@ -201,7 +200,7 @@ async fn failed_work_of_two_namespaces_is_repaired_once() {
 /// ACT-4.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_a_red_button_passes_a_pause() {
-    let Some(site) = Site::start("the dashboard's remedies in a pause", 1).await else { return };
+    let site = Site::start(1).await;
     let run = site.daily("billing/letters", &["--command", "exit 1"], "failed").await;
     site.cli(&["schedule", "pause", "billing/letters", "--reason", "legal hold"]).await.ok().unwrap();
     site.open(1, "#/runs?range=24h").await;
@@ -220,7 +219,7 @@ async fn only_a_red_button_passes_a_pause() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_reader_chooses_a_zone_and_pages_back_through_the_runs() {
-    let Some(site) = Site::start("the dashboard's zone and pages", 1).await else { return };
+    let site = Site::start(1).await;
     site.schedule("hourly", &["--cron", "0 * * * *", "--command", "true"]).await;
     let range = ["--from", "2024-01-01T00:00:00Z", "--to", "2024-01-03T12:00:00Z"];
     site.cli(&[&["backfill", "create", "hourly", "--reason", "test", "--wait"], &range[..]].concat())

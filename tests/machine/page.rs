@@ -4,8 +4,6 @@
 //! - PAGE-4: while no node leads, the page shows what it knows, and says that nothing fires.
 //! - PAGE-5: an account sees the buttons for what it may do, and no others.
 
-#![allow(clippy::unwrap_used, reason = "this is a test")]
-
 mod chain;
 mod channels;
 mod edits;
@@ -19,7 +17,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use belfry_tests::browser::{self, Browser};
 use belfry_tests::cluster::{Cluster, Ended, PATIENCE, Setup};
 use belfry_tests::prefix::PrefixProxy;
-use belfry_tests::{needs, secured};
+use belfry_tests::secured;
 use prost_types::Timestamp;
 use serde_json::{Value, json};
 
@@ -39,16 +37,15 @@ struct Site {
 }
 
 impl Site {
-    /// Starts both. `None` if this machine has no browser.
-    async fn start(test: &str, size: u64) -> Option<Self> {
-        Self::start_by(test, Setup::new(size)).await
+    async fn start(size: u64) -> Self {
+        Self::start_by(Setup::new(size)).await
     }
 
-    async fn start_by(test: &str, setup: Setup) -> Option<Self> {
-        let programs = needs::or_not_run(test, browser::programs())?;
+    async fn start_by(setup: Setup) -> Self {
+        let programs = browser::programs().unwrap();
         let mut cluster = setup.config(WEB).start().await.unwrap();
         cluster.start_executor("worker-1", 4).unwrap();
-        Some(Self { cluster, browser: Browser::start(&programs).await.unwrap() })
+        Self { cluster, browser: Browser::start(&programs).await.unwrap() }
     }
 
     /// Opens a page of a node, and waits until it is drawn.
@@ -249,7 +246,7 @@ impl Site {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_page_tells_its_story_and_keeps_markup_as_text() {
-    let Some(site) = Site::start("every page of the dashboard", 1).await else { return };
+    let site = Site::start(1).await;
     let command = format!("echo '{MARKUP}'; echo '\u{1b}[31mred\u{1b}[0m'; exit 75");
     site.ran("mail", &command).await;
     site.cli(&["schedule", "set", "mail", "--description", MARKUP]).await.ok().unwrap();
@@ -284,7 +281,7 @@ async fn every_page_tells_its_story_and_keeps_markup_as_text() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pages_fit_a_phone_and_the_night() {
-    let Some(site) = Site::start("the dashboard on a phone", 1).await else { return };
+    let site = Site::start(1).await;
     let long = "a-name-as-long-as-people-make-them-when-nobody-stops-them-in-time";
     site.ran(long, "echo; exit 1").await;
     let phone = json!({ "width": 390, "height": 844, "deviceScaleFactor": 1, "mobile": true });
@@ -304,7 +301,7 @@ async fn pages_fit_a_phone_and_the_night() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn people_change_schedules_with_a_reason_and_not_over_each_other() {
-    let Some(site) = Site::start("the dashboard's questions before changes", 1).await else { return };
+    let site = Site::start(1).await;
     for name in ["a", "b"] {
         site.schedule(name, &["--cron", "0 3 * * *", "--command", "true"]).await;
     }
@@ -350,7 +347,7 @@ async fn people_change_schedules_with_a_reason_and_not_over_each_other() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn people_end_repeat_and_settle_runs() {
-    let Some(mut site) = Site::start("the dashboard's questions about runs", 1).await else { return };
+    let mut site = Site::start(1).await;
     let by_hand = ["--cron", "0 0 30 2 *", "--allow-never", "--lease", "2s", "--command", "sleep 600"];
     site.schedule("long", &by_hand).await;
     site.open(1, "#/namespaces/default/schedules/long").await;
@@ -403,7 +400,7 @@ async fn people_end_repeat_and_settle_runs() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_page_works_while_no_node_leads() {
-    let Some(mut site) = Site::start("the dashboard without a majority", 3).await else { return };
+    let mut site = Site::start(3).await;
     site.schedule("backup", &["--cron", "0 3 * * *", "--command", "true"]).await;
     for node in [2, 3] {
         site.cluster.kill_node(node).await.unwrap();
@@ -432,7 +429,7 @@ async fn the_page_works_while_no_node_leads() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn people_find_schedules_and_executors() {
-    let Some(site) = Site::start("the dashboard's search", 1).await else { return };
+    let site = Site::start(1).await;
     site.ran("mail", "exit 75").await;
     let backup = ["--cron", "30 2 * * *", "--command", "true", "--label", "team=ops"];
     site.schedule("backup", &backup).await;
@@ -457,7 +454,7 @@ async fn people_find_schedules_and_executors() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_first_page_says_what_needs_a_person() {
-    let Some(site) = Site::start("the dashboard's first page", 1).await else { return };
+    let site = Site::start(1).await;
     site.open(1, "#/").await;
     site.see("There is no schedule yet").await;
     site.hurry().await;
@@ -477,7 +474,7 @@ async fn the_first_page_says_what_needs_a_person() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_items_have_their_names_and_one_repair() {
-    let Some(site) = Site::start("the dashboard's card of items", 1).await else { return };
+    let site = Site::start(1).await;
     site.schedule("vacuum", &["--cron", "@yearly", "--each", "a,b", "--command", "exit 1"]).await;
     site.cli(&["schedule", "trigger", "vacuum", "--wait"]).await;
     site.open(1, "#/namespaces/default/schedules/vacuum").await;
@@ -490,7 +487,7 @@ async fn failed_items_have_their_names_and_one_repair() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lost_work_keeps_the_all_clear_away_until_it_is_done_or_dismissed() {
-    let Some(mut site) = Site::start("the dashboard's all-clear", 1).await else { return };
+    let mut site = Site::start(1).await;
     let (backup, payout) = (site.witnessed("backup"), site.witnessed("payout"));
     let slow = format!("{payout} || sleep 600");
     let expires = ["--pool", "empty", "--start-deadline", "1s", "--command", "true"];
@@ -548,7 +545,7 @@ async fn lost_work_keeps_the_all_clear_away_until_it_is_done_or_dismissed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_shows_that_a_pool_has_no_executor() {
-    let Some(site) = Site::start("the dashboard at a follower", 3).await else { return };
+    let site = Site::start(3).await;
     let follower = site.cluster.wait_for_leader().await.unwrap() % 3 + 1;
     site.schedule("export", &["--every", "1s", "--pool", "empty", "--command", "true"]).await;
     site.open(follower, "#/").await;
@@ -566,7 +563,7 @@ async fn a_follower_shows_that_a_pool_has_no_executor() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_content_is_grey_whatever_the_error() {
-    let Some(mut site) = Site::start("old content on the dashboard", 1).await else { return };
+    let mut site = Site::start(1).await;
     site.ran("mail", "true").await;
     let proxy = PrefixProxy::start(site.cluster.web(1).await.unwrap()).await.unwrap();
     site.browser.open(&proxy.page()).await.unwrap();
@@ -591,7 +588,7 @@ async fn old_content_is_grey_whatever_the_error() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_account_sees_all_its_namespaces_while_it_may() {
     let setup = Setup::new(1).secured();
-    let Some(site) = Site::start_by("the dashboard for two namespaces", setup).await else { return };
+    let site = Site::start_by(setup).await;
     for (name, command) in [("aaa/mail", "true"), ("billing/payout", "exit 75"), ("shop/secret", "exit 1")] {
         site.ran(name, command).await;
     }
@@ -620,7 +617,7 @@ async fn an_account_sees_all_its_namespaces_while_it_may() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_red_button_does_served_work_twice() {
-    let Some(site) = Site::start("the dashboard's question about a served run", 1).await else { return };
+    let site = Site::start(1).await;
     let run = site.daily("payout", &["--command", &site.witnessed("paid")], "failed").await;
     site.mend();
     site.open(1, "#/namespaces/default/schedules/payout").await;
@@ -646,7 +643,7 @@ async fn only_the_red_button_does_served_work_twice() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pause_and_a_resume_of_many_leave_the_hold_of_another_person() {
-    let Some(site) = Site::start("the dashboard's holds", 1).await else { return };
+    let site = Site::start(1).await;
     for name in ["dunning", "mail"] {
         site.schedule(name, &["--cron", "0 3 * * *", "--command", "true"]).await;
     }
@@ -685,7 +682,7 @@ async fn a_pause_and_a_resume_of_many_leave_the_hold_of_another_person() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn people_log_in_and_see_what_they_may_do() {
     let setup = Setup::new(1).secured();
-    let Some(site) = Site::start_by("the dashboard's login", setup).await else { return };
+    let site = Site::start_by(setup).await;
     site.schedule("backup", &["--cron", "0 3 * * *", "--command", "true"]).await;
     let reader = site.account("ben", &["--view=default"]).await;
     let operator = site.account("anna", &["--run=default"]).await;
@@ -722,7 +719,7 @@ async fn people_log_in_and_see_what_they_may_do() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_proxy_serves_the_page_below_a_path() {
     let setup = Setup::new(1).secured();
-    let Some(site) = Site::start_by("the dashboard behind a proxy", setup).await else { return };
+    let site = Site::start_by(setup).await;
     site.schedule("mail", &["--cron", "0 3 * * *", "--command", "echo sent"]).await;
     let operator = site.account("anna", &["--run=default"]).await;
     let proxy = PrefixProxy::start(site.cluster.web(1).await.unwrap()).await.unwrap();
@@ -739,7 +736,7 @@ async fn a_proxy_serves_the_page_below_a_path() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_output_of_a_running_run_goes_on() {
-    let Some(site) = Site::start("the output of a run on the dashboard", 1).await else { return };
+    let site = Site::start(1).await;
     let end = site.cluster.folder().join("end");
     let command = format!(
         "echo '{MARKUP}'; seq 100; while [ ! -e {} ]; do echo \"still here $((i += 1))\"; sleep 0.1; done; echo 'the end'",
@@ -772,7 +769,7 @@ async fn the_output_of_a_running_run_goes_on() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nine_tabs_are_all_served() {
-    let Some(site) = Site::start("the dashboard in nine tabs", 1).await else { return };
+    let site = Site::start(1).await;
     site.schedule("mail", &["--cron", "0 0 30 2 *", "--allow-never", "--command", "exit 75"]).await;
     let mut tabs = Vec::new();
     for _ in 0..9 {

@@ -1,7 +1,5 @@
 //! Connections that never show who they are: ten thousand of each kind, beside a caller with a token.
 
-#![allow(clippy::unwrap_used, reason = "this is a test")]
-
 use std::time::{Duration, Instant};
 
 use belfry_sdk::pb;
@@ -34,8 +32,7 @@ fn kinds() -> [Kind; 5] {
     ]
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn strangers_take_no_room_from_callers() {
+pub(crate) async fn strangers_take_no_room_from_callers() {
     let cluster = Setup::new(1).secured().start().await.unwrap();
     let client = cluster.client().unwrap();
     let api = cluster.endpoint(1).replace("https://", "");

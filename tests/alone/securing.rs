@@ -4,9 +4,7 @@ use std::path::Path;
 
 use belfry_tests::securing::secure;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_running_cluster_is_secured_without_a_failed_call() {
-    let _calm = crate::calm::keep().await;
+pub(crate) async fn a_running_cluster_is_secured_without_a_failed_call() {
     let program = Path::new(env!("CARGO_BIN_EXE_rolling"));
     let report = Box::pin(secure(program, None, 100)).await.unwrap();
     println!("{} operations, {}", report.operations, report.verdict);

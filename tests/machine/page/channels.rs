@@ -6,9 +6,8 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_channel_is_made_changed_tested_and_deleted_and_keeps_its_secret() {
-    let test = "the dashboard's channels";
-    let Some(programs) = needs::or_not_run(test, browser::programs()) else { return };
-    let Some(axe) = needs::or_not_run(test, tour::axe()) else { return };
+    let programs = browser::programs().unwrap();
+    let axe = tour::axe().unwrap();
     let config = format!("{WEB}[notify]\nhosts = [\"127.0.0.1\"]\n");
     let cluster = Setup::new(1).config(&config).start().await.unwrap();
     let site = Site { cluster, browser: Browser::start(&programs).await.unwrap() };

@@ -31,7 +31,7 @@ const HOLD_ANSWER: &str = "
 /// Checks PLAN-1: the leader dies in the second of three months, and the page never gets its answer.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_double_click_and_a_killed_leader_repair_each_period_once() {
-    let Some(mut site) = Site::start("the dashboard's repair of the month-end", 3).await else { return };
+    let mut site = Site::start(3).await;
     site.cluster.wait_for_level().await.unwrap();
     create_example(&site).await;
     fail_lyon(&site).await;

@@ -2,13 +2,10 @@
 //! The others fire at the same instants, except for the differences that the import reports. The variable
 //! `TIMERS_SEED` draws other expressions.
 
-#![allow(clippy::unwrap_used, reason = "this is a test")]
-
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use anyhow::Context as _;
-use belfry_tests::{binary, needs};
+use belfry_tests::binary;
 use serde_json::Value;
 
 /// Zones, each with an instant shortly before an odd day. None lies in a repeated hour, where a timer that starts anew
@@ -89,12 +86,10 @@ fn oracle(expression: &str, zone: &str, from: &str) -> Option<Vec<String>> {
 
 #[test]
 fn timers_fire_as_systemd_says_or_the_import_reports_the_difference() {
-    let installed = Command::new("systemd-analyze").arg("--version").output();
-    if needs::or_not_run("timers", installed.context("it needs systemd-analyze: apt-get install systemd"))
-        .is_none()
-    {
-        return;
-    }
+    Command::new("systemd-analyze")
+        .arg("--version")
+        .output()
+        .expect("it needs systemd-analyze: apt-get install systemd");
     let mut dice = Dice(std::env::var("TIMERS_SEED").map_or(1, |seed| seed.parse().unwrap()));
     let (mut wrong, mut agreed, mut reported) = (Vec::new(), 0, 0);
     for (zone, from) in PLACES {

@@ -1,0 +1,20 @@
+//! Tests that need more than Rust: root, a browser, docker, or the tools that `.ci/needs` installs.
+//!
+//! A test whose need is missing fails, and names the need.
+
+#![allow(clippy::unwrap_used, reason = "these are tests")]
+
+mod causes;
+mod checkpoint;
+mod clock;
+mod disk;
+mod endings;
+mod logins;
+mod namespaces;
+mod notify;
+mod page;
+mod partition;
+mod power;
+mod receivers;
+mod timers;
+mod users;
