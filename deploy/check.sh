@@ -56,7 +56,8 @@ chart() { helm template belfry "$out/chart" --namespace belfry --kube-version 1.
 find . -name '*.sh' -exec shellcheck {} +
 actionlint ../.github/workflows/*.yml
 shellcheck ../client/cli/src/commands/dev/company.sh ../docs/pictures/make.sh ../tests/{clients,http}/run
-shellcheck package/debian/p* ../.ci/* ../client/typescript/check.sh ../tests/{guest/check,provider/install,receivers/install,releases/record}.sh ../tests/kubernetes/{run,cluster/*.sh}
+(cd .. && shellcheck .ci/*)
+shellcheck package/debian/p* ../client/{python,typescript}/check.sh ../tests/{belfry,guest/check,provider/install,receivers/install,releases/record}.sh ../tests/kubernetes/{run,cluster/*.sh}
 shellcheck ../client/typescript/hosts/*.sh ../tests/rollout/run
 image/check.sh
 

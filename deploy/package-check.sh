@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Checks the packages for hosts without installing them: seconds, no root. deploy/package-test.sh installs one.
+# Checks the packages for hosts without installing them: seconds, no root. It needs systemd-analyze and lintian.
+# deploy/package-test.sh installs one.
 #
-#   deploy/package-check.sh [BINARY]     the program to pack: target/debug/belfry
+#   deploy/package-check.sh [BINARY]     the program to pack; by default it is built
 set -euo pipefail
-binary=$(realpath "${1:-$(dirname "$0")/../target/debug/belfry}")
+binary=$(realpath "${1:-$("$(dirname "$0")/../tests/belfry.sh")}")
 cd "$(dirname "$0")"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -63,17 +64,9 @@ sed -E 's/^#([a-z])/\1/' "$config" >"$work/three.toml"
 accepted "$work/three.toml" "node.toml with all settings"
 grep -q '^bootstrap = true' "$work/printed" || fail "node.toml has no setting behind its #"
 
-if command -v systemd-analyze >/dev/null; then
-    for unit in "$work"/tree/usr/lib/systemd/system/*.service; do
-        sed -i "s|^ExecStart=belfry |ExecStart=$installed |" "$unit"
-        systemd-analyze verify --man=no "$unit"
-    done
-else
-    echo "NOT RUN: systemd-analyze is missing, so nothing has read the units" >&2
-fi
-if command -v lintian >/dev/null; then
-    lintian --allow-root --fail-on error,warning "$work"/*.deb || fail "fix these findings, or explain them in package/lintian-overrides"
-else
-    echo "NOT RUN: lintian is missing" >&2
-fi
+for unit in "$work"/tree/usr/lib/systemd/system/*.service; do
+    sed -i "s|^ExecStart=belfry |ExecStart=$installed |" "$unit"
+    systemd-analyze verify --man=no "$unit"
+done
+lintian --allow-root --fail-on error,warning "$work"/*.deb || fail "fix these findings, or explain them in package/lintian-overrides"
 echo "packages: $(files "$work/tree" | wc -l) files, units and configuration are sound"

@@ -1,15 +1,13 @@
 #!/usr/bin/env bash
 # Checks the TypeScript SDK: types and lints, and its tests with real nodes and the conformance suite. Works on a copy
-# below target/. The tests need a built belfry, with belfry-conformance beside it: `cargo build --workspace`, or BELFRY_BINARY.
+# below target/. BELFRY_BINARY may name another belfry, with belfry-conformance beside it.
 set -euo pipefail
 cd "$(dirname "$0")"
 root=$(cd ../.. && pwd)
-export BELFRY_BINARY=${BELFRY_BINARY:-$root/target/debug/belfry}
+BELFRY_BINARY=$("$root/tests/belfry.sh")
+export BELFRY_BINARY
 
 fail() { printf '%s\n' "$@" >&2; exit 1; }
-for program in "$BELFRY_BINARY" "$BELFRY_BINARY-conformance"; do
-    [ -x "$program" ] || fail "there is no $program: build it by cargo build --workspace, or set BELFRY_BINARY"
-done
 ! grep -q '"resolved"' package-lock.json || fail "package-lock.json names a registry: write it anew with the .npmrc beside it"
 
 # The copy lies as deep as this folder, so its paths to the .proto files are the same.

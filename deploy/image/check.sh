@@ -9,11 +9,7 @@ trap 'rm -rf "$root"' EXIT
 fail() { echo "image/check.sh: $*" >&2; exit 1; }
 # The network of its own has no name server, and reaches nothing.
 inside() { env -u HOME unshare --map-root-user --net --root "$root" "$@"; }
-if ! unshare --map-root-user --net true 2>/dev/null; then
-    [ "${BELFRY_TEST_NEEDS:-}" != required ] || fail "it needs namespaces"
-    echo "NOT RUN: the lookups of the static program: it needs namespaces" >&2
-    exit 0
-fi
+unshare --map-root-user --net true || fail "it needs namespaces"
 
 # An image whose module crashes every process that loads it.
 mkdir -p "$root/etc" "$root/usr/lib"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks the Rust SDK as a service gets it: packages its crates, builds service.rs from the packages outside the workspace, and
-# runs it against a node with a key. It needs `ss` and a built belfry: `cargo build`, or BELFRY_BINARY.
+# runs it against a node with a key. It needs `ss`.
 #
 # crates.txt lists every crate that the SDK brings, with the features that it switches on. Cargo gives these features to all
 # other users of the crate in a service, so a new one must only add items and change no behaviour. BLESS=1 writes the list anew.
@@ -8,13 +8,12 @@ set -euo pipefail
 export LC_ALL=C
 here=$(cd "$(dirname "$0")" && pwd)
 root=${here%/tests/guest}
-belfry=${BELFRY_BINARY:-$root/target/debug/belfry}
+belfry=$("$root/tests/belfry.sh")
 work=$(mktemp -d)
 node=
 trap '[ -z "$node" ] || kill -KILL "$node"; rm -rf "$work"' EXIT
 
 fail() { printf '%s\n' "$@" >&2; exit 1; }
-[ -x "$belfry" ] || fail "there is no $belfry: build it by cargo build, or set BELFRY_BINARY"
 
 # Packages, as a release has them.
 cd "$root"
@@ -44,8 +43,8 @@ fi
 if [ -n "${BLESS:-}" ]; then cp crates.txt "$here"; fi
 diff "$here/crates.txt" crates.txt || fail "the SDK brings other crates or features than before: read the header of $0"
 
-# With the workspace's build folder and its .cargo/config.toml, cargo reuses the crates that have the same features there.
-(cd "$root" && cargo build --quiet --manifest-path "$work/Cargo.toml" --target-dir target)
+# With the build folder of the Python SDK and the workspace's .cargo/config.toml, cargo reuses the crates that have the same features.
+(cd "$root" && cargo build --quiet --manifest-path "$work/Cargo.toml" --target-dir target/sdk)
 
 umask 077
 "$belfry" key new key 2>/dev/null
@@ -53,13 +52,15 @@ umask 077
     --set listen.api=127.0.0.1:0 --set listen.peer=127.0.0.2:0 --set listen.admin=127.0.0.2:0 2>node.log &
 node=$!
 disown
+deadline=$((SECONDS + 120))
 until grep -qs 'node runs' node.log; do
     kill -0 "$node" || { node= && fail "$(cat node.log)"; }
+    [ "$SECONDS" -lt "$deadline" ] || fail "the node does not start:" "$(cat node.log)"
     sleep 0.1
 done
 BELFRY_ENDPOINT=$(ss --no-header --listening --tcp --numeric --processes src 127.0.0.1 | awk "/pid=$node,/ { print \$4 }")
 export BELFRY_ENDPOINT=${BELFRY_ENDPOINT:?the node does not listen}
 "$belfry" --timeout 2m --key-file key account set service --edit default --execute default >/dev/null
 "$belfry" --timeout 2m --key-file key account token service >service.token
-BELFRY_TOKEN_FILE=service.token timeout 300 "$root/target/debug/service"
+BELFRY_TOKEN_FILE=service.token timeout 300 "$root/target/sdk/debug/service"
 echo "the Rust SDK: packaged, built and run as a guest"

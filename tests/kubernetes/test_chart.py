@@ -321,7 +321,7 @@ def test_the_rendered_chart_works_in_the_order_of_argo_cd(witness: Witness) -> N
 @pytest.mark.usefixtures("namespaces")
 @pytest.mark.parametrize("has_key", [False, True])
 def test_an_installation_of_the_former_release_upgrades(has_key: bool, witness: Witness, tmp_path: Path) -> None:
-    program = os.environ.get("BELFRY_FORMER_BINARY") or pytest.skip(f"set BELFRY_FORMER_BINARY to belfry of {FORMER}")
+    program = os.environ.get("BELFRY_FORMER_BINARY") or pytest.fail(f"set BELFRY_FORMER_BINARY to belfry of {FORMER}")
     cluster("image", "belfry:former", program)
     run("git", "archive", "--output", tmp_path / "former.tar", FORMER, "deploy")
     run("tar", "-C", tmp_path, "-xf", tmp_path / "former.tar")

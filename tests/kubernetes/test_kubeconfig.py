@@ -107,8 +107,8 @@ def test_as_and_the_route_are_heeded(
 
 def test_a_certificate_of_version_1_is_refused(belfry: Installation, tmp_path: Path) -> None:
     user = certified(tmp_path, "anna")
-    if "Version: 1 " not in run("openssl", "x509", "-text", "-in", tmp_path / "user.crt").stdout:
-        pytest.skip("NOT RUN: this OpenSSL makes no certificates of version 1")
+    described = run("openssl", "x509", "-text", "-in", tmp_path / "user.crt").stdout
+    assert "Version: 1 " in described, "this OpenSSL makes no certificates of version 1"
     config = kubeconfig(tmp_path, {}, user)
     refused = belfry.call("executor", "--jobs", "--kube-namespace=shop", f"--kubeconfig={config}", check=False)
     assert refused.returncode == 2

@@ -10,7 +10,7 @@ rounds=${1:-20}
 root=$(cd "$(dirname "$0")/../.." && pwd)
 program=${POWERCUT_PROGRAM:-}
 if [ -z "$program" ]; then
-    (cd "$root" && cargo build -p belfry-replica --example powercut)
+    (cd "$root" && cargo build --example powercut)
     program=${CARGO_TARGET_DIR:-$root/target}/debug/examples/powercut
 fi
 

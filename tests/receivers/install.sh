@@ -7,7 +7,7 @@ target=$(cd "$(dirname "$0")/../.." && pwd)/target
 mkdir -p "$target/receivers"
 cd "$target/receivers"
 # The package is only unpacked: installing it would start a mail service.
-if [ ! -x postfix/usr/sbin/smtp-sink ] && command -v apt-get >/dev/null; then
+if [ ! -x postfix/usr/sbin/smtp-sink ]; then
     apt-get download -qq postfix || { apt-get update -qq && apt-get download -qq postfix; }
     dpkg-deb -x postfix_*.deb postfix
     rm postfix_*.deb

@@ -18,7 +18,7 @@ import pytest
 
 import belfry
 
-BELFRY = Path(os.environ.get("BELFRY_BINARY", Path(__file__).parents[3] / "target/debug/belfry"))
+BELFRY = Path(subprocess.check_output([Path(__file__).parents[3] / "tests/belfry.sh"], text=True).strip())
 
 
 class Node:

@@ -39,8 +39,7 @@ class Postgres:
     def __init__(self) -> None:
         found = shutil.which("pg_ctl") or max(map(str, Path("/usr/lib/postgresql").glob("*/bin/pg_ctl")), default=None)
         if found is None:
-            missing = pytest.fail if os.environ.get("BELFRY_TEST_NEEDS") == "required" else pytest.skip
-            missing("NOT RUN: the services need PostgreSQL: install it, or put pg_ctl on the PATH")
+            pytest.fail("the services need PostgreSQL: install it, or put pg_ctl on the PATH")
         self._program = str(found)
         # PostgreSQL refuses to run as root, and another user cannot enter the folders of pytest.
         self._user = "nobody" if os.geteuid() == 0 else None

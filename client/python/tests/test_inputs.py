@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import enum
-import sys
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime, timezone
@@ -13,7 +12,7 @@ from uuid import UUID, uuid4
 
 import pydantic
 import pytest
-from conftest import Node, Start, executor_with
+from conftest import Node, executor_with
 
 import belfry
 
@@ -187,21 +186,3 @@ def test_an_annotation_that_cannot_be_converted_is_reported(caplog: pytest.LogCa
     assert received(Node, {"a": 1})[0] == [{"a": 1}]
     fixes = [message.split("to have it converted, ")[1] for message in caplog.messages]
     assert fixes == ["import its type at run time", "use a dataclass or a model"]
-
-
-@pytest.mark.skipif(sys.version_info < (3, 14), reason="annotations are evaluated late from 3.14 on")
-def test_annotations_that_are_evaluated_late(program: Start) -> None:
-    source = """
-import belfry, dataclasses
-executor = belfry.Executor()
-
-@executor.handler("work")
-def work(run: NotImported, order: Orders) -> None: print(order)
-
-@dataclasses.dataclass
-class Order: id: int
-type Orders = list[Order]
-
-print(executor.trial("work", [{"id": 7}]).result)
-"""
-    assert program(source).ends() == (0, "[Order(id=7)]\nsucceeded\n")

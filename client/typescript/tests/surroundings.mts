@@ -1,5 +1,5 @@
 // Real nodes for the tests, and programs in processes of their own.
-import { type ChildProcess, execFile, spawn } from "node:child_process";
+import { type ChildProcess, execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
@@ -13,7 +13,7 @@ import type { Executor } from "belfry-sdk";
 
 /** A file of the package. The tests run from build/tests. */
 export const own = (path: string) => fileURLToPath(new URL(`../../${path}`, import.meta.url));
-export const BELFRY = process.env.BELFRY_BINARY ?? own("../../target/debug/belfry");
+export const BELFRY = execFileSync(own("../../tests/belfry.sh"), { encoding: "utf8" }).trim();
 export const exec = promisify(execFile);
 export const QUIET = { info: () => undefined, warn: () => undefined, error: () => undefined };
 

@@ -1,0 +1,12 @@
+#!/usr/bin/env bash
+# Builds the programs of this checkout and prints the path of `belfry`, so that no script tests the program from before an edit.
+# If BELFRY_BINARY names a program, it prints that and builds nothing.
+set -euo pipefail
+if [ -n "${BELFRY_BINARY:-}" ]; then
+    realpath -e "$BELFRY_BINARY"
+    exit
+fi
+cd "$(dirname "$0")/.."
+# The SDKs' tests look for the other two beside `belfry`.
+cargo build --quiet --locked --bin belfry --bin belfry-conformance --bin ask
+realpath -e "${CARGO_TARGET_DIR:-target}/debug/belfry"
