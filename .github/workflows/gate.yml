@@ -16,8 +16,6 @@ jobs:
       options: --privileged --init
       # The tests start containers, whose overlay file system cannot lie on another one.
       volumes: [/tmp]
-    env:
-      BELFRY_TEST_NEEDS: required
     steps:
       - uses: actions/checkout@v6
         with:
@@ -31,7 +29,7 @@ jobs:
       - run: rustup component add clippy rustfmt
       - name: Let root use the runner's checkout
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - run: .ci/run --all
 
   # A job of its own, because a new advisory can fail a commit that passed yesterday.
   advisories:

@@ -1,4 +1,4 @@
-//! The simulations of the gate. A failure prints the command that replays it.
+//! The simulations of `cargo test`. The gate adds many more seeds. A failure prints the command that replays it.
 
 use std::process::Command;
 
@@ -9,8 +9,8 @@ fn sim(args: &[&str]) {
 }
 
 #[test]
-fn no_seed_violates_an_invariant_and_all_kinds_of_faults_were_seen() {
-    sim(&["--fixed", "--fresh", "2", "--seconds", "20"]);
+fn no_invariant_is_violated_in_a_seed_of_each_workload() {
+    sim(&["--from", "2", "--seeds", "2", "--seconds", "20"]);
 }
 
 #[test]
