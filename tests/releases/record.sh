@@ -1,13 +1,16 @@
 #!/usr/bin/env bash
 # Records the data of a released program, which all later releases must read: tests/releases/COMMIT.tar.gz.
-# Usage: tests/releases/record.sh PROGRAM COMMIT        It needs unshare, ip, jq and libfaketime, and takes two minutes.
+# Usage: tests/releases/record.sh PROGRAM COMMIT        It needs unshare, ip, jq, curl, python3, strace and libfaketime.
 #
 #   data/                the folder of a killed node: a checkpoint, and the log from its first entry to beyond the checkpoint
 #   snapshot             saved just before the kill
 #   digests              lines of `INDEX DIGEST`, as the program reported them
+#   interrupted/         a copy of `data` whose node was killed in a checkpoint, when only the journal had it
+#   interrupted.digest   the `INDEX DIGEST` of that folder
 #   cluster.key, token   made for this recording, and of no other use
 #
-# Add the features of a new release to the namespace `busy`. tests/tests/releases.rs relies on the namespace `default`.
+# Add the features of a new release to the namespace `busy`, and to `FEATURES` in node/replica/src/raft/tests/releases.rs.
+# tests/tests/releases.rs relies on the namespaces `default` and `night`. A recording takes two minutes.
 set -euo pipefail
 
 program=$(realpath "${1:?usage: tests/releases/record.sh PROGRAM COMMIT}")
@@ -33,11 +36,24 @@ pass_until() { while [[ $(in_seconds 0) < $1 ]]; do note_digest && sleep 0.1; do
 pass() { pass_until "$(in_seconds "$1")"; }
 newest() { "$program" run list "$1" --state "$2" --limit 1 -o name; }
 stop() { kill "$@" && wait "$@"; }
+has() { [ -n "$(newest "$1" "$2")" ]; }
+note_saved() { "$program" cluster snapshot save "$@" -o json | jq -r '"\(.index) \(.digest)"'; }
+
+await() {
+    local end=$((SECONDS + 60))
+    until "$@"; do
+        [ $SECONDS -lt $end ] || { echo "waited in vain for: $*" >&2 && exit 1; }
+        note_digest && sleep 0.1
+    done
+}
+
+# Small batches make chains leave chores.
+node_command=("$program" node --id 1 --set security.key_file=cluster.key --set log.level=error
+    --set "listen.api=$host:17400" --set "listen.peer=$host:17401" --set "listen.admin=$host:17402" --set "listen.web=$host:17403"
+    --set "notify.hosts=$host:17402" --set retention.rows_per_schedule_max=20 --set dispatch.fire_batch_max=3)
 
 start_node() {
-    "$program" node --id 1 --data data --set security.key_file=cluster.key --set raft.checkpoint_interval=1h \
-        --set listen.api=$host:17400 --set listen.peer=$host:17401 --set listen.admin=$host:17402 \
-        --set notify.hosts=$host:17402 --set retention.rows_per_schedule_max=20 --set log.level=error &
+    "${node_command[@]}" --data data --set raft.checkpoint_interval=1h &
     node=$!
     sleep 5
 }
@@ -50,6 +66,21 @@ create() {
         "echo $name \$BELFRY_ITEM \$BELFRY_PARAM_REGION \$BELFRY_NOMINAL_TIME | tee -a witness; test ! -e ${name#*/}\$BELFRY_ITEM.fails"
 }
 busy() { create "busy/$1" --pool busy "${@:2}"; }
+night() { create "night/$1" --pool night "${@:2}"; }
+
+# declare_set VERSION NAME:ITEMS…: the set of the owner `shop`. Flags for `apply` follow after `--`.
+declare_set() {
+    local version=$1
+    shift
+    echo 'schedules:' >shop.yaml
+    while [ $# -gt 0 ] && [ "$1" != -- ]; do
+        local name=${1%:*} items=${1#*:}
+        echo "- {name: namespaces/night/schedules/$name, timing: {include: [{cron: {expression: '0 9 1 1 *'}}]},
+            target: {handler: {handler: ${name:0:3}}}, pool: shop${items:+, each: {items: [$items]\}}}" >>shop.yaml
+        shift
+    done
+    belfry apply -N night -f shop.yaml --owner shop --owner-version "$version" "${@:2}"
+}
 
 "$program" key new cluster.key
 start_node
@@ -127,12 +158,78 @@ pass 13
 belfry executor forget busy-1
 stop $host_1
 belfry schedule trigger pack --param region=us --downstream
-"$program" cluster snapshot save snapshot -o json | jq -r '"\(.index) \(.digest)"' >>digests
+
+# The namespace `night` has the features of level 8.
+mkdir -p keys/night
+(umask 077 && echo "whsec_$(head -c 32 /dev/urandom | base64)" >keys/night/jobs)
+python3 - $host <<'END' &
+import http.server, sys
+class Receiver(http.server.BaseHTTPRequestHandler):
+    answers = {"/paid": [200], "/refused": [502, 404]}
+    def do_POST(self):
+        self.rfile.read(int(self.headers["content-length"]))
+        self.send_response(self.answers[self.path].pop(0))
+        self.end_headers()
+http.server.HTTPServer((sys.argv[1], 17404), Receiver).serve_forever()
+END
+"$program" executor --name night-1 --pool night --allow-namespace night --signing-keys keys 2>/dev/null &
+night_1=$!
+belfry channel set night/teams --teams "http://$host:17402/teams" --after-failures 2
+belfry calendar set night/holidays --add-day '*-01-01' --add-working-day 2099-02-21
+night standup --calendar-rule 'years=2099 times=09:00' --exclude-calendar holidays --on-holiday skip
+# A client that states no level drops a setting.
+belfry calendar set night/closed --add-day '*-12-31' --until 2099-12-31
+belfry account set pipeline --edit night
+curl -fsS -o /dev/null -X PUT "http://$host:17403/v1/namespaces/night/calendars/closed" -d '{"days": ["*-12-30"]}' \
+    -H 'content-type: application/json' -H "authorization: Bearer $("$program" account token pipeline)"
+belfry namespace set night --strict-clients
+
+declare_set 1 pay: mail:a,b sweep:
+belfry schedule set night/mail --attempt-timeout 3h
+declare_set 2 payments: mail:a,c -- --formerly payments=pay
+belfry owner use night/shop 1
+declare_set 3 payments: mail:c -- --formerly payments=pay
+
+third=$(in_seconds 15) fourth=$(in_seconds 19)
+twice=(--at "$third" --at "$fourth" --at 2099-01-01T00:00:00Z --owes each)
+touch postlyon.fails postrome.fails countoslo.fails fees.fails
+night post "${twice[@]}" --each berlin,lyon,rome
+night close --after post --owes each
+night count "${twice[@]}" --each berlin,oslo
+night fees "${twice[@]}" --pause-after-failures 1
+night prices "${twice[@]}"
+night offers --after prices --owes each
+belfry schedule create night/slow --pool night --at "$third" --at 2099-01-01T00:00:00Z --done-within 1s --command 'sleep 2'
+for name in paid refused; do
+    belfry schedule create night/$name --pool night --at "$third" --at 2099-01-01T00:00:00Z \
+        --url "http://$host:17404/$name" --sign jobs --on-unknown retry --retries 1 --retry-backoff 1s
+done
+pass_until "$fourth"
+pass 5
+await has night/refused unknown
+rm ./*.fails
+belfry repair night/post@rome --done --reason 'posted by hand' --yes
+belfry repair night/fees --reason 'the bank is back' --yes --wait
+belfry backfill create night/prices --from "$third" --to "$fourth" --reprocess --reason 'wrong prices' --yes
+pass 3
+# This repair stays under way, and the removed item keeps its debts.
+stop $night_1
+belfry repair night/post --reason 'the database is back' --yes
+belfry schedule set night/count --each berlin --yes
+
+note_saved snapshot >>digests
 kill -9 $node
 wait $node || true
 cp -r data copy
-"$program" cluster snapshot save last --data copy -o json | jq -r '"\(.index) \(.digest)"' >>digests
+note_saved last --data copy >>digests
+
+# The first time that the node opens its journal by that name is after it has written it.
+cp -r data interrupted
+timeout 60 strace -f -o /dev/null -P "$scratch/interrupted/state/journal" -e trace=openat -e inject=openat:signal=KILL \
+    "${node_command[@]}" --data "$scratch/interrupted" --set raft.checkpoint_interval=3s || test -e interrupted/state/journal
+cp -r interrupted finished
+note_saved finished.snapshot --data finished >interrupted.digest
 
 sort -nu digests -o digests
-tar --create --gzip --numeric-owner --file "$archive" data snapshot digests cluster.key token
+tar --create --gzip --numeric-owner --file "$archive" data snapshot digests interrupted interrupted.digest cluster.key token
 grep -v ^busy/ witness

@@ -9,7 +9,7 @@ use std::path::Path;
 use belfry_tests::cluster::{Cluster, Setup};
 use belfry_tests::commands::until_at;
 
-const RELEASES: [&str; 1] = ["6f31d2e9"];
+const RELEASES: [&str; 2] = ["6f31d2e9", "54c701cc"];
 
 /// The instant at which `extract` and `vacuum@b` failed, and `host-2` was away.
 const OWED: &str = "2024-01-01T00:01:10Z";
@@ -44,12 +44,12 @@ async fn restore(cluster: &Cluster, flags: &str) -> String {
     ended.stderr
 }
 
-async fn check_that_the_work_goes_on(mut cluster: Cluster) {
+async fn check_that_the_work_goes_on(cluster: &mut Cluster) {
     cluster.start_node(1).unwrap();
     cluster.wait_until_ready(1).await.unwrap();
     cluster.wait_for_level().await.unwrap();
     // The next start reads a checkpoint that both releases have written.
-    cli(&cluster, "schedule set vacuum --each a,b,c,d").await;
+    cli(cluster, "schedule set vacuum --each a,b,c,d").await;
     cluster.stop_node(1).await.unwrap();
     cluster.start_node(1).unwrap();
     cluster.wait_until_ready(1).await.unwrap();
@@ -59,7 +59,7 @@ async fn check_that_the_work_goes_on(mut cluster: Cluster) {
     let whoami = ["whoami", "--token-file", &format!("{folder}/token"), "--endpoint", &cluster.endpoint(1)];
     let caller = tokio::process::Command::new(&belfry).args(whoami).output().await.unwrap();
     assert!(String::from_utf8_lossy(&caller.stdout).contains("ann"), "{caller:?}");
-    let channel = cli(&cluster, "channel get team").await;
+    let channel = cli(cluster, "channel get team").await;
     assert!(channel.contains("extract") && !channel.contains("sealed"), "{channel}");
 
     let executor =
@@ -67,12 +67,12 @@ async fn check_that_the_work_goes_on(mut cluster: Cluster) {
     cluster.start_executor_of("host-2", Path::new("env"), &executor.map(str::to_owned)).unwrap();
     for name in ["extract", "vacuum@b"] {
         let range = "--from 2024-01-01T00:00:00Z --to 2024-01-02T00:00:00Z";
-        cli(&cluster, &format!("backfill create {name} {range} --failed --reason repaired")).await;
+        cli(cluster, &format!("backfill create {name} {range} --failed --reason repaired")).await;
     }
     for name in ["publish", "analyze", "rotate@host-2"] {
-        until_at(&cluster, &[1], &format!("run list {name} --state succeeded -o json"), OWED).await;
+        until_at(cluster, &[1], &format!("run list {name} --state succeeded -o json"), OWED).await;
     }
-    until_at(&cluster, &[1], "run list ship", "SUCCEEDED").await;
+    until_at(cluster, &[1], "run list ship", "SUCCEEDED").await;
 
     let witness = std::fs::read_to_string(cluster.folder().join("witness")).unwrap();
     let lines: Vec<_> = witness.lines().map(|line| line.rsplit_once(' ').unwrap().0).collect();
@@ -88,21 +88,55 @@ async fn check_that_the_work_goes_on(mut cluster: Cluster) {
     assert_eq!((lines.len(), witness.matches(OWED).count()), (9, 7), "{witness}");
 }
 
+/// Goes on with the namespace `night`, which the first release lacks.
+async fn check_that_the_repair_goes_on(cluster: &mut Cluster) {
+    let owner = cli(cluster, "owner get night/shop").await;
+    assert!(owner.contains("payments") && owner.contains("attempt_timeout"), "{owner}");
+    let calendar = cli(cluster, "calendar get night/holidays -o json").await;
+    assert!(calendar.contains(r#""working_days":["2099-02-21"]"#), "{calendar}");
+    until_at(cluster, &[1], "run list night/refused", "UNKNOWN").await;
+
+    let folder = cluster.folder().display().to_string();
+    let belfry = belfry_tests::binary::belfry().unwrap().display().to_string();
+    let executor =
+        ["-C", &folder, &belfry, "executor", "--pool", "night", "--endpoint", &cluster.endpoint(1)];
+    cluster.start_executor_of("night-1", Path::new("env"), &executor.map(str::to_owned)).unwrap();
+    // The repair of the recording needs no command. This one reruns the stale run of `offers`.
+    cli(cluster, "repair night/offers --stale --reason prices --yes --wait").await;
+    until_at(cluster, &[1], "schedule get night/close -o json", r#""succeeded_count":2"#).await;
+
+    let witness = std::fs::read_to_string(cluster.folder().join("witness")).unwrap();
+    let night: Vec<_> =
+        witness.lines().filter_map(|line| line.strip_prefix("night/")?.rsplit_once(' ')).collect();
+    let instants = |name: &str| night.iter().filter(|it| it.0 == name).map(|it| it.1).collect::<Vec<_>>();
+    let posted = instants("post lyon");
+    assert!(posted.len() == 2 && posted[0] < posted[1], "{witness}");
+    assert_eq!((instants("close"), instants("offers"), night.len()), (posted.clone(), vec![posted[0]], 5));
+    let place = |name, at| night.iter().position(|it| *it == (name, at));
+    assert!(posted.iter().all(|at| place("post lyon", *at) < place("close", *at)), "{witness}");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_goes_on_with_the_folder_of_a_release() {
     for release in RELEASES {
-        let cluster = unpack(release).await;
+        let mut cluster = unpack(release).await;
         std::fs::rename(cluster.folder().join("data"), cluster.data(1)).unwrap();
-        check_that_the_work_goes_on(cluster).await;
+        check_that_the_work_goes_on(&mut cluster).await;
+        if release != RELEASES[0] {
+            check_that_the_repair_goes_on(&mut cluster).await;
+        }
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_goes_on_with_the_snapshot_of_a_release() {
     for release in RELEASES {
-        let cluster = unpack(release).await;
+        let mut cluster = unpack(release).await;
         restore(&cluster, "--catch-up").await;
-        check_that_the_work_goes_on(cluster).await;
+        check_that_the_work_goes_on(&mut cluster).await;
+        if release != RELEASES[0] {
+            check_that_the_repair_goes_on(&mut cluster).await;
+        }
     }
 }
 

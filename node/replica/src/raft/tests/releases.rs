@@ -9,7 +9,8 @@ use std::io::{BufReader, Read as _};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use belfry_core::{State, UnixMillis};
+use belfry_core::run::Ending;
+use belfry_core::{Feature, Run, RunId, Schedule, ScheduleKey, State, UnixMillis};
 use bytes::Bytes;
 use openraft::EntryPayload;
 use tempfile::TempDir;
@@ -20,7 +21,60 @@ use crate::raft::state_machine::{Replicated, Shared};
 use crate::raft::{Backup, NodeId, Stores, convert};
 use crate::store::{BlockKey, DataFolder, LogPort as _, Offload, SledCheckpoint, WalLog, WalOptions};
 
-const RELEASES: [&str; 1] = ["6f31d2e9"];
+const RELEASES: [&str; 2] = ["6f31d2e9", "54c701cc"];
+
+type Holds = fn(&State) -> bool;
+
+/// The things that the snapshot of a release holds from some feature level on. A recording without them would prove nothing.
+const FEATURES: &[(Feature, &str, Holds)] = &[
+    (Feature::Chains, "a run that waits for another", |state| {
+        runs(state).any(|it| !state.waits_of(it).is_empty())
+    }),
+    (Feature::Repairs, "a repair under way", |state| {
+        schedules(state).any(|it| state.open_repair(it.id).is_some())
+    }),
+    (Feature::Repairs, "a run that a repair has done", |state| {
+        runs(state).any(|it| state.is_repair(it) && it.state.ending() == Some(Ending::Succeeded))
+    }),
+    (Feature::Repairs, "work done by hand", |state| runs(state).any(|it| it.rare.resolution.is_some())),
+    (Feature::Places, "a place in a queue", |state| runs(state).any(|it| it.queued_at.is_some())),
+    (Feature::Chores, "a judgement", |state| schedules(state).any(|it| !it.rare().judgements.is_empty())),
+    (Feature::KeptItems, "a removed item", |state| schedules(state).any(|it| it.rare().is_removed)),
+    (Feature::StaleRuns, "a stale run", |state| state.stale_schedules().next().is_some()),
+    (Feature::LateEnds, "a missed deadline", |state| {
+        schedules(state).any(|it| it.rare().late_ends.is_some())
+    }),
+    (Feature::Owners, "three versions of a set", |state| {
+        state.owner(&night("shop")).is_some_and(|it| it.sets.len() == 3)
+    }),
+    (Feature::Owners, "a retired schedule", |state| schedules(state).any(Schedule::is_retired)),
+    (Feature::Owners, "a renamed schedule", |state| {
+        state.schedule_named(&night("payments")).is_some_and(|it| it.is_called("pay"))
+    }),
+    (Feature::RefusedStarts, "a signed request that stays UNKNOWN", |state| {
+        let refused = state.schedule_named(&night("refused"));
+        refused.is_some_and(|it| state.unknown_runs(it.id).any(|run| run.attempt.0 == 2))
+    }),
+    (Feature::WorkingDays, "a working day", |state| {
+        state.calendars_in_use().any(|it| !it.working_days.is_empty())
+    }),
+    (Feature::StrictClients, "a strict namespace", |state| {
+        state.namespace("night").is_some_and(|it| it.strict_clients)
+    }),
+    (Feature::StrictClients, "a dropped setting", |state| state.dropping_changes("".into()).next().is_some()),
+];
+
+fn night(name: &str) -> ScheduleKey {
+    ScheduleKey::new("night", name)
+}
+
+fn schedules(state: &State) -> impl Iterator<Item = &Schedule> {
+    state.schedule_ids_from(Default::default()).filter_map(|id| state.schedule(id))
+}
+
+fn runs(state: &State) -> impl Iterator<Item = &Run> {
+    state.runs_from(RunId(0))
+}
 
 /// The files of a release, and its digests by log index.
 fn unpack(release: &str) -> (TempDir, BTreeMap<u64, String>) {
@@ -61,6 +115,7 @@ fn the_log_of_a_release_gives_the_digests_that_it_gave() {
         let folder = DataFolder::open_stopped(&files.path().join("data")).unwrap();
         let log = WalLog::open(&folder.log_path(), folder.log_owner(), WalOptions::default()).unwrap();
         let shared = Shared::new(Replicated::default(), usize::MAX);
+        let mut had_chores = false;
         for entry in log.read(0, u64::MAX, usize::MAX).unwrap() {
             let index = entry.id.index;
             let entry = convert::entry_from_store(entry).unwrap();
@@ -71,12 +126,14 @@ fn the_log_of_a_release_gives_the_digests_that_it_gave() {
                 }
             }
             shared.apply(entry).unwrap();
+            had_chores |= shared.read(|state| !state.chores().is_empty());
             if let Some(digest) = digests.remove(&index) {
                 assert_eq!(shared.read(State::digest).to_string(), digest, "{release}: entry {index}");
                 assert_eq!(shared.read(State::violations), []);
             }
         }
         assert!(digests.is_empty(), "{release}: the log lacks {digests:?}");
+        assert_eq!(had_chores, shared.read(|state| state.has(Feature::Chores)), "{release}");
     }
 }
 
@@ -92,8 +149,25 @@ fn the_folder_and_the_snapshot_of_a_release_hold_the_states_that_they_held() {
         let backup = Backup::read(&path("snapshot")).unwrap();
         assert_eq!(backup.state.digest().to_string(), digests[&backup.position.index], "{release}");
         assert_eq!(backup.state.violations(), []);
+        let lacking =
+            FEATURES.iter().filter(|(feature, _, holds)| backup.state.has(*feature) && !holds(&backup.state));
+        assert_eq!(lacking.map(|(_, what, _)| *what).collect::<Vec<_>>(), [""; 0], "{release} lacks them");
         // Until the level rises, nodes of that release must read the blocks that this one writes.
         backup.write(&path("again")).unwrap();
         assert!(blocks_of(&path("again")) == blocks_of(&path("snapshot")), "{release}: the blocks differ");
+    }
+}
+
+/// Checks CHECK-1. The first release has no journal.
+#[test]
+fn a_checkpoint_that_a_release_has_begun_is_finished() {
+    for release in &RELEASES[1..] {
+        let (files, _) = unpack(release);
+        let (data, path) = (files.path().join("interrupted"), files.path().join("interrupted.digest"));
+        assert!(data.join("state/journal").exists(), "{release}");
+        let saved = state_of(&data);
+        let found = format!("{} {}\n", saved.position.index, saved.state.digest());
+        assert_eq!(found, fs::read_to_string(path).unwrap(), "{release}");
+        assert!(!data.join("state/journal").exists(), "{release}");
     }
 }
