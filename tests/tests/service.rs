@@ -291,19 +291,29 @@ async fn programs_for_the_first_release_run_as_they_did() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_examples_of_feature_level_6_run_as_they_did() {
-    check_examples("level_6").await;
+    check_examples("level_6", "level_6").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_examples_of_feature_level_7_run_as_they_did() {
-    check_examples("level_7").await;
+    check_examples("level_7", "level_7").await;
 }
 
-/// Runs the examples of a release. All Rust of its manual is cut from them.
-async fn check_examples(release: &str) {
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_examples_of_feature_level_8_run_as_they_did() {
+    check_examples("level_8", "level_7").await;
+}
+
+/// Runs the examples of a release. All Rust of its manual is cut from them. `long_executor` is kept once for
+/// each text, under the release `of_long`.
+async fn check_examples(release: &str, of_long: &str) {
     let cluster = Cluster::start(1, "").await.unwrap();
+    cluster.wait_for_level().await.unwrap();
     let client = cluster.client().unwrap();
-    let program = |name: &str| example(&cluster, &format!("{release}_{name}")).unwrap();
+    let program = |name: &str| {
+        let release = if name == "long_executor" { of_long } else { release };
+        example(&cluster, &format!("{release}_{name}")).unwrap()
+    };
     let programs = ["service", "orders", "long_executor"]
         .map(|name| program(name).stdout(Stdio::null()).spawn().unwrap());
     for handler in ["report", "charge", "copy"] {

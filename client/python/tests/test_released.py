@@ -19,7 +19,7 @@ def client(node: Node, monkeypatch: pytest.MonkeyPatch) -> belfry.Client:
     return belfry.Client()
 
 
-@pytest.mark.parametrize("release", [".", "level_7"])
+@pytest.mark.parametrize("release", [".", "level_7", "level_8"])
 def test_the_service_and_its_trigger(client: belfry.Client, program: Start, release: str) -> None:
     folder = Path(shop.__file__).parent / release
     service = program((folder / "shop.py").read_text())

@@ -34,7 +34,7 @@ from surroundings import PATIENCE, Cluster, Postgres, until
 import belfry
 
 EXAMPLES = Path(__file__).parents[1] / "examples"
-RELEASED = Path(__file__).parent / "released/level_7"
+RELEASED = Path(__file__).parent / "released"
 NOW = datetime.now(timezone.utc).isoformat()
 REQUESTS_MAX = 30
 ENDS = ("SUCCEEDED", "FAILED")
@@ -253,13 +253,23 @@ class FastAPI(Service):
 
 class ReleasedDjango(Django):
     name = "released_django"
-    source = RELEASED / "django_service"
+    source = RELEASED / "level_7/django_service"
     declaring = "ensure_schedules"
 
 
 class ReleasedFastAPI(FastAPI):
     name = "released_fastapi"
-    source = RELEASED / "fastapi_service"
+    source = RELEASED / "level_7/fastapi_service"
+
+
+class Level8Django(Django):
+    name = "level_8_django"
+    source = RELEASED / "level_8/django_service"
+
+
+class Level8FastAPI(FastAPI):
+    name = "level_8_fastapi"
+    source = RELEASED / "level_8/fastapi_service"
 
 
 @pytest.fixture(scope="module")
@@ -404,7 +414,7 @@ def test_the_probe_follows_the_executor(service: Service) -> None:
     until("the probe fails", lambda: service.request("GET", "/ready")[0] == 503)
 
 
-@pytest.mark.parametrize("service", [ReleasedDjango, ReleasedFastAPI], indirect=True)
+@pytest.mark.parametrize("service", [ReleasedDjango, ReleasedFastAPI, Level8Django, Level8FastAPI], indirect=True)
 def test_a_released_example_runs_unchanged(service: Service) -> None:
     service.start("--workers=1")
     service.works()

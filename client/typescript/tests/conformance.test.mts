@@ -17,8 +17,10 @@ test("the executor keeps all rules of docs/protocol.md", { concurrency: 4 }, asy
   })));
 });
 
-test("the released example of an executor still works", async () => {
-  const program = own("build/tests/released/conformance.mjs");
-  const { stdout } = await exec(JUDGE, ["--only", "second_attempt", "--only", "result_unknown", process.execPath, program]);
-  assert.match(stdout, /rules broken in 0 of 2 scenarios, 0 skipped\n$/);
-});
+for (const examples of ["tests/released", "tests/released/level_8"]) {
+  test(`the executor in ${examples} still works`, async () => {
+    const program = own(`build/${examples}/conformance.mjs`);
+    const { stdout } = await exec(JUDGE, ["--only", "second_attempt", "--only", "result_unknown", process.execPath, program]);
+    assert.match(stdout, /rules broken in 0 of 2 scenarios, 0 skipped\n$/);
+  });
+}
