@@ -106,8 +106,6 @@ features! {
     /// Channels are told when something needs attention.
     Channels = 7,
 
-    // Level 8 is not released, so its rules may still change.
-
     /// A checkpoint is written in steps, which only a release that reads its journal can finish.
     CheckpointSteps = 8,
     /// One command runs the work that schedules owe, or records that it was done by hand.
