@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "this is a test")]
 
 use belfry_tests::cluster::Cluster;
+use belfry_tests::commands::until_at;
 
 /// Runs a command line, and checks its exit code and its output. Runs of spaces count as one.
 async fn check(cluster: &Cluster, line: &str, code: i32, parts: &[&str]) {
@@ -71,4 +72,22 @@ async fn files_are_declared_renamed_and_rolled_back() {
     check(cluster, "owner delete shop", 0, &[]).await;
     let heir = first.replace("--owner shop", "--owner bank");
     check(cluster, &format!("apply {heir}"), 0, &["pay adopted"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_removed_item_with_unfinished_periods_is_said_to_owe() {
+    let cluster = &Cluster::start(1, "").await.unwrap();
+    cluster.wait_for_level().await.unwrap();
+    let apply = |version: u64, items: &str| {
+        let each = format!("each: {{items: [{items}]}}, labels:");
+        let file = cluster.folder().join(format!("{version}.yaml"));
+        std::fs::write(&file, schedule("post", "@yearly", "post").replace("labels:", &each)).unwrap();
+        format!("apply -f {} --owner shop --owner-version {version}", file.display())
+    };
+    check(cluster, &apply(1, "berlin, lyon, rome"), 0, &["post created"]).await;
+    let backfill =
+        "backfill create post@lyon --from 2020-01-01T00:00:00Z --to 2020-01-02T00:00:00Z --reason old";
+    check(cluster, backfill, 0, &[]).await;
+    until_at(cluster, &[1], "run list post@lyon", "DUE").await;
+    check(cluster, &apply(2, "berlin"), 0, &["have unfinished periods: lyon. Those"]).await;
 }

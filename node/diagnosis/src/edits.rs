@@ -202,8 +202,9 @@ fn shortest_gap(timing: &Timing, now: UnixMillis, budget: &mut Budget) -> Option
 pub fn kept_items(state: &State, key: &ScheduleKey, definition: &Definition) -> Option<String> {
     definition.each.as_ref()?;
     let removed = state.item_changes(key, definition).removed;
-    let kept =
-        removed.iter().filter_map(|id| state.schedule(*id)).filter(|item| state.outlasts_removal(item));
+    // An owned item outlasts its removal even if it owes nothing.
+    let is_kept = |item: &&Schedule| state.outlasts_removal(item) && state.has_unfinished_periods(item.id);
+    let kept = removed.iter().filter_map(|id| state.schedule(*id)).filter(is_kept);
     let names = listed(kept.filter_map(Schedule::item));
     let has_downstream = state.schedule_named(key).is_some_and(|it| state.dependents(it.id).next().is_some());
     let retires =
