@@ -10,7 +10,6 @@ use crate::script::World;
 fn chore_1_reads_of_removed_items_count_against_the_batch() {
     let released_at_once = |removed: usize| {
         let mut world = World::default();
-        world.step("0 raise 8");
         let items: Vec<_> = (0..=removed).map(|item| item.to_string()).collect();
         world.step(&format!("0 create up next=10 each={}", items.join(",")));
         for number in 0..3 {
@@ -36,7 +35,6 @@ fn chore_1_reads_of_removed_items_count_against_the_batch() {
 #[test]
 fn the_items_owe_one_window_before_the_next_is_queued() {
     let mut world = World::default();
-    world.step("0 raise 8");
     world.step("0 create up next=10 paused=upkeep");
     world.step("0 create down after=up each=a,b,c");
     // Periods of different lengths are stored apart, so one run serves several windows.
@@ -66,7 +64,6 @@ fn only_the_last_handler_of_a_failure_wakes_the_repairs_of_the_items() {
     // The last handler ends, loses its link, or is deleted.
     for last in ["14 complete #RUN t6 succeeded", "14 update last next=90", "14 delete last"] {
         let mut world = World::default();
-        world.step("0 raise 8");
         world.step("0 create up next=10 each=a,b,c,d");
         world.step("0 create last after=up:failed");
         world.step("0 create first after=up:failed");

@@ -1,15 +1,30 @@
 //! Golden scripts: each file under `tests/golden` is a list of commands (lines that begin with `>`), each
 //! with its results. Run with `BLESS=1` to write the current results, then read the difference.
 //!
+//! A script plays the newest feature level, and may not name another in a command. The last line of its header, such as
+//! `# Since level 7.`, says that all levels from that one on give the same results. `BLESS=1` adds it to a new script.
+//!
+//! The scripts in `former/level_N` are about a former level, or about a raise from it. They begin with an empty log and raise
+//! the level themselves. When the newest level changes the results of a script, `BLESS=1` keeps the former results there.
+//! Released levels are frozen, so only `BLESS=former` writes those files, for a new script or a new wording of results.
+//!
 //! Scripts named after a project show a fault of another scheduler. [`SCENARIOS`] lists the ones that must
 //! stay.
 
 #![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "this is a test")]
 
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use belfry_core::{FEATURE_LEVEL, OLDEST_FEATURE_LEVEL};
+
 use crate::script::{World, play};
 
 /// The scripts.
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden");
+
+/// The start of the line that names the oldest level with the results of a script.
+const SINCE: &str = "# Since level ";
 
 /// Scenarios of timings alone.
 const TIMING: &str = include_str!("../../timing/tests/timing/scenarios.rs");
@@ -49,13 +64,83 @@ const SCENARIOS: [&str; 30] = [
     "camunda#54840",
 ];
 
+/// The scripts below a folder, with their paths.
+fn scripts_in(folder: &Path) -> Vec<(PathBuf, String)> {
+    let paths = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let read = |path: PathBuf| match path.is_dir() {
+        true => scripts_in(&path),
+        false => vec![(path.clone(), fs::read_to_string(path).unwrap())],
+    };
+    let scripts: Vec<_> = paths.flat_map(read).collect();
+    assert!(!scripts.is_empty(), "{} has no scripts", folder.display());
+    scripts
+}
+
+fn former_folder() -> PathBuf {
+    Path::new(FOLDER).join("former")
+}
+
+fn todays_scripts() -> impl Iterator<Item = (PathBuf, String)> {
+    scripts_in(Path::new(FOLDER)).into_iter().filter(|(path, _)| !path.starts_with(former_folder()))
+}
+
+fn commands(script: &str) -> impl Iterator<Item = &str> {
+    script.lines().filter_map(|line| line.strip_prefix("> "))
+}
+
+/// The header of a script without its level, that level, and the commands with their results.
+fn split(script: &str) -> (&str, Option<u32>, &str) {
+    let header_bytes = script.lines().take_while(|line| line.starts_with('#')).map(|line| line.len() + 1);
+    let (header, steps) = script.split_at(header_bytes.sum());
+    match header.split_once(SINCE) {
+        Some((text, level)) => (text, Some(level.trim_end_matches(['.', '\n']).parse().unwrap()), steps),
+        None => (header, None, steps),
+    }
+}
+
+fn difference(path: &Path, problem: &str, expected: &str, actual: &str) -> String {
+    format!("{} {problem}\n--- expected\n{expected}\n--- actual\n{actual}", path.display())
+}
+
+/// Checks a script at each level that it claims. `bless` writes the results of the newest level, if the former ones hold.
+fn check(path: &Path, script: &str, bless: bool) -> Result<(), String> {
+    if commands(script).any(|command| command.split(' ').nth(1) == Some("raise")) {
+        return Err(format!("{} raises the level: drop that line, or move it to former/", path.display()));
+    }
+    let (header, since, expected) = split(script);
+    let oldest = since.unwrap_or(FEATURE_LEVEL);
+    let actual = play(World::default(), expected);
+    let mut is_new = since.is_none();
+    // Levels 2 to 5 have the same rules.
+    for level in (oldest..FEATURE_LEVEL).filter(|level| *level == oldest || *level >= OLDEST_FEATURE_LEVEL) {
+        let former = play(World::at_level(level), expected);
+        if former != actual && former != expected {
+            let problem = format!("differs at level {level}. After an edit of its commands, drop `{SINCE}…`");
+            return Err(difference(path, &problem, expected, &former));
+        }
+        is_new |= former != actual;
+    }
+    if !bless && (is_new || actual != expected) {
+        return Err(difference(path, "differs, or lacks its level", expected, &actual));
+    }
+    if is_new && since.is_some() {
+        let level = FEATURE_LEVEL - 1;
+        let folder = former_folder().join(format!("level_{level}"));
+        let copy = play(World::empty(), &format!("{header}> 0 raise {level}\n{expected}"));
+        fs::create_dir_all(&folder).unwrap();
+        fs::write(folder.join(path.file_name().unwrap()), copy).unwrap();
+    }
+    if bless {
+        let since = if is_new { FEATURE_LEVEL } else { oldest };
+        fs::write(path, format!("{header}{SINCE}{since}.\n{actual}")).unwrap();
+    }
+    Ok(())
+}
+
 #[test]
 fn every_scenario_is_played() {
-    let mut headers: Vec<String> = std::fs::read_dir(FOLDER)
-        .unwrap()
-        .map(|entry| std::fs::read_to_string(entry.unwrap().path()).unwrap())
-        .map(|script| script.lines().take_while(|line| line.starts_with('#')).collect())
-        .collect();
+    let mut headers: Vec<String> =
+        todays_scripts().map(|(_, script)| split(&script).0.replace('\n', "")).collect();
     headers.push(TIMING.lines().filter(|line| line.starts_with("///")).collect());
     let names = |header: &str, issue: &str| {
         let mut after = header.match_indices(issue).map(|(at, _)| header[at + issue.len()..].chars().next());
@@ -68,61 +153,34 @@ fn every_scenario_is_played() {
 
 #[test]
 fn golden_scripts() {
+    let bless = std::env::var("BLESS").is_ok();
+    let failed: Vec<_> =
+        todays_scripts().filter_map(|(path, script)| check(&path, &script, bless).err()).collect();
+    assert!(failed.is_empty(), "{} scripts fail:\n{}", failed.len(), failed.join("\n"));
+}
+
+#[test]
+fn former_levels_keep_their_results() {
     let mut failed = Vec::new();
-    let mut scripts = 0;
-    for entry in std::fs::read_dir(FOLDER).unwrap() {
-        let path = entry.unwrap().path();
-        let expected = std::fs::read_to_string(&path).unwrap();
-        let actual = play(&expected);
-        scripts += 1;
-        if std::env::var("BLESS").is_ok() {
-            std::fs::write(&path, &actual).unwrap();
+    for (path, expected) in scripts_in(&former_folder()) {
+        let actual = play(World::empty(), &expected);
+        if std::env::var("BLESS").is_ok_and(|what| what == "former") {
+            fs::write(&path, &actual).unwrap();
         } else if expected != actual {
-            failed.push(format!("{}\n--- expected\n{expected}\n--- actual\n{actual}", path.display()));
+            failed.push(difference(&path, "differs", &expected, &actual));
         }
     }
-    assert!(scripts > 0, "no golden scripts found");
-    assert!(failed.is_empty(), "{} scripts differ:\n{}", failed.len(), failed.join("\n"));
+    assert!(failed.is_empty(), "{} scripts fail:\n{}", failed.len(), failed.join("\n"));
 }
 
 /// Checks FORECAST-1 for every rule that has a script.
 #[test]
 fn the_excerpt_has_all_that_the_commands_of_the_scripts_read() {
-    for entry in std::fs::read_dir(FOLDER).unwrap() {
-        let script = std::fs::read_to_string(entry.unwrap().path()).unwrap();
-        let mut world = World::default();
+    for (path, script) in scripts_in(Path::new(FOLDER)) {
+        let mut world = if path.starts_with(former_folder()) { World::empty() } else { World::default() };
         world.checks_forecasts = true;
-        for command in script.lines().filter_map(|line| line.strip_prefix("> ")) {
+        for command in commands(&script) {
             world.step(command);
         }
-    }
-}
-
-/// Batches change the time at which the work of a chain is done, and not its result.
-#[test]
-fn chains_of_level_7_give_the_same_rows_in_batches() {
-    // A released row counts its lateness from the command that released it.
-    let rows = |script: &str| {
-        let played = play(script);
-        let lines = played.lines().filter(|line| !line.contains("feature level") && !line.starts_with('>'));
-        let mut lines: Vec<_> = lines.map(|line| line.split(" late=").next().unwrap().to_owned()).collect();
-        lines.chunk_by_mut(|one, next| one.contains('!') && next.contains('!')).for_each(<[_]>::sort);
-        lines.join("\n")
-    };
-    let paths = std::fs::read_dir(FOLDER).unwrap().map(|entry| entry.unwrap().path());
-    let scripts = paths.map(|path| std::fs::read_to_string(path).unwrap());
-    // Level 8 leaves out a schedule that lacks an overridden parameter.
-    let scripts = scripts.filter(|it| !it.contains("with=dry:yes downstream="));
-    // PLACE-3 lets one more row of that join wait.
-    let scripts = scripts.filter(|it| !it.contains("one command fires a join"));
-    let scripts = scripts.filter(|it| !it.contains(" raise 8"));
-    let scripts: Vec<_> = scripts.filter(|it| it.contains(" raise 7") && it.contains(" after=")).collect();
-    assert!(scripts.len() > 20);
-    // Level 8 keeps the unfinished periods of a removed item.
-    for script in scripts.iter().filter(|it| !it.contains(" update s each=")) {
-        // Level 7 refuses the command, so it repeats its raise to keep the revisions equal.
-        let former = rows(&script.replace(" raise 7", " raise 7\n> 0 raise 7"));
-        let batched = rows(&script.replace(" raise 7", " raise 8\n> 0 chores 65536"));
-        assert_eq!(former, batched.replacen("  created=0\n", "", 1));
     }
 }

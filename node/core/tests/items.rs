@@ -20,7 +20,7 @@ fn one_item_refuses_for_its_group_as_it_does_alone() {
     ];
     for (before, command) in cases {
         let mut world = World::default();
-        for line in ["0 raise 8", "0 create g next=10 each=a,b"].iter().chain(before) {
+        for line in ["0 create g next=10 each=a,b"].iter().chain(before) {
             world.step(line);
         }
         let digest = world.state.digest();
@@ -36,7 +36,6 @@ fn an_item_that_refuses_after_its_group_has_changed_is_reported() {
     // The first list keeps its item, and the second one gets a new one.
     for item in ["a", "b"] {
         let mut world = World::default();
-        world.step("0 raise 8");
         world.step("0 create g next=10 each=a");
         let key = ScheduleKey::new("default", "g");
         // No node makes such a definition: only its items name a calendar, which does not exist.
@@ -65,7 +64,6 @@ fn an_item_that_refuses_after_its_group_has_changed_is_reported() {
 fn downstream_items_keep_the_freezes_of_the_schedule_that_times_them() {
     let mut world = World::default();
     for line in [
-        "0 raise 8",
         "0 calendar release",
         "0 create build next=10 freeze=release calendars=2",
         "0 create test after=build",

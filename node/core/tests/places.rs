@@ -9,7 +9,6 @@ const ROUND: usize = 4;
 /// downstream starts after each instant.
 fn starts(has_items: bool, batch: u32, options: &str, mishap: fn(&mut World)) -> Vec<usize> {
     let mut world = World::default();
-    world.step("0 raise 8");
     if has_items {
         world.step(&format!("0 create up next=10 each=a,b,c,d {options}"));
         world.step("0 create down after=up");

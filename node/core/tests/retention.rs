@@ -16,17 +16,22 @@ use belfry_core::retention::{Cursor, Retention, select};
 use belfry_core::run::{AttemptResult, Report};
 use belfry_core::state::{Record, RestoreError};
 use belfry_core::{
-    AttemptNo, FencingToken, Generation, LogPosition, RunId, ScheduleId, ScheduleKey, State, UnixMillis,
-    ledger,
+    AttemptNo, FEATURE_LEVEL, FencingToken, Generation, LogPosition, RunId, ScheduleId, ScheduleKey, State,
+    UnixMillis, ledger,
 };
 
-#[derive(Default)]
 struct World {
     state: State,
     index: u64,
 }
 
 impl World {
+    fn new() -> Self {
+        let mut world = Self { state: State::default(), index: 0 };
+        world.apply(0, None, Action::RaiseFeatureLevel(FEATURE_LEVEL));
+        world
+    }
+
     fn apply(&mut self, now: i64, request: Option<&str>, action: Action) {
         self.index += 1;
         let request = request.map(|id| RequestKey { id: id.into(), fingerprint: 1 });
@@ -128,7 +133,7 @@ fn keep() -> Retention {
 
 #[test]
 fn old_rows_go_and_last_words_stay() {
-    let mut world = World::default();
+    let mut world = World::new();
     world.create(2);
     world.succeed(10, 2);
     world.succeed(20, 2);
@@ -139,7 +144,6 @@ fn old_rows_go_and_last_words_stay() {
 #[test]
 fn the_repeat_of_a_failed_trigger_stays_with_it() {
     let mut world = crate::script::World::default();
-    world.step("0 raise 8");
     world.step("0 create a next=100");
     let runs = [
         ("trigger a", "failed"),
@@ -160,7 +164,7 @@ fn the_repeat_of_a_failed_trigger_stays_with_it() {
 fn rows_that_stay_do_not_hide_those_behind_them() {
     // Many quiet schedules, whose only rows stay, lie in front of a busy one.
     const QUIET: u64 = 20_000;
-    let mut world = World::default();
+    let mut world = World::new();
     world.create(QUIET);
     world.succeed(10, QUIET);
     for nominal in [20, 30, 40] {
@@ -174,8 +178,7 @@ fn rows_that_stay_do_not_hide_those_behind_them() {
 
 #[test]
 fn a_chatty_schedule_pushes_out_its_own_output_alone() {
-    let mut world = World::default();
-    world.apply(0, None, Action::RaiseFeatureLevel(6));
+    let mut world = World::new();
     world.create(2);
     let said = |bytes: usize, exit_code| Report {
         exit_code: Some(exit_code),
@@ -220,8 +223,7 @@ fn a_chatty_schedule_pushes_out_its_own_output_alone() {
 
 /// A schedule of the namespace `calm` with five runs, and then `count` schedules of `busy` with three runs each.
 fn two_teams(count: u64, calm: &Report, busy: &Report) -> World {
-    let mut world = World::default();
-    world.apply(0, None, Action::RaiseFeatureLevel(6));
+    let mut world = World::new();
     world.create_in("calm", 1, |_| History::default());
     world.create_in("busy", count, |_| History::default());
     (1..=5).for_each(|step| world.run(step * 10, 1, AttemptResult::Succeeded, calm.clone()));
@@ -271,7 +273,7 @@ fn deleted_schedules_make_room_in_a_crowded_namespace() {
 
 #[test]
 fn a_row_that_is_an_answer_is_not_chosen() {
-    let mut world = World::default();
+    let mut world = World::new();
     world.create(1);
     let key = ScheduleKey::new("default", "s0");
     world.apply(
@@ -294,7 +296,7 @@ fn a_row_that_is_an_answer_is_not_chosen() {
 
 #[test]
 fn a_schedule_may_keep_fewer_rows_or_keep_them_for_longer() {
-    let mut world = World::default();
+    let mut world = World::new();
     world.create_with(3, |number| match number {
         0 => History { keep_count: Some(2), keep_for: None },
         1 => History { keep_for: Some(Duration::from_secs(60)), keep_count: None },
@@ -312,7 +314,7 @@ fn a_schedule_may_keep_fewer_rows_or_keep_them_for_longer() {
 
 #[test]
 fn the_ledger_knows_from_where_on_it_is_whole() {
-    let mut world = World::default();
+    let mut world = World::new();
     world.create(1);
     for nominal in [10, 20, 30, 40] {
         world.succeed(nominal, 1);
@@ -332,7 +334,7 @@ fn the_ledger_knows_from_where_on_it_is_whole() {
 
 #[test]
 fn a_store_that_has_lost_a_schedule_is_refused_and_says_whose_record_is_left() {
-    let mut world = World::default();
+    let mut world = World::new();
     world.create(1);
     let request = BackfillRequest {
         scope: Default::default(),
@@ -353,7 +355,7 @@ fn a_store_that_has_lost_a_schedule_is_refused_and_says_whose_record_is_left() {
 
 #[test]
 fn a_store_with_answers_about_what_is_lost_or_with_two_of_one_place_is_refused() {
-    let mut world = World::default();
+    let mut world = World::new();
     world.create(1);
     let key = ScheduleKey::new("default", "s0");
     let pause =
@@ -404,7 +406,7 @@ fn a_state_of_level_8_that_an_older_release_has_rewritten_is_refused() {
 
 #[test]
 fn a_long_reason_counts_until_a_crowded_namespace_drops_its_row() {
-    let mut world = World::default();
+    let mut world = World::new();
     world.create(2);
     let stored = world.state.stored_bytes("default");
     let fires = (1..=2).map(|id| Fire::new(ScheduleId(id), Generation(1), None)).collect();

@@ -11,7 +11,7 @@ pub(crate) fn script(acts: Vec<Act>, level: u32, kind: &str) -> String {
     let commands: String = story.lines.iter().map(|line| format!("> {line}\n")).collect();
     let script = format!("# {kind}: {}\n{commands}", breach.details.replace('\n', "\n# "));
     // A script that makes the core panic has no results.
-    std::panic::catch_unwind(|| crate::script::play(&script)).unwrap_or(script)
+    std::panic::catch_unwind(|| crate::script::play(crate::script::World::empty(), &script)).unwrap_or(script)
 }
 
 fn shrink(mut acts: Vec<Act>, fails: impl Fn(&[Act]) -> bool) -> Vec<Act> {

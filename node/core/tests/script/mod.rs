@@ -22,7 +22,7 @@ use std::fmt::Write as _;
 use belfry_core::change::Note;
 use belfry_core::command::{Action, Applied, Command, Outcome, RequestKey};
 use belfry_core::state::{BlockId, Record, Restoration};
-use belfry_core::{BackfillId, LogPosition, RunId, ScheduleId, State};
+use belfry_core::{BackfillId, FEATURE_LEVEL, LogPosition, RunId, ScheduleId, State};
 
 use consequences::Every;
 pub(crate) use items::group;
@@ -33,8 +33,7 @@ use words::{Words, at, run_id};
 const TIMETABLE: Every = Every { millis: 10_000 };
 
 /// Plays the commands of a script and writes the script anew.
-pub(crate) fn play(script: &str) -> String {
-    let mut world = World::default();
+pub(crate) fn play(mut world: World, script: &str) -> String {
     let mut out = String::new();
     for line in script.lines() {
         if let Some(command) = line.strip_prefix("> ") {
@@ -48,7 +47,6 @@ pub(crate) fn play(script: &str) -> String {
     out
 }
 
-#[derive(Default)]
 pub(crate) struct World {
     pub(crate) state: State,
     /// Checks FORECAST-1 before each command.
@@ -60,7 +58,33 @@ pub(crate) struct World {
     schedules: BTreeMap<String, ScheduleId>,
 }
 
+/// A cluster at the newest feature level.
+impl Default for World {
+    fn default() -> Self {
+        Self::at_level(FEATURE_LEVEL)
+    }
+}
+
 impl World {
+    /// A cluster with an empty log. It has feature level 1 until a command raises it.
+    pub(crate) fn empty() -> Self {
+        Self {
+            state: State::default(),
+            checks_forecasts: false,
+            stored: BTreeMap::new(),
+            index: 0,
+            plan: Default::default(),
+            schedules: BTreeMap::new(),
+        }
+    }
+
+    /// A cluster whose first log entry has raised the feature level.
+    pub(crate) fn at_level(level: u32) -> Self {
+        let mut world = Self::empty();
+        world.step(&format!("0 raise {level}"));
+        world
+    }
+
     /// Begins a run, and lets it end at once with a result.
     pub(crate) fn execute(&mut self, now: u32, run: RunId, result: &str) {
         self.step(&format!("{now} begin A #{run}.1"));

@@ -52,7 +52,7 @@ struct Life {
 
 /// Plays acts at a feature level.
 pub(crate) fn live(acts: &[Act], level: u32) -> Story {
-    let mut life = Life::default();
+    let mut life = Life { world: World::empty(), ..Life::default() };
     let ended = catch_unwind(AssertUnwindSafe(|| life.play(acts, level))).unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref().copied());
         let text = text.unwrap_or_default();
