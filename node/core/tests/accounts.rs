@@ -12,16 +12,21 @@ use belfry_core::account::{
 use belfry_core::change::Note;
 use belfry_core::object::{Declared, ObjectName};
 use belfry_core::state::Restoration;
-use belfry_core::{Action, Command, LogPosition, Rejection, State, UnixMillis};
+use belfry_core::{Action, Command, FEATURE_LEVEL, LogPosition, Rejection, State, UnixMillis};
 
 /// A state, and the place of its last entry.
-#[derive(Default)]
 struct Log {
     state: State,
     index: u64,
 }
 
 impl Log {
+    fn at_level(level: u32) -> Self {
+        let mut log = Self { state: State::default(), index: 0 };
+        log.apply(0, Action::RaiseFeatureLevel(level)).unwrap();
+        log
+    }
+
     fn apply(&mut self, now: i64, action: Action) -> Result<(), Rejection> {
         self.index += 1;
         let at = LogPosition { term: 1, index: self.index };
@@ -57,7 +62,7 @@ fn token(account: &str, number: u8, lasts: Option<i64>) -> Declared {
 
 #[test]
 fn tokens_go_with_their_account() {
-    let mut log = Log::default();
+    let mut log = Log::at_level(FEATURE_LEVEL);
     let unknown = log.token(0, "ben", 1, None).unwrap_err();
     assert_eq!(unknown, Rejection::ObjectNotFound { name: ObjectName::Account("ben".into()) });
     log.account("ben");
@@ -79,7 +84,7 @@ fn tokens_go_with_their_account() {
 
 #[test]
 fn an_account_has_eight_tokens_and_those_that_are_spent_make_room() {
-    let mut log = Log::default();
+    let mut log = Log::at_level(FEATURE_LEVEL);
     log.account("ben");
     for number in 1..=8 {
         log.token(0, "ben", number, (number == 1).then_some(10)).unwrap();
@@ -121,12 +126,6 @@ fn session(number: usize, account: &str, subject: &str, parent: Option<TokenHash
 }
 
 impl Log {
-    fn at_level(level: u32) -> Self {
-        let mut log = Self::default();
-        log.apply(0, Action::RaiseFeatureLevel(level)).unwrap();
-        log
-    }
-
     fn begin(&mut self, session: Token) -> Result<(), Rejection> {
         self.put(0, Declared::Token(session))
     }
@@ -138,7 +137,7 @@ impl Log {
 
 #[test]
 fn session_1_a_session_ends_with_its_parent() {
-    let mut log = Log::at_level(7);
+    let mut log = Log::at_level(FEATURE_LEVEL);
     log.account("ben");
     log.token(0, "ben", 1, None).unwrap();
     log.begin(session(1, "ben", "", Some([1; 32]))).unwrap();
@@ -172,7 +171,7 @@ fn session_1_a_session_ends_with_its_parent() {
 
 #[test]
 fn session_2_nobody_pushes_out_the_sessions_of_others() {
-    let mut log = Log::at_level(7);
+    let mut log = Log::at_level(FEATURE_LEVEL);
     log.begin(session(0, "ops", "anna", None)).unwrap();
     (1..100).for_each(|number| log.begin(session(number, "ops", "ben", None)).unwrap());
     assert_eq!((log.sessions_of("anna"), log.sessions_of("ben")), (1, SESSIONS_OF_HOLDER_MAX));
@@ -188,7 +187,7 @@ fn session_2_nobody_pushes_out_the_sessions_of_others() {
 
 #[test]
 fn session_4_a_session_ends_with_the_login_of_its_account() {
-    let mut log = Log::at_level(7);
+    let mut log = Log::at_level(FEATURE_LEVEL);
     let fitted = |number| {
         let mut token = session(number, "ops", "anna", None);
         let person = Arc::make_mut(token.session.as_mut().unwrap()).person.as_mut().unwrap();
@@ -212,7 +211,7 @@ fn session_4_a_session_ends_with_the_login_of_its_account() {
 
 #[test]
 fn sessions_and_subjects_need_level_7() {
-    for (level, is_known) in [(6, false), (7, true)] {
+    for (level, is_known) in [(6, false), (7, true), (FEATURE_LEVEL, true)] {
         let mut log = Log::at_level(level);
         assert_eq!(log.begin(session(1, "ops", "anna", None)).is_ok(), is_known);
         let note =

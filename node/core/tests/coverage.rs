@@ -23,7 +23,8 @@ use belfry_core::definition::{Declaration, Definition, OverlapPolicy, Target, Ti
 use belfry_core::run::{AttemptResult, Reason, Report, Resolution, RunState};
 use belfry_core::state::{Restoration, UNKNOWN_KEPT_MAX};
 use belfry_core::{
-    Feature, LogPosition, Revision, Run, RunId, Schedule, ScheduleId, ScheduleKey, State, UnixMillis,
+    FEATURE_LEVEL, Feature, LogPosition, Revision, Run, RunId, Schedule, ScheduleId, ScheduleKey, State,
+    UnixMillis,
 };
 
 const ID: ScheduleId = ScheduleId(1);
@@ -352,7 +353,7 @@ impl Life {
     }
 
     /// Raises the level. The faults of the lower one, and its runs under way, are forgiven.
-    fn upgrade(&mut self) {
+    fn upgrade(&mut self, level: u32) {
         let active = self.state.active_runs(ID).flat_map(|run| seconds(run.window()));
         let unknown = self.state.unknown_runs(ID).flat_map(|run| seconds(run.window()));
         let worked = self.worked.iter().flat_map(|(second, count)| (1..*count).map(|_| *second));
@@ -372,7 +373,7 @@ impl Life {
             self.excused.insert(second);
         }
         self.offered.retain(|id, _| self.state.ready().contains(id));
-        self.apply(Action::RaiseFeatureLevel(7));
+        self.apply(Action::RaiseFeatureLevel(level));
         let before = self.periods();
         let excused = before.parts(Window::ALL, |kind| kind.is_excused() || kind == Kind::Blurred);
         let widened = self.state.active_runs(ID).map(Run::window);
@@ -462,10 +463,16 @@ fn lives() -> u64 {
     option_env!("LIVES").map_or(1500, |lives| lives.parse().unwrap())
 }
 
+/// The level that a life reaches. Two of three have the newest one, and the others a former one with coverage.
+fn level_of(seed: u64) -> u32 {
+    let first = Feature::Coverage.level();
+    if seed.is_multiple_of(3) { first + (seed / 3) as u32 % (FEATURE_LEVEL - first) } else { FEATURE_LEVEL }
+}
+
 #[test]
 fn no_second_is_worked_twice_or_lost_while_the_account_is_clean() {
     for seed in 0..lives() {
-        let mut life = Life::new(seed, 7);
+        let mut life = Life::new(seed, level_of(seed));
         for _ in 0..90 {
             life.step();
             life.check(seed, false);
@@ -482,7 +489,7 @@ fn first_1_the_first_account_raises_no_false_alarm_and_doubles_nothing() {
         for _ in 0..life.roll(70) {
             life.step();
         }
-        life.upgrade();
+        life.upgrade(level_of(seed));
         for _ in 0..30 {
             life.check(seed, true);
             life.step();
@@ -495,7 +502,7 @@ fn first_1_the_first_account_raises_no_false_alarm_and_doubles_nothing() {
 /// A schedule of every second, whose runs end as [`Life::end`] says.
 fn every_second(runs: usize, how: impl Fn(usize) -> usize) -> Life {
     let mut life = Life { now: CREATED, excused: (0..=CREATED).collect(), ..Life::default() };
-    life.apply(Action::RaiseFeatureLevel(7));
+    life.apply(Action::RaiseFeatureLevel(FEATURE_LEVEL));
     let target = Target { handler: "h".into(), payload: Default::default() };
     life.create(Arc::new(Definition::new(Declaration::default(), Timing::of("1"), target)));
     for count in 0..runs {

@@ -28,8 +28,8 @@ use belfry_core::repair;
 use belfry_core::run::{AttemptResult, Reason, Report, Resolution, RunState, Series};
 use belfry_core::schedule::Pause;
 use belfry_core::{
-    AttemptNo, BackfillId, Changes, FEATURE_LEVEL, FencingToken, Generation, LogPosition, Revision, Run,
-    RunId, ScheduleId, ScheduleKey, State, UnixMillis,
+    AttemptNo, BackfillId, Changes, FEATURE_LEVEL, FencingToken, Generation, LogPosition,
+    OLDEST_FEATURE_LEVEL, Revision, Run, RunId, ScheduleId, ScheduleKey, State, UnixMillis,
 };
 use proptest::prelude::*;
 
@@ -567,9 +567,9 @@ fn state_at(level: u32) -> State {
     state
 }
 
-/// The levels at which a cluster may begin.
+/// The levels at which a cluster may begin. The newest one is drawn twice as often.
 fn level() -> impl Strategy<Value = u32> {
-    prop::sample::select(vec![2, 6, 7, FEATURE_LEVEL, FEATURE_LEVEL])
+    prop::sample::select((OLDEST_FEATURE_LEVEL..=FEATURE_LEVEL).chain([FEATURE_LEVEL]).collect::<Vec<_>>())
 }
 
 fn has_chains(state: &State) -> bool {

@@ -11,7 +11,9 @@ use belfry_core::definition::{Declaration, Definition, Target, Timing};
 use belfry_core::each::Each;
 use belfry_core::run::Reason;
 use belfry_core::state::{COUNTER_GAP, Record, Restoration, Restore, Totals, counter_after_restore};
-use belfry_core::{AttemptNo, LogPosition, RunId, RunState, ScheduleId, ScheduleKey, State, UnixMillis};
+use belfry_core::{
+    AttemptNo, FEATURE_LEVEL, LogPosition, RunId, RunState, ScheduleId, ScheduleKey, State, UnixMillis,
+};
 
 struct World {
     state: State,
@@ -40,8 +42,12 @@ fn reprocessing() -> BackfillRequest {
 
 impl World {
     fn new() -> Self {
+        Self::at_level(FEATURE_LEVEL)
+    }
+
+    fn at_level(level: u32) -> Self {
         let mut world = Self { state: State::default(), index: 0 };
-        world.act(0, Action::RaiseFeatureLevel(2));
+        world.act(0, Action::RaiseFeatureLevel(level));
         world
     }
 
@@ -183,7 +189,13 @@ fn restore_2_and_3_a_running_run_keeps_its_lease_and_numbers_go_on_above() {
     restored.begin(51, run);
     let newer = restored.state.run(run).unwrap().state.lease().unwrap().token;
     assert!(newer.0 > token.0 + COUNTER_GAP / 2, "RUN-3");
-    assert_eq!(restored.state.feature_level(), 7, "RESTORE-5");
+}
+
+#[test]
+fn restore_5_a_restore_raises_a_level_below_7_and_no_other() {
+    for (level, restored) in [(5, 7), (6, 7), (7, 7), (FEATURE_LEVEL, FEATURE_LEVEL)] {
+        assert_eq!(World::at_level(level).restored(45, Some(15)).state.feature_level(), restored);
+    }
 }
 
 #[test]
@@ -250,7 +262,6 @@ fn restore_3_items_and_backfills_share_no_key_with_those_of_the_former_cluster()
         [item.uid.to_string(), world.state.backfills_of(item.id).next().unwrap().id.to_string()]
     };
     let mut former = World::new();
-    former.act(0, Action::RaiseFeatureLevel(7));
     let [mut one, mut other] = [TODAY, TODAY + 10].map(|now| former.restored(now, Some(now)));
     let parts = [onboard(&mut former, "acme"), onboard(&mut one, "globex"), onboard(&mut other, "initech")];
     assert_eq!(parts.iter().flatten().collect::<std::collections::BTreeSet<_>>().len(), 6, "{parts:?}");

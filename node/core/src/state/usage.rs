@@ -208,7 +208,7 @@ mod tests {
     use crate::chain::{Chain, Link, When};
     use crate::command::{Fire, FireGroup};
     use crate::definition::{Declaration, OverlapPolicy, Target, Timing};
-    use crate::{Action, Command, Definition, LogPosition, Revision, ScheduleKey, UnixMillis};
+    use crate::{Action, Command, Definition, FEATURE_LEVEL, LogPosition, Revision, ScheduleKey, UnixMillis};
 
     /// The waiting rows and the debts of a schedule after ten instants whose upstream runs never begin. The count of
     /// `namespace` starts at `held`, which saves making that many rows.
@@ -249,9 +249,9 @@ mod tests {
 
     #[test]
     fn a_namespace_with_too_many_held_rows_owes_the_older_ones() {
-        assert_eq!(waiting_and_owed(8, "own", HELD_ROWS_MAX - 10), (10, 0));
-        assert_eq!(waiting_and_owed(8, "own", HELD_ROWS_MAX - 9), (3, 7));
-        assert_eq!(waiting_and_owed(8, "other", HELD_ROWS_MAX + 1), (10, 0));
+        assert_eq!(waiting_and_owed(FEATURE_LEVEL, "own", HELD_ROWS_MAX - 10), (10, 0));
+        assert_eq!(waiting_and_owed(FEATURE_LEVEL, "own", HELD_ROWS_MAX - 9), (3, 7));
+        assert_eq!(waiting_and_owed(FEATURE_LEVEL, "other", HELD_ROWS_MAX + 1), (10, 0));
         assert_eq!(waiting_and_owed(7, "own", HELD_ROWS_MAX + 1), (10, 0));
     }
 }

@@ -682,7 +682,7 @@ mod tests {
             priority: 5,
             ..Default::default()
         };
-        let definition = definition::define(schedule, 8).unwrap();
+        let definition = definition::define(schedule, belfry_core::FEATURE_LEVEL).unwrap();
         let declare = |version: u64, name: &str, current, leaving| {
             let member =
                 Member { name: name.into(), formerly: Some("a".into()), definition: definition.clone() };
@@ -703,7 +703,7 @@ mod tests {
         let first = belfry_core::ScheduleId(1);
         let mut state = State::default();
         for (index, action) in (1..).zip([
-            Action::RaiseFeatureLevel(8),
+            Action::RaiseFeatureLevel(belfry_core::FEATURE_LEVEL),
             declare(1, "a", None, vec![]),
             declare(2, "b", Some((first, Revision(2))), vec![]),
             declare(3, "c", None, vec![first]),
