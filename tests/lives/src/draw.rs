@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use belfry_core::{FEATURE_LEVEL, Feature};
+
 use crate::chance::Chance;
 
 /// The second at which the first schedules are created. Backfills can reach before it.
@@ -67,6 +69,8 @@ pub(crate) enum Verb {
     SmallBatches,
     /// A service declares its schedules. The first time, it adopts them.
     Release(Release),
+    /// The last node is upgraded. The life has begun at this former feature level.
+    RaiseFrom(u32),
 }
 
 /// The change that a version of the service brings, besides the options of its act.
@@ -168,6 +172,12 @@ pub(crate) fn acts(seed: u64) -> Vec<Act> {
     }
     if seed % 4 == 3 {
         acts.extend(releases(chance, count, dawn));
+    }
+    if seed % 5 == 4 {
+        // Lives draw chains and items, which no lower level has.
+        let former = chance.within(Feature::Chains.level().into()..FEATURE_LEVEL.into()) as u32;
+        let at = chance.within(DUSK..dawn);
+        acts.push(act(chance, at, Verb::RaiseFrom(former), 0));
     }
     acts.sort_by_key(|act| act.at);
     acts

@@ -35,7 +35,7 @@ struct Flags {
     /// The number of lives.
     #[arg(long, default_value_t = 1000)]
     seeds: u64,
-    /// The feature level.
+    /// The feature level. Some lives begin below it, and rise to it.
     #[arg(long, default_value_t = belfry_core::FEATURE_LEVEL)]
     level: u32,
     /// The number of scripts to print for each kind of failure.

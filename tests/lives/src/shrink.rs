@@ -7,11 +7,10 @@ use crate::life::live;
 pub(crate) fn script(acts: Vec<Act>, level: u32, kind: &str) -> String {
     let acts = shrink(acts, |acts| live(acts, level).breach.is_some_and(|breach| breach.kind == kind));
     let story = live(&acts, level);
-    let breach = story.breach.expect("equal acts give equal lives");
-    let commands: String = story.lines.iter().map(|line| format!("> {line}\n")).collect();
-    let script = format!("# {kind}: {}\n{commands}", breach.details.replace('\n', "\n# "));
+    let breach = story.breach.as_ref().expect("equal acts give equal lives");
+    let script = format!("# {kind}: {}\n{}", breach.details.replace('\n', "\n# "), story.commands());
     // A script that makes the core panic has no results.
-    std::panic::catch_unwind(|| crate::script::play(crate::script::World::empty(), &script)).unwrap_or(script)
+    std::panic::catch_unwind(|| crate::script::play(story.world(), &script)).unwrap_or(script)
 }
 
 fn shrink(mut acts: Vec<Act>, fails: impl Fn(&[Act]) -> bool) -> Vec<Act> {

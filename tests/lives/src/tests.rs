@@ -57,13 +57,14 @@ fn the_faults_of_level_7_are_found() {
 
 #[test]
 fn a_life_is_a_golden_script() {
-    let story = life::live(&draw::acts(1), FEATURE_LEVEL);
-    let script = crate::script::play(
-        crate::script::World::empty(),
-        &story.lines.iter().map(|line| format!("> {line}\n")).collect::<String>(),
-    );
-    let begins = story.lines.iter().filter(|line| line.contains(" begin "));
-    assert_eq!(script.matches("begun t").count(), begins.count());
+    // The second life begins at a former level, and raises it.
+    for (seed, raises) in [(1, 0), (4, 2)] {
+        let story = life::live(&draw::acts(seed), FEATURE_LEVEL);
+        let script = crate::script::play(story.world(), &story.commands());
+        let begins = story.lines.iter().filter(|line| line.contains(" begin "));
+        assert_eq!(script.matches("begun t").count(), begins.count());
+        assert_eq!(script.matches("  feature level ").count(), raises);
+    }
 }
 
 #[test]

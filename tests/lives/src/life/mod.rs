@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use belfry_core::{Action, Outcome, RunId, Schedule, ScheduleKey, State, UnixMillis};
+use belfry_core::{Action, FEATURE_LEVEL, Outcome, RunId, Schedule, ScheduleKey, State, UnixMillis};
 
 use crate::draw::{Act, Options, Verb};
 use crate::script::World;
@@ -25,6 +25,24 @@ const LAST_HOURS: u64 = 20;
 pub(crate) struct Story {
     pub(crate) lines: Vec<String>,
     pub(crate) breach: Option<Breach>,
+    first_level: u32,
+}
+
+impl Story {
+    /// The commands of a golden script.
+    pub(crate) fn commands(&self) -> String {
+        self.lines.iter().map(|line| format!("> {line}\n")).collect()
+    }
+
+    /// The world in which those commands are played.
+    pub(crate) fn world(&self) -> World {
+        world_for(self.first_level)
+    }
+}
+
+/// A script of a former level raises the level itself.
+fn world_for(level: u32) -> World {
+    if level == FEATURE_LEVEL { World::default() } else { World::empty() }
 }
 
 #[derive(Default)]
@@ -36,6 +54,8 @@ struct Life {
     /// The channel that watches the night.
     channel: Option<channel::Channel>,
     now: u64,
+    /// The newest feature level that the nodes will know.
+    last_level: u32,
     /// All commands so far.
     lines: Vec<String>,
     /// The options of each schedule, as its author has them in a file.
@@ -50,10 +70,26 @@ struct Life {
     has_slow_chores: bool,
 }
 
-/// Plays acts at a feature level.
+/// Plays acts at a feature level, or up to it if one of them is a raise.
+///
+/// A former level keeps its faults, and a raise does not judge the past again. So a breach counts only if the acts before
+/// the raise cause none at the former level, or if it shows a damaged state.
 pub(crate) fn live(acts: &[Act], level: u32) -> Story {
-    let mut life = Life { world: World::empty(), ..Life::default() };
-    let ended = catch_unwind(AssertUnwindSafe(|| life.play(acts, level))).unwrap_or_else(|panic| {
+    let raise = acts.iter().enumerate().find_map(|(place, act)| match act.verb {
+        Verb::RaiseFrom(former) if former < level => Some((place, former)),
+        _other => None,
+    });
+    let Some((place, former)) = raise else { return story(acts, level, level) };
+    let mut raised = story(acts, former, level);
+    raised
+        .breach
+        .take_if(|breach| !breach.is_damage() && story(&acts[..=place], former, former).breach.is_some());
+    raised
+}
+
+fn story(acts: &[Act], first_level: u32, last_level: u32) -> Story {
+    let mut life = Life { world: world_for(first_level), last_level, ..Life::default() };
+    let ended = catch_unwind(AssertUnwindSafe(|| life.play(acts, first_level))).unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref().copied());
         let text = text.unwrap_or_default();
         breach(
@@ -61,13 +97,13 @@ pub(crate) fn live(acts: &[Act], level: u32) -> Story {
             text,
         )
     });
-    Story { lines: life.lines, breach: ended.err() }
+    Story { lines: life.lines, breach: ended.err(), first_level }
 }
 
 impl Life {
     fn play(&mut self, acts: &[Act], level: u32) -> Checked {
         self.now = acts.first().map_or(0, |act| act.at);
-        self.apply(&format!("raise {level}"));
+        self.raise(level);
         self.channel = acts.first().and_then(|act| channel::Channel::drawn(act.pick));
         for act in acts {
             self.pass(act.at.saturating_sub(self.now))?;
@@ -81,6 +117,12 @@ impl Life {
         self.check_channel()?;
         self.morning(acts.first().map_or(0, |act| act.pick))?;
         self.check_state()
+    }
+
+    fn raise(&mut self, level: u32) {
+        if self.state().feature_level() < level {
+            self.apply(&format!("raise {level}"));
+        }
     }
 
     fn pass(&mut self, seconds: u64) -> Checked {
@@ -184,7 +226,9 @@ impl Life {
 
     fn check_state(&self) -> Checked {
         match self.state().violations().first() {
-            Some(violation) => breach("the state breaks its own invariants", format!("{violation:?}")),
+            Some(violation) => {
+                breach("APPLY-1: the state breaks its own invariants", format!("{violation:?}"))
+            }
             None => Ok(()),
         }
     }

@@ -30,6 +30,13 @@ pub(crate) struct Breach {
     pub(crate) details: String,
 }
 
+impl Breach {
+    /// Reports whether the state machine itself is broken, and not only the result of a rule.
+    pub(crate) fn is_damage(&self) -> bool {
+        ["panic", "APPLY-1", "FORECAST-1"].iter().any(|kind| self.kind.starts_with(kind))
+    }
+}
+
 pub(crate) type Checked<T = ()> = Result<T, Breach>;
 
 pub(crate) fn breach<T>(kind: &'static str, details: impl ToString) -> Checked<T> {
