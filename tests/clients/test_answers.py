@@ -38,9 +38,11 @@ def by_cli(cluster: Cluster, question: str, name: str) -> str:
 
 
 def by_rest(cluster: Cluster, question: str, name: str) -> str:
+    level = str(cluster("cluster", "status")["feature_level"])
+
     def call(path: str, body: object = None, tries: int = 100) -> Any:
         data = None if body is None else json.dumps(body).encode()
-        headers = {"content-type": "application/json", "belfry-level": "8"}
+        headers = {"content-type": "application/json", "belfry-level": level}
         request = urllib.request.Request(f"http://{cluster.web}/v1/{path}", data, headers)
         try:
             with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as answer:
@@ -89,7 +91,8 @@ def check(cluster: Cluster, question: str, name: str, expected: str) -> None:
     with ThreadPoolExecutor(len(clients)) as pool:
         answers = dict(pool.map(lambda client: (client.__name__, client(cluster, question, name)), clients))
     assert answers == dict.fromkeys(answers, expected)
-    assert all(client["level"] >= 8 for client in cluster("cluster", "status")["clients"])
+    status = cluster("cluster", "status")
+    assert {client["level"] for client in status["clients"]} == {status["feature_level"]}
 
 
 def create(cluster: Cluster, name: str, *flags: str) -> str:

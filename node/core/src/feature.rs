@@ -12,7 +12,7 @@
 pub const OLDEST_FEATURE_LEVEL: u32 = 5;
 
 /// The newest feature level that this build understands.
-pub const FEATURE_LEVEL: u32 = 8;
+pub const FEATURE_LEVEL: u32 = 9;
 
 /// Declares the features, each with its level.
 macro_rules! features {
@@ -146,4 +146,6 @@ features! {
     RefusedStarts = 8,
     /// A calendar can declare working days.
     WorkingDays = 8,
+
+    // Level 9 is not released, so its rules may still change. The levels above this line are frozen.
 }
