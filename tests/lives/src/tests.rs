@@ -38,6 +38,14 @@ fn a_life_in_which_two_linked_schedules_delete_themselves_at_once() {
     check(8_000_448..8_000_449);
 }
 
+/// Level 7 excuses the time of an automatic pause, and passes no debt downstream. A raise changes neither.
+#[test]
+fn lives_whose_raise_leaves_the_past_as_it_is() {
+    for seed in [7489, 8709] {
+        check(seed..seed + 1);
+    }
+}
+
 /// The rules of level 7 still replay, with their faults. A witness that finds none of them has gone blind.
 #[test]
 fn the_faults_of_level_7_are_found() {

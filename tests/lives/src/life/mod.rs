@@ -12,7 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use belfry_core::{Action, FEATURE_LEVEL, Outcome, RunId, Schedule, ScheduleKey, State, UnixMillis};
+use belfry_core::coverage::{Kind, Window};
+use belfry_core::{Action, FEATURE_LEVEL, Feature, Outcome, RunId, Schedule, ScheduleKey, State, UnixMillis};
 
 use crate::draw::{Act, Options, Verb};
 use crate::script::World;
@@ -54,6 +55,8 @@ struct Life {
     /// The channel that watches the night.
     channel: Option<channel::Channel>,
     now: u64,
+    /// The feature level of the first commands.
+    first_level: u32,
     /// The newest feature level that the nodes will know.
     last_level: u32,
     /// All commands so far.
@@ -88,8 +91,8 @@ pub(crate) fn live(acts: &[Act], level: u32) -> Story {
 }
 
 fn story(acts: &[Act], first_level: u32, last_level: u32) -> Story {
-    let mut life = Life { world: world_for(first_level), last_level, ..Life::default() };
-    let ended = catch_unwind(AssertUnwindSafe(|| life.play(acts, first_level))).unwrap_or_else(|panic| {
+    let mut life = Life { world: world_for(first_level), first_level, last_level, ..Life::default() };
+    let ended = catch_unwind(AssertUnwindSafe(|| life.play(acts))).unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref().copied());
         let text = text.unwrap_or_default();
         breach(
@@ -101,9 +104,9 @@ fn story(acts: &[Act], first_level: u32, last_level: u32) -> Story {
 }
 
 impl Life {
-    fn play(&mut self, acts: &[Act], level: u32) -> Checked {
+    fn play(&mut self, acts: &[Act]) -> Checked {
         self.now = acts.first().map_or(0, |act| act.at);
-        self.raise(level);
+        self.raise(self.first_level);
         self.channel = acts.first().and_then(|act| channel::Channel::drawn(act.pick));
         for act in acts {
             self.pass(act.at.saturating_sub(self.now))?;
@@ -123,6 +126,21 @@ impl Life {
         if self.state().feature_level() < level {
             self.apply(&format!("raise {level}"));
         }
+    }
+
+    /// Raises the level in the night. Time that Belfry's own pause has excused at the former level stays excused.
+    fn upgrade(&mut self) -> Checked {
+        if !self.state().has(Feature::ExcusesByPeople) && self.first_level < self.last_level {
+            let mut skipped = Vec::new();
+            for schedule in self.schedules() {
+                let paused =
+                    self.state().periods(schedule.id).parts(Window::ALL, |kind| kind == Kind::Paused);
+                skipped.extend(paused.into_iter().map(|window| (first_name(&schedule.key.name), window)));
+            }
+            skipped.iter().for_each(|(name, window)| self.witness.excuse(name, *window));
+        }
+        self.raise(self.last_level);
+        self.check_state()
     }
 
     fn pass(&mut self, seconds: u64) -> Checked {

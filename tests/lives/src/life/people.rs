@@ -40,10 +40,7 @@ impl Life {
             }
             Verb::RetirePool => self.executors.is_pool_retired = true,
             Verb::Restart => self.restart()?,
-            Verb::RaiseFrom(_) => {
-                self.raise(self.last_level);
-                self.check_state()?;
-            }
+            Verb::RaiseFrom(_) => self.upgrade()?,
             Verb::Prune => self.prune(),
             Verb::SmallBatches if self.state().has(Feature::Chores) => {
                 self.apply("chores 1");

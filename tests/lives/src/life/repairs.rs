@@ -109,7 +109,8 @@ impl Life {
                 state.named_by(schedule).skip(usize::from(schedule.definition.leader().is_some()));
             others.any(|(upstream, _)| self.pruned.contains(&first_name(&upstream.key.name)))
         };
-        // Work on excused time makes new debts downstream when it succeeds. So may a link that is newer than an excuse.
+        // Work on excused time makes new debts downstream when it succeeds. So may a link that is newer than an excuse,
+        // and a debt that a former level has not passed downstream.
         let may_reopen = |schedule: &Schedule| {
             let mut stored = schedule.coverage().into_iter().flat_map(|it| &it.stretches);
             let is_asked_for =
@@ -120,7 +121,8 @@ impl Life {
                     || state.active_runs(schedule.id).any(is_asked_for)
                     || self.witness.is_relinked(&first_name(&schedule.key.name))
                     || shares_excuse(schedule)
-                    || lacks_instants(schedule))
+                    || lacks_instants(schedule)
+                    || self.first_level < Feature::DebtsGoDownstream.level())
         };
         let mut unknown = state.unknown().iter().filter_map(|run| state.run(run));
         if self.schedules().any(may_reopen) || unknown.any(|run| self.schedule(run.schedule).is_deleted()) {

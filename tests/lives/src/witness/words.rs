@@ -227,6 +227,11 @@ impl Witness {
         self.book_mut(name).within(last + 1..until + 1).iter_mut().for_each(|second| second.is_waived = true);
     }
 
+    /// Excuses some time as a person's pause does.
+    pub(crate) fn excuse(&mut self, name: &str, window: Window) {
+        self.book_mut(name).within(seconds_of(window)).iter_mut().for_each(|second| second.is_paused = true);
+    }
+
     fn permit_redo(&mut self, name: &str, until: u64) {
         self.book_mut(name).within(0..until + 1).iter_mut().for_each(|second| second.may_redo = true);
     }
