@@ -178,10 +178,10 @@ pub struct Environment {
     pub api: Incoming,
     /// Connections of other nodes.
     pub peer: Incoming,
-    /// The socket for health and metrics.
-    pub admin: Option<TcpListener>,
-    /// The socket for the dashboard and the API as JSON.
-    pub web: Option<TcpListener>,
+    /// Connections for health and metrics.
+    pub admin: Option<Incoming>,
+    /// Connections for the dashboard and the API as JSON.
+    pub web: Option<Incoming>,
     /// The threads that work on calls.
     pub callers: Threads,
     /// The keys of the cluster. `None`: everybody may do everything.
@@ -273,8 +273,12 @@ impl Node {
                 dialer: Dialer::with_keys(keyring.clone()),
                 api: Incoming::callers(listeners.api, config.limits.connections_max, turns()),
                 peer: Incoming::tcp(listeners.peer),
-                admin: Some(listeners.admin),
-                web: listeners.web,
+                admin: Some(Incoming::tcp(listeners.admin)),
+                web: listeners.web.map(|listener| {
+                    // A watch keeps its turn if another request stands behind it, so there is one for each connection.
+                    let max = web::connections_max();
+                    Incoming::limited(listener, max, "the web listener", max)
+                }),
                 callers: Threads::Own,
                 keyring,
             };
@@ -396,17 +400,14 @@ impl Node {
         // Judging takes as long as a call does, so it runs on the threads of callers.
         tasks.spawn_on(owner.task("notifier", until(&serving, notifier.clone().run())), &runtime);
         let server = api::server(parts, WINDOW_BYTES);
-        if let Some(listener) = web {
+        if let Some(incoming) = web {
             let hosts = [config.web.all_hosts(), config.hosts()].concat();
             let web = web::Web::new(server.service(), hosts, config.limits.message_bytes_max, keyring);
-            // A watch keeps its turn if another request stands behind it, so there is one for each connection.
-            let max = web::connections_max();
-            let incoming = Incoming::limited(listener, max, "the web listener", max);
             tasks.spawn_on(owner.task("web", web.run(incoming, serving.clone())), &runtime);
         }
         let served = server.run(api, runtimes, serving.clone());
         tasks.spawn_on(owner.task("client API", served), &runtime);
-        if let Some(listener) = admin {
+        if let Some(incoming) = admin {
             let attention = admin::Attention::default();
             let counting = attention.clone().run(inquiry, Owner::restarting());
             tasks.spawn_on(owner.task("attention", until(&serving, counting)), &runtime);
@@ -422,7 +423,7 @@ impl Node {
                 rows_max: config.retention.rows_max,
                 lists_schedules: config.liveness.list_schedules,
             };
-            tasks.spawn(owner.task("admin HTTP", admin::serve(listener, parts, peering.clone())));
+            tasks.spawn(owner.task("admin HTTP", admin::serve(incoming, parts, peering.clone())));
         }
         Ok(Self {
             replica,

@@ -24,13 +24,14 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use belfry_core::UnixMillis;
+use futures_util::StreamExt as _;
 use http::Request;
-use hyper::body::Incoming;
+use hyper::body::Incoming as IncomingBody;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
@@ -39,7 +40,7 @@ use crate::liveness::{Board, Totals};
 use crate::metrics::{Format, Metrics, Sample};
 use crate::process::{DiskRoom, ProcessUsage};
 use crate::raft::{LATENCY_BOUNDS_US, LatencyCounts, MemberStatus, Replica, Role};
-use crate::transport;
+use crate::transport::{Accepted, Incoming};
 
 const INDEX: &str = "\
 belfry node
@@ -84,12 +85,13 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(2);
 const CONNECTIONS_MAX: usize = 64;
 
 /// Serves the admin port until `stop` is cancelled, and then until the last request has its answer.
-pub async fn serve(listener: TcpListener, parts: AdminParts, stop: CancellationToken) {
-    serve_router(listener, router(Arc::new(parts)), stop).await;
+pub async fn serve(incoming: Incoming, parts: AdminParts, stop: CancellationToken) {
+    serve_router(incoming, router(Arc::new(parts)), stop).await;
 }
 
 /// Serves probes and scrapes, with the limits of ADMIN-3. Executors have such a port, too.
-pub async fn serve_router(listener: TcpListener, router: Router, stop: CancellationToken) {
+pub async fn serve_router(incoming: Incoming, router: Router, stop: CancellationToken) {
+    let mut incoming = incoming.into_stream();
     // The connections end with this future.
     let mut connections = JoinSet::new();
     loop {
@@ -97,19 +99,23 @@ pub async fn serve_router(listener: TcpListener, router: Router, stop: Cancellat
             while connections.len() >= CONNECTIONS_MAX {
                 connections.join_next().await;
             }
-            transport::accept(&listener).await
+            incoming.next().await
         };
-        let Some(stream) = stop.run_until_cancelled(next).await else { break };
-        connections.spawn(tokio::time::timeout(REQUEST_TIMEOUT, answer(stream, router.clone())));
+        let Some(Some(accepted)) = stop.run_until_cancelled(next).await else { break };
+        match accepted {
+            Ok(stream) => _ = connections.spawn(timeout(REQUEST_TIMEOUT, answer(stream, router.clone()))),
+            Err(error) => tracing::debug!(%error, "a connection was not accepted"),
+        }
         while connections.try_join_next().is_some() {}
     }
-    drop(listener);
+    drop(incoming);
     while connections.join_next().await.is_some() {}
 }
 
 /// Serves the one request of a connection (ADMIN-3).
-async fn answer(stream: TcpStream, router: Router) {
-    let serve = service_fn(move |request: Request<Incoming>| router.clone().oneshot(request.map(Body::new)));
+async fn answer(stream: Accepted, router: Router) {
+    let serve =
+        service_fn(move |request: Request<IncomingBody>| router.clone().oneshot(request.map(Body::new)));
     let mut http = http1::Builder::new();
     http.keep_alive(false).timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT);
     let served = http.serve_connection(TokioIo::new(stream), serve).await;
@@ -202,12 +208,11 @@ mod tests {
     use super::*;
 
     /// ADMIN-3.
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn a_client_that_says_nothing_soon_makes_room() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let _silent = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        let (stream, _) = listener.accept().await.unwrap();
-        let answered = tokio::time::timeout(REQUEST_TIMEOUT, answer(stream, Router::new())).await;
+        let (_silent, stream) = tokio::io::duplex(1);
+        let answered =
+            timeout(REQUEST_TIMEOUT, answer(Accepted::other(Box::new(stream)), Router::new())).await;
         assert!(answered.is_ok(), "it has the time of a whole request");
     }
 }

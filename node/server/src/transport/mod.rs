@@ -23,7 +23,9 @@ use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
+use tokio::io::{
+    AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader, ReadBuf,
+};
 use tokio::net::{TcpListener, TcpStream};
 use tonic::transport::{Channel, Endpoint};
 
@@ -185,7 +187,7 @@ impl Incoming {
 
     /// The connections that a stream gives.
     pub fn by(connections: BoxStream<'static, io::Result<Box<dyn Connection>>>) -> Self {
-        let accepted = connections.map(|connection| connection.map(Accepted::Other));
+        let accepted = connections.map(|connection| connection.map(Accepted::other));
         Self { accepted: accepted.boxed(), overflows: Arc::default() }
     }
 
@@ -201,7 +203,7 @@ impl fmt::Debug for Incoming {
 }
 
 /// The next connection.
-pub(crate) async fn accept(listener: &TcpListener) -> TcpStream {
+async fn accept(listener: &TcpListener) -> TcpStream {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => {
@@ -222,10 +224,15 @@ pub(crate) async fn accept(listener: &TcpListener) -> TcpStream {
 pub(crate) enum Accepted {
     Tcp(TcpStream),
     Caller(Caller),
-    Other(Box<dyn Connection>),
+    Other(BufReader<Box<dyn Connection>>),
 }
 
 impl Accepted {
+    /// A connection that is not TCP. Its buffer holds only the first byte, and larger reads pass it by.
+    pub(crate) fn other(connection: Box<dyn Connection>) -> Self {
+        Self::Other(BufReader::with_capacity(1, connection))
+    }
+
     /// Waits for the first byte, and leaves it to be read.
     async fn first_byte(&mut self) -> io::Result<u8> {
         let mut byte = [0];
@@ -233,7 +240,7 @@ impl Accepted {
         let read = match self {
             Accepted::Tcp(stream) => poll_fn(|cx| stream.poll_peek(cx, &mut into)).await?,
             Accepted::Caller(caller) => poll_fn(|cx| caller.poll_peek(cx, &mut into)).await?,
-            Accepted::Other(_) => return Err(io::ErrorKind::Unsupported.into()),
+            Accepted::Other(other) => other.fill_buf().await?.read(&mut byte).await?,
         };
         if read == 0 { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(byte[0]) }
     }

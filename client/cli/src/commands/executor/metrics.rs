@@ -18,6 +18,7 @@ use belfry_sdk::pb::completion::Result as RunResult;
 use belfry_server::admin::serve_router;
 use belfry_server::metrics::{Format, duration_histogram, encode};
 use belfry_server::process::ProcessUsage;
+use belfry_server::transport::Incoming;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -175,7 +176,7 @@ pub(super) fn serve(listener: TcpListener, metrics: Arc<ExecutorMetrics>) -> std
     tracing::info!(address = %listener.local_addr()?, "serving probes and metrics");
     let router = router(metrics);
     tokio::spawn(keep_serving(listener, move |port| {
-        serve_router(port, router.clone(), CancellationToken::new())
+        serve_router(Incoming::tcp(port), router.clone(), CancellationToken::new())
     }));
     Ok(())
 }
@@ -228,7 +229,7 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn the_port_answers_again_after_its_server_has_ended() {
         let listener = listen("127.0.0.1:0".parse().unwrap()).unwrap();
         let address = listener.local_addr().unwrap();
@@ -239,7 +240,7 @@ mod tests {
                 assert!(starts > 1, "the first server panics, and the second returns");
                 if starts > 2 {
                     let router = router(Arc::new(ExecutorMetrics::new(&[], 8, None)));
-                    serve_router(port, router, CancellationToken::new()).await;
+                    serve_router(Incoming::tcp(port), router, CancellationToken::new()).await;
                 }
             }
         }));
