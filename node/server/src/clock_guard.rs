@@ -285,7 +285,7 @@ mod tests {
         assert_eq!(successor(&status, &comparison, BOUND).map(|id| id.0), expected, "{others:?}");
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn clock_4_the_wait_for_a_comparison_begins_with_the_election() {
         let clock = GuardedClock::new(Arc::new(crate::clock::SystemClock), BOUND, Duration::ZERO);
         let (elect, leadership) = watch::channel(Leadership::Follower { leader: None });
@@ -302,7 +302,7 @@ mod tests {
         assert!(!waits_for(Duration::from_millis(200)).await, "nobody tells the time");
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn clock_4_a_comparison_ends_the_wait() {
         let clock = GuardedClock::new(Arc::new(crate::clock::SystemClock), BOUND, Duration::ZERO);
         let (_elect, leadership) = watch::channel(Leadership::Leader { term: 1 });

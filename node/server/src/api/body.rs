@@ -168,7 +168,7 @@ mod tests {
         Body::new(StreamBody::new(tokio_stream::iter(frames)))
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn a_body_tells_its_code_once_and_at_its_end() {
         let (told, tell) = listener();
         let mut body = observed(with_trailers(Code::Aborted), None, tell);
@@ -179,7 +179,7 @@ mod tests {
         assert_eq!(*told.lock().unwrap(), [Code::Aborted]);
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn a_body_that_is_dropped_was_cancelled() {
         let (told, tell) = listener();
         let mut body = observed(with_trailers(Code::Ok), None, tell);
@@ -188,7 +188,7 @@ mod tests {
         assert_eq!(*told.lock().unwrap(), [Code::Cancelled]);
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn an_empty_body_has_its_code_in_the_headers() {
         let (told, tell) = listener();
         drop(observed(Body::empty(), Some(Code::NotFound), tell));
@@ -199,7 +199,7 @@ mod tests {
         assert_eq!(*told.lock().unwrap(), [Code::Ok]);
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn a_body_is_cut_off_with_a_status() {
         let (cut, until) = oneshot::channel::<()>();
         let endless = StreamBody::new(tokio_stream::pending::<Result<Frame<Bytes>, Status>>());

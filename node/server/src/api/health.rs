@@ -110,7 +110,7 @@ mod tests {
     use super::*;
     use crate::raft::{Member, NodeId};
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn a_watch_tells_the_age_of_the_leader_and_each_new_one() {
         let led_by = |id| Leadership::Follower { leader: Some((NodeId(id), Member::default())) };
         let (leadership, watched) = watch::channel(led_by(1));

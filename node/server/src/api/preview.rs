@@ -227,7 +227,7 @@ mod tests {
         fires.iter().map(|fire| format!("{} {}", fire.local_time, fire.note).trim_end().to_owned()).collect()
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn an_edit_adds_and_removes_fires_up_to_the_last_one_shown() {
         let zone = TimeZone::parse("Europe/Berlin").unwrap();
         let from = UnixMillis(parse_time("2026-03-28T00:00", &zone).unwrap());
@@ -245,7 +245,7 @@ mod tests {
         assert_eq!(shown(&preview.removed), ["Sat 2026-03-28 14:30:00 CET"]);
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn a_timing_that_ends_removes_as_many_as_were_asked_for() {
         let zone = TimeZone::utc();
         let never =

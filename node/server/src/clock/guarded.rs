@@ -226,7 +226,7 @@ mod tests {
         (clock.now().0, clock.is_in_doubt())
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn a_jump_ahead_is_held_back_until_the_others_confirm_it() {
         let shifted = Arc::new(ShiftedClock::new(Arc::new(Monotonic(Instant::now()))));
         let clock = GuardedClock::new(shifted.clone(), Duration::from_millis(500), HELD_FOR);
@@ -241,7 +241,7 @@ mod tests {
         assert_eq!(clock.now(), UnixMillis(3_601_000), "all of them were moved");
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn clock_2_and_6_the_time_follows_the_most_clocks_and_the_log() {
         // This clock, the others and the date of the log; then the time, and whether it is in doubt.
         for (own, others, logged, expected) in [
@@ -262,7 +262,7 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn clock_2_a_jump_back_is_not_shown_even_before_the_next_comparison() {
         let (clock, shifted) = showing(60_000);
         compare(&clock, UnixMillis(60_000));
@@ -271,7 +271,7 @@ mod tests {
         assert_eq!(told(&clock), (60_900, false));
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn clock_6_the_doubt_ends_when_the_other_clock_is_gone() {
         let (clock, _) = showing(0);
         compare_with(&clock, &[900_000], Some(800_000));
@@ -279,7 +279,7 @@ mod tests {
         assert_eq!(told(&clock), (11_000, false));
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn clock_6_a_lone_clock_behind_its_log_is_believed_after_a_minute() {
         let ((clock, shifted), logged) = (showing(0), Some(UnixMillis(900_000)));
         clock.discipline_alone(Instant::now(), logged);
@@ -295,7 +295,7 @@ mod tests {
         assert!(!clock.is_in_doubt(), "a short step back is over soon");
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn clock_5_a_jump_of_a_clock_alone_is_held_back_until_it_has_lasted() {
         let shifted = Arc::new(ShiftedClock::new(Arc::new(Monotonic(Instant::now()))));
         let clock = GuardedClock::new(shifted.clone(), Duration::from_millis(500), HELD_FOR);

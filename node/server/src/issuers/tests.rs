@@ -92,7 +92,7 @@ fn claims() -> Value {
     json!({"iss": "https://ci.example", "aud": ["other", "belfry"], "exp": 100, "sub": "x"})
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_good_statement_has_its_claims() {
     let (provider, header) = (Provider::new(), json!({"alg": "ES256", "kid": "1"}));
     let (issuers, _folder) = Followed::file_of(&provider).await;
@@ -107,7 +107,7 @@ async fn a_good_statement_has_its_claims() {
     issuers.check(&provider.signed(&header, &claims)).unwrap();
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn jwt_1_and_2_everything_else_is_refused() {
     let provider = Provider::new();
     let (issuers, _folder) = Followed::file_of(&provider).await;
@@ -176,7 +176,7 @@ fn a_key_may_be_padded_or_in_ordinary_base64() {
     assert_eq!([read("-_8="), read("+/8=")], [read("-_8"), read("-_8")]);
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_call_does_not_wait_for_keys_that_could_never_be_read() {
     let folder = tempfile::tempdir().unwrap();
     let followed =
@@ -264,7 +264,7 @@ impl Served {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn jwt_4_keys_come_by_discovery_and_outlive_a_restart_while_the_provider_is_away() {
     let (mut served, provider, data) = (Served::start().await, Provider::new(), tempfile::tempdir().unwrap());
     let token_file = data.path().join("token");

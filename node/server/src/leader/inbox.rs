@@ -61,7 +61,7 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn inbox_1_many_small_batches_are_taken_together() {
         let (sender, mut inbox) = open();
         for batch in 0..10_000 {
@@ -72,7 +72,7 @@ mod tests {
         assert_eq!(inbox.take().await, None);
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn inbox_2_a_small_batch_does_not_pass_a_large_one_that_waits() {
         let (sender, mut inbox) = open();
         let half = BYTES_MAX as usize / 2;
@@ -86,7 +86,7 @@ mod tests {
         assert_eq!(inbox.take().await, Some(vec!["small"]));
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn a_session_that_waits_learns_of_the_end_of_the_committer() {
         let (sender, inbox) = open();
         sender.send("larger than the queue", 2 * BYTES_MAX as usize).await.unwrap();

@@ -114,7 +114,7 @@ mod tests {
     use super::*;
     use crate::leader::expiry::tests::{NOW, running};
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn small_commits_begin_apart_and_large_ones_do_not_wait() {
         let start = Instant::now();
         FIRES.begin().rest(1).await;
@@ -123,7 +123,7 @@ mod tests {
         assert_eq!(start.elapsed(), FIRES.apart);
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn what_comes_after_a_quiet_spell_does_not_wait() {
         let commit = FIRES.begin();
         tokio::time::sleep(2 * FIRES.apart).await;
@@ -132,7 +132,7 @@ mod tests {
         assert_eq!(asked_at.elapsed(), Duration::ZERO);
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn pace_3_a_slow_commit_of_fires_has_a_longer_distance() {
         let ms = Duration::from_millis;
         for (pace, taken, distance) in [(FIRES, 1, 10), (FIRES, 4, 14), (FIRES, 30, 30), (BEGINS, 4, 5)] {
@@ -143,7 +143,7 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn pace_4_completions_wait_only_for_near_fires_and_hold_up_no_run() {
         let (mut state, run, _) = running();
         let (due_at, _) = state.due().all().next().unwrap();

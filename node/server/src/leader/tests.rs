@@ -19,7 +19,7 @@ use super::dispatch::SessionId;
 use super::session::Outbox;
 use super::{Leader, LeaderLimits, Shared, expiry, housekeeping, inbox};
 use crate::api::tests::Alone;
-use crate::clock::SystemClock;
+use crate::api::tests::machine::true_clock;
 use crate::config;
 use crate::metrics::{Format, Metrics, Sample};
 use crate::raft::Replica;
@@ -48,7 +48,7 @@ fn shared(replica: Replica) -> Shared {
     };
     Shared {
         replica,
-        clock: Arc::new(SystemClock),
+        clock: true_clock(),
         timings: Timings::default(),
         metrics,
         traces,
@@ -73,7 +73,7 @@ fn success(run: RunId, token: FencingToken) -> Completion {
 }
 
 /// An answer for each message would be more than an outbox holds.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn the_messages_of_an_executor_that_share_an_entry_get_one_answer() {
     let alone = Alone::start().await;
     let mut shared = shared(alone.replica().clone());
@@ -111,7 +111,7 @@ async fn the_messages_of_an_executor_that_share_an_entry_get_one_answer() {
 }
 
 /// The leader reads the leases, and proposes their end after that. A report may come in between.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_run_that_completes_while_its_lease_expires_is_told_once() {
     let alone = Alone::start().await;
     alone.create("ns", "s").await;
@@ -140,7 +140,7 @@ async fn a_run_that_completes_while_its_lease_expires_is_told_once() {
 }
 
 /// Consensus names a leader before the work of that leader begins. Executors may come in between.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn an_executor_that_comes_before_the_work_begins_is_served_when_it_does() {
     let alone = Alone::start().await;
     let Shared { replica, clock, timings, metrics, traces, limits, .. } = shared(alone.replica().clone());
@@ -157,7 +157,7 @@ async fn an_executor_that_comes_before_the_work_begins_is_served_when_it_does() 
 }
 
 /// Batches bring changes of callers faster than the usual pause lets them go.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn housekeeping_does_not_rest_while_there_are_too_many_changes() {
     let alone = Alone::start().await;
     alone.create("ns", "s").await;

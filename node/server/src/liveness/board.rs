@@ -557,7 +557,7 @@ mod tests {
         assert_eq!(then(13, Action::Complete(vec![done])), [TransitionKind::Recovered]);
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn suspects_are_told_once_all_schedules_were_judged() {
         let board = Board::default();
         board.take(&slice(0, Some(5), &[(1, overdue(1))]), UnixMillis(9));

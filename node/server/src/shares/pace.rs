@@ -389,7 +389,7 @@ mod tests {
     }
 
     /// The only thread of the runtime would never run the task that the step waits for.
-    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    #[belfry_limit::test(threads = 1)]
     async fn cpu_2_a_call_that_has_breathed_holds_up_no_other_task() {
         let purse = named(&Purses::default(), "anna");
         let call = async move {
@@ -405,7 +405,7 @@ mod tests {
         tokio::spawn(call).await.unwrap().unwrap();
     }
 
-    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    #[belfry_limit::test(threads = 1)]
     async fn a_long_computation_counts_for_its_caller() {
         let purse = named(&Purses::default(), "anna");
         let begun_at = Instant::now();
@@ -417,7 +417,7 @@ mod tests {
         assert!(purse.standing(begun_at).1);
     }
 
-    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    #[belfry_limit::test(threads = 1)]
     async fn an_endless_call_ends_at_its_deadline() {
         let endless = async {
             loop {

@@ -54,7 +54,7 @@ async fn stall(connection: &mut Accepted) {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn turn_2_who_is_not_listened_to_gives_way() {
     let (address, mut arriving) = listen(16, 1).await;
     let (mut one, mut deaf) = connect(address, &mut arriving).await;
@@ -75,7 +75,7 @@ async fn turn_2_who_is_not_listened_to_gives_way() {
     reads(&mut next, b'3').await;
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn turn_1_executors_need_no_turn_and_keep_none() {
     let (address, mut arriving) = listen(16, 1).await;
     let (mut one, mut first) = connect(address, &mut arriving).await;
@@ -95,7 +95,7 @@ async fn turn_1_executors_need_no_turn_and_keep_none() {
     drop(session);
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn conn_2_who_comes_takes_the_place_of_who_has_been_idle_for_longest() {
     let (address, mut arriving) = listen(2, 4).await;
     let (_one, busy) = connect(address, &mut arriving).await;
@@ -133,7 +133,7 @@ async fn conn_2_who_comes_takes_the_place_of_who_has_been_idle_for_longest() {
     drop(three);
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn conn_2_callers_that_never_made_themselves_known_go_first() {
     let (address, mut arriving) = listen(2, 4).await;
     let (_one, known) = connect(address, &mut arriving).await;
@@ -150,7 +150,7 @@ async fn conn_2_callers_that_never_made_themselves_known_go_first() {
     drop(known);
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn conn_4_an_account_with_most_places_gives_way_though_it_is_busy() {
     let (address, mut arriving) = listen(3, 4).await;
     let mut all = Vec::new();

@@ -138,7 +138,7 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn sent_2_a_reader_that_takes_nothing_is_left() {
         let (reader, stream) = tokio::io::duplex(4);
         let mut sending = Sending::new(stream, Unsent::default());

@@ -141,7 +141,7 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn a_silent_stream_shows_that_it_lives() {
         let mut silent = std::pin::pin!(events(stream::pending()));
         let begun_at = tokio::time::Instant::now();
@@ -150,7 +150,7 @@ mod tests {
         assert_eq!(begun_at.elapsed(), 2 * SIGN_OF_LIFE);
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn the_last_event_says_how_the_stream_ended() {
         let last = async |messages: Vec<Result<Message, Status>>| {
             let events: Vec<_> = events(stream::iter(messages)).collect().await;

@@ -10,7 +10,6 @@ use belfry_trust::{ClusterKeys, Token, TrustedNodes};
 use bytes::{BufMut as _, BytesMut};
 use hyper_util::rt::TokioIo;
 use prost::Message as _;
-use tokio::net::TcpStream;
 use tonic::Request;
 use tonic::body::Body;
 use tonic::metadata::MetadataValue;
@@ -42,7 +41,7 @@ impl Guarded {
         let path = folder.path().join("cluster.key");
         let keys = ClusterKeys::generate();
         std::fs::write(&path, keys.to_pem()).unwrap();
-        let alone = Alone::start_by(Arc::new(SystemClock), |config| {
+        let alone = Alone::start_with(|config| {
             config.security.key_file = path.display().to_string();
             tune(config);
         })
@@ -60,7 +59,7 @@ impl Guarded {
 
     /// The proof of the holder of the cluster key.
     pub(super) fn statement(&self) -> String {
-        self.keys.state(self.keys.fingerprints()[0], SystemTime::now()).unwrap()
+        self.keys.state(self.keys.fingerprints()[0], self.alone.system_time()).unwrap()
     }
 
     pub(super) fn by(&self, shown: &str) -> Shown {
@@ -128,11 +127,10 @@ impl Guarded {
 /// A channel that trusts the nodes with one of these keys.
 fn by_tls(address: SocketAddr, keys: &ClusterKeys) -> Channel {
     let trusted = TrustedNodes::of(&keys.fingerprints());
-    let endpoint = Endpoint::from_shared(format!("http://{address}")).unwrap();
-    endpoint.connect_with_connector_lazy(tower::service_fn(move |_| {
+    machine::endpoint(address).connect_with_connector_lazy(tower::service_fn(move |_| {
         let trusted = trusted.clone();
         async move {
-            let stream = TcpStream::connect(address).await?;
+            let stream = machine::connect(address).await?;
             let (secured, _) = trusted.connect(stream).await.map_err(std::io::Error::other)?;
             Ok::<_, std::io::Error>(TokioIo::new(secured))
         }
@@ -250,7 +248,7 @@ fn is_batch(method: &str) -> bool {
     method.starts_with("Batch")
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_caller_without_tls_is_refused_in_words() {
     let guarded = Guarded::start().await;
     let refused =
@@ -263,7 +261,7 @@ async fn a_caller_without_tls_is_refused_in_words() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn without_a_token_every_method_is_refused() {
     let guarded = Guarded::start().await;
     let others =
@@ -278,7 +276,7 @@ async fn without_a_token_every_method_is_refused() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn each_method_needs_its_right_whether_or_not_the_object_exists() {
     let guarded = Guarded::start().await;
     let nobody = guarded.account("nobody", &[("b", Right::Edit)], &[]).await;
@@ -316,7 +314,7 @@ async fn each_method_needs_its_right_whether_or_not_the_object_exists() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn refusals_say_what_is_missing_and_how_to_get_it() {
     let guarded = Guarded::start().await;
     let ben = guarded.account("ben", &[("shop", Right::View), ("b", Right::Edit)], &[]).await;
@@ -341,7 +339,7 @@ async fn refusals_say_what_is_missing_and_how_to_get_it() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn editors_use_the_pools_of_their_namespace_alone() {
     let guarded = Guarded::start().await;
     let ben = guarded.account("ben", &[("shop", Right::Edit)], &[]).await;
@@ -379,7 +377,7 @@ async fn editors_use_the_pools_of_their_namespace_alone() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_token_expires_at_a_time_to_come() {
     let guarded = Guarded::start().await;
     guarded.account("ben", &[("*", Right::View)], &[]).await;
@@ -397,7 +395,7 @@ async fn a_token_expires_at_a_time_to_come() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn tokens_expire_and_are_revoked_and_their_watches_end() {
     let guarded = Guarded::start().await;
     let token = guarded.account("ben", &[("*", Right::View)], &[]).await;
@@ -434,13 +432,13 @@ async fn tokens_expire_and_are_revoked_and_their_watches_end() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn the_holder_of_the_key_is_administrator_and_of_another_key_nobody() {
     let guarded = Guarded::start().await;
     let who = guarded.accounts().who_am_i(pb::WhoAmIRequest {}).await.unwrap().into_inner();
     assert_eq!(who.kind(), pb::who_am_i_response::Kind::KeyHolder);
     let other = ClusterKeys::generate();
-    let other = other.state(other.fingerprints()[0], SystemTime::now()).unwrap();
+    let other = other.state(other.fingerprints()[0], guarded.alone.system_time()).unwrap();
     let old = guarded.keys.state(guarded.keys.fingerprints()[0], SystemTime::UNIX_EPOCH).unwrap();
     for shown in [other, old] {
         let refused = guarded.call("/belfry.v1.AccountService/WhoAmI", Vec::new(), Some(&shown)).await;
@@ -449,7 +447,7 @@ async fn the_holder_of_the_key_is_administrator_and_of_another_key_nobody() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_request_id_belongs_to_its_account() {
     let guarded = Guarded::start().await;
     let anna = guarded.account("anna", &[("a", Right::Edit)], &[]).await;
@@ -490,7 +488,7 @@ async fn say(messages: &tokio::sync::mpsc::Sender<pb::ExecutorMessage>, message:
     messages.send(pb::ExecutorMessage { message: Some(message) }).await.unwrap();
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_executor_takes_the_runs_of_its_pools_alone() {
     use pb::executor_reply::Message as Reply;
     let guarded = Guarded::start().await;
@@ -521,7 +519,7 @@ async fn an_executor_takes_the_runs_of_its_pools_alone() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_expired_executor_reports_its_runs_and_begins_no_others() {
     let guarded = Guarded::start().await;
     guarded.account("executor", &[], &["default"]).await;
@@ -569,9 +567,13 @@ pub(super) async fn reports_after_its_token_expired(guarded: Guarded, token: &st
     say(&messages, Message::Begins(pb::Begins { begins })).await;
     let result = pb::completion::Result::Succeeded.into();
     let completion = pb::Completion { run_id, fencing_token, result, ..Default::default() };
-    say(&messages, Message::Completions(pb::Completions { completions: vec![completion] })).await;
+    let mut report = Some(Message::Completions(pb::Completions { completions: vec![completion] }));
     let (mut begun, mut acked) = (Vec::new(), Vec::new());
-    while begun.len() < 2 || acked.is_empty() {
+    while acked.is_empty() {
+        // A report that is sent sooner may overtake the begin, which is then refused.
+        if let Some(report) = report.take_if(|_| begun.len() == 2) {
+            say(&messages, report).await;
+        }
         match replies.message().await.unwrap().unwrap().message.unwrap() {
             Reply::Grants(grants) => panic!("{grants:?}"),
             Reply::BeginReplies(answers) => begun.extend(answers.replies),
@@ -586,7 +588,7 @@ pub(super) async fn reports_after_its_token_expired(guarded: Guarded, token: &st
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(threads = 2)]
 async fn while_migrating_everybody_gets_in_and_those_without_a_token_are_named() {
     let guarded = Guarded::start_by(|config| config.security.migrating = true).await;
     guarded.alone.create("a", "plain").await;
@@ -604,7 +606,7 @@ async fn while_migrating_everybody_gets_in_and_those_without_a_token_are_named()
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_identity_provider_names_callers() {
     use serde_json::json;
 
@@ -649,7 +651,7 @@ async fn an_identity_provider_names_callers() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_executor_id_belongs_to_its_account_and_ends_with_its_token() {
     let guarded = Guarded::start().await;
     let one = guarded.account("one", &[], &["default"]).await;

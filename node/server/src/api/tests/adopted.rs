@@ -39,7 +39,7 @@ fn rows(alone: &Alone) -> Vec<i64> {
     })
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn instants_since_the_last_one_of_the_former_scheduler_are_late_and_not_lost() {
     let alone = start().await;
     let now = this_minute(&alone);
@@ -49,7 +49,7 @@ async fn instants_since_the_last_one_of_the_former_scheduler_are_late_and_not_lo
     assert_eq!((grants[0].nominal_unix_ms, grants[0].merged_count, grants[0].alone), (now, 2, true));
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn only_the_newest_passed_instants_are_taken_over() {
     let alone = start().await;
     let now = this_minute(&alone);
@@ -59,7 +59,7 @@ async fn only_the_newest_passed_instants_are_taken_over() {
     assert_eq!(rows(&alone).last(), Some(&now));
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_instant_of_a_deleted_namesake_runs_again_only_if_the_deletion_took_it_back() {
     let alone = start().await;
     let first = this_minute(&alone);
@@ -75,7 +75,7 @@ async fn an_instant_of_a_deleted_namesake_runs_again_only_if_the_deletion_took_i
     assert_eq!(rows(&alone), [first + MINUTE_MS]);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_last_instant_that_is_ahead_of_the_clock_does_not_run_again() {
     let alone = start().await;
     let next = this_minute(&alone) + MINUTE_MS;
@@ -83,7 +83,7 @@ async fn a_last_instant_that_is_ahead_of_the_clock_does_not_run_again() {
     assert_eq!(created.status.unwrap().next_times[0], timestamp(next + MINUTE_MS));
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn only_its_cron_job_changes_an_adopted_schedule_but_for_the_pool() {
     let alone = start().await;
     let stored = take_over(&alone, this_minute(&alone)).await;

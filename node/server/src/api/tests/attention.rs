@@ -42,6 +42,7 @@ async fn until(alone: &Alone, expected: &[(Cause, &str, u64)]) -> pb::Attention 
             if causes(&last) == expected {
                 return;
             }
+            rest().await;
         }
     };
     if tokio::time::timeout(PATIENCE, told).await.is_err() {
@@ -80,7 +81,7 @@ pub(super) async fn lose(alone: &Alone, lease: &Lease) {
     alone.node.replica().propose(&command).await.unwrap().1.outcome.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn each_cause_is_told_once_with_the_schedules_that_suffer_from_it() {
     const NAMES: [&str; 5] = ["failing", "held", "lost", "slow", "stops"];
     let name = |id: &str| format!("namespaces/team/schedules/{id}");
@@ -162,7 +163,7 @@ async fn each_cause_is_told_once_with_the_schedules_that_suffer_from_it() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_pause_without_an_end_is_told_after_a_day_and_can_wait() {
     let alone = Alone::start().await;
     let paused = alone.create("team", "invoices").await.name;
@@ -178,7 +179,7 @@ async fn a_pause_without_an_end_is_told_after_a_day_and_can_wait() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_wrong_question_is_refused_by_its_fields() {
     let alone = Alone::start().await;
     let wrong = pb::GetAttentionRequest { parent: "team".into(), selector: "=".into() };
@@ -188,7 +189,7 @@ async fn a_wrong_question_is_refused_by_its_fields() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn callers_learn_names_of_their_own_namespaces_alone() {
     let guarded = Guarded::start().await;
     let ben = guarded.account("ben", &[("shop", Right::View)], &[]).await;
@@ -205,6 +206,7 @@ async fn callers_learn_names_of_their_own_namespaces_alone() {
             if !told.concerns.is_empty() {
                 return told;
             }
+            rest().await;
         }
     };
     let told = tokio::time::timeout(PATIENCE, waits).await.expect("no executor is there");
@@ -214,7 +216,7 @@ async fn callers_learn_names_of_their_own_namespaces_alone() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn work_that_cannot_begin_is_a_cause_after_ten_seconds() {
     let alone = start().await;
     let lease_duration = Some(prost_types::Duration { seconds: 3600, nanos: 0 });

@@ -32,7 +32,7 @@ fn told_in_short(changes: &[pb::Change]) -> Vec<(&str, &str, &str)> {
     changes.iter().map(|it| (it.caller.as_str(), it.method.as_str(), it.resource.as_str())).collect()
 }
 
-#[tokio::test]
+#[belfry_limit::test(threads = 2)]
 async fn each_change_is_listed_once_with_its_caller() {
     let guarded = Guarded::start().await;
     let anna = guarded.account("anna", &[("a", Right::Edit)], &[]).await;
@@ -77,7 +77,7 @@ async fn each_change_is_listed_once_with_its_caller() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn changes_are_selected_by_resource_caller_and_time() {
     let guarded = Guarded::start().await;
     let anna = guarded.account("anna", &[("*", Right::Edit)], &[]).await;
@@ -105,7 +105,7 @@ async fn changes_are_selected_by_resource_caller_and_time() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn the_audit_says_which_right_was_given_and_pages_go_over_holes() {
     let guarded = Guarded::start().await;
     guarded.account("ben", &[("a", Right::View)], &["gpu"]).await;
@@ -138,7 +138,7 @@ async fn the_audit_says_which_right_was_given_and_pages_go_over_holes() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn refused_calls_are_counted() {
     let guarded = Guarded::start().await;
     let ben = guarded.account("ben", &[], &[]).await;
@@ -154,7 +154,7 @@ async fn refused_calls_are_counted() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(threads = 2)]
 async fn a_caller_cannot_say_where_it_calls_from() {
     let guarded = Guarded::start().await;
     let mut request = tonic::Request::new(creation("a", "x"));

@@ -4,6 +4,7 @@ use belfry_proto::v1::batch_schedules_response::result::Result as Item;
 use prost::Message as _;
 
 use super::*;
+use crate::raft::PeerDialer as _;
 
 fn name(id: &str) -> String {
     format!("namespaces/team/schedules/{id}")
@@ -32,7 +33,7 @@ async fn create(alone: &Alone, ids: &[&str]) -> pb::BatchSchedulesResponse {
     alone.schedules().batch_create_schedules(request).await.unwrap().into_inner()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn batch_1_each_item_is_answered_as_if_it_were_alone() {
     let alone = Alone::start().await;
     alone.create("team", "taken").await;
@@ -89,7 +90,7 @@ async fn batch_1_each_item_is_answered_as_if_it_were_alone() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn batch_1_answers_come_in_the_order_of_the_items() {
     let alone = Alone::start().await;
     alone.create("team", "s010").await;
@@ -136,7 +137,7 @@ async fn batch_1_answers_come_in_the_order_of_the_items() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn api_2_a_batch_that_is_sent_again_changes_nothing() {
     let alone = Alone::start().await;
     let request = |id: &str| pb::CreateScheduleRequest { request_id: id.into(), ..creation("team", id) };
@@ -155,7 +156,7 @@ async fn api_2_a_batch_that_is_sent_again_changes_nothing() {
 }
 
 /// Some items need more than one proposal, and their answers keep their places.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn api_2_updates_and_deletions_that_are_sent_again_change_nothing() {
     let alone = Alone::start().await;
     create(&alone, &["a", "b", "c"]).await;
@@ -204,7 +205,7 @@ async fn api_2_updates_and_deletions_that_are_sent_again_change_nothing() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn what_a_batch_made_or_changed_has_its_first_next_time_alone() {
     let alone = Alone::start().await;
     let times = |schedule: &pb::Schedule| schedule.status.as_ref().unwrap().next_times.len();
@@ -233,7 +234,7 @@ async fn what_a_batch_made_or_changed_has_its_first_next_time_alone() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn batch_2_a_schedule_may_not_be_named_twice() {
     let alone = Alone::start().await;
     let requests = ["a", "b", "a"].map(|id| creation("team", id)).to_vec();
@@ -245,7 +246,7 @@ async fn batch_2_a_schedule_may_not_be_named_twice() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_list_is_streamed_page_by_page_and_can_be_taken_up() {
     let alone = Alone::start().await;
     let ids: Vec<String> = (0..25).map(|number| format!("s{number:02}")).collect();
@@ -294,10 +295,10 @@ impl Unread {
         });
         let request = pb::BatchCreateSchedulesRequest { requests: requests.collect() };
         alone.schedules().batch_create_schedules(request).await.unwrap();
-        let endpoint = Endpoint::from_shared(format!("http://{}", alone.api)).unwrap();
+        let endpoint = machine::endpoint(alone.api);
         let small = 65_535;
         let endpoint = endpoint.initial_stream_window_size(small).initial_connection_window_size(small);
-        let reader = ScheduleServiceClient::new(endpoint.connect_lazy());
+        let reader = ScheduleServiceClient::new(machine::dialer().channel(&endpoint));
         let request = pb::ListSchedulesRequest {
             parent: "namespaces/team".into(),
             page_size: 10,
@@ -311,7 +312,7 @@ impl Unread {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn lists_that_nobody_reads_are_counted_until_they_are_dropped() {
     let unread = Unread::start().await;
     let mut open = Vec::new();
@@ -327,11 +328,12 @@ async fn lists_that_nobody_reads_are_counted_until_they_are_dropped() {
     // The node learns of the drop through the connection.
     while let Err(refusal) = unread.open().await {
         assert_eq!(told(&refusal).1, "TOO_MANY_LISTS");
+        rest().await;
     }
     unread.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_streamed_list_ends_with_its_node_and_says_so() {
     let unread = Unread::start().await;
     let mut stream = unread.open().await.unwrap();
@@ -348,7 +350,7 @@ async fn a_streamed_list_ends_with_its_node_and_says_so() {
     stopped.await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn batch_1_a_created_schedule_is_answered_in_its_place_and_as_it_is_read() {
     let alone = Alone::start().await;
     let mut requests = ["a", "b", "c", "d"].map(|id| creation("team", id));

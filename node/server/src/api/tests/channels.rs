@@ -68,7 +68,7 @@ fn is_on_disk(path: &std::path::Path, text: &str) -> bool {
 
 const SIGNING: &str = "whsec_aHVudGVyMmh1bnRlcjJodW50ZXIyaHVudGVyMg==";
 
-#[tokio::test]
+#[belfry_limit::test(threads = 2)]
 async fn secret_1_secrets_reach_deliveries_and_no_answer_or_disk() {
     let guarded = start().await;
     let secret_url = "http://me:hunter2@127.0.0.1:0/path?token=hunter2";
@@ -106,12 +106,12 @@ async fn secret_1_secrets_reach_deliveries_and_no_answer_or_disk() {
     let changes = changes.unwrap().into_inner().changes;
     let named: Vec<_> = changes.iter().map(|it| (it.method.as_str(), it.resource.as_str())).collect();
     assert_eq!(named, [("PutChannel", NAME); 4]);
-    let data = guarded.alone.data.path();
+    let data = guarded.alone.machine.data.path();
     assert!(is_on_disk(data, shown_url) && !is_on_disk(data, "hunter2") && !is_on_disk(data, SIGNING));
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn peers_are_checked_like_the_address_and_outlast_an_older_client() {
     let guarded = start().await;
     let alerts = |user: &str, peers: &[&str]| {
@@ -137,7 +137,7 @@ async fn peers_are_checked_like_the_address_and_outlast_an_older_client() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn secret_2_a_kept_secret_goes_to_no_other_address() {
     let guarded = start().await;
     let (here, there) = ("http://127.0.0.1:0/a", "http://localhost:0/a");
@@ -171,7 +171,7 @@ async fn secret_2_a_kept_secret_goes_to_no_other_address() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn secrets_outlive_a_rotation_and_are_asked_for_after_the_loss_of_the_key() {
     let guarded = start().await;
     let before = put(&guarded, slack("hunter2")).await.unwrap();
@@ -198,10 +198,9 @@ async fn secrets_outlive_a_rotation_and_are_asked_for_after_the_loss_of_the_key(
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_new_key_seals_the_secrets_from_before_it() {
-    let mut alone =
-        Alone::start_by(Arc::new(SystemClock), |config| config.notify.hosts = vec!["127.0.0.1".into()]).await;
+    let mut alone = Alone::start_with(|config| config.notify.hosts = vec!["127.0.0.1".into()]).await;
     ChannelServiceClient::new(alone.channel.clone()).put_channel(putting(slack("hunter2"))).await.unwrap();
     let (keys, folder) = (ClusterKeys::generate(), tempfile::tempdir().unwrap());
     alone.config.security.key_file = folder.path().join("cluster.key").display().to_string();
@@ -216,7 +215,7 @@ async fn a_new_key_seals_the_secrets_from_before_it() {
     alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn channel_2_a_channel_of_the_cluster_belongs_to_administrators() {
     let guarded = start().await;
     let mut editor =
@@ -242,7 +241,7 @@ async fn channel_2_a_channel_of_the_cluster_belongs_to_administrators() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn channel_3_a_channel_of_all_namespaces_never_passes_from_or_to_an_editor() {
     let guarded = start().await;
     let mut editor =
@@ -288,7 +287,7 @@ async fn channel_3_a_channel_of_all_namespaces_never_passes_from_or_to_an_editor
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn etags_and_request_ids_guard_changes() {
     let guarded = start().await;
     let existing = with(putting(slack("one")), |channel| channel.etag = "*".into());
@@ -322,7 +321,7 @@ async fn etags_and_request_ids_guard_changes() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn fields_and_the_number_of_channels_have_limits() {
     let guarded = start().await;
     let mut client = admin(&guarded);

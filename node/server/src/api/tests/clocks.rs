@@ -6,68 +6,35 @@ use std::time::Duration;
 use belfry_core::RunId;
 
 use super::*;
-use crate::config::Member;
+use crate::config::Listen;
+use crate::node::Listeners;
 
-/// A node that lives, and its clock.
-pub(super) struct Clocked {
-    pub(super) node: Node,
-    clock: Arc<ShiftedClock>,
-    channel: Channel,
-    /// With the addresses that it was given.
-    config: Config,
-    data: TempDir,
+async fn three() -> Vec<Alone> {
+    three_with(|_| {}, || {}).await
 }
 
-async fn three() -> Vec<Clocked> {
-    three_by(|| {}).await
-}
-
-/// Calls `started` after the start of each node.
-pub(super) async fn three_by(started: impl FnMut()) -> Vec<Clocked> {
-    let clocked =
-        |Alone { node, clock, channel, config, data, .. }| Clocked { node, clock, channel, config, data };
-    three_with(|_| {}, started).await.into_iter().map(clocked).collect()
-}
-
-/// Starts three nodes with a changed configuration, each with the clients of a single one.
+/// Starts three nodes with a changed configuration, and calls `started` after each.
 pub(super) async fn three_with(tune: impl Fn(&mut Config), mut started: impl FnMut()) -> Vec<Alone> {
-    let any = || "127.0.0.1:0".to_owned();
-    let mut sites = Vec::new();
-    for id in 1..=3 {
-        let data = tempfile::tempdir().unwrap();
-        let mut config = Config {
-            listen: Listen { api: any(), peer: any(), admin: any(), web: String::new() },
-            ..Config::default()
-        };
-        config.node.id = id;
-        config.node.data = data.path().display().to_string();
-        config.cluster.bootstrap = true;
-        tune(&mut config);
-        let listeners = Listeners::bind(&config).await.unwrap();
-        sites.push((config, listeners, data));
-    }
-    let member = |(config, listeners, _): &(Config, Listeners, TempDir)| {
-        let [api, peer, _] = listeners.addresses().unwrap().map(|address| address.to_string());
-        Member { id: config.node.id, api, peer }
-    };
-    let members: Vec<Member> = sites.iter().map(member).collect();
     let mut nodes = Vec::new();
-    for ((mut config, listeners, data), member) in sites.into_iter().zip(&members) {
-        config.cluster.members = members.clone();
-        config.listen =
-            Listen { api: member.api.clone(), peer: member.peer.clone(), admin: any(), web: String::new() };
-        let clock = Arc::new(ShiftedClock::new(Arc::new(SystemClock)));
-        let [api, _, admin] = listeners.addresses().unwrap();
-        let node = Node::start(&config, listeners, clock.clone()).await.unwrap();
-        let channel = Endpoint::from_shared(format!("http://{}", member.api)).unwrap().connect_lazy();
+    for id in 1..=3 {
+        let mut node = one_of_three(id);
+        tune(&mut node.config);
+        nodes.push(node.start().await);
         started();
-        nodes.push(Alone { node, clock, api, web: None, admin, channel, config, data });
     }
     nodes
 }
 
+/// A member of a new cluster in memory.
+pub(super) fn one_of_three(id: u8) -> Stopped {
+    let (machine, mut config) = Machine::new(id);
+    config.cluster.bootstrap = true;
+    config.cluster.members = (1..=3).map(machine::member).collect();
+    Stopped { clock: Arc::new(ShiftedClock::new(true_clock())), config, machine }
+}
+
 /// Waits for a leader other than `not`.
-pub(super) async fn leader(nodes: &[Clocked], not: Option<usize>) -> usize {
+pub(super) async fn leader(nodes: &[Alone], not: Option<usize>) -> usize {
     let candidates = nodes.iter().enumerate().filter(|(index, _)| Some(*index) != not);
     let waits = candidates.map(|(index, clocked)| {
         Box::pin(async move {
@@ -80,22 +47,22 @@ pub(super) async fn leader(nodes: &[Clocked], not: Option<usize>) -> usize {
 }
 
 /// Waits until a node has made `count` rows of the schedule `ticks`.
-pub(super) async fn rows(clocked: &Clocked, count: usize) {
+pub(super) async fn rows(clocked: &Alone, count: usize) {
     let mut applied = clocked.node.replica().applied();
     while clocked.node.replica().read(State::run_count) < count {
         applied.changed().await.unwrap();
     }
 }
 
-pub(super) async fn every_second(clocked: &Clocked) {
+pub(super) async fn every_second(clocked: &Alone) {
     every(clocked, 1).await;
 }
 
-async fn every_hour(clocked: &Clocked) {
+async fn every_hour(clocked: &Alone) {
     every(clocked, 3600).await;
 }
 
-async fn every(clocked: &Clocked, seconds: i64) {
+async fn every(clocked: &Alone, seconds: i64) {
     let every = Some(prost_types::Duration { seconds, nanos: 0 });
     let interval = pb::Interval { every, ..Default::default() };
     let timing = pb::Timing {
@@ -108,11 +75,9 @@ async fn every(clocked: &Clocked, seconds: i64) {
 }
 
 /// Fails if an instant has its row before its time.
-fn nothing_early(clocked: &Clocked) {
+fn nothing_early(clocked: &Alone) {
     const BOUND: Duration = Duration::from_millis(500);
-    // The uncertainty of comparing clocks on a busy machine.
-    const SLACK: Duration = Duration::from_millis(500);
-    let latest = SystemClock.now().plus(BOUND).plus(SLACK);
+    let latest = true_clock().now().plus(BOUND);
     clocked.node.replica().read(|state| {
         let newest = state.runs_from(RunId::default()).map(|run| run.nominal_at).max();
         assert!(newest <= Some(latest), "a row of {newest:?} at {latest:?}");
@@ -136,25 +101,24 @@ async fn check(step_ms: i64) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_leader_whose_clock_jumps_ahead_fires_nothing_early_and_hands_over() {
     check(3_600_000).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_leader_whose_clock_falls_behind_hands_over() {
     check(-3_600_000).await;
 }
 
 /// A day passes hour by hour while a follower is away. It comes back to the same state.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_follower_that_was_away_for_a_day_catches_up() {
     const HOUR_MS: i64 = 3_600_000;
     let mut nodes = three().await;
     let first = leader(&nodes, None).await;
     every_hour(&nodes[first]).await;
-    let away = nodes.remove((first + 1) % 3);
-    away.node.stop(Handover::Skip).await;
+    let away = nodes.remove((first + 1) % 3).halt().await;
     for _ in 0..24 {
         let leads = leader(&nodes, None).await;
         let before = nodes[leads].node.replica().read(State::run_count);
@@ -162,15 +126,14 @@ async fn a_follower_that_was_away_for_a_day_catches_up() {
         rows(&nodes[leads], before + 1).await;
     }
 
-    let listeners = Listeners::bind(&away.config).await.unwrap();
     away.clock.step_ms(24 * HOUR_MS);
-    let node = Node::start(&away.config, listeners, away.clock.clone()).await.unwrap();
+    let back = away.start().await;
     let leads = leader(&nodes, None).await;
     let at = |node: &Node| node.replica().read_at(|position, state| (position, state.digest()));
     // Read both until they stand at the same entry, because the leader goes on in between.
     let (here, there) = tokio::time::timeout(Duration::from_secs(60), async {
         loop {
-            let ((here, digest), (there, digest_of_leader)) = (at(&node), at(&nodes[leads].node));
+            let ((here, digest), (there, digest_of_leader)) = (at(&back.node), at(&nodes[leads].node));
             if here == there {
                 return (digest, digest_of_leader);
             }
@@ -180,31 +143,29 @@ async fn a_follower_that_was_away_for_a_day_catches_up() {
     .await
     .unwrap();
     assert_eq!(here, there, "APPLY-1");
-    assert!(node.replica().read(State::run_count) >= 24);
-    node.stop(Handover::Skip).await;
+    assert!(back.replica().read(State::run_count) >= 24);
+    back.stop().await;
     for clocked in nodes {
         clocked.node.stop(Handover::Skip).await;
     }
-    // Drop the folder after its node.
-    drop(away.data);
 }
 
 /// Everything still runs, so both can wait.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_node_that_is_away_and_a_wrong_clock_need_somebody() {
     use pb::concern::Cause;
     let mut nodes = three().await;
     let first = leader(&nodes, None).await;
     let (leads, off) = (nodes[first].config.node.id, nodes[(first + 1) % 3].config.node.id);
     nodes[(first + 1) % 3].clock.step_ms(5_000);
-    let away = nodes.remove((first + 2) % 3);
-    away.node.stop(Handover::Skip).await;
+    let away = nodes.remove((first + 2) % 3).halt().await;
     let expected = [(Cause::NodeAway, away.config.node.id.to_string()), (Cause::ClockOff, off.to_string())];
     let leading = nodes.iter().find(|clocked| clocked.config.node.id == leads).unwrap();
     let mut runs = RunServiceClient::new(leading.channel.clone());
     let told = tokio::time::timeout(Duration::from_secs(60), async {
         loop {
             let request = pb::GetAttentionRequest { parent: "namespaces/-".into(), ..Default::default() };
+            rest().await;
             // Leadership may be moving.
             let Ok(answer) = runs.get_attention(request).await else { continue };
             let concerns = answer.into_inner().concerns;
@@ -223,7 +184,7 @@ async fn a_node_that_is_away_and_a_wrong_clock_need_somebody() {
 }
 
 /// CLOCK-2: the schedule is created before the leader has noticed the jump, or handed over.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_leader_whose_clock_is_behind_makes_no_row_before_a_schedule_existed() {
     let nodes = three().await;
     let first = &nodes[leader(&nodes, None).await];
@@ -236,7 +197,7 @@ async fn a_leader_whose_clock_is_behind_makes_no_row_before_a_schedule_existed()
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     first.clock.step_ms(-7_200_000);
-    let asked_at = SystemClock.now();
+    let asked_at = true_clock().now();
     every_second(first).await;
     rows(first, 1).await;
     let oldest =
@@ -250,30 +211,22 @@ async fn a_leader_whose_clock_is_behind_makes_no_row_before_a_schedule_existed()
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn clock_6_two_clocks_that_disagree_start_no_timing_until_the_third_is_back() {
     const NAME: &str = "namespaces/team/schedules/ticks";
     let nodes = three().await;
     let first = &nodes[leader(&nodes, None).await];
     first.node.upgraded().await;
-    let created_at = SystemClock.now();
+    let created_at = true_clock().now();
     every_hour(first).await;
     let mut sites = Vec::new();
-    for Clocked { node, clock, channel, config, data } in nodes {
-        node.stop(Handover::Skip).await;
-        sites.push((clock, channel, config, data));
+    for clocked in nodes {
+        sites.push(clocked.halt().await);
     }
-    sites[0].0.step_ms(-7_200_000);
-    let start = async |(clock, channel, config, data): (Arc<ShiftedClock>, Channel, Config, TempDir)| {
-        let listeners = Listeners::bind(&config).await.unwrap();
-        let node = Node::start(&config, listeners, clock.clone()).await.unwrap();
-        Clocked { node, clock, channel, config, data }
-    };
-    let mut nodes = vec![start(sites.remove(0)).await, start(sites.remove(0)).await];
+    sites[0].clock.step_ms(-7_200_000);
+    let mut nodes = vec![sites.remove(0).start().await, sites.remove(0).start().await];
     let leads = leader(&nodes, None).await;
-    let channel =
-        Endpoint::from_shared(format!("http://{}", nodes[leads].config.listen.api)).unwrap().connect_lazy();
-    let mut schedules = ScheduleServiceClient::new(channel);
+    let mut schedules = nodes[leads].schedules();
     let refused = schedules.create_schedule(creation("team", "new")).await.unwrap_err();
     assert!(refused.message().contains("does not know the time"), "{refused:?}");
     // A pause starts nothing, so it is taken. Its date is not before the log.
@@ -282,7 +235,7 @@ async fn clock_6_two_clocks_that_disagree_start_no_timing_until_the_third_is_bac
     let dated_at = nodes[leads].node.replica().read(State::dated_at);
     assert!(dated_at >= Some(created_at), "{dated_at:?} after {created_at:?}");
 
-    nodes.push(start(sites.remove(0)).await);
+    nodes.push(sites.remove(0).start().await);
     let request = pb::CreateScheduleRequest { request_id: "once".into(), ..creation("team", "new") };
     while let Err(refused) = schedules.create_schedule(request.clone()).await {
         assert_eq!(refused.code(), Code::Unavailable);
@@ -293,7 +246,7 @@ async fn clock_6_two_clocks_that_disagree_start_no_timing_until_the_third_is_bac
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn clock_6_a_lone_node_that_joins_starts_no_timing_while_its_clock_is_set_back() {
     let (data, any) = (tempfile::tempdir().unwrap(), || "127.0.0.1:0".to_owned());
     let listen = Listen { api: any(), peer: any(), admin: any(), web: String::new() };
@@ -303,12 +256,12 @@ async fn clock_6_a_lone_node_that_joins_starts_no_timing_while_its_clock_is_set_
     (config.node.data, config.node.host) = (data.path().display().to_string(), "127.0.0.1".into());
     (config.cluster.bootstrap, config.cluster.join) = (true, vec![peer.clone()]);
     (config.listen.api, config.listen.peer) = (api.clone(), peer);
-    let clock = Arc::new(ShiftedClock::new(Arc::new(SystemClock)));
+    let clock = Arc::new(ShiftedClock::new(true_clock()));
     let node = Node::start(&config, listeners, clock.clone()).await.unwrap();
     node.upgraded().await;
 
     clock.step_ms(-7_200_000);
-    let channel = Endpoint::from_shared(format!("http://{api}")).unwrap().connect_lazy();
+    let channel = machine::channel(api.parse().unwrap());
     let refused =
         ScheduleServiceClient::new(channel).create_schedule(creation("team", "new")).await.unwrap_err();
     assert!(refused.message().contains("does not know the time"), "{refused:?}");

@@ -40,7 +40,7 @@ fn check(told: Option<&pb::Consequences>, expected: &[(Kind, &str)], asks: bool)
     assert_eq!((told.needs_confirmation, told.incomplete), (asks, false));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_call_tells_what_its_check_told_and_a_second_try_tells_nothing() {
     let (alone, name) = after_a_failure().await;
     let request = pb::RepeatRunRequest {
@@ -67,7 +67,7 @@ async fn a_call_tells_what_its_check_told_and_a_second_try_tells_nothing() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn checks_name_the_work_that_is_dropped_or_released_downstream() {
     let (alone, _) = after_a_failure().await;
     let dismissal = pb::DismissDebtRequest {
@@ -119,7 +119,7 @@ async fn checks_name_the_work_that_is_dropped_or_released_downstream() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn the_check_of_a_trigger_names_the_group_even_if_its_roster_is_empty() {
     let alone = start().await;
     let listed = pb::Each { items: vec!["a".into()], ..Default::default() };
@@ -136,7 +136,7 @@ async fn the_check_of_a_trigger_names_the_group_even_if_its_roster_is_empty() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_trigger_that_leaves_debts_points_to_repair() {
     let (alone, _) = after_a_failure().await;
     let notes = async || {
@@ -160,7 +160,7 @@ async fn a_trigger_that_leaves_debts_points_to_repair() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_plan_takes_the_schedules_of_a_filter_and_has_stages() {
     let (alone, _) = after_a_failure().await;
     let stages = async |filter: &str| {

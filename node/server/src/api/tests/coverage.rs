@@ -30,7 +30,7 @@ async fn states(alone: &Alone) -> Vec<(Period, u64)> {
     periods.iter().skip(1).map(|period| (period.state(), period.count)).collect()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn owed_periods_are_listed_made_up_once_and_dismissed() {
     let alone = start().await;
     minutely(&alone, "team", "invoices", &[]).await;
@@ -87,7 +87,7 @@ async fn owed_periods_are_listed_made_up_once_and_dismissed() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn hold_1_holds_outlive_a_restart_and_are_lifted_by_reason() {
     let alone = Alone::start().await;
     alone.create("team", "invoices").await;
@@ -112,7 +112,7 @@ async fn hold_1_holds_outlive_a_restart_and_are_lifted_by_reason() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_backfill_keeps_its_timing_and_names_the_time_before_the_creation() {
     let alone = start().await;
     pass(&alone, Duration::from_secs(7)).await;

@@ -134,7 +134,7 @@ fn actions(steps: &[pb::Step]) -> Vec<Do> {
     steps.iter().map(pb::Step::action).collect()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_failure_outlasts_a_resume_and_a_trigger_until_its_period_is_served() {
     let mut desk = Desk::start(|_| {}).await;
     assert_eq!(desk.verdict().await, (vec![], true));
@@ -159,7 +159,7 @@ async fn a_failure_outlasts_a_resume_and_a_trigger_until_its_period_is_served() 
     desk.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_failed_trigger_counts_until_it_is_dismissed() {
     let mut desk = Desk::start(|_| {}).await;
     desk.alone.trigger(NAME).await;
@@ -171,7 +171,7 @@ async fn a_failed_trigger_counts_until_it_is_dismissed() {
     desk.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn report_2_dropped_rows_change_no_verdict() {
     let each = pb::Liveness { owes: pb::Owes::Each.into(), ..Default::default() };
     let mut desk = Desk::start(|schedule| schedule.liveness = Some(each)).await;
@@ -201,7 +201,7 @@ async fn report_2_dropped_rows_change_no_verdict() {
     desk.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn report_1_a_window_is_clean_once_any_run_has_served_it() {
     let mut desk = Desk::start(|schedule| {
         schedule.policies.get_or_insert_default().set_window_policy(pb::WindowPolicy::SinceSuccess);
@@ -215,7 +215,7 @@ async fn report_1_a_window_is_clean_once_any_run_has_served_it() {
     desk.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn report_1_the_repeat_of_a_merged_run_serves_all_of_its_instants() {
     let mut desk = Desk::start(|_| {}).await;
     pass(&desk.alone, 3 * MINUTE).await;
@@ -228,7 +228,7 @@ async fn report_1_the_repeat_of_a_merged_run_serves_all_of_its_instants() {
     desk.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn report_1_a_failed_backfill_counts_in_the_range_in_which_it_was_booked() {
     let mut desk = Desk::start(|_| {}).await;
     let long_ago = desk.alone.clock.now().0 - 40 * 24 * 3_600_000;
@@ -246,7 +246,7 @@ async fn report_1_a_failed_backfill_counts_in_the_range_in_which_it_was_booked()
     desk.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn an_account_gets_the_report_and_the_verdict_on_all_of_its_namespaces() {
     let guarded = Guarded::start().await;
     let ben = guarded.account("ben", &[("aaa", Right::View), ("shop", Right::View)], &[]).await;

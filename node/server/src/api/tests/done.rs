@@ -104,7 +104,7 @@ fn check(said: String, begins: &str, ends: &str) {
 }
 
 /// The chain begins at two, takes two hours, and is due at six.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn the_warning_names_the_link_that_is_late_slow_or_failed() {
     let mut site = Site::with(vec![
         declared("extract", "0 2 * * *", &[], None),
@@ -154,7 +154,7 @@ async fn the_warning_names_the_link_that_is_late_slow_or_failed() {
 }
 
 /// The schedule with the limit has no row before half past five.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_channel_hears_at_three_that_six_will_be_missed_and_that_the_repair_was_in_time() {
     let mut standby = declared("undo", "30 5 * * *", &["extract"], Some(30));
     standby.after[0].set_when(pb::after::When::Failed);
@@ -205,7 +205,7 @@ impl Site {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_failure_that_the_next_run_makes_up_for_in_time_is_no_risk() {
     let hourly = declared("rates", "0 * * * *", &[], None);
     let mut site = Site::with(vec![hourly, declared("publish", "0 1 * * *", &["rates"], Some(90))]).await;
@@ -227,7 +227,7 @@ pub(super) fn with_items(max_running: u32, done_within: Option<u64>) -> pb::Sche
     pb::Schedule { each: Some(Box::new(each)), ..declared("vacuum", "0 2 * * *", &[], done_within) }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn late_items_are_one_concern_that_names_them() {
     let mut site = Site::with(vec![with_items(0, Some(60))]).await;
     site.at(0, 2, 0).await;
@@ -243,7 +243,7 @@ async fn late_items_are_one_concern_that_names_them() {
     site.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn the_queue_of_a_rolling_schedule_counts() {
     let mut site = Site::with(vec![with_items(1, Some(60))]).await;
     for day in 0..5 {
@@ -264,7 +264,7 @@ async fn the_queue_of_a_rolling_schedule_counts() {
     site.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_follower_of_items_is_warned_of_the_one_that_failed() {
     let mut site =
         Site::with(vec![with_items(0, None), declared("publish", "", &["vacuum"], Some(240))]).await;
@@ -281,7 +281,7 @@ async fn a_follower_of_items_is_warned_of_the_one_that_failed() {
 }
 
 /// The 16th is a Saturday, so its instant moves to Monday. The 19th is merged into the run that still waits.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn the_limit_counts_from_the_moved_instant() {
     let mut pay = declared("pay", "0 9 16,19 * *", &[], Some(60));
     let timing = pay.timing.as_mut().unwrap();
@@ -301,7 +301,7 @@ async fn the_limit_counts_from_the_moved_instant() {
     site.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn the_next_deadline_says_by_when_a_repair_must_begin() {
     let mut site = Site::with(vec![
         declared("yearly", "0 0 1 1 *", &[], Some(10)),

@@ -12,7 +12,6 @@ use belfry_proto::v1::run_service_server::{RunService, RunServiceServer};
 use futures_util::{Stream, StreamExt as _};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, watch};
-use tokio_stream::wrappers::TcpListenerStream;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 use tonic::transport::Server;
@@ -157,17 +156,17 @@ struct Site {
 const CALLS_MAX: usize = 2;
 
 impl Site {
-    async fn start(id: u64, name: &'static str) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap().to_string();
+    async fn start(id: u8, name: &'static str) -> Self {
+        let address = machine::address(id, machine::API);
+        let (id, listener, address) = (id.into(), machine::listen(address), address.to_string());
         let (leadership, watched) = watch::channel(Leadership::Follower { leader: None });
         let (metrics, stop) = (Metrics::new(), CancellationToken::new());
-        let forward = Forward::new(NodeId(id), watched, stop.clone(), Dialer::default());
+        let forward = Forward::new(NodeId(id), watched, stop.clone(), machine::dialer());
         let limits = crate::config::Limits { request_concurrency_max: CALLS_MAX, ..Default::default() };
         let stand_in = StandIn { name, ..StandIn::default() };
         let connections = Arc::new(AtomicUsize::new(0));
         let counted = connections.clone();
-        let incoming = TcpListenerStream::new(listener).inspect(move |_| {
+        let incoming = listener.map(std::io::Result::Ok).inspect(move |_| {
             counted.fetch_add(1, Ordering::SeqCst);
         });
         let served = Server::builder()
@@ -184,7 +183,7 @@ impl Site {
     }
 
     fn channel(&self) -> Channel {
-        Endpoint::from_shared(format!("http://{}", self.address)).unwrap().connect_lazy()
+        machine::channel(self.address.parse().unwrap())
     }
 
     async fn get(&self, request: Request<pb::GetRunRequest>) -> Result<pb::Run, Status> {
@@ -209,7 +208,7 @@ fn named(name: &str) -> Request<pb::GetRunRequest> {
     Request::new(pb::GetRunRequest { name: name.into() })
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_follower_passes_calls_on_and_answers_back() {
     let (follower, leader) = pair().await;
     let run = follower.get(named("x")).await.unwrap();
@@ -219,7 +218,7 @@ async fn a_follower_passes_calls_on_and_answers_back() {
     assert_eq!((told(&refused).0, fields(&refused)), (Code::InvalidArgument, vec!["name".to_owned()]));
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_stale_read_is_answered_by_whom_it_was_sent_to() {
     let (follower, _leader) = pair().await;
     let mut request = named("x");
@@ -227,7 +226,7 @@ async fn a_stale_read_is_answered_by_whom_it_was_sent_to() {
     assert_eq!(follower.get(request).await.unwrap().executor, "follower");
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn fwd_1_a_call_is_passed_on_once() {
     let (first, second) = (Site::start(1, "first").await, Site::start(2, "second").await);
     // Each takes the other one as leader.
@@ -239,7 +238,7 @@ async fn fwd_1_a_call_is_passed_on_once() {
     assert_eq!(metadata(&refused)["leader_address"], first.address);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_call_waits_for_a_leader_to_come() {
     let (leadership, watched) = watch::channel(Leadership::Follower { leader: None });
     let forward = Forward::new(NodeId(1), watched, CancellationToken::new(), Dialer::default());
@@ -260,17 +259,17 @@ async fn a_call_waits_for_a_leader_to_come() {
     assert_eq!(Status::from_header_map(answer.unwrap().headers()).unwrap().message(), "here");
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn fwd_3_a_leader_that_cannot_be_reached_is_named() {
     let site = Site::start(1, "site").await;
-    let gone = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().to_string();
+    let gone = machine::member(2).api;
     site.leadership.send_replace(leader_at(2, &gone));
     let refused = site.get(named("x")).await.unwrap_err();
     assert_eq!(told(&refused), (Code::Unavailable, "NOT_LEADER".into()));
     assert_eq!(metadata(&refused)["leader_address"], gone);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn fwd_2_a_stream_ends_when_leadership_moves_or_the_node_stops() {
     for stops in [false, true] {
         let (follower, _leader) = pair().await;
@@ -290,13 +289,13 @@ async fn fwd_2_a_stream_ends_when_leadership_moves_or_the_node_stops() {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn fwd_5_a_call_fails_when_its_silent_leader_is_replaced() {
     let follower = Site::start(1, "follower").await;
-    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    follower.leadership.send_replace(leader_at(2, &silent.local_addr().unwrap().to_string()));
+    let mut silent = machine::listen(machine::address(2, machine::API));
+    follower.leadership.send_replace(leader_at(2, &machine::member(2).api));
     let election = async {
-        let connection = silent.accept().await.unwrap();
+        let connection = silent.next().await.unwrap();
         follower.leadership.send_replace(Leadership::Leader { term: 2 });
         connection
     };
@@ -306,13 +305,13 @@ async fn fwd_5_a_call_fails_when_its_silent_leader_is_replaced() {
     assert!(failed.message().contains("another node leads"), "{failed}");
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn fwd_5_a_hand_over_waits_for_the_leader_that_it_replaces() {
     let follower = Site::start(1, "follower").await;
-    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    follower.leadership.send_replace(leader_at(2, &silent.local_addr().unwrap().to_string()));
+    let mut silent = machine::listen(machine::address(2, machine::API));
+    follower.leadership.send_replace(leader_at(2, &machine::member(2).api));
     let election = async {
-        let _connection = silent.accept().await.unwrap();
+        let _connection = silent.next().await.unwrap();
         follower.leadership.send_replace(Leadership::Leader { term: 2 });
         // Any other call has failed by then. This one fails only when the connection closes.
         tokio::time::sleep(Duration::from_millis(500)).await;
@@ -325,7 +324,7 @@ async fn fwd_5_a_hand_over_waits_for_the_leader_that_it_replaces() {
     assert!(!failed.message().contains("another node leads"), "{failed}");
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn fwd_5_a_leader_that_has_handed_over_finishes_its_calls() {
     let (follower, leader) = pair().await;
     let hand_over = async {
@@ -339,7 +338,7 @@ async fn fwd_5_a_leader_that_has_handed_over_finishes_its_calls() {
     assert_eq!(answer.unwrap().executor, "leader");
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn fwd_4_executors_are_passed_on_by_a_connection_of_their_own() {
     let (follower, leader) = pair().await;
     follower.get(named("x")).await.unwrap();
@@ -352,7 +351,7 @@ async fn fwd_4_executors_are_passed_on_by_a_connection_of_their_own() {
     drop(session);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn too_many_calls_are_shed_and_counted() {
     let site = Site::start(1, "site").await;
     site.leadership.send_replace(Leadership::Leader { term: 1 });
@@ -396,7 +395,7 @@ async fn answer_within(leadership: Leadership) -> (Status, Metrics) {
     (Status::from_header_map(answer.headers()).unwrap(), metrics)
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_deadline_is_kept() {
     let (refused, metrics) = answer_within(Leadership::Leader { term: 1 }).await;
     assert_eq!(told(&refused), (Code::DeadlineExceeded, "DEADLINE_EXCEEDED".into()));
@@ -406,14 +405,14 @@ async fn a_deadline_is_kept() {
     );
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn without_a_leader_a_call_waits_and_is_refused_before_its_deadline() {
     let (refused, _) = answer_within(Leadership::Follower { leader: None }).await;
     assert_eq!(told(&refused), (Code::Unavailable, "NO_LEADER".into()));
     assert!(refused.get_error_details().retry_info().is_some());
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_call_whose_caller_goes_away_is_counted_as_cancelled() {
     let site = Site::start(1, "site").await;
     site.leadership.send_replace(Leadership::Leader { term: 1 });
@@ -423,14 +422,14 @@ async fn a_call_whose_caller_goes_away_is_counted_as_cancelled() {
     }
     let cancelled = "belfry_rpc_duration_seconds_count{method=\"GetRun\",code=\"CANCELLED\"} 1\n";
     while !site.metrics.encode(&Sample::default(), Format::Classic).contains(cancelled) {
-        tokio::task::yield_now().await;
+        rest().await;
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[belfry_limit::test(threads = 1)]
 async fn serve_1_executors_are_heard_while_the_threads_of_callers_are_busy() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap().to_string();
+    let address = listener.local_addr().unwrap();
     let (_leadership, watched) = watch::channel(Leadership::Leader { term: 1 });
     let stop = CancellationToken::new();
     let forward = Forward::new(NodeId(1), watched, stop.clone(), Dialer::default());
@@ -446,7 +445,7 @@ async fn serve_1_executors_are_heard_while_the_threads_of_callers_are_busy() {
     let server = ApiServer { service, streams_max: 100, window_bytes: 1 << 20, keyring: None };
     callers.spawn(server.run(Incoming::callers(listener, 16, 1), runtimes, stop.clone()));
 
-    let channel = Endpoint::from_shared(format!("http://{address}")).unwrap().connect_lazy();
+    let channel = machine::channel(address);
     let (messages, sent) = tokio::sync::mpsc::channel(4);
     messages.send(pb::ExecutorMessage::default()).await.unwrap();
     let mut executor = ExecutorServiceClient::new(channel);

@@ -42,7 +42,7 @@ async fn fail_at(site: &mut Site, memory: &mut ChannelMemory, hour: u64) {
     assert!(told(site, memory, true)[0].starts_with("team/pay FAILED"));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_resolution_says_how_and_by_whom_and_only_a_recovery_waits() {
     let mut site = Site::with(vec![declared("pay", "30 * * * *", &[], None)]).await;
     let memory = &mut ChannelMemory::default();
@@ -89,7 +89,7 @@ async fn a_resolution_says_how_and_by_whom_and_only_a_recovery_waits() {
     site.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn only_a_repair_of_its_own_debt_ends_the_rest_of_an_incident() {
     let mut site = Site::with(vec![declared("pay", "30 * * * *", &[], None)]).await;
     let memory = &mut ChannelMemory::default();

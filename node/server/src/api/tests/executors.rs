@@ -32,7 +32,7 @@ async fn trigger_beside(alone: &Alone, id: &str, count: usize) -> Vec<String> {
     runs
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_slot_of_a_pool_goes_on_to_the_next_run_at_once() {
     // If a free slot were noticed only four times a second, these runs would exceed the timeout.
     const SCHEDULES: usize = 4;
@@ -58,7 +58,7 @@ async fn a_slot_of_a_pool_goes_on_to_the_next_run_at_once() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn an_executor_that_comes_back_is_told_of_all_its_cancels() {
     const SCHEDULES: usize = 8;
     const RUNS: usize = 100;
@@ -84,7 +84,7 @@ async fn an_executor_that_comes_back_is_told_of_all_its_cancels() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_new_stream_of_an_executor_ends_its_former_one() {
     let alone = Alone::start().await;
     alone.create("team", "invoices").await;
@@ -106,13 +106,13 @@ async fn a_new_stream_of_an_executor_ends_its_former_one() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn an_executor_that_reads_nothing_is_cut_off_and_its_offers_go_to_others() {
     let alone = Alone::start().await;
     alone.create("team", "invoices").await;
     alone.trigger(NAME).await;
     // Use a separate connection, whose windows fill up.
-    let channel = Endpoint::from_shared(format!("http://{}", alone.api)).unwrap().connect_lazy();
+    let channel = machine::channel(alone.api);
     let mut deaf = Hand::dial_over(channel, "deaf", "bill", 1).await;
     let offered = deaf.take(1).await;
     tokio::time::timeout(PATIENCE, deaf.talk_to_the_end()).await.expect("its answers may not pile up");
@@ -123,7 +123,7 @@ async fn an_executor_that_reads_nothing_is_cut_off_and_its_offers_go_to_others()
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn ended_runs_are_counted_by_namespace_and_timed_by_pool() {
     let alone = Alone::start().await;
     trigger_beside(&alone, "invoices", 3).await;
@@ -143,13 +143,14 @@ async fn ended_runs_are_counted_by_namespace_and_timed_by_pool() {
             if expected.iter().all(|line| metrics.lines().any(|found| found == *line)) {
                 return;
             }
+            rest().await;
         }
     };
     tokio::time::timeout(PATIENCE, counted).await.expect("the ended runs are counted");
     alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn executors_are_listed_by_pool_and_in_order() {
     let alone = Alone::start().await;
     let listed = async |pool: &str| {
@@ -161,14 +162,16 @@ async fn executors_are_listed_by_pool_and_in_order() {
     let _later = Hand::dial_over(alone.channel.clone(), "b", "bill", 1).await;
     let _first = Hand::dial_over(alone.channel.clone(), "a", "bill", 1).await;
     // The leader notes its executors some times a second.
-    while listed("").await.unwrap().len() < 2 {}
+    while listed("").await.unwrap().len() < 2 {
+        rest().await;
+    }
     assert_eq!(listed("default").await.unwrap(), ["a", "b"]);
     assert_eq!(listed("web").await.unwrap(), [""; 0]);
     assert_eq!(fields(&listed("pools/web").await.unwrap_err()), ["pool"]);
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn only_an_executor_that_asks_for_siblings_gets_them() {
     let alone = Alone::start().await;
     let runs = trigger_beside(&alone, "invoices", 4).await;

@@ -25,6 +25,7 @@ pub(super) async fn until_it_waits(alone: &Alone, run: &str, wait: Wait) -> pb::
             if explained.facts.iter().any(|fact| fact.wait() == wait) {
                 return explained;
             }
+            rest().await;
         }
     };
     tokio::time::timeout(Duration::from_secs(60), told).await.expect("the dispatcher learns of it")
@@ -38,7 +39,7 @@ fn text(time: Option<prost_types::Timestamp>) -> String {
     belfry_timing::format_time(time.unwrap().seconds * 1000)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn every_instant_has_an_explanation() {
     let alone = start().await;
     let made = minutely(&alone, "team", "invoices", &[]).await;
@@ -80,7 +81,7 @@ async fn every_instant_has_an_explanation() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn what_waits_says_for_what() {
     let alone = start().await;
     minutely(&alone, "team", "invoices", &[]).await;
@@ -102,7 +103,7 @@ async fn what_waits_says_for_what() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn who_has_the_slots_of_a_pool_is_named() {
     let alone = start().await;
     let pool =
@@ -142,7 +143,7 @@ async fn who_has_the_slots_of_a_pool_is_named() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_pause_is_told_and_its_instants_are_not_what_comes_next() {
     let alone = start().await;
     minutely(&alone, "team", "invoices", &[]).await;
@@ -160,7 +161,7 @@ async fn a_pause_is_told_and_its_instants_are_not_what_comes_next() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_run_by_hand_is_explained_where_the_timing_has_none() {
     let alone = start().await;
     minutely(&alone, "team", "invoices", &[]).await;
@@ -173,7 +174,7 @@ async fn a_run_by_hand_is_explained_where_the_timing_has_none() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn what_cannot_be_explained_is_refused() {
     let alone = start().await;
     minutely(&alone, "team", "invoices", &[]).await;
@@ -197,7 +198,7 @@ async fn succeed_once(hand: &mut Hand) {
     hand.give_credit(1).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn an_instant_that_was_made_up_for_names_the_run_that_did() {
     use pb::resume_schedule_request::Missed;
     for missed in [Missed::FireAll, Missed::Coalesce] {
@@ -230,7 +231,7 @@ async fn an_instant_that_was_made_up_for_names_the_run_that_did() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_completed_schedule_has_no_instant_that_is_missing() {
     let alone = start().await;
     let mut made = minutely(&alone, "team", "invoices", &[]).await;
@@ -250,7 +251,7 @@ async fn a_completed_schedule_has_no_instant_that_is_missing() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_new_follower_is_explained_by_its_first_instant_in_the_zone_of_its_leader() {
     let alone = start().await;
     let in_zone = |zone: &str, timing| Some(pb::Timing { time_zone: zone.into(), ..timing });

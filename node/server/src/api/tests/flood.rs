@@ -9,14 +9,13 @@ use tonic_health::pb::health_client::HealthClient;
 
 use super::*;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn probes_that_watch_the_health_keep_no_caller_out() {
     const MAX: usize = 4;
-    let alone = Alone::start_by(Arc::new(SystemClock), |config| config.limits.connections_max = MAX).await;
+    let alone = Alone::start_with(|config| config.limits.connections_max = MAX).await;
     let mut watches = Vec::new();
     for _ in 0..2 * MAX {
-        let channel =
-            Endpoint::from_shared(format!("http://{}", alone.api)).unwrap().connect().await.unwrap();
+        let channel = machine::endpoint(alone.api).connect().await.unwrap();
         let mut health = HealthClient::new(channel);
         watches.push(health.watch(HealthCheckRequest::default()).await.unwrap().into_inner());
     }
@@ -24,10 +23,10 @@ async fn probes_that_watch_the_health_keep_no_caller_out() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_call_gets_in_beside_more_idle_connections_than_are_allowed() {
     const MAX: usize = 16;
-    let alone = Alone::start_by(Arc::new(SystemClock), |config| config.limits.connections_max = MAX).await;
+    let alone = Alone::start_with(|config| config.limits.connections_max = MAX).await;
     let mut idle = Vec::new();
     for _ in 0..3 * MAX {
         idle.push(tokio::net::TcpStream::connect(alone.api).await.unwrap());

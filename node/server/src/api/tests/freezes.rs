@@ -60,7 +60,7 @@ async fn check_passed_over(alone: &Alone, hand: &mut Hand) {
     hand.begin(&grants).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_queued_run_waits_for_the_end_of_a_freeze_that_a_trigger_passes() {
     let (alone, run) = waiting().await;
     freeze(&alone, 0, 3600).await;
@@ -91,7 +91,7 @@ async fn a_queued_run_waits_for_the_end_of_a_freeze_that_a_trigger_passes() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn an_offered_run_is_refused_until_its_freeze_is_lifted() {
     let (alone, run) = waiting().await;
     let mut hand = Hand::dial(&alone, "bill", 4).await;
@@ -108,7 +108,7 @@ async fn an_offered_run_is_refused_until_its_freeze_is_lifted() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_retry_waits_for_the_end_of_a_freeze() {
     let (alone, run) = waiting().await;
     let mut hand = Hand::dial(&alone, "bill", 4).await;
@@ -127,7 +127,7 @@ async fn a_retry_waits_for_the_end_of_a_freeze() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_downstream_run_waits_for_the_freeze_in_which_its_upstream_run_ends() {
     let after = vec![belfry_schedule::after::parse("invoices").unwrap()];
     let (alone, upstream) =

@@ -132,7 +132,7 @@ impl Office {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_follower_has_the_moved_instants_of_its_leader() {
     let office = Office::open(&["01-22"]).await;
     office.put(payday()).await;
@@ -156,7 +156,7 @@ async fn a_follower_has_the_moved_instants_of_its_leader() {
     office.0.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn each_item_has_one_row_for_each_occurrence() {
     let with = |items: &str| {
         let each = pb::Each { items: items.split(' ').map(str::to_owned).collect(), ..Default::default() };
@@ -182,7 +182,7 @@ async fn each_item_has_one_row_for_each_occurrence() {
     office.0.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_holiday_that_comes_back_loses_no_payday() {
     let office = Office::open(&["01-22"]).await;
     office.go_to("01-21T12:00").await;
@@ -195,7 +195,7 @@ async fn a_holiday_that_comes_back_loses_no_payday() {
     office.0.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_timing_that_moves_no_more_repeats_no_occurrence() {
     let rule = "days=21,22 times=09:00,18:00";
     let office = Office::open(&["01-22"]).await;
@@ -212,7 +212,7 @@ async fn a_timing_that_moves_no_more_repeats_no_occurrence() {
     office.0.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_edit_of_the_time_or_the_zone_repeats_no_payday() {
     for (rule, zone, next) in [
         ("days=17 times=15:00", "UTC", "02-17T15:00"),
@@ -230,7 +230,7 @@ async fn an_edit_of_the_time_or_the_zone_repeats_no_payday() {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_wider_season_runs_no_past_payday() {
     let mut seasonal = payday();
     seasonal.timing.as_mut().unwrap().calendars[0].mode = pb::calendar_use::Mode::Include.into();
@@ -242,7 +242,7 @@ async fn a_wider_season_runs_no_past_payday() {
     office.0.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_payday_that_moves_past_the_end_is_named() {
     let mut last = paying("days=22 times=09:00", pb::OnHoliday::Next);
     last.timing.as_mut().unwrap().end_time = Some(crate::codec::normal::timestamp(at("01-23T00:00")));
@@ -255,7 +255,7 @@ async fn a_payday_that_moves_past_the_end_is_named() {
     office.0.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_payday_that_fires_again_is_named_by_the_edit_that_causes_it() {
     for (recreates, is_calendar_first) in [(true, true), (true, false), (false, true), (false, false)] {
         let office = Office::open(&["01-22"]).await;
@@ -282,7 +282,7 @@ async fn a_payday_that_fires_again_is_named_by_the_edit_that_causes_it() {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_payday_that_an_edit_or_a_holiday_drops_is_named() {
     let office = Office::open(&[]).await;
     office.put(paying("days=22 times=18:00", pb::OnHoliday::Unspecified)).await;
@@ -294,7 +294,7 @@ async fn a_payday_that_an_edit_or_a_holiday_drops_is_named() {
     office.0.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn the_time_before_the_first_items_and_the_debt_of_a_removed_one_are_named() {
     let with = |item: &str| {
         let each = pb::Each { items: vec![item.to_owned()], ..Default::default() };
@@ -315,7 +315,7 @@ async fn the_time_before_the_first_items_and_the_debt_of_a_removed_one_are_named
     office.0.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn links_that_can_never_all_hold_get_a_warning() {
     let alert = |links: [&str; 2]| {
         let after = links.map(|link| belfry_schedule::after::parse(link).unwrap()).into();
@@ -331,7 +331,7 @@ async fn links_that_can_never_all_hold_get_a_warning() {
     office.0.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn why_names_the_calendar_and_the_nearest_instants() {
     let office = Office::open(&["01-26"]).await;
     office.put(paying("times=09:00", pb::OnHoliday::Skip)).await;
@@ -346,7 +346,7 @@ async fn why_names_the_calendar_and_the_nearest_instants() {
     office.0.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn the_status_shows_the_end_of_a_schedule_and_of_its_upstream() {
     let office = Office::open(&[]).await;
     let mut pay = pb::Schedule { max_runs: 2, ..payday() };
@@ -365,7 +365,7 @@ async fn the_status_shows_the_end_of_a_schedule_and_of_its_upstream() {
     office.0.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_interval_that_misses_its_start_names_the_phase_that_meets_it() {
     let office = Office::open(&[]).await;
     let outlook = async |phase: &str| {
@@ -383,7 +383,7 @@ async fn an_interval_that_misses_its_start_names_the_phase_that_meets_it() {
     office.0.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_change_names_the_coming_days_that_go_and_the_fires_that_move() {
     let office = Office::open(&["01-01", "12-22"]).await;
     office.put(payday()).await;
@@ -406,7 +406,7 @@ async fn a_change_names_the_coming_days_that_go_and_the_fires_that_move() {
     office.0.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_working_saturday_doubles_no_payday_and_outlasts_an_older_client() {
     let office = Office::open(&[]).await;
     office.put(paying("days=16,23 times=09:00", pb::OnHoliday::Previous)).await;

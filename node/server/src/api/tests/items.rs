@@ -66,7 +66,7 @@ async fn why(alone: &Alone, name: &str) -> pb::RunExplanation {
     alone.runs().explain_run(request).await.unwrap().into_inner()
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn the_metrics_of_a_schedule_include_its_items_even_the_omitted_ones() {
     let mut alone = still().await;
     put(&alone, hourly(listing(&["a", "b", "c"]))).await.unwrap();
@@ -85,7 +85,7 @@ async fn the_metrics_of_a_schedule_include_its_items_even_the_omitted_ones() {
     alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn items_that_fail_are_one_schedule_and_one_cause() {
     let alone = still().await;
     put(&alone, hourly(listing(&["d", "c", "b", "a", "a"]))).await.unwrap();
@@ -158,7 +158,7 @@ async fn summary(alone: &Alone, parent: &str) -> Vec<String> {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_summary_adds_items_to_their_schedule_and_judges_all_pages() {
     let alone = still().await;
     put(&alone, hourly(listing(&["a"]))).await.unwrap();
@@ -177,7 +177,7 @@ async fn a_summary_adds_items_to_their_schedule_and_judges_all_pages() {
     alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_trigger_names_its_own_runs_of_all_items() {
     let alone = still().await;
     put(&alone, hourly(listing(&["a", "b"]))).await.unwrap();
@@ -189,7 +189,7 @@ async fn a_trigger_names_its_own_runs_of_all_items() {
     alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_follower_waits_for_all_items_and_goes_on_after_the_repair_of_one() {
     let alone = still().await;
     put(&alone, hourly(listing(&["a", "b", "c"]))).await.unwrap();
@@ -231,7 +231,7 @@ async fn a_follower_waits_for_all_items_and_goes_on_after_the_repair_of_one() {
     alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn every_item_gets_the_values_of_a_trigger() {
     let alone = still().await;
     let region = pb::Param { name: "region".into(), default_value: "eu".into(), ..Default::default() };
@@ -250,7 +250,7 @@ async fn every_item_gets_the_values_of_a_trigger() {
     alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn the_resume_of_a_schedule_makes_up_for_the_pause_of_one_item() {
     let alone = still().await;
     put(&alone, hourly(listing(&["a"]))).await.unwrap();
@@ -266,7 +266,7 @@ async fn the_resume_of_a_schedule_makes_up_for_the_pause_of_one_item() {
     alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn the_advice_on_a_paused_schedule_resumes_all_its_items() {
     let alone = still().await;
     put(&alone, hourly(listing(&["a", "b"]))).await.unwrap();
@@ -285,7 +285,7 @@ async fn the_advice_on_a_paused_schedule_resumes_all_its_items() {
     alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_executor_that_does_not_know_items_gets_none() {
     let alone = still().await;
     put(&alone, hourly(listing(&["a"]))).await.unwrap();
@@ -300,7 +300,7 @@ async fn an_executor_that_does_not_know_items_gets_none() {
     alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_rolling_schedule_passes_an_executor_that_is_away_and_forgets_it() {
     let alone = still().await;
     let forget_after = Some(belfry_schedule::duration(Duration::from_mins(20)));
@@ -318,7 +318,9 @@ async fn a_rolling_schedule_passes_an_executor_that_is_away_and_forgets_it() {
     let leases = hands[0].begin(&first).await;
     let waits =
         |story: pb::RunExplanation| story.facts.iter().any(|fact| fact.wait() == pb::fact::Wait::ItemSlot);
-    while !waits(why(&alone, &format!("{GROUP}@c")).await) {}
+    while !waits(why(&alone, &format!("{GROUP}@c")).await) {
+        rest().await;
+    }
     hands[0].succeed(&leases).await;
     let second = hands[1].next_grant().await;
     assert_eq!([&*first[0].item, &*second.item], ["b", "c"]);
@@ -326,6 +328,7 @@ async fn a_rolling_schedule_passes_an_executor_that_is_away_and_forgets_it() {
     hands[1].succeed(&leases).await;
     while !alone.get(GROUP).await.status.unwrap().warnings.concat().contains("not on the roster: host-4711;")
     {
+        rest().await;
     }
 
     alone.clock.step_ms(21 * 60_000);
@@ -335,7 +338,7 @@ async fn a_rolling_schedule_passes_an_executor_that_is_away_and_forgets_it() {
     alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_host_that_a_quota_keeps_off_a_roster_needs_attention() {
     let alone = still().await;
     let namespace =
@@ -357,7 +360,7 @@ async fn a_host_that_a_quota_keeps_off_a_roster_needs_attention() {
     alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn requests_that_do_not_fit_items_are_refused_with_the_way_out() {
     let alone = still().await;
     let many: Vec<_> = (0..10_001).map(|number| format!("tenant-{number}")).collect();

@@ -37,7 +37,7 @@ fn told(alone: &Alone, memory: &mut ChannelMemory) -> Vec<String> {
 }
 
 /// Checks DONE-3.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_late_end_outlasts_an_edit_and_a_restart() {
     let mut site = Site::with(vec![declared("load", "0 2 * * *", &[], Some(60))]).await;
     site.at(0, 2, 0).await;
@@ -65,7 +65,7 @@ async fn a_late_end_outlasts_an_edit_and_a_restart() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_repair_and_its_chain_are_late_but_a_repeat_of_served_work_is_not() {
     let chain =
         vec![declared("load", "0 2 * * *", &[], Some(60)), declared("publish", "", &["load"], Some(90))];
@@ -112,7 +112,7 @@ async fn a_repair_and_its_chain_are_late_but_a_repeat_of_served_work_is_not() {
     site.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn late_items_are_one_message() {
     let mut site = Site::with(vec![with_items(1, Some(60))]).await;
     site.at(0, 2, 0).await;
@@ -126,7 +126,7 @@ async fn late_items_are_one_message() {
 }
 
 /// Checks DONE-4.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_schedule_that_is_always_late_sends_a_count_and_delays_no_other() {
     let both =
         vec![declared("sync", "0 * * * *", &[], Some(1)), declared("close", "30 9 * * *", &[], Some(4))];
@@ -147,7 +147,7 @@ async fn a_schedule_that_is_always_late_sends_a_count_and_delays_no_other() {
     site.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn the_deadline_and_the_expected_end_show_before_there_is_a_risk() {
     let chain = vec![declared("load", "0 2 * * *", &[], None), declared("publish", "", &["load"], Some(240))];
     let mut site = Site::with(chain).await;

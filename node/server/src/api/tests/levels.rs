@@ -6,13 +6,11 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use belfry_core::OLDEST_FEATURE_LEVEL;
 use belfry_internal as wire;
 use belfry_internal::raft_service_server::{RaftService, RaftServiceServer};
-use futures_util::Stream;
-use tokio::net::TcpListener;
-use tokio_stream::wrappers::TcpListenerStream;
+use futures_util::{Stream, StreamExt as _};
 use tonic::{Request, Response, Streaming};
 
+use super::clocks::one_of_three;
 use super::*;
-use crate::config::Member;
 
 /// A member of another release. It identifies itself, and answers nothing else.
 #[derive(Clone)]
@@ -76,55 +74,31 @@ impl RaftService for OldMember {
 }
 
 /// Two nodes of this release, and a third member whose release the test chooses.
-async fn mixed(feature_level: Arc<AtomicU32>) -> (Vec<Node>, Channel, Vec<TempDir>) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let peer = listener.local_addr().unwrap().to_string();
+async fn mixed(feature_level: Arc<AtomicU32>) -> (Vec<Alone>, Channel) {
     let old = OldMember { id: 3, feature_level };
     let served = tonic::transport::Server::builder()
         .add_service(RaftServiceServer::new(old))
-        .serve_with_incoming(TcpListenerStream::new(listener));
+        .serve_with_incoming(machine::listen(machine::address(3, machine::PEER)).map(std::io::Result::Ok));
     tokio::spawn(served);
+    tokio::spawn(machine::listen(machine::address(3, machine::API)).for_each(async |_| {}));
 
-    let any = || "127.0.0.1:0".to_owned();
-    let listen = || Listen { api: any(), peer: any(), admin: any(), web: String::new() };
-    let api = TcpListener::bind(any()).await.unwrap();
-    let mut members = vec![Member { id: 3, api: api.local_addr().unwrap().to_string(), peer }];
-    tokio::spawn(async move { while api.accept().await.is_ok() {} });
-    let mut sites = Vec::new();
-    for id in [1, 2] {
-        let data = tempfile::tempdir().unwrap();
-        let mut config = Config { listen: listen(), ..Config::default() };
-        config.node.id = id;
-        config.node.data = data.path().display().to_string();
-        let listeners = Listeners::bind(&config).await.unwrap();
-        let [api, peer, _] = listeners.addresses().unwrap();
-        members.push(Member { id, api: api.to_string(), peer: peer.to_string() });
-        sites.push((config, listeners, data, api));
-    }
-    let address = sites[0].3;
-    let (mut nodes, mut folders) = (Vec::new(), Vec::new());
-    for (mut config, listeners, data, _) in sites {
-        config.cluster.members = members.clone();
-        config.cluster.bootstrap = true;
-        nodes.push(Node::start(&config, listeners, Arc::new(SystemClock)).await.unwrap());
-        folders.push(data);
-    }
-    let channel = Endpoint::from_shared(format!("http://{address}")).unwrap().connect_lazy();
+    let nodes = vec![one_of_three(1).start().await, one_of_three(2).start().await];
+    let channel = nodes[0].channel.clone();
     let mut cluster = ClusterServiceClient::new(channel.clone());
     let mut writable = async || {
         let status = cluster.get_cluster_status(pb::GetClusterStatusRequest {}).await;
         status.is_ok_and(|status| status.into_inner().writable)
     };
     while !writable().await {
-        tokio::task::yield_now().await;
+        rest().await;
     }
-    (nodes, channel, folders)
+    (nodes, channel)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_new_field_waits_for_the_last_member() {
     let level = Arc::new(AtomicU32::new(OLDEST_FEATURE_LEVEL));
-    let (nodes, channel, _folders) = mixed(level.clone()).await;
+    let (nodes, channel) = mixed(level.clone()).await;
     let until = async |level| {
         for node in &nodes {
             let mut applied = node.replica().applied();
@@ -231,6 +205,6 @@ async fn a_new_field_waits_for_the_last_member() {
     let status = cluster.get_cluster_status(pb::GetClusterStatusRequest {}).await.unwrap().into_inner();
     assert_eq!(status.feature_level, belfry_core::FEATURE_LEVEL);
     for node in nodes {
-        node.stop(Handover::Skip).await;
+        node.stop().await;
     }
 }

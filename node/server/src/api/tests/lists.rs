@@ -26,7 +26,7 @@ async fn pause(alone: &Alone, name: &str) {
     alone.schedules().pause_schedule(pause).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn schedules_are_listed_by_name_label_and_state() {
     let alone = start().await;
     minutely(&alone, "shop", "db-backup", &[("team", "billing")]).await;
@@ -61,7 +61,7 @@ async fn schedules_are_listed_by_name_label_and_state() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn recent_runs_are_letters_with_the_newest_last() {
     let alone = start().await;
     minutely(&alone, "shop", "backup", &[]).await;
@@ -84,7 +84,7 @@ async fn recent_runs_are_letters_with_the_newest_last() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn words_come_only_on_request() {
     let alone = start().await;
     let made = minutely(&alone, "shop", "backup", &[]).await;
@@ -108,7 +108,7 @@ async fn words_come_only_on_request() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn runs_are_listed_by_time_and_by_the_labels_of_their_schedule() {
     let alone = start().await;
     let made = minutely(&alone, "shop", "backup", &[("team", "billing")]).await;

@@ -62,14 +62,14 @@ pub(super) async fn listener() -> (TcpListener, String) {
     (listener, url)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn events_are_signed_and_told_until_they_are_taken() {
     let (hook, url) = listener().await;
     let folder = tempfile::tempdir().unwrap();
     let secret_file = folder.path().join("secret").display().to_string();
     std::fs::write(&secret_file, "secret\n").unwrap();
     let events = vec!["schedule.paused".to_owned()];
-    let alone = Alone::start_by(Arc::new(SystemClock), |config| {
+    let alone = Alone::start_with(|config| {
         config.webhooks.endpoints = vec![Webhook { url, events, secret_file }];
     })
     .await;
@@ -105,12 +105,11 @@ async fn events_are_signed_and_told_until_they_are_taken() {
 }
 
 /// DELIVERY-1.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn an_event_that_is_refused_holds_up_no_other() {
     let (hook, url) = listener().await;
     let endpoint = Webhook { url, events: vec!["schedule.paused".into()], secret_file: String::new() };
-    let alone =
-        Alone::start_by(Arc::new(SystemClock), |config| config.webhooks.endpoints = vec![endpoint]).await;
+    let alone = Alone::start_with(|config| config.webhooks.endpoints = vec![endpoint]).await;
     let answers = [("gone", "410 Gone"), ("busy", "503 Busy\r\nretry-after: 600"), ("fine", "200 OK")];
     for (id, answer) in answers {
         let name = alone.create("team", id).await.name;
@@ -126,13 +125,13 @@ async fn an_event_that_is_refused_holds_up_no_other() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_namespace_that_fills_the_queue_leaves_room_for_the_events_of_another() {
     let (hook, url) = listener().await;
     let endpoint = Webhook { url, events: vec!["schedule.paused".into()], secret_file: String::new() };
     let tune =
         |config: &mut Config| (config.webhooks.endpoints, config.webhooks.queue_max) = (vec![endpoint], 1);
-    let alone = Alone::start_by(Arc::new(SystemClock), tune).await;
+    let alone = Alone::start_with(tune).await;
     for namespace in ["red", "blue"] {
         let name = alone.create(namespace, "x").await.name;
         let pause = pb::PauseScheduleRequest { name: name.clone(), reason: "x".into(), ..Default::default() };
@@ -151,17 +150,17 @@ async fn until_metrics_say(alone: &Alone, lines: &[&str]) {
             if lines.iter().all(|line| metrics.lines().any(|found| found == *line)) {
                 return;
             }
+            rest().await;
         }
     };
     tokio::time::timeout(PATIENCE, counted).await.expect("what became of events is counted");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn an_overdue_start_is_told_and_shown_everywhere() {
     let (hook, url) = listener().await;
     let endpoint = Webhook { url, events: vec!["liveness.overdue".into()], secret_file: String::new() };
-    let alone =
-        Alone::start_by(Arc::new(SystemClock), |config| config.webhooks.endpoints = vec![endpoint]).await;
+    let alone = Alone::start_with(|config| config.webhooks.endpoints = vec![endpoint]).await;
     minutely(&alone, "team", "invoices", &[("owner", "billing")]).await;
     pass(&alone, Duration::from_secs(1200)).await;
     let told = take(&hook, "200 OK").await.event();
@@ -183,9 +182,9 @@ async fn an_overdue_start_is_told_and_shown_everywhere() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn the_admin_port_can_keep_the_names_of_schedules_to_itself() {
-    let alone = Alone::start_by(Arc::new(SystemClock), |config| config.liveness.list_schedules = false).await;
+    let alone = Alone::start_with(|config| config.liveness.list_schedules = false).await;
     alone.create("team", "invoices").await;
     alone.trigger(NAME).await;
     alone.clock.step_ms(3_600_000);
@@ -209,12 +208,12 @@ async fn events(hook: &TcpListener, count: usize) -> BTreeMap<String, Value> {
     events
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_slow_failure_is_reported_as_owed_and_recovers_by_its_dismissal() {
     let (all, of_debts) = (listener().await, listener().await);
     let endpoint = |url, events| Webhook { url, events, secret_file: String::new() };
     let endpoints = vec![endpoint(all.1, Vec::new()), endpoint(of_debts.1, vec!["work.owed".into()])];
-    let alone = Alone::start_by(Arc::new(SystemClock), |config| config.webhooks.endpoints = endpoints).await;
+    let alone = Alone::start_with(|config| config.webhooks.endpoints = endpoints).await;
     let minute = Duration::from_secs(60);
     let at = pb::rule::Rule::AtTime(crate::codec::normal::timestamp(alone.clock.now().plus(minute)));
     let timing = Some(pb::Timing { include: vec![pb::Rule { rule: Some(at) }], ..Default::default() });
@@ -256,12 +255,11 @@ async fn a_slow_failure_is_reported_as_owed_and_recovers_by_its_dismissal() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn what_was_overdue_before_anybody_led_is_told() {
     let (hook, url) = listener().await;
     let endpoint = Webhook { url, events: vec!["liveness.overdue".into()], secret_file: String::new() };
-    let mut alone =
-        Alone::start_by(Arc::new(SystemClock), |config| config.webhooks.endpoints = vec![endpoint]).await;
+    let mut alone = Alone::start_with(|config| config.webhooks.endpoints = vec![endpoint]).await;
     minutely(&alone, "team", "invoices", &[]).await;
     // Longer than a new leader looks back.
     alone = alone.be_away_for(3_600_000).await;
@@ -270,11 +268,11 @@ async fn what_was_overdue_before_anybody_led_is_told() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn events_that_wait_outlive_a_clean_restart() {
     let (away, url) = listener().await;
     let events_of = |url| vec![Webhook { url, events: Vec::new(), secret_file: String::new() }];
-    let mut alone = Alone::start_by(Arc::new(SystemClock), |config| {
+    let mut alone = Alone::start_with(|config| {
         config.webhooks.endpoints = events_of(url);
         config.web.public_url = "https://belfry.example.com".into();
     })
@@ -300,10 +298,10 @@ async fn events_that_wait_outlive_a_clean_restart() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_cluster_that_works_is_pinged_for() {
     let (hook, url) = listener().await;
-    let alone = Alone::start_by(Arc::new(SystemClock), |config| {
+    let alone = Alone::start_with(|config| {
         config.liveness.ping_url = url;
         config.liveness.ping_interval = Period::from_secs(1);
     })

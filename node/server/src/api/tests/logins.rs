@@ -115,7 +115,8 @@ async fn end_of(mut watch: tonic::Streaming<pb::WatchSchedulesResponse>) -> Stat
     }
 }
 
-#[tokio::test]
+/// A node in memory reports no keys of its own, so a new token would name the old key.
+#[belfry_limit::test(threads = 2)]
 async fn a_token_and_its_sessions_end_with_their_cluster_key() {
     let node = Guarded::start().await;
     let old = node.account("ben", &[], &[]).await;
@@ -132,7 +133,7 @@ async fn a_token_and_its_sessions_end_with_their_cluster_key() {
     node.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn jwt_5_a_withdrawn_key_ends_watches_executors_and_sessions() {
     let company = Company::start().await;
     let node = &company.node;
@@ -159,7 +160,7 @@ async fn jwt_5_a_withdrawn_key_ends_watches_executors_and_sessions() {
     company.node.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn jwt_3_the_accounts_of_groups_add_up_and_the_audit_names_the_person() {
     let company = Company::start().await;
     let node = &company.node;
@@ -193,6 +194,7 @@ async fn jwt_3_the_accounts_of_groups_add_up_and_the_audit_names_the_person() {
         if let Some(executor) = status.executors.into_iter().next() {
             break executor;
         }
+        rest().await;
     };
     assert_eq!(executor.executor_id, "ops/E");
 
@@ -204,7 +206,7 @@ async fn jwt_3_the_accounts_of_groups_add_up_and_the_audit_names_the_person() {
     company.node.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_new_account_that_fits_a_login_doubles_no_request_and_takes_no_lease() {
     let company = Company::start().await;
     let (node, jwt) = (&company.node, company.jwt("pod", &["pods"]));
@@ -234,6 +236,7 @@ async fn a_new_account_that_fits_a_login_doubles_no_request_and_takes_no_lease()
     let mut cluster = ClusterServiceClient::new(node.by(&node.statement()));
     let mut executors = Vec::new();
     while executors.is_empty() {
+        rest().await;
         executors =
             cluster.get_cluster_status(pb::GetClusterStatusRequest {}).await.unwrap().into_inner().executors;
     }
@@ -241,7 +244,7 @@ async fn a_new_account_that_fits_a_login_doubles_no_request_and_takes_no_lease()
     company.node.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_executor_whose_json_web_token_has_expired_reports_its_runs() {
     let company = Company::start().await;
     company.group("executors", "hosts", &[], &["default"]).await;
@@ -257,7 +260,7 @@ async fn an_executor_whose_json_web_token_has_expired_reports_its_runs() {
     Box::pin(reports_after_its_token_expired(company.node, &jwt)).await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn session_3_only_a_sign_on_outlives_its_token() {
     let company = Company::start().await;
     let (node, key) = (&company.node, company.node.statement());
@@ -289,7 +292,7 @@ async fn session_3_only_a_sign_on_outlives_its_token() {
     company.node.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn sessions_are_ended_by_their_holder_or_an_administrator() {
     let node = Guarded::start().await;
     let (key, ben) = (node.statement(), node.account("ben", &[("a", VIEW)], &[]).await);
@@ -324,7 +327,7 @@ async fn sessions_are_ended_by_their_holder_or_an_administrator() {
     node.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn new_tokens_have_a_longest_lifetime() {
     let day = Duration::from_secs(86_400);
     let node = Guarded::start_by(|config| config.security.token_lifetime_max = Period(day)).await;

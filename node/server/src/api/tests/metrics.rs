@@ -46,7 +46,7 @@ fn values(text: &str) -> Values {
 }
 
 /// METRIC-4.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn the_metrics_of_a_schedule_outlast_an_edit_retention_and_a_restart() {
     let select = |config: &mut Config| config.metrics.schedule_selector = "watched=true".to_owned();
     let alone = Alone::start_by(still_clock(), select).await;
@@ -111,12 +111,10 @@ async fn the_metrics_of_a_schedule_outlast_an_edit_retention_and_a_restart() {
 }
 
 /// METRIC-3.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn all_nodes_show_the_oldest_schedules_and_a_deleted_one_makes_room() {
     let select = |config: &mut Config| {
         config.metrics = crate::config::Metrics { schedule_selector: "!hidden".to_owned(), schedules_max: 2 };
-        // A busy machine must not cause an election.
-        (config.raft.election_min_ms, config.raft.election_max_ms) = (1500, 3000);
     };
     let nodes = three_with(select, || {}).await;
     let first = &nodes[0];
@@ -143,7 +141,7 @@ async fn all_nodes_show_the_oldest_schedules_and_a_deleted_one_makes_room() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn without_a_selector_no_schedule_is_named() {
     let alone = Alone::start().await;
     alone.create("team", "invoices").await;
@@ -155,7 +153,7 @@ async fn without_a_selector_no_schedule_is_named() {
 }
 
 /// METRIC-3.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn the_older_schedules_of_one_namespace_leave_the_others_their_metrics() {
     let metrics = crate::config::Metrics { schedule_selector: "!hidden".to_owned(), schedules_max: 5 };
     let alone = Alone::start_by(still_clock(), |config| config.metrics = metrics).await;

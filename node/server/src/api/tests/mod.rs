@@ -1,4 +1,4 @@
-//! Tests of the API over the network: of a whole node, and of the edge with stand-in services.
+//! Tests of the API through connections: of a whole node, and of the edge with stand-in services. [`machine`] says what they run on.
 
 mod access;
 mod adopted;
@@ -25,6 +25,7 @@ mod levels;
 mod lists;
 mod liveness;
 mod logins;
+pub(crate) mod machine;
 mod metrics;
 mod notify;
 mod older_clients;
@@ -55,6 +56,7 @@ mod whole;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use belfry_core::{State, UnixMillis};
 use belfry_proto::v1 as pb;
@@ -62,13 +64,14 @@ use belfry_proto::v1::cluster_service_client::ClusterServiceClient;
 use belfry_proto::v1::run_service_client::RunServiceClient;
 use belfry_proto::v1::schedule_service_client::ScheduleServiceClient;
 use tempfile::TempDir;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
-use crate::clock::{Clock, SharedClock, ShiftedClock, SystemClock};
-use crate::config::{Config, Listen, Period};
-use crate::node::{Handover, Listeners, Node};
+use self::machine::{Addresses, Machine, true_clock};
+use crate::clock::{Clock, SharedClock, ShiftedClock};
+use crate::config::{Config, Period};
+use crate::node::{Handover, Node};
 use crate::raft::{Leadership, Replica};
 
 /// A single node, with clients.
@@ -81,7 +84,31 @@ pub(crate) struct Alone {
     admin: SocketAddr,
     channel: Channel,
     config: Config,
-    data: TempDir,
+    machine: Machine,
+}
+
+/// A node that does not run.
+struct Stopped {
+    clock: Arc<ShiftedClock>,
+    config: Config,
+    machine: Machine,
+}
+
+impl Stopped {
+    async fn start(self) -> Alone {
+        let Self { clock, config, mut machine } = self;
+        let (node, Addresses { api, admin, web }) = machine.start(&config, clock.clone()).await;
+        Alone { node, clock, api, web, admin, channel: machine::channel(api), config, machine }
+    }
+
+    /// Starts a node that is a cluster of its own, and waits until it leads with all features.
+    async fn lead(self) -> Alone {
+        let alone = self.start().await;
+        let mut leadership = alone.replica().leadership();
+        leadership.wait_for(|now| matches!(now, Leadership::Leader { .. })).await.unwrap();
+        alone.node.upgraded().await;
+        alone
+    }
 }
 
 /// A clock that stands still. The [`ShiftedClock`] around it moves the time.
@@ -96,42 +123,34 @@ impl Clock for StillClock {
 
 impl Alone {
     pub(crate) async fn start() -> Self {
-        Self::start_by(Arc::new(SystemClock), |_| {}).await
+        Self::start_with(|_| {}).await
+    }
+
+    /// Starts a node with a changed configuration.
+    pub(crate) async fn start_with(tune: impl FnOnce(&mut Config)) -> Self {
+        Self::start_by(true_clock(), tune).await
     }
 
     /// Starts a node with a clock and a changed configuration.
-    pub(crate) async fn start_by(clock: SharedClock, tune: impl FnOnce(&mut Config)) -> Self {
-        let data = tempfile::tempdir().unwrap();
-        let any = || "127.0.0.1:0".to_owned();
-        let mut config = Config {
-            listen: Listen { api: any(), peer: any(), admin: any(), web: String::new() },
-            ..Config::default()
-        };
-        config.node.id = 1;
-        config.node.data = data.path().display().to_string();
+    async fn start_by(clock: SharedClock, tune: impl FnOnce(&mut Config)) -> Self {
+        let (machine, mut config) = Machine::new(1);
         // Tests move the clock on purpose.
         config.clock.jump_held_for = Period::from_secs(0);
         tune(&mut config);
-        Self::begin(config, data, Arc::new(ShiftedClock::new(clock))).await
+        Stopped { clock: Arc::new(ShiftedClock::new(clock)), config, machine }.lead().await
     }
 
-    async fn begin(config: Config, data: TempDir, clock: Arc<ShiftedClock>) -> Self {
-        let listeners = Listeners::bind(&config).await.unwrap();
-        let [api, _, admin] = listeners.addresses().unwrap();
-        let web = listeners.web_address();
-        let node = Node::start(&config, listeners, clock.clone()).await.unwrap();
-        let mut leadership = node.replica().leadership();
-        leadership.wait_for(|now| matches!(now, Leadership::Leader { .. })).await.unwrap();
-        node.upgraded().await;
-        let channel = Endpoint::from_shared(format!("http://{api}")).unwrap().connect_lazy();
-        Self { node, clock, api, web, admin, channel, config, data }
+    /// Stops the node, and keeps its disk.
+    async fn halt(self) -> Stopped {
+        self.node.stop(Handover::Skip).await;
+        Stopped { clock: self.clock, config: self.config, machine: self.machine }
     }
 
     /// Stops the node, moves the clock on, and starts it again.
     async fn be_away_for(self, millis: i64) -> Self {
-        self.node.stop(Handover::Skip).await;
-        self.clock.step_ms(millis);
-        Self::begin(self.config, self.data, self.clock).await
+        let stopped = self.halt().await;
+        stopped.clock.step_ms(millis);
+        stopped.lead().await
     }
 
     /// Waits until `holds` is true for the state. It is checked after each applied entry.
@@ -144,6 +163,11 @@ impl Alone {
 
     pub(crate) async fn stop(self) {
         self.node.stop(Handover::Skip).await;
+    }
+
+    /// The time of the node's clock, for tokens and statements.
+    pub(crate) fn system_time(&self) -> SystemTime {
+        SystemTime::UNIX_EPOCH + std::time::Duration::from_millis(self.clock.now().0.unsigned_abs())
     }
 
     pub(crate) fn replica(&self) -> &Replica {
@@ -184,6 +208,11 @@ impl Alone {
         let request = pb::DeleteScheduleRequest { name: name.into(), ..Default::default() };
         self.schedules().delete_schedule(request).await.unwrap();
     }
+}
+
+/// Lets time pass between two looks at something. Paused time stands still while a test asks without a rest.
+async fn rest() {
+    tokio::time::sleep(std::time::Duration::from_millis(20)).await;
 }
 
 /// Fires once a year, so that nothing happens by itself while a test runs.

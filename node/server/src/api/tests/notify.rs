@@ -14,7 +14,7 @@ use super::report::{minutely, pass};
 use super::*;
 
 async fn start() -> Alone {
-    let alone = Alone::start_by(Arc::new(SystemClock), |config| {
+    let alone = Alone::start_with(|config| {
         config.notify.hosts = vec!["127.0.0.1".into()];
         config.web.public_url = "https://belfry.example.com/".into();
     })
@@ -61,7 +61,7 @@ pub(super) async fn until<T>(mut ask: impl AsyncFnMut() -> Option<T>) -> T {
 }
 
 /// NOTIFY-1, INCIDENT-2.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_channel_hears_its_own_schedules_until_their_work_is_done() {
     let ((hook, url), alone) = (listener().await, start().await);
     put(&alone, pb::Channel { selector: "owner=ann".into(), ..webhook("own", &url) }).await.unwrap();
@@ -136,7 +136,7 @@ async fn a_channel_hears_its_own_schedules_until_their_work_is_done() {
 }
 
 /// The durations outlast the rows and a restart. DONE-1: the run goes on.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_channel_hears_that_a_run_will_be_late_and_that_it_is() {
     let (mut alone, name) = (start().await, "namespaces/team/schedules/invoices");
     let seconds = |seconds| Some(prost_types::Duration { seconds, nanos: 0 });
@@ -223,7 +223,7 @@ async fn a_channel_hears_that_a_run_will_be_late_and_that_it_is() {
 }
 
 /// LINE-1.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn every_run_with_output_is_sent_once_whatever_order_they_end_in() {
     let ((hook, url), mut alone) = (listener().await, start().await);
     let mut names = Vec::new();
@@ -259,7 +259,7 @@ async fn every_run_with_output_is_sent_once_whatever_order_they_end_in() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_receiver_that_refuses_is_a_cause_and_an_edit_sends_its_messages() {
     let ((hook, url), alone) = (listener().await, start().await);
     let channel =
@@ -290,7 +290,7 @@ async fn a_receiver_that_refuses_is_a_cause_and_an_edit_sends_its_messages() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn refused_messages_about_runs_do_not_hold_up_later_ones() {
     let ((hook, url), alone) = (listener().await, start().await);
     put(&alone, pb::Channel { every_run: vec![EveryRun::Succeeded.into()], ..webhook("own", &url) })
@@ -311,7 +311,7 @@ async fn refused_messages_about_runs_do_not_hold_up_later_ones() {
 }
 
 /// NOTIFY-2.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_channel_reaches_only_the_hosts_of_the_configuration() {
     let ((hook, url), (other, other_url), mut alone) = (listener().await, listener().await, start().await);
     let refusal = put(&alone, webhook("own", &url.replace("127.0.0.1", "localhost"))).await.unwrap_err();
@@ -338,7 +338,7 @@ async fn a_channel_reaches_only_the_hosts_of_the_configuration() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_cluster_channel_hears_of_a_token_that_ends_and_a_team_does_not() {
     let ((hook, url), alone) = (listener().await, start().await);
     put(&alone, webhook("team", &url)).await.unwrap();
@@ -372,10 +372,10 @@ async fn a_cluster_channel_hears_of_a_token_that_ends_and_a_team_does_not() {
 }
 
 /// NOTIFY-2.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn mail_goes_only_to_the_domains_of_the_configuration() {
     let (server, _) = listener().await;
-    let mut alone = Alone::start_by(Arc::new(SystemClock), |config| {
+    let mut alone = Alone::start_with(|config| {
         config.mail.server = server.local_addr().unwrap().to_string();
         config.mail.from = "belfry@example.com".into();
     })

@@ -79,7 +79,7 @@ async fn concerns(alone: &Alone) -> Vec<pb::Concern> {
     alone.runs().get_attention(request).await.unwrap().into_inner().concerns
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn sender_1_an_older_client_changes_only_what_it_can_see() {
     let alone = Alone::start().await;
     let stored = write(&alone, None, payday()).await.unwrap();
@@ -114,10 +114,9 @@ async fn sender_1_an_older_client_changes_only_what_it_can_see() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn sender_3_a_loss_that_may_be_meant_is_reported_until_it_is_undone() {
-    let alone =
-        Alone::start_by(Arc::new(SystemClock), |config| config.notify.hosts = vec!["127.0.0.1".into()]).await;
+    let alone = Alone::start_with(|config| config.notify.hosts = vec!["127.0.0.1".into()]).await;
     write(&alone, None, payday()).await.unwrap();
     let requests =
         vec![pb::UpdateScheduleRequest { schedule: Some(as_read_by(6, &payday())), ..Default::default() }];
@@ -145,7 +144,7 @@ async fn sender_3_a_loss_that_may_be_meant_is_reported_until_it_is_undone() {
     alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn sender_3_a_strict_namespace_refuses_such_a_loss() {
     let alone = Alone::start().await;
     let calendar = async |level, until: &str| {

@@ -10,7 +10,6 @@ use belfry_core::run::{Ending, Reason, Run, RunState};
 
 use super::hand::{Hand, Lease};
 use super::*;
-use crate::config::Period;
 
 const SCHEDULES: usize = 100;
 const MINUTE: i64 = 60_000;
@@ -40,8 +39,6 @@ async fn after_the_outage(policies: pb::Policies) -> (Alone, Vec<pb::Schedule>) 
     let still = Arc::new(StillClock(UnixMillis(CREATED_AT)));
     let alone = Alone::start_by(still, |config| {
         config.dispatch.catch_up_starts_per_second = 1_000_000;
-        // Offers must not time out on a slow machine.
-        config.dispatch.offer_timeout = Period(Duration::from_secs(600));
     })
     .await;
     alone.until(|state| state.feature_level() == belfry_core::FEATURE_LEVEL).await;
@@ -75,7 +72,7 @@ fn count(alone: &Alone, states: &[&str]) -> usize {
     states.iter().map(|name| census.get(name) as usize).sum()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn thirteen_hours_of_backlog_are_one_start_each() {
     let (alone, schedules) = Box::pin(after_the_outage(pb::Policies::default())).await;
     let mut hand = Hand::dial(&alone, "bill", 1000).await;
@@ -109,7 +106,7 @@ async fn thirteen_hours_of_backlog_are_one_start_each() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn fire_all_recovers_one_at_a_time_behind_what_is_on_time() {
     const LIMIT: usize = 10;
     const ON_TIME: usize = 5;
@@ -176,7 +173,7 @@ async fn fire_all_recovers_one_at_a_time_behind_what_is_on_time() {
 }
 
 /// Runs that became part of another one, or went with their schedule, wait no more.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn runs_without_an_executor_are_counted_only_while_they_wait() {
     let alone = super::report::start().await;
     let name = super::report::minutely(&alone, "team", "invoices", &[]).await.name;
@@ -200,7 +197,7 @@ async fn until_wait_on_time(alone: &Alone, count: usize) {
         if waiting.map_or(0, |waiting| waiting.parse().unwrap()) == count {
             return;
         }
-        tokio::task::yield_now().await;
+        rest().await;
     }
 }
 

@@ -36,7 +36,7 @@ fn chain_lines(overview: &pb::Overview) -> Vec<String> {
     overview.members.iter().map(line).collect()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn each_link_and_each_item_has_its_state_at_the_chosen_instant() {
     let each = pb::Each { items: vec!["berlin".into(), "lyon".into()], ..Default::default() };
     let mut site = Site::with(vec![

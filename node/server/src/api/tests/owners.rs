@@ -124,7 +124,7 @@ impl Service {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn only_a_new_highest_version_is_applied() {
     let urgent = [with("pay", |it| it.priority = 9)];
     let service = Service::start(&urgent).await;
@@ -152,7 +152,7 @@ async fn only_a_new_highest_version_is_applied() {
     service.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_rename_and_its_roll_back_keep_the_schedule() {
     let hashed = |id| with(id, |it| *it = declared(id, "H H * * *", &[], None));
     let service = Service::start(&[after("mail", "pay"), hashed("pay")]).await;
@@ -176,7 +176,7 @@ async fn a_rename_and_its_roll_back_keep_the_schedule() {
     service.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_waiting_run_follows_a_renamed_handler() {
     let mut service = Service::start(&[with("pay", |it| it.target = Some(handler("gone")))]).await;
     service.site.at(0, 2, 0).await;
@@ -187,7 +187,7 @@ async fn a_waiting_run_follows_a_renamed_handler() {
     service.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_item_returns_to_a_renamed_schedule_and_is_found_by_the_old_name() {
     let mut service = Service::start(&[each("pay", &["lyon"])]).await;
     service.site.at(0, 2, 0).await;
@@ -206,7 +206,7 @@ async fn an_item_returns_to_a_renamed_schedule_and_is_found_by_the_old_name() {
     service.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn mistakes_are_refused_as_a_whole() {
     let service = Service::start(&[daily("pay")]).await;
     let beside = |other| set(2, &[daily("pay"), daily("new"), other]);
@@ -243,7 +243,7 @@ async fn mistakes_are_refused_as_a_whole() {
     service.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_retired_schedule_keeps_its_debt_and_covers_the_gap_when_it_returns() {
     let mut service = Service::start(&[daily("pay")]).await;
     service.site.at(0, 2, 0).await;
@@ -261,7 +261,7 @@ async fn a_retired_schedule_keeps_its_debt_and_covers_the_gap_when_it_returns() 
     service.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn items_come_and_go_without_a_gap() {
     let mut service = Service::start(&[daily("pay"), each("idle", &[])]).await;
     service.ensure(with("idle", |it| (it.each, it.priority) = (Some(Box::default()), 9))).await;
@@ -282,7 +282,7 @@ async fn items_come_and_go_without_a_gap() {
     service.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_pause_survives_and_an_edit_lasts_until_the_code_changes_it() {
     let service = Service::start(&[daily("pay")]).await;
     let pause = pb::PauseScheduleRequest { name: name("pay"), reason: "audit".into(), ..Default::default() };
@@ -306,7 +306,7 @@ async fn a_pause_survives_and_an_edit_lasts_until_the_code_changes_it() {
     service.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_owner_adopts_only_what_it_names() {
     let service = Service::start(&[daily("first")]).await;
     service.ensure(with("pay", |it| it.priority = 9)).await;
@@ -330,7 +330,7 @@ async fn an_owner_adopts_only_what_it_names() {
     service.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn the_largest_sets_are_kept_through_a_restart() {
     let largest = |version: u64, count: usize, bytes: usize| {
         let one = |index| {
@@ -358,7 +358,7 @@ async fn the_largest_sets_are_kept_through_a_restart() {
     service.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn pools_and_quotas_apply_and_lists_have_pages() {
     let guarded = Guarded::start_by(|config| config.limits.namespace_bytes_max = 100_000).await;
     let namespace = pb::Namespace {
@@ -406,7 +406,7 @@ impl Service {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn why_names_the_way_out_when_a_handler_is_missing() {
     let charge = |id| with(id, |it| it.target = Some(handler("charge")));
     let service = Service::start(&[daily("pay")]).await;
@@ -417,11 +417,13 @@ async fn why_names_the_way_out_when_a_handler_is_missing() {
     service.site.at(0, 2, 10).await;
     assert!(service.why("unowned").await.contains(&"belfry repair team/unowned --reason …".into()));
     // The dispatcher hears of the run a moment after the ledger.
-    while !service.why("pay").await.contains(&"belfry owner use team/billing 1".into()) {}
+    while !service.why("pay").await.contains(&"belfry owner use team/billing 1".into()) {
+        rest().await;
+    }
     service.site.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_retired_schedule_needs_attention_only_for_its_debts() {
     let watched = with("pay", |it| {
         let hours = |count| Some(belfry_schedule::duration(std::time::Duration::from_hours(count)));
@@ -453,7 +455,7 @@ async fn a_retired_schedule_needs_attention_only_for_its_debts() {
     service.site.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_roll_back_does_not_repeat_the_days_of_a_replacement() {
     for declared in [daily, |id: &str| each(id, &["lyon"])] {
         let mut service = Service::start(&[declared("pay")]).await;
@@ -472,7 +474,7 @@ async fn a_roll_back_does_not_repeat_the_days_of_a_replacement() {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_return_with_a_new_timing_adds_no_instant_to_a_served_day() {
     let retimed = |mut schedule: pb::DeclaredSchedule| {
         schedule.schedule.as_mut().unwrap().timing = declared("pay", "0 5,9 * * *", &[], None).timing;
@@ -498,7 +500,7 @@ async fn a_return_with_a_new_timing_adds_no_instant_to_a_served_day() {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_empty_list_cannot_drop_the_open_window() {
     let mut service = Service::start(&[daily("pay")]).await;
     service.site.at(0, 2, 0).await;
@@ -507,7 +509,7 @@ async fn an_empty_list_cannot_drop_the_open_window() {
     service.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn old_code_changes_nothing_by_a_former_name() {
     let old = with("pay", |it| it.target = Some(handler("gone")));
     let service = Service::start(std::slice::from_ref(&old)).await;
@@ -523,7 +525,7 @@ async fn old_code_changes_nothing_by_a_former_name() {
     service.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_edit_of_a_retired_schedule_says_that_nothing_runs() {
     let service = Service::start(&[daily("pay")]).await;
     service.declare(removing("pay", set(2, &[]))).await;
@@ -532,7 +534,7 @@ async fn an_edit_of_a_retired_schedule_says_that_nothing_runs() {
     service.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_roll_back_creates_a_deleted_schedule_with_a_pause() {
     let service = Service::start(&[daily("purge")]).await;
     service.declare(removing("purge", set(2, &[]))).await;
@@ -543,7 +545,7 @@ async fn a_roll_back_creates_a_deleted_schedule_with_a_pause() {
     service.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_item_that_the_replacement_lacked_catches_up() {
     let mut service = Service::start(&[each("pay", &["lyon"])]).await;
     service.site.at(0, 2, 0).await;
@@ -556,7 +558,7 @@ async fn an_item_that_the_replacement_lacked_catches_up() {
     service.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_replacement_may_have_another_handler_and_a_sibling_is_none() {
     let other = with("other", |it| it.target = Some(handler("unoffered")));
     for (first, hours) in [(vec![daily("pay")], 24), (vec![daily("pay"), other.clone()], 0)] {

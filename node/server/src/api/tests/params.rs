@@ -33,7 +33,7 @@ fn trigger(given: &[(&str, &str)]) -> pb::TriggerScheduleRequest {
     pb::TriggerScheduleRequest { name: NAME.into(), params: values(given), ..Default::default() }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn bad_declarations_and_values_are_refused_with_the_way_out() {
     let alone = Alone::start().await;
     let long = "x".repeat(4097);
@@ -72,7 +72,7 @@ async fn bad_declarations_and_values_are_refused_with_the_way_out() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn values_outlast_a_restart_and_an_edit_and_pass_an_older_executor_over() {
     let alone = Alone::start().await;
     let params = vec![param("region", Some("eu"), &[]), param("dry_run", Some("no"), &[])];
@@ -123,7 +123,7 @@ async fn values_outlast_a_restart_and_an_edit_and_pass_an_older_executor_over() 
 }
 
 /// PARAMS-2: `success_within` counts from the last success.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_dry_run_is_not_the_last_success_while_the_real_run_hangs() {
     let alone = Alone::start_by(Arc::new(StillClock(UnixMillis(1_800_000_001_000))), |_| {}).await;
     declare(&alone, "* * * * *", vec![param("dry", Some("no"), &[])]).await.unwrap();

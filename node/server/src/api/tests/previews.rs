@@ -42,7 +42,7 @@ async fn freeze(alone: &Alone, name: &str) {
     CalendarServiceClient::new(alone.channel.clone()).put_calendar(request).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_preview_says_what_an_edit_changes() {
     let alone = Alone::start().await;
     let daily = pb::Schedule { timing: Some(cron("0 9 * * *")), ..schedule() };
@@ -74,7 +74,7 @@ async fn a_preview_says_what_an_edit_changes() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_forecast_counts_fires_by_minute_and_pool() {
     let alone = start().await;
     let forecast = async |parent: &str| {
@@ -130,7 +130,7 @@ async fn a_forecast_counts_fires_by_minute_and_pool() {
     alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn timings_are_previewed_and_forecast_for_those_who_may_view_them() {
     let guarded = Guarded::start().await;
     let viewer = guarded.account("viewer", &[("team", Right::View)], &[]).await;

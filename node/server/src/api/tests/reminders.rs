@@ -31,7 +31,7 @@ fn rows(alone: &Alone) -> usize {
     alone.replica().read(|state| state.runs_from(Default::default()).count())
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_corrected_reminder_runs_again_only_while_it_is_owed() {
     let alone = Alone::start().await;
     let mut hand = Hand::dial(&alone, "mail", 2).await;
@@ -56,7 +56,7 @@ async fn a_corrected_reminder_runs_again_only_while_it_is_owed() {
     alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_reminder_that_is_unknown_or_forgotten_does_not_run_again() {
     let alone = Alone::start().await;
     let mut hand = Hand::dial(&alone, "mail", 1).await;
@@ -81,7 +81,7 @@ async fn a_reminder_that_is_unknown_or_forgotten_does_not_run_again() {
     alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_reminder_of_the_past_blames_no_outage() {
     let alone = Alone::start().await;
     let mut hand = Hand::dial(&alone, "mail", 1).await;

@@ -10,7 +10,7 @@ fn repeat(name: &str) -> pb::RepeatRunRequest {
     pb::RepeatRunRequest { name: name.into(), actor, reason, ..Default::default() }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_repeat_has_the_instant_and_the_target_of_the_run() {
     let alone = Alone::start().await;
     alone.create("team", "invoices").await;
@@ -56,7 +56,7 @@ async fn a_repeat_has_the_instant_and_the_target_of_the_run() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_repeat_needs_a_reason_and_a_run() {
     let alone = Alone::start().await;
     alone.create("team", "invoices").await;

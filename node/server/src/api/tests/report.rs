@@ -64,7 +64,7 @@ fn kinds(report: &pb::ScheduleReport) -> Vec<Kind> {
     report.discrepancies.iter().map(pb::Discrepancy::kind).collect()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn what_nobody_began_is_overdue_and_so_is_what_was_merged_into_it() {
     let alone = start().await;
     minutely(&alone, "team", "invoices", &[("team", "billing")]).await;
@@ -132,7 +132,7 @@ async fn what_nobody_began_is_overdue_and_so_is_what_was_merged_into_it() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn what_somebody_ended_on_purpose_is_clean() {
     let alone = start().await;
     for id in ["gone", "stopped"] {
@@ -153,7 +153,7 @@ async fn what_somebody_ended_on_purpose_is_clean() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_range_is_half_open_and_a_wrong_one_is_refused() {
     let alone = start().await;
     let made = minutely(&alone, "team", "invoices", &[]).await;

@@ -67,7 +67,7 @@ fn put(calendar: pb::Calendar) -> pb::PutCalendarRequest {
     pb::PutCalendarRequest { calendar: Some(calendar), ..Default::default() }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_check_may_assume_calendars_that_nobody_put() {
     let alone = Alone::start().await;
     let used = pb::CalendarUse { calendar: "holidays".into(), mode: pb::calendar_use::Mode::Exclude.into() };
@@ -111,7 +111,7 @@ async fn a_check_may_assume_calendars_that_nobody_put() {
     assert_eq!((next_times(&still), still.etag), (next_times(&made), made.etag));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_calendar_freezes_and_cannot_go_while_it_is_used() {
     let alone = Alone::start().await;
     let used = pb::CalendarUse { calendar: "holidays".into(), mode: pb::calendar_use::Mode::Freeze.into() };
@@ -166,7 +166,7 @@ async fn a_calendar_freezes_and_cannot_go_while_it_is_used() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_new_limit_does_not_end_the_pause_of_a_pool() {
     let alone = Alone::start().await;
     let put = async |slots, is_paused: bool, etag: &str| {
@@ -185,7 +185,7 @@ async fn a_new_limit_does_not_end_the_pause_of_a_pool() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_list_finds_runs_of_old_instants_by_their_end() {
     let alone = Alone::start().await;
     alone.create("team", "invoices").await;
@@ -209,7 +209,7 @@ async fn a_list_finds_runs_of_old_instants_by_their_end() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn pools_and_namespaces_are_declared_listed_and_forgotten() {
     let alone = Alone::start().await;
     let pool = pb::Pool {
@@ -253,7 +253,7 @@ async fn pools_and_namespaces_are_declared_listed_and_forgotten() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn api_2_a_backfill_is_answered_again_by_a_clock_that_is_behind() {
     let alone = Alone::start().await;
     let created = alone.create_hourly(|_| {}).await;
@@ -281,7 +281,7 @@ async fn api_2_a_backfill_is_answered_again_by_a_clock_that_is_behind() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_backfill_is_counted_made_and_cancelled() {
     let alone = Alone::start().await;
     let created = alone.create_hourly(|_| {}).await;
@@ -352,7 +352,7 @@ async fn a_backfill_is_counted_made_and_cancelled() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn an_instant_that_only_a_backfill_ran_is_explained_by_its_row() {
     let alone = Alone::start().await;
     let created = alone.create_hourly(|_| {}).await;
@@ -375,7 +375,7 @@ async fn an_instant_that_only_a_backfill_ran_is_explained_by_its_row() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn what_was_asked_for_before_gets_its_answer_again() {
     let alone = Alone::start().await;
     let created = alone.create_hourly(|_| {}).await;
@@ -423,7 +423,7 @@ async fn what_was_asked_for_before_gets_its_answer_again() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_run_that_waits_is_cancelled_with_a_reason() {
     let alone = Alone::start().await;
     alone.create("team", "invoices").await;
@@ -459,7 +459,7 @@ async fn a_run_that_waits_is_cancelled_with_a_reason() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_pause_ends_by_itself_and_a_resume_may_make_up_for_one() {
     let alone = Alone::start().await;
     let created = alone.create_hourly(|_| {}).await;
@@ -500,7 +500,7 @@ async fn a_pause_ends_by_itself_and_a_resume_may_make_up_for_one() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn every_field_of_a_schedule_is_kept_and_changed_by_itself() {
     let alone = Alone::start().await;
     let seconds = |seconds| Some(prost_types::Duration { seconds, nanos: 0 });

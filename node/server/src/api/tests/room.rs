@@ -21,7 +21,7 @@ fn reason<T>(answer: Result<T, Status>) -> String {
     answer.err().map_or_else(String::new, |status| told(&status).1)
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_full_namespace_takes_no_more_and_can_make_room() {
     const FULL: &str = "NAMESPACE_TOO_LARGE";
     let guarded = Guarded::start_by(|config| config.limits.namespace_bytes_max = 100_000).await;
@@ -77,7 +77,7 @@ async fn a_full_namespace_takes_no_more_and_can_make_room() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn room_3_the_items_of_a_batch_do_not_take_the_same_room() {
     let guarded = Guarded::start_by(|config| config.limits.namespace_bytes_max = 100_000).await;
     let ben = guarded.account("ben", &[("a", Right::Edit)], &[]).await;
@@ -91,7 +91,7 @@ async fn room_3_the_items_of_a_batch_do_not_take_the_same_room() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn the_quota_counts_pauses_and_rosters_for_each_item() {
     let guarded = Guarded::start_by(|config| config.limits.namespace_bytes_max = 100_000).await;
     let mut schedules = guarded.schedules_by(&guarded.account("ben", &[("a", Right::Edit)], &[]).await);
@@ -123,7 +123,7 @@ async fn the_quota_counts_pauses_and_rosters_for_each_item() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_command_is_weighed_with_the_items_that_came_while_it_waited() {
     const QUOTA: u64 = 20_000_000;
     let guarded = Guarded::start_by(|config| config.limits.namespace_bytes_max = QUOTA).await;
@@ -147,7 +147,7 @@ async fn a_command_is_weighed_with_the_items_that_came_while_it_waited() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn each_account_has_a_limit_of_remembered_request_ids() {
     let guarded = Guarded::start_by(|config| config.limits.request_ids_max = 2).await;
     let anna = guarded.account("anna", &[("a", Right::Edit)], &[]).await;
@@ -173,7 +173,7 @@ async fn each_account_has_a_limit_of_remembered_request_ids() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_pool_that_was_given_away_is_closed_to_the_namespace_of_its_name() {
     let guarded = Guarded::start().await;
     let ben = guarded.account("ben", &[("*", Right::Edit)], &[]).await;

@@ -15,7 +15,7 @@ fn of(parent: &str) -> pb::ListRunsRequest {
     pb::ListRunsRequest { parent: parent.into(), ..Default::default() }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_triggered_run_is_found_by_its_name() {
     let alone = Alone::start().await;
     let schedule = alone.create("team", "invoices").await;
@@ -42,7 +42,7 @@ async fn a_triggered_run_is_found_by_its_name() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_run_outlives_its_schedule_and_its_schedules_name() {
     let alone = Alone::start().await;
     alone.create("team", "invoices").await;
@@ -68,7 +68,7 @@ async fn a_run_outlives_its_schedule_and_its_schedules_name() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn runs_are_listed_newest_first_page_by_page() {
     let alone = Alone::start().await;
     let mut made = Vec::new();
@@ -108,7 +108,7 @@ async fn runs_are_listed_newest_first_page_by_page() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_made_up_token_leads_to_no_rows_of_another_schedule() {
     let alone = Alone::start().await;
     for (namespace, id) in [("a", "x"), ("b", "secret")] {
@@ -126,7 +126,7 @@ async fn a_made_up_token_leads_to_no_rows_of_another_schedule() {
 }
 
 /// A page looks at several slices of the ledger.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_run_is_listed_that_lies_behind_thousands_of_others() {
     let alone = Alone::start().await;
     alone.create("a", "x").await;

@@ -18,7 +18,7 @@ fn masked(schedule: pb::Schedule, paths: &[&str]) -> pb::UpdateScheduleRequest {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_schedule_is_created_read_and_listed() {
     let alone = Alone::start().await;
     let created = alone.create("team", "invoices").await;
@@ -46,7 +46,7 @@ async fn a_schedule_is_created_read_and_listed() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn api_2_the_same_request_gets_the_same_answer() {
     let alone = Alone::start().await;
     let request = pb::CreateScheduleRequest { request_id: "r1".into(), ..creation("team", "invoices") };
@@ -65,10 +65,10 @@ async fn api_2_the_same_request_gets_the_same_answer() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn api_2_a_repeated_request_does_not_come_too_late() {
     let alone = Alone::start().await;
-    let soon = std::time::SystemTime::now() + std::time::Duration::from_secs(600);
+    let soon = alone.system_time() + std::time::Duration::from_secs(600);
     let once = pb::Timing {
         include: vec![pb::Rule { rule: Some(pb::rule::Rule::AtTime(soon.into())) }],
         time_zone: String::new(),
@@ -103,7 +103,7 @@ async fn api_2_a_repeated_request_does_not_come_too_late() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn an_update_changes_the_masked_fields_and_nothing_else() {
     let alone = Alone::start().await;
     let created = alone.create("team", "invoices").await;
@@ -136,7 +136,7 @@ async fn an_update_changes_the_masked_fields_and_nothing_else() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn an_update_is_refused_where_it_cannot_be_meant() {
     let alone = Alone::start().await;
     let update = |request| async { alone.schedules().update_schedule(request).await.map(|a| a.into_inner()) };
@@ -163,7 +163,7 @@ async fn an_update_is_refused_where_it_cannot_be_meant() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn everything_wrong_is_said_at_once() {
     let alone = Alone::start().await;
     let cron = pb::Cron { expression: "61 * * * *".into(), ..Default::default() };
@@ -210,7 +210,7 @@ async fn everything_wrong_is_said_at_once() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn error_4_requests_full_of_faults_get_a_readable_answer() {
     let alone = Alone::start().await;
     let invalid = (Code::InvalidArgument, "INVALID_FIELD".to_owned());
@@ -240,7 +240,7 @@ async fn error_4_requests_full_of_faults_get_a_readable_answer() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_schedule_is_paused_and_resumed() {
     let alone = Alone::start().await;
     alone.create("team", "invoices").await;
@@ -272,7 +272,7 @@ async fn a_schedule_is_paused_and_resumed() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_validation_says_what_would_be_and_changes_nothing() {
     let alone = Alone::start().await;
     let validate = pb::CreateScheduleRequest { validate_only: true, ..creation("team", "invoices") };
@@ -323,7 +323,7 @@ async fn a_validation_says_what_would_be_and_changes_nothing() {
 }
 
 /// LEDGER-2: a change waits for the rows of the instants before it, without the caller's help.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_change_waits_for_instants_that_are_just_being_recorded() {
     let alone = Alone::start().await;
     let every = |seconds| {
@@ -352,7 +352,7 @@ async fn a_change_waits_for_instants_that_are_just_being_recorded() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn lists_go_page_by_page() {
     let alone = Alone::start().await;
     for (namespace, id) in [("a", "3"), ("b", "1"), ("a", "1"), ("a", "2"), ("ab", "1")] {
@@ -394,7 +394,7 @@ async fn lists_go_page_by_page() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_page_is_limited_by_its_bytes_too() {
     let alone = Alone::start().await;
     for id in 0..12 {
@@ -420,7 +420,7 @@ async fn a_page_is_limited_by_its_bytes_too() {
 }
 
 /// LEDGER-1: an instant that passes while it is being accepted is refused or gets its row, never neither.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn an_accepted_instant_has_its_row() {
     let alone = Alone::start().await;
     for number in 0..60_u64 {
@@ -450,7 +450,7 @@ async fn an_accepted_instant_has_its_row() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn an_update_that_creates_takes_the_pause_that_is_given() {
     let alone = Alone::start().await;
     let pause = pb::Pause { reason: "not yet".into(), actor: "ann".into(), ..Default::default() };
@@ -465,7 +465,7 @@ async fn an_update_that_creates_takes_the_pause_that_is_given() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn an_edit_of_something_else_keeps_a_single_instant_that_has_passed() {
     let alone = Alone::start().await;
     let at = UnixMillis(alone.clock.now().0 + 3_600_000);
@@ -502,7 +502,7 @@ async fn store(alone: &Alone, rules: Vec<pb::rule::Rule>) -> UnixMillis {
     due
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_rule_that_this_build_cannot_read_survives_updates_of_other_fields() {
     let alone = Alone::start().await;
     // A newer release may know an eighth day.
@@ -528,7 +528,7 @@ async fn a_rule_that_this_build_cannot_read_survives_updates_of_other_fields() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_timing_that_this_build_cannot_evaluate_can_be_replaced_when_it_is_due() {
     let alone = Alone::start().await;
     // As the rules of a newer release may look here.
@@ -545,7 +545,7 @@ async fn a_timing_that_this_build_cannot_evaluate_can_be_replaced_when_it_is_due
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_trigger_on_trial_counts_the_triggers_that_wait_and_nothing_else() {
     let alone = Alone::start().await;
     let every = prost_types::Duration { seconds: 1, nanos: 0 };

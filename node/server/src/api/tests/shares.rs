@@ -43,7 +43,7 @@ async fn at_a_fixed_time() -> Alone {
     Alone::start_by(Arc::new(StillClock(NOW)), |_| {}).await
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn share_1_an_account_leaves_watches_for_the_others() {
     let guarded = Guarded::start_by(|config| config.limits.watchers_max = 8).await;
     let watch = async |token: &str, namespace: &str| {
@@ -64,7 +64,7 @@ async fn share_1_an_account_leaves_watches_for_the_others() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn bytes_1_bodies_that_never_arrive_use_up_the_share_of_their_sender_only() {
     let guarded = Guarded::start().await;
     let (none, ben) =
@@ -93,7 +93,7 @@ async fn bytes_1_bodies_that_never_arrive_use_up_the_share_of_their_sender_only(
     guarded.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn searches_of_one_call_end_at_their_budget() {
     let alone = at_a_fixed_time().await;
     let preview = async |count| {
@@ -122,7 +122,7 @@ async fn searches_of_one_call_end_at_their_budget() {
 }
 
 /// SEARCH-1: each instant gets one row, also behind a backlog and after a change of a calendar.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn schedules_with_costly_timings_fire_beside_the_ticker() {
     let alone = at_a_fixed_time().await;
     let close = async |alone: &Alone, start: &str, end: &str| {

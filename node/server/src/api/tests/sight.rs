@@ -105,7 +105,7 @@ async fn waits(guarded: &Guarded, run: &str, wait: Wait) -> String {
     .await
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_executor_is_offered_its_namespaces_and_reads_no_output() {
     let guarded = Guarded::start().await;
     let token = guarded.account("runs", &[], &["default"]).await;
@@ -135,7 +135,7 @@ async fn an_executor_is_offered_its_namespaces_and_reads_no_output() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn sight_1_executors_and_pools_are_described_to_those_who_use_them() {
     let guarded = Guarded::start().await;
     let (admin, runs) = (guarded.statement(), guarded.account("runs", &[], &["default"]).await);
@@ -175,7 +175,7 @@ async fn sight_1_executors_and_pools_are_described_to_those_who_use_them() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_expired_token_is_named_to_the_executor_and_to_people() {
     let guarded = Guarded::start().await;
     let lasting = guarded.account("clinic", &[], &["default"]).await;
@@ -201,7 +201,7 @@ async fn an_expired_token_is_named_to_the_executor_and_to_people() {
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn refused_2_only_an_executor_that_had_its_right_is_named_by_its_own_words() {
     let guarded = Guarded::start().await;
     let (admin, runs) = (guarded.statement(), guarded.account("runs", &[], &["default"]).await);
@@ -225,7 +225,7 @@ async fn refused_2_only_an_executor_that_had_its_right_is_named_by_its_own_words
     guarded.alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_dead_pool_of_another_namespace_withholds_no_all_clear() {
     let guarded = Guarded::start().await;
     let viewer = guarded.account("viewer", &[("shop", Right::View)], &[]).await;

@@ -46,7 +46,7 @@ async fn next(outputs: &mut Streaming<pb::RunOutput>) -> (String, bool, pb::run:
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn tail_2_a_reader_gets_each_byte_once_and_then_the_end() {
     use pb::run::State::{Succeeded, Unspecified};
     let alone = Alone::start().await;
@@ -71,7 +71,7 @@ async fn tail_2_a_reader_gets_each_byte_once_and_then_the_end() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn tail_3_a_reader_hears_the_process_that_took_the_attempt_up() {
     use pb::run::State::{Succeeded, Unspecified};
     let alone = Alone::start().await;
@@ -93,7 +93,7 @@ async fn tail_3_a_reader_hears_the_process_that_took_the_attempt_up() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn an_executor_of_an_older_release_is_not_asked() {
     let alone = Alone::start().await;
     let (mut hand, lease, run) = running(&alone, false).await;
@@ -104,7 +104,7 @@ async fn an_executor_of_an_older_release_is_not_asked() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_reader_waits_for_the_begin() {
     let alone = Alone::start().await;
     alone.create("team", "invoices").await;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use belfry_trust::ClusterKeys;
 use http::StatusCode;
 
-use super::clocks::{every_second, leader, rows, three_by};
+use super::clocks::{every_second, leader, rows, three_with};
 use super::whole::admin;
 use super::*;
 use crate::config::Webhook;
@@ -45,7 +45,7 @@ async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
 async fn with_every_task(folder: &TempDir, receiver: &std::net::TcpListener) -> (Alone, Saboteur) {
     let (key, url) = (folder.path().join("key"), format!("http://{}", receiver.local_addr().unwrap()));
     std::fs::write(&key, ClusterKeys::generate().to_pem()).unwrap();
-    let alone = Alone::start_by(Arc::new(SystemClock), |config| {
+    let alone = Alone::start_with(|config| {
         config.security.key_file = key.display().to_string();
         config.listen.web = "127.0.0.1:0".into();
         config.traces.endpoint = url.clone();
@@ -57,7 +57,7 @@ async fn with_every_task(folder: &TempDir, receiver: &std::net::TcpListener) -> 
     (alone, saboteur)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn each_task_is_started_again_or_ends_the_node_by_name() {
     let (folder, receiver) =
         (tempfile::tempdir().unwrap(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
@@ -84,12 +84,13 @@ async fn each_task_is_started_again_or_ends_the_node_by_name() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_leader_that_makes_no_rows_is_not_ready_and_hands_over() {
-    let alone = Alone::start().await;
+    let (machine, config) = Machine::new(4);
+    let alone = Stopped { clock: Arc::new(ShiftedClock::new(true_clock())), config, machine }.lead().await;
     let of_alone = Saboteur::take();
     let mut saboteurs = Vec::new();
-    let nodes = three_by(|| saboteurs.push(Saboteur::take())).await;
+    let nodes = three_with(|_| {}, || saboteurs.push(Saboteur::take())).await;
     let first = leader(&nodes, None).await;
     every_second(&nodes[first]).await;
     rows(&nodes[first], 1).await;

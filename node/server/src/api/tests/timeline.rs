@@ -23,7 +23,7 @@ async fn timeline(alone: &Alone) -> pb::Timeline {
     alone.runs().get_timeline(request).await.unwrap().into_inner()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn the_timeline_and_the_list_say_which_failures_are_made_up_for() {
     let alone = start().await;
     assert_eq!(timeline(&alone).await.summary, ALL_WELL);
@@ -89,7 +89,7 @@ async fn the_timeline_and_the_list_say_which_failures_are_made_up_for() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_run_that_hangs_and_a_failure_of_a_deleted_schedule_are_no_all_clear() {
     let alone = start().await;
     minutely(&alone, "team", "invoices", &[]).await;
@@ -118,7 +118,7 @@ async fn a_run_that_hangs_and_a_failure_of_a_deleted_schedule_are_no_all_clear()
     alone.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_account_reads_its_namespaces_together_and_no_others() {
     let guarded = Guarded::start().await;
     let viewer = guarded.account("viewer", &[("a", Right::View), ("c", Right::View)], &[]).await;
@@ -183,7 +183,7 @@ async fn lose_runs(alone: &Alone, count: usize) {
     propose(Action::ExpireLeases(losses)).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn the_troubles_of_one_namespace_hide_none_of_another() {
     const ITEMS: usize = 5000;
     let alone = Alone::start_by(Arc::new(StillClock(UnixMillis(1_800_000_001_000))), |_| {}).await;

@@ -58,14 +58,14 @@ impl Collector {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_person_follows_a_call_to_its_run_and_to_the_code_of_the_run() {
     let mut collector = Collector::start().await;
     let endpoint = format!("http://{}/", collector.listener.local_addr().unwrap());
     let folder = tempfile::tempdir().unwrap();
     let headers_file = folder.path().join("headers").display().to_string();
     std::fs::write(&headers_file, "X-Scope: team\n").unwrap();
-    let alone = Alone::start_by(Arc::new(SystemClock), |config| {
+    let alone = Alone::start_with(|config| {
         config.traces = crate::config::Traces { endpoint, headers_file, sample: 1.0 };
         config.listen.web = "127.0.0.1:0".to_owned();
     })
@@ -107,11 +107,11 @@ async fn a_person_follows_a_call_to_its_run_and_to_the_code_of_the_run() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn triggers_and_repeats_are_sent_whatever_the_sampling() {
     let mut collector = Collector::start().await;
     let endpoint = format!("http://{}", collector.listener.local_addr().unwrap());
-    let alone = Alone::start_by(Arc::new(SystemClock), |config| {
+    let alone = Alone::start_with(|config| {
         (config.traces.endpoint, config.traces.sample) = (endpoint, 0.0);
     })
     .await;
@@ -133,7 +133,7 @@ async fn triggers_and_repeats_are_sent_whatever_the_sampling() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_collector_of_the_environment_gets_its_spans_after_the_wait_that_it_asks_for() {
     let listener = Collector::start().await.listener;
     let environment = [
@@ -142,7 +142,7 @@ async fn a_collector_of_the_environment_gets_its_spans_after_the_wait_that_it_as
     ];
     let environment = environment.map(|(name, value)| (name.to_owned(), value)).into();
     let (loaded, _) = Config::load(crate::config::LoadOptions { environment, ..Default::default() }).unwrap();
-    let alone = Alone::start_by(Arc::new(SystemClock), |config| config.otel = loaded.otel).await;
+    let alone = Alone::start_with(|config| config.otel = loaded.otel).await;
     alone.create("team", "invoices").await;
     let began_at = std::time::Instant::now();
     let (head, refused) = take(&listener, "429 Too Many Requests\r\nretry-after: 3").await;
@@ -156,7 +156,7 @@ async fn a_collector_of_the_environment_gets_its_spans_after_the_wait_that_it_as
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn without_a_collector_there_are_no_traces() {
     let alone = Alone::start().await;
     let schedule = alone.create("team", "invoices").await;

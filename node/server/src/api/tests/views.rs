@@ -54,7 +54,7 @@ impl Site {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn outside_1_a_downstream_schedule_has_the_failure_that_it_waits_for() {
     let mut site = Box::pin(chain(None)).await;
     let leases = site.begin(1).await;
@@ -73,7 +73,7 @@ async fn outside_1_a_downstream_schedule_has_the_failure_that_it_waits_for() {
     site.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn outside_1_an_unknown_upstream_run_counts_while_it_is_in_the_way() {
     let mut site = Box::pin(chain(None)).await;
     let leases = site.begin(1).await;
@@ -93,7 +93,7 @@ async fn outside_1_an_unknown_upstream_run_counts_while_it_is_in_the_way() {
     site.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn outside_1_all_failed_upstream_items_are_named() {
     let mut site = Site::with(vec![with_items(0, None), declared("publish", "", &["vacuum"], None)]).await;
     site.at(0, 2, 0).await;
@@ -105,7 +105,7 @@ async fn outside_1_all_failed_upstream_items_are_named() {
     site.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_team_hears_of_an_upstream_failure_and_that_the_work_was_given_up() {
     let mut site = Box::pin(chain(None)).await;
     let (hook, url) = listener().await;
@@ -121,7 +121,7 @@ async fn a_team_hears_of_an_upstream_failure_and_that_the_work_was_given_up() {
     site.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn clear_2_a_dismissed_chain_has_not_run_and_misses_its_deadline() {
     let mut site = Box::pin(chain(Some(240))).await;
     site.fail().await;
@@ -139,7 +139,7 @@ async fn clear_2_a_dismissed_chain_has_not_run_and_misses_its_deadline() {
     site.alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn several_failures_get_one_repair_for_the_whole_view() {
     const ALL: &str = "namespaces/-/schedules/-";
     let mut site =

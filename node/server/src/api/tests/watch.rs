@@ -43,7 +43,7 @@ fn names(response: &pb::WatchRunsResponse) -> Vec<&str> {
     response.runs.iter().map(|run| run.name.as_str()).collect()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn list_then_watch_has_no_gap() {
     let alone = Alone::start().await;
     alone.create("team", "invoices").await;
@@ -66,7 +66,7 @@ async fn list_then_watch_has_no_gap() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn filters_choose_by_schedule_state_and_label() {
     let alone = Alone::start().await;
     for (namespace, id, team) in [("a", "x", "red"), ("b", "x", "blue")] {
@@ -97,7 +97,7 @@ async fn filters_choose_by_schedule_state_and_label() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn schedules_come_change_and_go() {
     let alone = Alone::start().await;
     let mut changes = watch_schedules(&alone, "").await;
@@ -123,7 +123,7 @@ async fn schedules_come_change_and_go() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn what_is_not_there_is_said_to_be() {
     let alone = Alone::start().await;
     let revision = alone.node.replica().applied().borrow().index;
@@ -136,7 +136,7 @@ async fn what_is_not_there_is_said_to_be() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn one_who_falls_behind_what_is_kept_is_told() {
     let alone = Alone::start().await;
     alone.create("team", "invoices").await;
@@ -161,9 +161,9 @@ async fn one_who_falls_behind_what_is_kept_is_told() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_node_takes_so_many_who_watch() {
-    let alone = Alone::start_by(Arc::new(SystemClock), |config| config.limits.watchers_max = 1).await;
+    let alone = Alone::start_with(|config| config.limits.watchers_max = 1).await;
     let mut first = watch_runs(&alone, runs_of(ALL, 0)).await.unwrap();
     first.message().await.unwrap().unwrap();
     let refused = watch_runs(&alone, runs_of(ALL, 0)).await.unwrap_err();
@@ -180,7 +180,7 @@ async fn a_node_takes_so_many_who_watch() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_node_that_stops_says_so() {
     let alone = Alone::start().await;
     let mut changes = watch_runs(&alone, runs_of(ALL, 0)).await.unwrap();

@@ -13,7 +13,7 @@ async fn start() -> Alone {
     Alone::start_by(clock, |config| config.notify.hosts = vec!["127.0.0.1".into()]).await
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn each_outage_is_reported_once_to_the_channels_of_the_cluster() {
     let (hook, url) = listener().await;
     let mut alone = start().await;
@@ -38,7 +38,7 @@ async fn each_outage_is_reported_once_to_the_channels_of_the_cluster() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(threads = 2)]
 async fn a_refused_channel_of_another_namespace_reaches_the_metrics_and_the_cluster() {
     let (hook, url) = listener().await;
     let (refusing, refusing_url) = listener().await;

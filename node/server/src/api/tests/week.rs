@@ -24,7 +24,7 @@ struct Week {
     messages: String,
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_week_has_these_messages_and_no_other() {
     let mut payout = declared("payout", "0 10 * * *", &[], None);
     payout.liveness.as_mut().unwrap().set_owes(pb::Owes::Each);

@@ -14,7 +14,7 @@ use super::*;
 
 /// Status and body of a GET on the admin port.
 pub(super) async fn admin(alone: &Alone, path: &str) -> (StatusCode, String) {
-    let mut stream = tokio::net::TcpStream::connect(alone.admin).await.unwrap();
+    let mut stream = machine::connect(alone.admin).await.unwrap();
     let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
     let mut answer = String::new();
@@ -24,7 +24,7 @@ pub(super) async fn admin(alone: &Alone, path: &str) -> (StatusCode, String) {
     (code, body.to_owned())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn a_node_says_how_the_cluster_is() {
     let alone = Alone::start().await;
     alone.create("team", "invoices").await;
@@ -46,7 +46,7 @@ async fn a_node_says_how_the_cluster_is() {
     alone.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn health_and_reflection_are_on() {
     let alone = Alone::start().await;
     let mut health = HealthClient::new(alone.channel.clone());
@@ -86,7 +86,7 @@ async fn health_and_reflection_are_on() {
     stopping.await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[belfry_limit::test(paused)]
 async fn the_admin_port_answers() {
     let alone = Alone::start().await;
     alone.create("team", "invoices").await;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{Site, yearly};
 use crate::web::rules::{Rules, Segment};
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_schedule_lives_its_life_as_json() {
     let site = Site::start().await;
     let created = site.create("tick").await;
@@ -30,7 +30,7 @@ async fn a_schedule_lives_its_life_as_json() {
     site.node.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_patch_changes_what_its_body_has() {
     let site = Site::start().await;
     site.create("tick").await;
@@ -46,7 +46,7 @@ async fn a_patch_changes_what_its_body_has() {
     site.node.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_patch_turns_a_cron_rule_that_looks_like_quartz_into_one() {
     let site = Site::start().await;
     site.create("tick").await;
@@ -65,7 +65,7 @@ async fn a_patch_turns_a_cron_rule_that_looks_like_quartz_into_one() {
     site.node.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_time_without_a_zone_is_utc_and_the_answer_warns() {
     let site = Site::start().await;
     let timing = |at: &str, zone: &str| json!({ "include": [{ "at_time": at }], "time_zone": zone });
@@ -125,7 +125,7 @@ async fn a_time_without_a_zone_is_utc_and_the_answer_warns() {
     site.node.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn all_mistakes_are_named_at_once() {
     let site = Site::start().await;
     let mut schedule = yearly();
@@ -149,7 +149,7 @@ async fn all_mistakes_are_named_at_once() {
     site.node.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_body_that_is_no_json_is_refused() {
     let site = Site::start_by(|config| config.limits.message_bytes_max = 4 << 20).await;
     let path = "/v1/namespaces/default/schedules?schedule_id=tick";
@@ -168,7 +168,7 @@ async fn a_body_that_is_no_json_is_refused() {
 }
 
 /// PATH-1
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn every_method_answers_as_json() {
     let site = Site::start().await;
     let rules = Rules::read(belfry_proto::descriptors());

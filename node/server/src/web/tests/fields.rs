@@ -11,7 +11,7 @@ const SCHEDULES: &str = "/v1/namespaces/default/schedules";
 const TICK: &str = "/v1/namespaces/default/schedules/tick";
 
 /// SPELLING-1, SPELLING-2
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn camel_case_is_taken_in_bodies_queries_and_masks() {
     let site = Site::start().await;
     let schedule = json!({
@@ -60,7 +60,7 @@ async fn camel_case_is_taken_in_bodies_queries_and_masks() {
 }
 
 /// IGNORED-1, WARNING-1
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_ignored_field_is_named_with_the_way_to_change_it() {
     let site = Site::start().await;
     site.create("tick").await;
@@ -118,7 +118,7 @@ async fn an_ignored_field_is_named_with_the_way_to_change_it() {
 }
 
 /// IGNORED-2
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_resource_that_was_read_goes_back_without_a_warning() {
     let site = Site::start().await;
     site.create("tick").await;
@@ -145,7 +145,7 @@ async fn a_resource_that_was_read_goes_back_without_a_warning() {
 }
 
 /// WARNING-2
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn each_item_of_a_batch_has_its_warnings_and_the_head_stays_small() {
     let site = Site::start().await;
     let mut schedule = yearly();

@@ -7,7 +7,7 @@ use super::{Site, yearly};
 const CREATE: &str = "/v1/namespaces/default/schedules?schedule_id=tick";
 
 /// WEB-1
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_name_that_is_not_ours_is_refused() {
     let site = Site::start_by(|config| config.web.hosts = vec!["belfry.example.com".to_owned()]).await;
     let answer = async |host: &str| {
@@ -27,7 +27,7 @@ async fn a_name_that_is_not_ours_is_refused() {
 }
 
 /// WEB-2
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_page_of_another_site_changes_nothing() {
     let site = Site::start().await;
     let own = format!("http://{}", site.node.web.unwrap());
@@ -49,7 +49,7 @@ async fn a_page_of_another_site_changes_nothing() {
     site.node.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn the_dashboard_is_there_and_may_run_no_foreign_script() {
     let site = Site::start().await;
     let page = site.get("/").await;

@@ -15,7 +15,7 @@ impl Site {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_key_is_the_request_id() {
     let site = Site::start().await;
     site.create("tick").await;
@@ -56,7 +56,7 @@ async fn a_key_is_the_request_id() {
 }
 
 /// HEADER-1
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_key_covers_a_batch_and_is_named_where_it_has_no_effect() {
     let site = Site::start().await;
     let key = [("idempotency-key", "k")];
@@ -76,7 +76,7 @@ async fn a_key_covers_a_batch_and_is_named_where_it_has_no_effect() {
     site.node.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn if_match_guards_every_resource_with_an_etag() {
     let site = Site::start().await;
     for (verb, path, query, mut body) in [
@@ -120,7 +120,7 @@ async fn if_match_guards_every_resource_with_an_etag() {
     site.node.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn if_match_goes_together_with_the_field_and_with_a_key() {
     let site = Site::start().await;
     let old = site.create("tick").await["etag"].clone();
@@ -161,7 +161,7 @@ async fn if_match_goes_together_with_the_field_and_with_a_key() {
 }
 
 /// HEADER-1, HEADER-2
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_precondition_is_checked_or_refused_and_no_read_is_cached() {
     let site = Site::start().await;
     let etag = site.create("tick").await["etag"].to_string();

@@ -10,9 +10,8 @@ use http_body_util::{BodyExt as _, Full};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tokio::net::TcpStream;
 
-use super::Site;
+use super::{Site, machine};
 use crate::config::Issuer;
 use crate::issuers::Flow;
 use crate::issuers::tests::{Provider, configured};
@@ -41,7 +40,7 @@ impl Guarded {
         })
         .await;
         let key = keys.fingerprints()[0];
-        let statement = keys.state(key, SystemTime::now()).unwrap();
+        let statement = keys.state(key, site.node.system_time()).unwrap();
         let as_admin = async |method: Method, path: &str, body: Value| {
             let request = site.request(method, path).header("authorization", format!("Bearer {statement}"));
             site.send(request, body.to_string()).await.json(StatusCode::OK)
@@ -60,7 +59,7 @@ impl Guarded {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_browser_logs_in_and_out() {
     let Guarded { site, token, .. } = Guarded::start().await;
     let stranger = site.get("/v1/whoami").await.error(StatusCode::UNAUTHORIZED);
@@ -113,12 +112,12 @@ async fn a_browser_logs_in_and_out() {
     site.node.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_token_that_is_too_large_for_a_cookie_logs_in() {
     let (provider, keys) = (Provider::new(), tempfile::NamedTempFile::new().unwrap());
     std::fs::write(&keys, provider.keys()).unwrap();
     let Guarded { site, .. } = Guarded::start_with(vec![configured(keys.path().display().to_string())]).await;
-    let exp = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs() + 300;
+    let exp = site.node.system_time().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs() + 300;
     let claims = json!({"iss": "https://ci.example", "aud": "belfry", "exp": exp, "sub": "ben", "groups": "g".repeat(5000)});
     let token = provider.signed(&json!({"alg": "ES256"}), &claims);
     let entered = site.post("/login", json!({ "token": token })).await;
@@ -128,7 +127,7 @@ async fn a_token_that_is_too_large_for_a_cookie_logs_in() {
 }
 
 /// SSO-1. The provider is never asked: each of these requests is refused before.
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_sign_on_ends_in_the_browser_that_began_it() {
     let keys = tempfile::NamedTempFile::new().unwrap();
     let issuer = Issuer { sso: true, ..configured(keys.path().display().to_string()) };
@@ -150,7 +149,7 @@ async fn a_sign_on_ends_in_the_browser_that_began_it() {
     site.node.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(threads = 2)]
 async fn a_refused_sign_on_names_its_claims_and_the_failure_of_user_info() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -188,7 +187,7 @@ async fn a_refused_sign_on_names_its_claims_and_the_failure_of_user_info() {
 }
 
 /// LOGIN-1
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_login_that_others_could_read_is_refused() {
     let Guarded { site, token, .. } = Guarded::start().await;
     let request = site.request(Method::POST, "/login");
@@ -198,7 +197,7 @@ async fn a_login_that_others_could_read_is_refused() {
     site.node.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_node_without_a_key_has_no_login() {
     let site = Site::start().await;
     let refused = site.post("/login", json!({ "token": "belfry_x" })).await;
@@ -207,11 +206,11 @@ async fn a_node_without_a_key_has_no_login() {
     site.node.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn the_same_port_takes_tls() {
     let Guarded { site, keys, token, .. } = Guarded::start().await;
     let address = site.node.web.unwrap();
-    let stream = TcpStream::connect(address).await.unwrap();
+    let stream = machine::connect(address).await.unwrap();
     let (secured, _) = TrustedNodes::of(&keys.fingerprints()).connect(stream).await.unwrap();
     let (mut client, connection) =
         hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(secured)).await.unwrap();

@@ -9,25 +9,19 @@ mod openapi;
 mod readers;
 mod streams;
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
+use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 
-use crate::api::tests::Alone;
-use crate::clock::SystemClock;
+use crate::api::tests::{Alone, machine};
 use crate::config::Config;
 
-/// A node with a web listener, and a client for it.
+/// A node with a web listener.
 struct Site {
     node: Alone,
-    client: Client<HttpConnector, Full<Bytes>>,
 }
 
 /// An answer that has arrived.
@@ -47,18 +41,22 @@ impl Site {
             config.listen.web = "127.0.0.1:0".to_owned();
             tune(config);
         };
-        let node = Alone::start_by(Arc::new(SystemClock), tune).await;
-        Self { node, client: Client::builder(TokioExecutor::new()).build_http() }
+        Self { node: Alone::start_with(tune).await }
     }
 
     /// A request to this node. The path may have a query.
     fn request(&self, method: Method, path: &str) -> http::request::Builder {
-        let address = self.node.web.expect("it has a web listener");
-        Request::builder().method(method).uri(format!("http://{address}{path}"))
+        Request::builder().method(method).uri(path)
     }
 
     async fn open(&self, request: http::request::Builder, body: impl Into<Bytes>) -> Response<Incoming> {
-        self.client.request(request.body(Full::new(body.into())).unwrap()).await.unwrap()
+        let address = self.node.web.expect("it has a web listener");
+        let mut request = request.body(Full::<Bytes>::new(body.into())).unwrap();
+        request.headers_mut().entry("host").or_insert(address.to_string().parse().unwrap());
+        let stream = TokioIo::new(machine::connect(address).await.unwrap());
+        let (mut client, connection) = hyper::client::conn::http1::handshake(stream).await.unwrap();
+        tokio::spawn(connection);
+        client.send_request(request).await.unwrap()
     }
 
     async fn send(&self, request: http::request::Builder, body: impl Into<Bytes>) -> Answer {

@@ -34,7 +34,7 @@ fn required(schema: &Value) -> impl Iterator<Item = &str> {
 }
 
 /// OPENAPI-2
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn the_examples_work_and_the_answers_fit_their_schemas() {
     // The example of a channel needs a mail server. It selects no schedule, so it sends nothing.
     let site = Site::start_by(|config| {

@@ -15,7 +15,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const ANSWERS: usize = 32;
 
 /// SENT-1
-#[tokio::test]
+#[belfry_limit::test(threads = 2)]
 async fn an_answer_on_its_way_is_not_cut_for_another_connection() {
     let site = Site::start().await;
     let one = site.get("/openapi.json").await.text;
@@ -48,7 +48,7 @@ async fn an_answer_on_its_way_is_not_cut_for_another_connection() {
 }
 
 /// CONN-2
-#[tokio::test]
+#[belfry_limit::test(threads = 2)]
 async fn logins_that_never_finish_keep_no_visitor_out() {
     let key = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&key, belfry_trust::ClusterKeys::generate().to_pem()).unwrap();

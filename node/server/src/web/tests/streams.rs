@@ -45,7 +45,7 @@ impl Parts {
 }
 
 /// STREAM-1
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_browser_that_lost_a_stream_goes_on_without_a_gap() {
     let site = Site::start().await;
     site.create("tick").await;
@@ -75,7 +75,7 @@ async fn a_browser_that_lost_a_stream_goes_on_without_a_gap() {
     site.node.stop().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_program_gets_lines() {
     let site = Site::start().await;
     site.create("tick").await;
