@@ -390,7 +390,7 @@ mod tests {
         panic!("it has begun")
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn exec_6_what_is_cancelled_before_it_begins_is_not_begun() {
         let (lease, told) = lease(never_begins);
         told.stop.ask(requested(), Instant::now());
@@ -400,7 +400,7 @@ mod tests {
         assert_eq!(completion.message, "cancelled: by ann: wrong data, before it began");
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn an_ending_says_whether_the_work_never_began_or_has_no_known_result() {
         let not_started = || Outcome::NotStarted { message: "the bank is away".to_owned() };
         let timeout = Cancellation::AttemptTimeout { timeout: Duration::from_secs(2) };
@@ -443,7 +443,7 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn a_blocked_run_waits_here_only_if_the_cluster_has_no_back_off() {
         for (knows_details, waits_for) in [(true, Duration::ZERO), (false, HAND_BACK_AFTER)] {
             let (lease, told) = lease(|_: RunContext| ready(Outcome::NotStarted { message: String::new() }));
@@ -454,7 +454,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn mask_2_messages_and_notes_are_masked_before_they_are_cut() {
         let (lease, told) = lease(|run: RunContext| async move {
             run.output.hide([("db", "correct horse battery")]);
@@ -468,7 +468,7 @@ mod tests {
         assert_eq!(told.note.text().unwrap(), "no login by [secret db]");
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn a_failure_is_logged_with_its_run_and_without_secrets() {
         // With only one subscriber, tracing lets the first thread that reaches a log call decide for all whether it is enabled.
         let _second = tracing::Dispatch::new(tracing_subscriber::registry());
@@ -518,7 +518,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn shared_1_an_end_is_told_whatever_becomes_of_the_log() {
         let (lease, told) = lease(|_: RunContext| async { Outcome::Succeeded });
         let _log = tracing::subscriber::set_default(FailsAtTheEnd);
@@ -526,7 +526,7 @@ mod tests {
         assert_eq!(said(&told).message, "the handler panicked: the log is full");
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn what_ends_with_its_time_has_not_timed_out() {
         let (lease, told) = lease(|run: RunContext| async move {
             tokio::time::sleep(run.time_left()).await;
@@ -582,7 +582,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn shared_1_an_end_is_told_whatever_becomes_of_copies_and_observers() {
         let (lease, told) = lease(|run: RunContext| async move {
             run.output.copy_to(Arc::new(Panics));
@@ -615,7 +615,7 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn a_run_is_over_when_its_thread_is_unless_the_process_ends() {
         let second = Duration::from_secs(1);
         let requested = Cancellation::Requested { reason: "by ops".to_owned(), grace: second };
@@ -638,8 +638,10 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test]
     async fn a_thread_that_outlives_its_handler_can_still_say_unknown() {
+        // The test takes longer than the hour that `paused` allows.
+        tokio::time::pause();
         let (lease, told) = lease(|run: RunContext| async move {
             let at_work = run.at_work();
             tokio::spawn(async move {
@@ -654,7 +656,7 @@ mod tests {
         assert_eq!((completion.result(), completion.detail()), (RunResult::Failed, Detail::Unknown));
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn stop_3_what_has_not_begun_when_its_executor_is_gone_does_not_begin() {
         let (lease, told) = lease(never_begins);
         told.stop.abandon();
@@ -662,7 +664,7 @@ mod tests {
         assert_eq!(said(&told).result(), pb::completion::Result::NotStarted);
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn stop_3_what_waits_when_its_executor_is_gone_goes_no_further() {
         let polled = Arc::new(AtomicU32::new(0));
         let counted = Arc::clone(&polled);

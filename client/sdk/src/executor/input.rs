@@ -181,7 +181,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[belfry_limit::test]
     async fn functions_of_all_kinds_are_handlers() {
         let failed = |message: &str| Outcome::failed(message);
         assert_eq!(outcome(plain, "").await, failed("plain"));

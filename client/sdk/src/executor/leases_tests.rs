@@ -101,7 +101,7 @@ fn a_run_from_its_grant_to_its_acknowledgement() {
     assert_eq!(leases.len(), 0);
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn whoever_waits_for_the_report_hears_of_its_answer() {
     let mut leases = two_slots();
     for (run_id, token) in [(7, 70), (8, 80)] {

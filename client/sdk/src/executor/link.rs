@@ -446,7 +446,7 @@ fn hello(config: &Config, leases: &Leases) -> pb::Hello {
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn a_host_that_answers_nothing_costs_two_seconds() {
         let dialer = Dialer::by(Arc::new(|_| Box::pin(std::future::pending())));
         let address = Address::parse("gone:7400", false).expect("it is one");

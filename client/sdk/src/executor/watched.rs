@@ -43,7 +43,7 @@ impl<T> Watched<T> {
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
+    #[belfry_limit::test(paused)]
     async fn watched_1_a_change_wakes_whoever_waits_also_when_it_comes_before() {
         let (watched, seconds) =
             (std::sync::Arc::new(Watched::<u8>::default()), std::time::Duration::from_secs);

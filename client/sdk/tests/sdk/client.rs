@@ -9,16 +9,19 @@ use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
 use crate::fake_api::{FakeNode, Play, status};
+use crate::network::in_memory;
 
-/// A client with a minute for each call. Tests that wait for the end of that time use `hasty`.
+/// A client in memory, with a minute for each call.
 fn client(nodes: &[&str]) -> Client {
-    let timeout = Duration::from_secs(60);
-    Client::connect(ClientOptions { timeout, ..ClientOptions::new(nodes.iter().copied()) }).unwrap()
+    Client::connect(ClientOptions { dialer: in_memory(), ..options(nodes) }).unwrap()
 }
 
-fn hasty(nodes: &[&str]) -> Client {
-    let timeout = Duration::from_secs(1);
-    Client::connect(ClientOptions { timeout, ..ClientOptions::new(nodes.iter().copied()) }).unwrap()
+fn over_tcp(nodes: &[&str]) -> Client {
+    Client::connect(options(nodes)).unwrap()
+}
+
+fn options(nodes: &[&str]) -> ClientOptions {
+    ClientOptions { timeout: Duration::from_secs(60), ..ClientOptions::new(nodes.iter().copied()) }
 }
 
 async fn get(client: &Client) -> Result<pb::Schedule, ClientError> {
@@ -38,19 +41,19 @@ fn nobody() -> (String, TcpSocket) {
     (socket.local_addr().unwrap().to_string(), socket)
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn finds_the_node_that_works_and_stays_with_it() {
     let refusing = FakeNode::start([Play::Refuse(Status::unavailable("shutting down"))]).await;
     let working = FakeNode::start([]).await;
     let nobody = nobody();
-    let client = client(&[&nobody.0, &refusing.endpoint, &working.endpoint]);
+    let client = over_tcp(&[&nobody.0, &refusing.endpoint, &working.endpoint]);
     for _ in 0..3 {
         assert_eq!(get(&client.clone()).await.unwrap().name, "namespaces/n/schedules/s");
     }
     assert_eq!((refusing.calls().len(), working.calls().len()), (1, 3));
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn follows_the_hint_to_a_leader_that_was_not_named() {
     let leader = FakeNode::start([]).await;
     let metadata = [("leader_address", leader.endpoint.as_str())];
@@ -61,7 +64,7 @@ async fn follows_the_hint_to_a_leader_that_was_not_named() {
     assert_eq!((follower.calls().len(), leader.calls().len()), (1, 2));
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn repeats_a_mutation_under_one_request_id() {
     let unavailable = || Play::Refuse(Status::unavailable("leadership moved"));
     let node = FakeNode::start([unavailable(), unavailable(), Play::Answer]).await;
@@ -74,7 +77,7 @@ async fn repeats_a_mutation_under_one_request_id() {
     assert_eq!(node.calls()[3], "pause R1");
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_refusal_is_the_last_word() {
     let details = ErrorDetails::with_bad_request_violation("reason", "is empty");
     let plays = [
@@ -95,10 +98,10 @@ async fn a_refusal_is_the_last_word() {
     assert_eq!(node.calls().len(), 4);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_lost_answer_leaves_the_outcome_of_a_mutation_unknown() {
     let node = FakeNode::start([Play::Hang]).await;
-    let client = hasty(&[&node.endpoint]);
+    let client = client(&[&node.endpoint]);
     let error = pause(&client).await.unwrap_err();
     assert!(
         matches!(&error, ClientError::OutcomeUnknown { request_id: Some(id), .. } if id == "R1"),
@@ -107,7 +110,7 @@ async fn a_lost_answer_leaves_the_outcome_of_a_mutation_unknown() {
     assert!(matches!(get(&client).await, Err(ClientError::Unreachable { .. })), "a read has no outcome");
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_refusal_at_the_door_does_not_say_what_became_of_a_lost_try() {
     let lost = || Play::Refuse(Status::unavailable("going away"));
     let full = || Play::Refuse(status(Code::ResourceExhausted, "TOO_MANY_CALLS", &[]));
@@ -125,7 +128,7 @@ async fn a_refusal_at_the_door_does_not_say_what_became_of_a_lost_try() {
     assert!(matches!(pause(&client).await, Err(ClientError::NotFound(_))));
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn after_a_lost_try_one_that_is_too_much_for_now_is_tried_again() {
     let lost = Play::Refuse(Status::unavailable("going away"));
     let details = ErrorDetails::with_retry_info(Some(Duration::from_millis(1)));
@@ -135,14 +138,14 @@ async fn after_a_lost_try_one_that_is_too_much_for_now_is_tried_again() {
     assert_eq!(node.calls(), ["pause R1", "pause R1", "pause R1"]);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_call_that_a_node_cancelled_is_tried_again() {
     let node = FakeNode::start([Play::Refuse(Status::cancelled("Timeout expired")), Play::Answer]).await;
     pause(&client(&[&node.endpoint])).await.unwrap();
     assert_eq!(node.calls(), ["pause R1", "pause R1"]);
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn limits_may_be_for_ever() {
     let node = FakeNode::start([]).await;
     let (timeout, try_timeout, connect_timeout) = (Duration::MAX, Duration::MAX, Duration::MAX);
@@ -152,7 +155,7 @@ async fn limits_may_be_for_ever() {
     get(&Client::connect(options).unwrap()).await.unwrap();
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_run_that_was_made_is_never_reported_as_not_done() {
     // The fake node knows no calls about runs.
     let node = FakeNode::start([]).await;
@@ -170,10 +173,10 @@ async fn a_run_that_was_made_is_never_reported_as_not_done() {
     assert!(matches!(error, ClientError::NotFound(_)), "{error}");
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_mutation_that_nobody_received_is_not_unknown() {
     let nobodies = [nobody(), nobody()];
-    let client = hasty(&[&nobodies[0].0, &nobodies[1].0]);
+    let client = client(&[&nobodies[0].0, &nobodies[1].0]);
     let error = pause(&client).await.unwrap_err();
     assert!(
         matches!(&error, ClientError::Unreachable { endpoints, cause }
@@ -182,43 +185,41 @@ async fn a_mutation_that_nobody_received_is_not_unknown() {
     );
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn says_that_the_login_cannot_be_checked_and_that_nothing_was_done() {
     let node = FakeNode::start([Play::Refuse(status(Code::Unavailable, "ISSUER_NOT_READ", &[]))]).await;
-    let error = pause(&hasty(&[&node.endpoint])).await.unwrap_err();
+    let error = pause(&client(&[&node.endpoint])).await.unwrap_err();
     assert!(matches!(error, ClientError::Unreachable { .. }), "{error}");
     assert_eq!(error.reason(), Some("ISSUER_NOT_READ"));
     assert_eq!(error.to_string(), "the cluster cannot check this login yet: issuer_not_read");
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn says_that_there_is_no_leader() {
     let node = FakeNode::start([Play::Refuse(status(Code::Unavailable, "NO_LEADER", &[]))]).await;
-    let error = pause(&hasty(&[&node.endpoint])).await.unwrap_err();
+    let error = pause(&client(&[&node.endpoint])).await.unwrap_err();
     assert!(matches!(error, ClientError::NoLeader(_)), "{error}");
     assert!(node.calls().len() > 1, "an election takes a moment, so it tries again");
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn reports_the_answer_of_a_node_rather_than_the_absence_of_others() {
     let node = FakeNode::start([Play::Refuse(status(Code::Unavailable, "NO_LEADER", &[]))]).await;
-    // These sockets have their ports and do not listen, so they refuse connections.
-    let away = [(); 8].map(|()| tokio::net::TcpSocket::new_v4().unwrap());
-    away.iter().for_each(|socket| socket.bind(([127, 0, 0, 1], 0).into()).unwrap());
-    let away = away.each_ref().map(|socket| socket.local_addr().unwrap().to_string());
-    let endpoints: Vec<_> = [&node.endpoint].into_iter().chain(&away).map(String::as_str).collect();
-    let error = pause(&hasty(&endpoints)).await.unwrap_err();
-    assert!(matches!(error, ClientError::NoLeader(_)) || node.calls().is_empty(), "{error}");
+    let away = [(); 8].map(|()| nobody());
+    let endpoints: Vec<_> =
+        [&node.endpoint].into_iter().chain(away.iter().map(|it| &it.0)).map(String::as_str).collect();
+    let error = pause(&client(&endpoints)).await.unwrap_err();
+    assert!(matches!(error, ClientError::NoLeader(_)), "{error}");
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn leaves_a_node_that_hangs() {
     let hanging = FakeNode::start([Play::Hang]).await;
     let working = FakeNode::start([]).await;
     let options = ClientOptions {
-        timeout: Duration::from_secs(60),
         try_timeout: Duration::from_millis(100),
-        ..ClientOptions::new([hanging.endpoint.as_str(), working.endpoint.as_str()])
+        dialer: in_memory(),
+        ..options(&[&hanging.endpoint, &working.endpoint])
     };
     pause(&Client::connect(options).unwrap()).await.unwrap();
     assert_eq!(
@@ -227,27 +228,27 @@ async fn leaves_a_node_that_hangs() {
     );
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn survives_a_connection_that_breaks_under_a_call() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let breaking = listener.local_addr().unwrap().to_string();
     tokio::spawn(async move { while listener.accept().await.is_ok() {} });
     let working = FakeNode::start([]).await;
-    pause(&client(&[&breaking, &working.endpoint])).await.unwrap();
+    pause(&over_tcp(&[&breaking, &working.endpoint])).await.unwrap();
     assert_eq!(working.calls(), ["pause R1"]);
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn a_transfer_of_leadership_is_not_repeated_once_it_was_sent() {
     let node = FakeNode::start([Play::Refuse(Status::unavailable("going away"))]).await;
     let nobody = nobody();
-    let client = client(&[&nobody.0, &node.endpoint]);
+    let client = over_tcp(&[&nobody.0, &node.endpoint]);
     let error = client.transfer_leadership(pb::TransferLeadershipRequest::default()).await.unwrap_err();
     assert!(matches!(error, ClientError::OutcomeUnknown { request_id: None, .. }), "{error}");
     assert_eq!(node.calls(), ["transfer"]);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn refuses_options_that_cannot_work() {
     let none: [&str; 0] = [];
     assert!(matches!(Client::connect(ClientOptions::new(none)), Err(ClientError::NoEndpoints)));
@@ -256,7 +257,7 @@ async fn refuses_options_that_cannot_work() {
 }
 
 /// SDK-5.
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_watch_goes_on_at_another_node_behind_what_it_has_told() {
     let first = FakeNode::start([Play::Answer, Play::Refuse(Status::unavailable("gone"))]).await;
     let compacted = Play::Refuse(status(Code::OutOfRange, "REVISION_COMPACTED", &[]));
@@ -276,7 +277,7 @@ async fn a_watch_goes_on_at_another_node_behind_what_it_has_told() {
 }
 
 /// SDK-6.
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_batch_keeps_the_ids_of_its_items_and_answers_each() {
     let node = FakeNode::start([Play::Refuse(Status::unavailable("leadership moved")), Play::Answer]).await;
     let client = client(&[&node.endpoint]);
@@ -291,7 +292,7 @@ async fn a_batch_keeps_the_ids_of_its_items_and_answers_each() {
 }
 
 /// SDK-6.
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_batch_is_sent_again_for_items_that_found_no_leader() {
     let node = FakeNode::start([Play::Answer]).await;
     let client = client(&[&node.endpoint]);
@@ -303,7 +304,7 @@ async fn a_batch_is_sent_again_for_items_that_found_no_leader() {
 }
 
 /// SDK-7.
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_list_that_breaks_is_taken_up_behind_its_last_page() {
     use tokio_stream::StreamExt as _;
     let stopping = Play::Refuse(Status::unavailable("stopping"));
@@ -315,7 +316,7 @@ async fn a_list_that_breaks_is_taken_up_behind_its_last_page() {
     assert_eq!(node.calls(), ["stream ", "stream 1", "stream 1", "stream 2"]);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_snapshot_may_take_longer_than_a_call() {
     // The fake node checks that the call comes without a time limit.
     let node = FakeNode::start([]).await;
@@ -323,7 +324,7 @@ async fn a_snapshot_may_take_longer_than_a_call() {
     assert_eq!(node.calls(), ["snapshot"]);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_older_cluster_gets_no_request_with_a_field_that_it_would_drop() {
     let node = FakeNode::start([]).await;
     let client = client(&[&node.endpoint]);
@@ -366,7 +367,7 @@ async fn an_older_cluster_gets_no_request_with_a_field_that_it_would_drop() {
 }
 
 /// Nodes of feature level 6 ignore `unless_served`, and would do served work again.
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_older_cluster_gets_no_repeat_that_it_cannot_judge() {
     let node = FakeNode::start([]).await;
     let client = client(&[&node.endpoint]);

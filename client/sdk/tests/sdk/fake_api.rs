@@ -7,15 +7,13 @@ use std::sync::{Arc, Mutex};
 use belfry_sdk::pb;
 use belfry_sdk::pb::cluster_service_server::{ClusterService, ClusterServiceServer};
 use belfry_sdk::pb::schedule_service_server::{ScheduleService, ScheduleServiceServer};
-use tokio::net::TcpListener;
-use tokio::task::JoinHandle;
 use tokio_stream::Stream;
-use tokio_stream::wrappers::TcpListenerStream;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
 use crate::fake_health::FakeHealth;
+use crate::network::Listener;
 
 /// The reaction of a node to a call.
 #[derive(Clone, Debug)]
@@ -43,7 +41,7 @@ pub(crate) struct FakeNode {
     /// Its services, for connections in memory.
     pub(crate) routes: Routes,
     book: Arc<Mutex<Book>>,
-    server: JoinHandle<()>,
+    _listener: Listener,
 }
 
 #[derive(Default)]
@@ -58,8 +56,6 @@ impl FakeNode {
     /// A node that plays these, one for each call, and repeats the last one for ever. Without
     /// plays it answers.
     pub(crate) async fn start(plays: impl IntoIterator<Item = Play>) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let endpoint = listener.local_addr().unwrap().to_string();
         let plays: VecDeque<Play> = plays.into_iter().collect();
         let book = Arc::new(Mutex::new(Book { ever_after: plays.back().cloned(), plays, calls: Vec::new() }));
         let (schedules, cluster) = (Node(Arc::clone(&book)), Node(Arc::clone(&book)));
@@ -67,26 +63,13 @@ impl FakeNode {
         let routes = Routes::new(ScheduleServiceServer::new(schedules))
             .add_service(ClusterServiceServer::new(cluster))
             .add_service(health.service());
-        let served = routes.clone();
-        let server = tokio::spawn(async move {
-            tonic::transport::Server::builder()
-                .add_routes(served)
-                .serve_with_incoming(TcpListenerStream::new(listener))
-                .await
-                .unwrap();
-        });
-        Self { endpoint, health, routes, book, server }
+        let listener = Listener::start(routes.clone()).await;
+        Self { endpoint: listener.endpoint.clone(), health, routes, book, _listener: listener }
     }
 
     /// The calls that arrived: name and request id.
     pub(crate) fn calls(&self) -> Vec<String> {
         self.book.lock().unwrap().calls.clone()
-    }
-}
-
-impl Drop for FakeNode {
-    fn drop(&mut self) {
-        self.server.abort();
     }
 }
 

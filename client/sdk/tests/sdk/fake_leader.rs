@@ -7,14 +7,13 @@ use belfry_sdk::pb;
 use belfry_sdk::pb::executor_message::Message;
 use belfry_sdk::pb::executor_reply::Message as Reply;
 use belfry_sdk::pb::executor_service_server::{ExecutorService, ExecutorServiceServer};
-use tokio::net::TcpListener;
 use tokio::sync::mpsc;
-use tokio::task::JoinHandle;
-use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::fake_health::FakeHealth;
+use crate::network::Listener;
 
 pub(crate) struct FakeLeader {
     pub(crate) endpoint: String,
@@ -23,7 +22,7 @@ pub(crate) struct FakeLeader {
     pub(crate) routes: Routes,
     refusals: Arc<Mutex<VecDeque<Status>>>,
     sessions: mpsc::Receiver<FakeSession>,
-    server: JoinHandle<()>,
+    _listener: Listener,
 }
 
 /// The leader's side of one session. Dropping it ends the stream.
@@ -35,23 +34,13 @@ pub(crate) struct FakeSession {
 
 impl FakeLeader {
     pub(crate) async fn start() -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let endpoint = listener.local_addr().unwrap().to_string();
         let refusals = Arc::new(Mutex::new(VecDeque::new()));
         let (opened, sessions) = mpsc::channel(16);
         let service = ExecutorServiceServer::new(Service { refusals: Arc::clone(&refusals), opened });
         let health = FakeHealth::default();
         let routes = Routes::new(service).add_service(health.service());
-        let served = routes.clone();
-        let server = tokio::spawn(async move {
-            let incoming = TcpListenerStream::new(listener);
-            tonic::transport::Server::builder()
-                .add_routes(served)
-                .serve_with_incoming(incoming)
-                .await
-                .unwrap();
-        });
-        Self { endpoint, health, routes, refusals, sessions, server }
+        let listener = Listener::start(routes.clone()).await;
+        Self { endpoint: listener.endpoint.clone(), health, routes, refusals, sessions, _listener: listener }
     }
 
     /// Refuses the next session with this status.
@@ -73,12 +62,6 @@ impl FakeLeader {
         let session = self.session().await;
         session.say(Reply::Welcome(pb::Welcome { keep_alive_ms, term: 1, ..Default::default() })).await;
         session
-    }
-}
-
-impl Drop for FakeLeader {
-    fn drop(&mut self) {
-        self.server.abort();
     }
 }
 

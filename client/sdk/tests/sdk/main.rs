@@ -7,5 +7,6 @@ mod executor;
 mod fake_api;
 mod fake_health;
 mod fake_leader;
+mod network;
 mod schedules;
 mod silence;

@@ -1,19 +1,18 @@
 //! Nodes that fall silent behind a load balancer. Only a detour can succeed here: no further connection is made.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use belfry_sdk::executor::{Executor, Outcome, RunContext};
-use belfry_sdk::transport::{Connection, Dialer};
+use belfry_sdk::transport::Dialer;
 use belfry_sdk::{Client, ClientError, ClientOptions, pb};
 use futures_util::future::join_all;
-use tokio_stream::StreamExt as _;
 use tonic::service::Routes;
-use tonic::transport::Server;
 
 use crate::fake_api::{FakeNode, Play};
 use crate::fake_leader::FakeLeader;
+use crate::network;
 
 const SERVICE: &str = "service:7400";
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -21,16 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// Leads one connection to each of these nodes, in this order. They are in memory, so that the clock can be paused.
 fn balancer(nodes: &[&Routes]) -> Dialer {
     let nodes = Mutex::new(nodes.iter().copied().cloned().collect::<VecDeque<_>>());
-    Dialer::by(Arc::new(move |_| {
-        let node = nodes.lock().unwrap().pop_front();
-        Box::pin(async move {
-            let routes = node.ok_or(std::io::ErrorKind::ConnectionRefused)?;
-            let (near, far) = tokio::io::duplex(1 << 16);
-            let incoming = tokio_stream::once(std::io::Result::Ok(far)).chain(tokio_stream::pending());
-            tokio::spawn(Server::builder().add_routes(routes).serve_with_incoming(incoming));
-            Ok(Box::new(near) as Box<dyn Connection>)
-        })
-    }))
+    network::dialer(move |_| nodes.lock().unwrap().pop_front())
 }
 
 fn client(nodes: &[&Routes], timeout: Duration) -> Client {
@@ -42,7 +32,7 @@ async fn pause(client: &Client) -> Result<pb::Schedule, ClientError> {
     client.pause_schedule(pb::PauseScheduleRequest::default()).await
 }
 
-#[tokio::test(start_paused = true)]
+#[belfry_limit::test(paused)]
 async fn lookout_2_calls_share_one_watch_and_move_with_their_request_ids() {
     let (silent, other) = (FakeNode::start([Play::Answer, Play::Hang]).await, FakeNode::start([]).await);
     other.health.knows_old_leader();
@@ -62,7 +52,7 @@ async fn lookout_2_calls_share_one_watch_and_move_with_their_request_ids() {
     assert_eq!((lost, other.health.watched().await), (repeated, 1));
 }
 
-#[tokio::test(start_paused = true)]
+#[belfry_limit::test(paused)]
 async fn lookout_1_a_slow_node_is_kept_without_an_election_or_if_it_serves() {
     let check = async |has_election: bool| {
         let (slow, other) = (FakeNode::start([Play::Hang]).await, FakeNode::start([]).await);
@@ -78,7 +68,7 @@ async fn lookout_1_a_slow_node_is_kept_without_an_election_or_if_it_serves() {
     tokio::join!(check(false), check(true));
 }
 
-#[tokio::test(start_paused = true)]
+#[belfry_limit::test(paused)]
 async fn a_call_without_a_request_id_does_not_move() {
     let (silent, other) = (FakeNode::start([Play::Hang]).await, FakeNode::start([]).await);
     other.health.finds_new_leader();
@@ -88,7 +78,7 @@ async fn a_call_without_a_request_id_does_not_move() {
     assert!(other.calls().is_empty());
 }
 
-#[tokio::test(start_paused = true)]
+#[belfry_limit::test(paused)]
 async fn a_watch_moves_with_its_revision() {
     let (silent, other) = (FakeNode::start([Play::Hang]).await, FakeNode::start([]).await);
     other.health.finds_new_leader();
@@ -99,7 +89,7 @@ async fn a_watch_moves_with_its_revision() {
     assert_eq!(other.calls(), ["watch 5"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[belfry_limit::test(paused)]
 async fn an_executor_moves_before_its_welcome_and_after_it() {
     let check = async |is_welcomed: bool| {
         let (mut silent, mut other) = (FakeLeader::start().await, FakeLeader::start().await);

@@ -2,7 +2,7 @@
 
 use super::*;
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn draining_takes_nothing_new_and_delivers_what_runs() {
     let mut leader = FakeLeader::start().await;
     let (subject, mut session, run, decide) = playing(&mut leader).await;
@@ -29,7 +29,7 @@ async fn draining_takes_nothing_new_and_delivers_what_runs() {
     assert_eq!((summary.started, summary.not_started, summary.declined, summary.undelivered), (1, 1, 1, 0));
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn what_outlives_the_grace_period_is_cancelled_and_reported() {
     let mut leader = FakeLeader::start().await;
     let subject = Subject::start_with(&leader, |builder| {
@@ -57,7 +57,7 @@ async fn what_outlives_the_grace_period_is_cancelled_and_reported() {
     assert_eq!(subject.ended.await.unwrap().unwrap().failed, 2);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn the_cluster_may_drain_it_and_it_ends_with_its_last_run() {
     let mut leader = FakeLeader::start().await;
     let mut subject = Subject::start_with(&leader, |builder| builder.grace(Duration::ZERO));
@@ -83,7 +83,7 @@ async fn the_cluster_may_drain_it_and_it_ends_with_its_last_run() {
     assert_eq!((summary.started, summary.succeeded, summary.undelivered), (1, 1, 0));
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_shutdown_gives_a_drained_executor_its_grace() {
     let mut leader = FakeLeader::start().await;
     let mut subject = Subject::start_with(&leader, |builder| builder.grace(Duration::from_millis(20)));
@@ -103,7 +103,7 @@ async fn a_shutdown_gives_a_drained_executor_its_grace() {
     assert!(subject.ended.await.unwrap().unwrap().drain_requested);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn the_grace_period_may_be_for_ever() {
     let mut leader = FakeLeader::start().await;
     let subject = Subject::start_with(&leader, |builder| {
@@ -113,11 +113,12 @@ async fn the_grace_period_may_be_for_ever() {
     assert_eq!(subject.stop().await.undelivered, 0);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_probe_says_that_a_dropped_executor_takes_no_runs() {
     let mut leader = FakeLeader::start().await;
     let executor = Executor::builder()
         .endpoints([leader.endpoint.as_str()])
+        .dialer(in_memory())
         .handler("stuck", |_: RunContext| std::future::pending())
         .build()
         .unwrap();
@@ -130,7 +131,7 @@ async fn a_probe_says_that_a_dropped_executor_takes_no_runs() {
     assert!(!probe.is_connected());
 }
 
-#[tokio::test]
+#[belfry_limit::test]
 async fn the_first_signal_drains_and_the_second_one_ends() {
     let mut leader = FakeLeader::start().await;
     let executor = Executor::builder()
@@ -145,8 +146,8 @@ async fn the_first_signal_drains_and_the_second_one_ends() {
     session.lease(grant(7, "stuck"), 70).await;
     assert!(probe.is_connected());
     let signal = |name: &str| {
-        let id = std::process::id().to_string();
-        assert!(std::process::Command::new("kill").args([name, id.as_str()]).status().unwrap().success());
+        let line = format!("kill {name} {}", std::process::id());
+        assert!(std::process::Command::new("sh").args(["-c", &line]).status().unwrap().success());
     };
     signal("-TERM");
     assert_eq!(session.hear_work().await, Message::Drain(pb::Drain {}));

@@ -2,7 +2,7 @@
 
 use super::*;
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_run_is_cancelled_at_its_attempt_timeout() {
     let mut leader = FakeLeader::start().await;
     let _subject = Subject::start(&leader);
@@ -13,7 +13,7 @@ async fn a_run_is_cancelled_at_its_attempt_timeout() {
     assert_eq!(completion.message, "attempt timeout of 20ms passed: stopped when asked");
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_run_that_extends_itself_outlives_its_attempt_timeout_and_says_so_to_each_leader() {
     let mut leader = FakeLeader::start().await;
     let mut subject = Subject::start(&leader);
@@ -21,6 +21,7 @@ async fn a_run_that_extends_itself_outlives_its_attempt_timeout_and_says_so_to_e
     session.welcome(3_600_000).await;
     session.lease(pb::Grant { attempt_timeout_ms: 60_000, ..grant(7, "played") }, 70).await;
     let (run, decide) = subject.next_start().await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
     assert!(run.extend() >= run.deadline);
     let Message::Extensions(said) = session.hear_work().await else { panic!("it was extended") };
     let extension = said.extensions[0];
@@ -31,21 +32,23 @@ async fn a_run_that_extends_itself_outlives_its_attempt_timeout_and_says_so_to_e
     assert!((1..=60_000).contains(&session.hello.held[0].extended_for_ms));
     // A leader of an older release extends no deadline, and is not asked to.
     session.welcome(0).await;
-    let before = run.extend();
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let before = run.time_left();
+    run.extend();
     run.progress("half");
     assert!(matches!(session.hear_work().await, Message::Progress(_)));
-    assert!(run.extend() <= before, "it is not extended");
+    assert!(run.time_left() <= before, "it is not extended");
     decide.send(Outcome::Succeeded).unwrap();
     assert_eq!(session.completion().await.result(), RunResult::Succeeded);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_attempt_that_goes_on_extending_itself_ends_at_what_the_cluster_allows() {
     let mut leader = FakeLeader::start().await;
     let extends = |run: RunContext| async move {
         while !run.cancelled.is_cancelled() {
             run.extend();
-            tokio::task::yield_now().await;
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
         Outcome::failed("stopped when asked")
     };
@@ -68,7 +71,7 @@ async fn an_attempt_that_goes_on_extending_itself_ends_at_what_the_cluster_allow
     );
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_run_that_ignores_its_cancellation_is_dropped() {
     let mut leader = FakeLeader::start().await;
     let _subject = Subject::start_with(&leader, |builder| builder.abort_after(Duration::from_millis(20)));
@@ -83,7 +86,7 @@ async fn a_run_that_ignores_its_cancellation_is_dropped() {
     );
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_cancelled_run_learns_who_wants_it_and_ends_within_its_grace() {
     let mut leader = FakeLeader::start().await;
     let (subject, mut session, run, decide) = playing(&mut leader).await;
@@ -104,7 +107,7 @@ async fn a_cancelled_run_learns_who_wants_it_and_ends_within_its_grace() {
     assert_eq!((summary.started, summary.cancelled, summary.failed, summary.undelivered), (1, 1, 0, 0));
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_cancelled_run_that_comes_to_its_end_is_reported_as_it_ended() {
     for (outcome, result) in [
         (Outcome::Succeeded, RunResult::Succeeded),
@@ -123,7 +126,7 @@ async fn a_cancelled_run_that_comes_to_its_end_is_reported_as_it_ended() {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_cancelled_run_that_does_not_end_is_dropped_after_its_grace() {
     let mut leader = FakeLeader::start().await;
     let mut subject = Subject::start_with(&leader, |builder| builder.abort_after(Duration::from_millis(20)));
@@ -137,7 +140,7 @@ async fn a_cancelled_run_that_does_not_end_is_dropped_after_its_grace() {
     assert_eq!(completion.message, expected);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_cancel_with_less_grace_shortens_the_rest() {
     let mut leader = FakeLeader::start().await;
     let mut subject = Subject::start_with(&leader, |builder| builder.abort_after(Duration::from_millis(20)));
@@ -149,7 +152,7 @@ async fn a_cancel_with_less_grace_shortens_the_rest() {
     assert_eq!(session.completion().await.result(), RunResult::Cancelled);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_cancel_gives_no_time_beyond_the_attempt_timeout() {
     let mut leader = FakeLeader::start().await;
     let mut subject = Subject::start_with(&leader, |builder| builder.abort_after(Duration::from_millis(20)));
@@ -162,7 +165,7 @@ async fn a_cancel_gives_no_time_beyond_the_attempt_timeout() {
     assert!(matches!(result, RunResult::Cancelled | RunResult::TimedOut), "{result:?}");
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_run_that_is_cancelled_before_its_lease_is_answered_does_not_start() {
     let mut leader = FakeLeader::start().await;
     let subject = Subject::start(&leader);
@@ -179,7 +182,7 @@ async fn a_run_that_is_cancelled_before_its_lease_is_answered_does_not_start() {
     assert_eq!((summary.started, summary.cancelled, summary.not_started), (0, 1, 0));
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_cancel_with_another_token_is_ignored() {
     let mut leader = FakeLeader::start().await;
     let (mut subject, mut session, run, decide) = playing(&mut leader).await;
@@ -193,7 +196,7 @@ async fn a_cancel_with_another_token_is_ignored() {
     assert!(completions.iter().any(|end| end.run_id == 7 && end.result() == RunResult::Succeeded));
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_cancel_comes_through_after_a_reconnect() {
     let mut leader = FakeLeader::start().await;
     let (_subject, session, run, decide) = playing(&mut leader).await;
@@ -209,7 +212,7 @@ async fn a_cancel_comes_through_after_a_reconnect() {
     assert_eq!(session.completion().await.result(), RunResult::Cancelled);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn exec_7_a_panic_of_the_loop_is_an_error_and_stops_the_runs() {
     let mut leader = FakeLeader::start().await;
     let (breaks, broken) = oneshot::channel::<()>();
@@ -222,7 +225,8 @@ async fn exec_7_a_panic_of_the_loop_is_an_error_and_stops_the_runs() {
             std::future::pending::<Outcome>().await
         }
     };
-    let executor = Executor::at([leader.endpoint.as_str()]).handler("waits", waits).build().unwrap();
+    let executor =
+        Executor::at([leader.endpoint.as_str()]).dialer(in_memory()).handler("waits", waits).build().unwrap();
     let probe = executor.probe();
     // The loop polls this future itself.
     let ended = tokio::spawn(executor.run(async {

@@ -2,7 +2,7 @@
 
 use super::*;
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn keeps_alive_and_leaves_a_silent_leader() {
     let mut leader = FakeLeader::start().await;
     let _subject = Subject::start(&leader);
@@ -15,7 +15,7 @@ async fn keeps_alive_and_leaves_a_silent_leader() {
     leader.welcomed().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_leader_that_is_heard_is_not_left() {
     let mut leader = FakeLeader::start().await;
     let _subject = Subject::start(&leader);
@@ -29,7 +29,7 @@ async fn a_leader_that_is_heard_is_not_left() {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn follows_the_hint_to_the_leader() {
     let follower = FakeLeader::start().await;
     let mut leader = FakeLeader::start().await;
@@ -40,13 +40,14 @@ async fn follows_the_hint_to_the_leader() {
     leader.welcomed().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn tries_the_next_node_when_one_is_gone() {
     let mut leader = FakeLeader::start().await;
     let gone = FakeLeader::start().await.endpoint.clone();
     let here = leader.endpoint.clone();
     let executor = Executor::builder()
         .endpoints([gone, here])
+        .dialer(in_memory())
         .handler("h", |_: RunContext| async { Outcome::Succeeded })
         .build()
         .unwrap();
@@ -55,7 +56,7 @@ async fn tries_the_next_node_when_one_is_gone() {
     running.abort();
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn leaves_a_cluster_that_a_restore_has_replaced() {
     let mut leader = FakeLeader::start().await;
     let _subject = Subject::start(&leader);
@@ -78,7 +79,7 @@ async fn leaves_a_cluster_that_a_restore_has_replaced() {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn gives_up_when_the_cluster_refuses_it() {
     let leader = FakeLeader::start().await;
     leader.refuse_next(Status::permission_denied("pool batch is not yours"));
@@ -89,7 +90,7 @@ async fn gives_up_when_the_cluster_refuses_it() {
     );
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_storm_of_short_runs_is_carried_in_batches() {
     const RUNS: u64 = 5_000;
     let mut leader = FakeLeader::start().await;
@@ -134,7 +135,7 @@ async fn a_storm_of_short_runs_is_carried_in_batches() {
     assert_eq!((summary.started, summary.succeeded), (RUNS, RUNS));
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_machine_without_room_takes_no_more_runs_for_a_while() {
     let mut leader = FakeLeader::start().await;
     let _subject = Subject::start_with(&leader, |builder| {

@@ -23,6 +23,7 @@ use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
 use crate::fake_leader::{FakeLeader, FakeSession};
+use crate::network::in_memory;
 
 /// An executor under test, and the runs whose outcome the test decides (handler `played`).
 struct Subject {
@@ -48,6 +49,7 @@ impl Subject {
         };
         let builder = Executor::builder()
             .endpoints([leader.endpoint.as_str()])
+            .dialer(in_memory())
             .slots(4)
             .handler("played", played)
             .handler(

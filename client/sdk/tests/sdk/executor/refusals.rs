@@ -25,7 +25,7 @@ impl Lines {
     }
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_refused_or_expired_token_is_one_error_in_the_log() {
     let lines = Lines::default();
     let writer = lines.clone();
@@ -35,7 +35,7 @@ async fn a_refused_or_expired_token_is_one_error_in_the_log() {
         tracing_subscriber::fmt().with_writer(move || writer.clone()).finish(),
     );
     let mut leader = FakeLeader::start().await;
-    let builder = Executor::builder().endpoints([leader.endpoint.as_str()]);
+    let builder = Executor::builder().endpoints([leader.endpoint.as_str()]).dialer(in_memory());
     let executor = builder.handler("work", |_: RunContext| async { Outcome::Succeeded }).build().unwrap();
     let probe = executor.probe();
     let running = tokio::spawn(executor.run(std::future::pending()));

@@ -2,7 +2,7 @@
 
 use super::*;
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn says_who_it_is_and_gives_credit_for_its_slots() {
     let mut leader = FakeLeader::start().await;
     let subject = Subject::start_with(&leader, |builder| builder.pool("batch").display_name("me"));
@@ -16,7 +16,7 @@ async fn says_who_it_is_and_gives_credit_for_its_slots() {
     assert_eq!((summary.sessions, summary.drain_requested), (1, false));
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn says_its_labels_and_the_slots_of_its_handlers() {
     let mut leader = FakeLeader::start().await;
     let _subject = Subject::start_with(&leader, |builder| {
@@ -30,7 +30,7 @@ async fn says_its_labels_and_the_slots_of_its_handlers() {
     assert_eq!(hello.handler_slots, [("stuck".to_owned(), 2)].into());
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn takes_no_more_runs_of_a_handler_than_it_has_slots() {
     let mut leader = FakeLeader::start().await;
     let mut subject = Subject::start_with(&leader, |builder| builder.handler_slots("played", 1));
@@ -46,7 +46,7 @@ async fn takes_no_more_runs_of_a_handler_than_it_has_slots() {
     assert_eq!(subject.next_start().await.0.fencing_token, 80);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn user_code_starts_with_its_lease_and_ends_with_an_acknowledgement() {
     let mut leader = FakeLeader::start().await;
     let mut subject = Subject::start(&leader);
@@ -68,7 +68,7 @@ async fn user_code_starts_with_its_lease_and_ends_with_an_acknowledgement() {
     assert_eq!((summary.started, summary.succeeded, summary.undelivered), (1, 1, 0));
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_lost_answer_to_begin_is_asked_for_again() {
     let mut leader = FakeLeader::start().await;
     let mut subject = Subject::start(&leader);
@@ -85,7 +85,7 @@ async fn a_lost_answer_to_begin_is_asked_for_again() {
     assert_eq!(run.fencing_token, 70);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_refused_begin_starts_nothing() {
     let mut leader = FakeLeader::start().await;
     let subject = Subject::start(&leader);
@@ -95,7 +95,7 @@ async fn a_refused_begin_starts_nothing() {
     assert_eq!((summary.started, summary.undelivered), (0, 0));
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn runs_go_on_without_a_connection_and_are_named_in_the_next_hello() {
     let mut leader = FakeLeader::start().await;
     let (_subject, session, run, decide) = playing(&mut leader).await;
@@ -108,7 +108,7 @@ async fn runs_go_on_without_a_connection_and_are_named_in_the_next_hello() {
     assert_eq!(session.completion().await.fencing_token, 70);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_completion_is_said_again_until_it_is_acknowledged() {
     let mut leader = FakeLeader::start().await;
     let mut subject = Subject::start(&leader);
@@ -133,7 +133,7 @@ async fn a_completion_is_said_again_until_it_is_acknowledged() {
     assert!(session.hello.held.iter().all(|held| held.run_id == 8), "{:?}", session.hello.held);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_attempt_that_is_granted_and_answered_twice_runs_once() {
     let mut leader = FakeLeader::start().await;
     let mut subject = Subject::start(&leader);
@@ -152,7 +152,7 @@ async fn an_attempt_that_is_granted_and_answered_twice_runs_once() {
     assert_eq!(subject.stop().await.started, 1);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_panic_is_a_failed_run_and_the_executor_lives_on() {
     let mut leader = FakeLeader::start().await;
     let mut subject = Subject::start(&leader);
@@ -165,7 +165,7 @@ async fn a_panic_is_a_failed_run_and_the_executor_lives_on() {
     assert_eq!(subject.next_start().await.0.fencing_token, 80);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn user_code_ends_with_an_executor_that_nobody_waits_for() {
     let mut leader = FakeLeader::start().await;
     let (subject, _session, _run, mut decide) = playing(&mut leader).await;
@@ -174,7 +174,7 @@ async fn user_code_ends_with_an_executor_that_nobody_waits_for() {
     decide.closed().await;
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn progress_is_passed_on_without_a_flood() {
     let mut leader = FakeLeader::start().await;
     let mut subject = Subject::start(&leader);
@@ -200,7 +200,7 @@ async fn progress_is_passed_on_without_a_flood() {
     assert!(messages < 100, "{messages} messages");
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn a_run_knows_its_attempts_and_may_rule_out_more() {
     let mut leader = FakeLeader::start().await;
     let mut subject = Subject::start(&leader);
@@ -221,7 +221,7 @@ async fn a_run_knows_its_attempts_and_may_rule_out_more() {
     assert!(!session.completion().await.non_retryable);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn output_and_message_are_cut_to_their_limits() {
     let mut leader = FakeLeader::start().await;
     let _subject = Subject::start(&leader);
@@ -233,7 +233,7 @@ async fn output_and_message_are_cut_to_their_limits() {
     assert!(completion.output_tail.ends_with(b"line 19998\nline 19999\n"));
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn unknown_handlers_and_malformed_names_are_declined() {
     let mut leader = FakeLeader::start().await;
     let subject = Subject::start(&leader);
@@ -243,7 +243,7 @@ async fn unknown_handlers_and_malformed_names_are_declined() {
     assert_eq!(subject.stop().await.declined, 2);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn output_is_sent_while_a_run_is_running_if_the_leader_asks() {
     let mut leader = FakeLeader::start().await;
     let (_subject, mut session, run, decide) = playing(&mut leader).await;
@@ -270,7 +270,7 @@ async fn output_is_sent_while_a_run_is_running_if_the_leader_asks() {
     assert_eq!((completion.output_tail.as_ref(), completion.output_bytes), (&b"one\ntwo\n"[..], 8));
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn each_sibling_is_an_offer_of_its_own_with_the_terms_of_its_grant() {
     let sibling = |run_id| {
         let pb::Grant { run, idempotency_key, .. } = grant(run_id, "");

@@ -20,7 +20,7 @@ async fn left_behind(leader: &mut FakeLeader) -> (Claim, String) {
     (Claim::parse(&claim.to_string()).unwrap(), session.hello.executor_id)
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn an_attempt_that_was_left_is_taken_up_under_the_same_id() {
     let mut leader = FakeLeader::start().await;
     let (claim, id) = left_behind(&mut leader).await;
@@ -28,7 +28,10 @@ async fn an_attempt_that_was_left_is_taken_up_under_the_same_id() {
         assert_eq!((run.attempt, run.idempotency_key.as_str(), run.payload.len()), (1, "key-7", 0));
         Outcome::Succeeded
     };
-    let builder = Executor::builder().endpoints([leader.endpoint.as_str()]).handler("played", goes_on);
+    let builder = Executor::builder()
+        .endpoints([leader.endpoint.as_str()])
+        .dialer(in_memory())
+        .handler("played", goes_on);
     let executor = builder.take_up([claim]).build().unwrap();
     assert_eq!(executor.id(), id);
     let ended = tokio::spawn(executor.run(std::future::pending()));
@@ -41,11 +44,11 @@ async fn an_attempt_that_was_left_is_taken_up_under_the_same_id() {
     assert_eq!(ended.await.unwrap().unwrap().succeeded, 1);
 }
 
-#[tokio::test]
+#[belfry_limit::test(paused)]
 async fn whoever_goes_on_with_an_attempt_makes_way_when_its_executor_is_back() {
     let mut leader = FakeLeader::start().await;
     let (claim, _) = left_behind(&mut leader).await;
-    let builder = Executor::builder().endpoints([leader.endpoint.as_str()]);
+    let builder = Executor::builder().endpoints([leader.endpoint.as_str()]).dialer(in_memory());
     let builder = builder.handler("played", |_: RunContext| std::future::pending());
     let ended = tokio::spawn(builder.take_up([claim]).build().unwrap().run(std::future::pending()));
     let session = leader.welcomed().await;
